@@ -1,13 +1,18 @@
 import type { Changed, Piece } from '../../../lib/replicator/feeds/changes.ts'
+import { HIDDEN } from '../../../lib/store/keys.ts'
+import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { SimProcess } from '../../../lib/tools/sim/process.ts'
 import type { Change, LogEntry, Operation, Outcome } from '../../support/check/history.ts'
 import { inRange } from '../../support/check/history.ts'
 import { checkSerializability } from '../../support/check/serializability.ts'
+import { splitSharedEntries } from '../../support/check/shared-entries.ts'
 
 export const REGISTERS: readonly string[] = ['r0', 'r1', 'r2']
 export const COUNTER = 'count'
 /** The keys of ordered puts. */
 export const ORDERED = { gte: 'o', lt: 'p' }
+/** The key of a receipt has its client's id and a slot. */
+const RECEIPT = new RegExp(`^${toText(HIDDEN)}c([0-9a-f]{32})/`)
 
 export interface Followed {
   readonly client: string
@@ -50,10 +55,14 @@ function orderedIn (log: readonly LogEntry[]): Change[] {
   return log.flatMap(({ changes }) => changes.filter(({ key }) => inRange(key, ORDERED)))
 }
 
-/** A client has one call on registers at a time, so a batch has at most one write to them. */
+/** A client has one call on registers at a time, so an entry has at most one write to them from each client. */
 function judgeRegisters (history: readonly Operation[], log: readonly LogEntry[]): string[] {
-  const entries = log.map(({ position, changes }) => ({ position, changes: changes.filter(({ key }) => REGISTERS.includes(key)) }))
-  const verdict = checkSerializability(history, { log: entries.filter(({ changes }) => changes.length > 0) })
+  const entries = log.map(({ position, changes }) => ({
+    position,
+    changes: changes.filter(({ key }) => REGISTERS.includes(key)),
+    clients: new Set(changes.flatMap(({ key }) => RECEIPT.exec(key)?.[1] ?? [])).size
+  })).filter(({ changes }) => changes.length > 0)
+  const verdict = checkSerializability(history, { log: splitSharedEntries(history, entries, REGISTERS) })
   if (verdict.verdict === 'ok') return []
   return verdict.verdict === 'undecided' ? [verdict.message] : verdict.problems.map(({ rule, message }) => `${rule}: ${message}`)
 }
