@@ -15,6 +15,7 @@ import { lineMutants } from './line.ts'
 import { lockMutants } from './lock.ts'
 import { logMutants } from './log.ts'
 import { observerMutants } from './observer.ts'
+import { pathMutants } from './paths.ts'
 import { protocolMutants } from './protocol.ts'
 import { queueMutants } from './queue.ts'
 import { scrubMutants } from './scrub.ts'
@@ -64,6 +65,7 @@ export const mutants: readonly Mutant[] = [
   ...queueMutants, ...exchangeMutants, ...folderMutants,
   ...logMutants,
   ...observerMutants,
+  ...pathMutants,
   ...scrubMutants,
   ...tableMutants,
   ...transactionMutants,

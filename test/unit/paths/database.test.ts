@@ -1,22 +1,25 @@
 /** The same seeded programs see the same on every path to a database as on a plain memory-level. */
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
-import type { Opened } from './database-paths.ts'
-import { paths, reference } from './database-paths.ts'
+import { chosenSeeds, seedRange } from '../../support/seeds.ts'
+import { effectsOf } from './database-options.ts'
+import type { Contents, Opened } from './database-paths.ts'
+import { contentsOf, paths, peerContents, reference, settled } from './database-paths.ts'
 import type { Turn } from './database-programs.ts'
 import { describe, programOf } from './database-programs.ts'
 import type { Outcome } from './database-runner.ts'
 import { Runner } from './database-runner.ts'
 import type { Difference } from './differences.ts'
 import { differences } from './differences.ts'
+import { addedCases, levelCases } from './option-cases.ts'
 
 const timeout = 3_600_000
-const SEEDS = 6
+const SEEDS = seedRange(1, 6)
 /** A program ends after so many faults, because later ones tend to follow from the first. */
 const FAULTS_MAX = 5
-const [first = 1, last = first] = process.env.PATH_SEEDS?.split('-').map(Number) ?? [1, SEEDS]
+const seeds = chosenSeeds ?? SEEDS
 /** Fewer programs need not reach everything. */
-const isWhole = first === 1 && last >= SEEDS
+const isWhole = SEEDS.every(seed => seeds.includes(seed))
 
 /** The methods that a path has and a plain database has not. Other tests compare them. */
 const addedMethods = [
@@ -28,18 +31,12 @@ const addedMethods = [
   'snapshot.read'
 ]
 
-/** Undefined if the promise hangs. */
-async function settled<T> ({ run }: Opened, promise: Promise<T>): Promise<{ value: T } | undefined> {
-  let isSettled = false
-  const onSettled = (): void => { isSettled = true }
-  promise.then(onSettled, onSettled)
-  return await run(() => isSettled) ? { value: await promise } : undefined
-}
-
 interface Program {
   readonly seed: number
   readonly turns: readonly Turn[]
   readonly expected: Outcome[][]
+  /** The data before the last turn, which closes the database. */
+  readonly contents: Contents
 }
 
 const isWatched = (seed: number): boolean => seed % 3 !== 1
@@ -60,6 +57,12 @@ async function * faultsOf (
   for (const [at, turn] of program.turns.entries()) {
     const where = `turn ${at}: ${turn.map(describe).join(' and ')}`
     if (process.env.TRANSCRIPT !== undefined) console.log(`# ${where}`)
+    if (turn === program.turns.at(-1)) {
+      const onPeer = await peerContents(opened, program.contents)
+      const index = [...onPeer, undefined].findIndex((entry, i) => !isDeepStrictEqual(entry, program.contents[i]))
+      const [seen, expected] = [onPeer, program.contents].map(entries => String(entries[index]).slice(0, 300))
+      if (index !== -1) yield `at the end, entry ${index} of the peer is ${seen}, but on the reference ${expected}`
+    }
     const outcomes = await settled(opened, runner.run(turn))
     if (outcomes === undefined) return yield `${where} hangs`
     for (const [index, step] of turn.entries()) {
@@ -74,20 +77,42 @@ async function * faultsOf (
   }
 }
 
+// A plain database and a page's store lack the options that the library adds, so a member is their reference.
+for (const hasAdded of isWhole ? [false, true] : []) {
+  test(`each option of ${hasAdded ? 'the library' : 'abstract-level'} has the same effect on every path`, { timeout }, async (t) => {
+    const [cases, openReference] = hasAdded ? [addedCases, paths.member!] : [levelCases, reference]
+    const expected = await effectsOf(await openReference(1), cases, hasAdded)
+    const bare = [...new Map(cases.map(each => [each.code(''), { ...each, option: '' }])).values()]
+    const without = await effectsOf(await openReference(1), bare, hasAdded)
+    const idle = cases.filter(({ code }, i) => expected[i]!.result === 'TypeError' ||
+      isDeepStrictEqual(expected[i], without[bare.findIndex(each => each.code('') === code(''))]))
+    t.deepEqual(idle.map(({ code, option }) => code(option)), [], `each of ${cases.length} options has an effect on the reference`)
+    for (const [path, open] of Object.entries(paths)) {
+      if (hasAdded && ['member', 'page'].includes(path)) continue
+      const lacking = differences.filter(each => each.paths.includes(path) && ['getSync', 'snapshot'].includes(each.method))
+      const own = cases.filter(({ method, option }) => !lacking.some(each => [method, option].includes(each.method)))
+      const seen = await effectsOf(await open(1000), own, hasAdded)
+      for (const [i, each] of own.entries()) t.deepEqual(seen[i], expected[cases.indexOf(each)], `${path}: ${each.code(each.option)}`)
+    }
+  })
+}
+
 test('the programs call every method of a plain database', { timeout }, async (t) => {
   const [offered, called, modes] = [new Set<string>(), new Set<string>(), new Set<string>()]
-  for (let seed = first; seed <= last; seed++) {
+  for (const seed of seeds) {
     const turns = programOf(seed)
     const opened = await reference()
     const runner = new Runner(opened.db, isWatched(seed))
     await runner.open()
     const expected = []
+    let contents: Contents = []
     for (const turn of turns) {
+      if (turn === turns.at(-1)) contents = await contentsOf(opened.db)
       const outcomes = await settled(opened, runner.run(turn))
       if (outcomes === undefined) throw new Error(`Seed ${seed} hangs in ${turn.map(describe).join(' and ')}`)
       expected.push(outcomes.value)
     }
-    programs.push({ seed, turns, expected })
+    programs.push({ seed, turns, expected, contents })
     for (const method of runner.offered) offered.add(method)
     for (const method of runner.called) called.add(method)
     for (const { mode } of turns.flat()) modes.add(mode)
