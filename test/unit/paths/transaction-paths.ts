@@ -4,6 +4,7 @@ import { mirror } from '../../../lib/add-ons/live/client/index.ts'
 import { live } from '../../../lib/add-ons/live/index.ts'
 import { queue } from '../../../lib/add-ons/queue/index.ts'
 import { Transaction } from '../../../lib/replicator/transactions/transaction.ts'
+import { neighboursOf } from './transaction-neighbours.ts'
 import type { Site } from './transaction-site.ts'
 import type { Scope } from './transaction-steps.ts'
 import { codeOf } from './transaction-steps.ts'
@@ -17,7 +18,10 @@ export interface Ending {
 }
 
 export interface Runner {
-  run (body: Body): Promise<Ending>
+  /** Other transactions write the program's keys before each function. */
+  readonly hasNeighbours?: boolean
+  /** `isSlow`: on a client, the function makes thousands of round trips in sequence. */
+  run (body: Body, isSlow: boolean): Promise<Ending>
   close? (): Promise<void>
   /** Only a path that does not write to the node has it. */
   stored? (): Promise<Record<string, unknown>>
@@ -58,7 +62,11 @@ function chained (site: Site): Runner {
   const increment = async (tx: any): Promise<void> => { await tx.put('hot', String(Number(await tx.get('hot') ?? 0) + 1)) }
   let increments = 0
   return {
-    async run (body) {
+    hasNeighbours: true,
+    async run (body, isSlow) {
+      // One slow run fits into the default 10 s, but this path forces a second. See "Rules" in `docs/transactions.md`.
+      const options = isSlow && place !== site.node ? { timeoutMs: 30_000 } : {}
+      const { spoil, restore } = await neighboursOf(site)
       let isReached = false
       let ended = 0
       let thrown: unknown
@@ -66,13 +74,17 @@ function chained (site: Site): Runner {
       // All first runs end together, however long the function takes, and its own ends last.
       const firstRun = new Promise<void>(resolve => { onFirstRun = resolve })
       const other = async (): Promise<void> => {
-        await place.owner.transaction((tx: any) => Promise.all([increment(tx), firstRun]))
+        await place.owner.transaction(async (tx: any) => {
+          await (Number(await tx.get('hot') ?? 0) === increments ? spoil(tx) : restore(tx))
+          await Promise.all([increment(tx), firstRun])
+        }, options)
         ended++
       }
       const subject = async (tx: any): Promise<void> => {
         const isPending = Transaction.viewOf(tx).writes.get(hot) !== undefined
         thrown = undefined
         isReached = tx.attempt > 1 && isPending && Number(await tx.get('hot')) > increments + ended
+        if (await restore(tx)) isReached = false
         await increment(tx)
         if (tx.attempt > 1) return await body(place.scope(tx))
         // The first run has to conflict, so it must not throw. The next one meets the same error.
@@ -80,7 +92,7 @@ function chained (site: Site): Runner {
         onFirstRun()
         await site.sleep(0)
       }
-      const calls = [other(), other(), other(), outcomeOf(place.owner.transaction(subject)), other()] as const
+      const calls = [other(), other(), other(), outcomeOf(place.owner.transaction(subject, options)), other()] as const
       const [,,, outcome] = await site.within('the chain', Promise.all(calls))
       increments += outcome === 'committed' ? 5 : 4
       const stored = Number(await site.within('a read', site.node.db.get('hot')))

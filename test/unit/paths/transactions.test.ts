@@ -2,10 +2,12 @@
 import { inspect, isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import { transactionOf } from '../../../lib/add-ons/live/transaction.ts'
-import { seedsOf } from '../../released/compare/seeds.ts'
+import { chosenSeeds } from '../../support/seeds.ts'
 import type { Difference } from './differences.ts'
 import { differences } from './differences.ts'
 import { methodsOf } from './methods.ts'
+import { NEIGHBOUR_KEYS } from './transaction-neighbours.ts'
+import { optionsProgram } from './transaction-options.ts'
 import type { Body, Path } from './transaction-paths.ts'
 import { paths, reference } from './transaction-paths.ts'
 import type { Program, Step } from './transaction-programs.ts'
@@ -16,8 +18,8 @@ import { runSteps } from './transaction-steps.ts'
 const timeout = 600_000
 /** These seeds have a step for every method, and meet every documented difference. */
 const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186]
-const seeds = process.env.PATH_SEEDS === undefined ? SEEDS : process.env.PATH_SEEDS.split(',').flatMap(seedsOf)
-const programs = seeds.map(generate)
+const seeds = chosenSeeds ?? SEEDS
+const programs = [...chosenSeeds === undefined ? [optionsProgram] : [], ...seeds.map(generate)]
 
 /** The methods that have no step. */
 const withoutStep = {
@@ -64,11 +66,17 @@ async function runProgram (program: Program, path: Path, onSeen: (seen: Seen, in
       ofLastRun = []
       return runSteps(steps, scope, ofLastRun)
     }
-    const { outcome, isReached } = await runner.run(body).catch(error => {
+    const isSlow = steps.some(({ method, calls }) => method === 'tx.clear' && calls === THOUSANDS)
+    const { outcome, isReached } = await runner.run(body, isSlow).catch(error => {
       throw error instanceof Hang ? new Hang(`${error.message}, with function ${index}:${quote(steps)}`) : error
     })
     if (process.env.TRANSCRIPT === '1') console.log(`${path.name}, function ${index}:${quote(steps)}\n  ${outcome} ${show(ofLastRun)}`)
     if (isReached) reached.set(path, (reached.get(path) ?? 0) + 1)
+    for (const key of program.hasListener && runner.hasNeighbours === true ? [...NEIGHBOUR_KEYS, ...NEIGHBOUR_KEYS] : []) {
+      const at = events.findIndex(event => event[0] !== 'clear' && event[1] === key)
+      if (at === -1) throw new Error(`A neighbour's write of ${key} has no event`)
+      events.splice(at, 1)
+    }
     const stored = await runner.stored?.() ?? { ...await site.within('a read', site.stored()), events: byKey(events.splice(0)) }
     if (!onSeen({ outcome, steps: ofLastRun, ...stored }, index)) break
   }
@@ -111,9 +119,10 @@ test('each method of a transaction, a table and a queue has a step', { timeout }
 })
 
 for (const program of programs) {
-  test(`the program of seed ${program.seed} sees the same on every path`, { timeout }, async t => {
+  test(`the program of ${program === optionsProgram ? 'options' : `seed ${program.seed}`} sees the same on every path`, { timeout }, async t => {
     const wanted: Seen[] = []
     await runProgram(program, reference, seen => wanted.push(seen) > 0)
+    if (program === optionsProgram) t.deepEqual(wanted.map(({ outcome }) => outcome), wanted.map(() => 'committed'), 'the reference takes all options')
     for (const path of paths.filter(({ isMutatorTx }) => program.fitsMutator || !isMutatorTx)) {
       const problems: string[] = []
       await runProgram(program, path, (found, index) => {
