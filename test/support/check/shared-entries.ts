@@ -10,7 +10,7 @@ type State = ReadonlyMap<string, string | null>
 
 /**
  * A node may chain the transactions of several clients into one entry, which holds only the last value of each key.
- * See "Chains" in `spec/protocol.md`. This gives each of them an entry of its own, also one whose writes were all
+ * See "Transactions" in `spec/protocol.md`. This gives each of them an entry of its own, also one whose writes were all
  * overwritten. An entry stays whole unless a sequence of concurrent transactions, at most one for each receipt,
  * explains all their reads and exactly its changes.
  */

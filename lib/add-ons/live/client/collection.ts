@@ -1,7 +1,7 @@
 import type { CopyError } from '../../../base/page/error.ts'
 import type { Sink } from './follower.ts'
 import { Follower } from './follower.ts'
-import type { Copy } from './index.ts'
+import type { Copy } from './mirror.ts'
 import type { Watcher } from './internals.ts'
 import { internalsOf } from './internals.ts'
 import { Listeners } from './listeners.ts'

@@ -1,5 +1,5 @@
 import type { CopyError } from '../../../base/page/error.ts'
-import type { Copy } from './index.ts'
+import type { Copy } from './mirror.ts'
 import type { Watcher } from './internals.ts'
 import { internalsOf } from './internals.ts'
 import { Listeners } from './listeners.ts'
