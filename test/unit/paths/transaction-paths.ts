@@ -146,6 +146,8 @@ function results (site: Site, neighbours: readonly string[]): Runner {
       await site.within('the job', runJobs([...neighbours.slice(0, 1), 'subject', ...neighbours.slice(1)]))
       await site.within('worker.close()', worker.close())
       await site.within('the feed', Promise.all([feed.return(), following]))
+      // A worker shares its client's limit of iterators with its jobs: see docs/reference/limits.md#each-client.
+      if (['subject', 'the worker'].every(name => outcomes.get(name) === 'LEVEL_QUEUE_FULL')) outcomes.delete('the worker')
       for (const [name, outcome] of outcomes) {
         if (name !== 'subject' && outcome !== 'committed') throw new Error(`'${name}' has failed with ${outcome}`)
       }

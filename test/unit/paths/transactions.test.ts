@@ -17,7 +17,7 @@ import { runSteps } from './transaction-steps.ts'
 
 const timeout = 600_000
 /** These seeds have a step for every method, and meet every documented difference. */
-const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186]
+const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186, 342]
 const seeds = chosenSeeds ?? SEEDS
 const programs = [...chosenSeeds === undefined ? [optionsProgram] : [], ...seeds.map(generate)]
 
