@@ -93,7 +93,7 @@ for (const release of mixedReleases.filter(({ level }) => level >= 2)) {
     }
     for (const [asked, other] of [[old, current], [current, old]] as const) {
       const { stdout } = await runCommand(['status', await monitorOf(asked, [await monitorOf(other, [])])])
-      const rows = stdout.matchAll(/^([abc]) {2}.*?(?: (\d+\.\d+\.\d+) .*)?$/gm)
+      const rows = stdout.matchAll(/^([abc]) {2}.*?(?: (\d+\.\d+\.\d+(?:-[a-z]+\.\d+)?) .*)?$/gm)
       const versions = [...rows].map(([, name, shown = '-']) => [name, shown])
       t.deepEqual(versions, [['a', release.version], ['b', version], ['c', '-']], `status, from the monitor of ${asked.name}`)
     }

@@ -25,7 +25,7 @@ test('help: all commands, and each', { timeout }, async (t) => {
     for (const words of [[name, '-h'], ['help', name], ['--json', name, '--help']]) t.equal((await runCommand(words)).stdout, one.stdout)
   }
   t.deepEqual(await runCommand(['-v']), await runCommand(['--version']))
-  t.match((await runCommand(['--version'])).stdout, /^\d+\.\d+\.\d+\n$/)
+  t.match((await runCommand(['--version'])).stdout, /^\d+\.\d+\.\d+(?:-[a-z]+\.\d+)?\n$/)
 })
 
 test('wrong words and options: one line, and code 2', { timeout }, async (t) => {
