@@ -2,10 +2,12 @@
 import tape from 'tape'
 import { behindSlowCall, outage, overload, slowAmongQuick } from './harness/contention.ts'
 import { addOne, distantClient, times } from './harness/distant-client.ts'
-import { seedsOr } from '../support/seeds.ts'
+import { chosenSeeds, seedsOr } from '../support/seeds.ts'
 
 const timeout = { timeout: 600_000 }
 const seeds = seedsOr(1, 8)
+/** With this seed, the calls are made at the instant of the last answer before the outage. */
+const SAME_INSTANT = 738214569
 
 for (const place of ['node', 'client'] as const) {
   tape(`contention on a ${place}: calls that run out of time on a healthy cluster have LEVEL_CONFLICT`, timeout, async (t) => {
@@ -23,7 +25,7 @@ for (const place of ['node', 'client'] as const) {
   })
 
   tape(`contention on a ${place}: an outage is no LEVEL_CONFLICT`, timeout, async (t) => {
-    for (const seed of seeds) {
+    for (const seed of chosenSeeds ?? [...seeds, SAME_INSTANT]) {
       const { endings, share, story } = await outage(seed, place)
       t.deepEqual([endings['LEVEL_CONFLICT aborted'], (endings.ok ?? 0) < 30, share < 1.26], [undefined, true, true], story)
     }

@@ -39,9 +39,12 @@ export class Silence {
     return request
   }
 
-  /** Whether an answer is missing, and none has come since the call was made, or in the second half of its time. */
+  /**
+   * Whether an answer is missing, and none has come since the call was made, or in the second half of its time. An
+   * answer with the time of the call counts as earlier: on a coarse clock, the call may have awaited it.
+   */
   covers ({ calledAt, deadline, timeoutMs }: Call): boolean {
-    return this.#since !== Infinity && (this.#answeredAt < calledAt || this.#since < deadline - timeoutMs / 2)
+    return this.#since !== Infinity && (this.#answeredAt <= calledAt || this.#since < deadline - timeoutMs / 2)
   }
 
   /** Waits until `deadline` at most for an answer that ends the silence of this call, if a request is due by then. */

@@ -178,6 +178,13 @@ export const clientMutants: readonly Mutant[] = [
     test: contention
   },
   {
+    name: 'client chains: an answer from just before a call hides an outage',
+    file: 'lib/replicator/transactions/silence.ts',
+    find: 'this.#answeredAt <= calledAt',
+    replace: 'this.#answeredAt < calledAt',
+    test: contention
+  },
+  {
     name: 'client chains: keys are prefetched outside the transaction',
     file: 'lib/add-ons/client/read-cache.ts',
     find: 'this.#fetch(kind, [...all[kind].values()])',
