@@ -198,3 +198,20 @@ for (const name of overHttp) {
     }
   })
 }
+
+for (const name of overHttp) {
+  test(`${name}: a malformed answer fails only its dial`, { timeout }, async (t) => {
+    const { transport } = await start(t, name, await openNode(t))
+    for (const status of ['200 OK', '502 Bad Gateway']) {
+      for (const rest of ['Content-Length: 3\r\n\r\nlonger', 'Transfer-Encoding: chunked\r\n\r\nno chunk\r\n', 'no header\r\n\r\n']) {
+        const proxy = net.createServer((con) => con.on('error', () => {}).once('data', () => con.end(`HTTP/1.1 ${status}\r\n${rest}`)))
+        await once(proxy.listen(0, host), 'listening')
+        const r = Replicator(new MemoryLevel(), { peers: [{ host, port: (proxy.address() as net.AddressInfo).port }], transport, failAfter: 1 })
+        const [error] = await once(r.on('error', () => {}), 'error')
+        t.ok(error instanceof Error, `${status}, ${JSON.stringify(rest)}: ${error.message}`)
+        await r.db.close()
+        await once(proxy.close(), 'close')
+      }
+    }
+  })
+}
