@@ -3,8 +3,11 @@ import { MemoryLevel } from 'memory-level'
 import { mirror } from '../../../lib/add-ons/live/client/index.ts'
 import { live } from '../../../lib/add-ons/live/index.ts'
 import { queue } from '../../../lib/add-ons/queue/index.ts'
+import { isSmall } from '../../../lib/add-ons/queue/worker/recorded-run.ts'
 import { Transaction } from '../../../lib/replicator/transactions/transaction.ts'
 import { neighboursOf } from './transaction-neighbours.ts'
+import type { Step } from './transaction-programs.ts'
+import { THOUSANDS } from './transaction-programs.ts'
 import type { Site } from './transaction-site.ts'
 import type { Scope } from './transaction-steps.ts'
 import { codeOf } from './transaction-steps.ts'
@@ -15,13 +18,15 @@ export interface Ending {
   /** `committed`, or the code of the error. */
   readonly outcome: string
   readonly isReached: boolean
+  /** The keys of the program that other transactions have written, twice each, before the function. */
+  readonly neighbourKeys?: readonly string[]
+  /** The function was in a batch behind a job that wrote what it had read, and so it has run again. */
+  readonly hasLostToNeighbour?: boolean
 }
 
 export interface Runner {
-  /** Other transactions write the program's keys before each function. */
-  readonly hasNeighbours?: boolean
-  /** `isSlow`: on a client, the function makes thousands of round trips in sequence. */
-  run (body: Body, isSlow: boolean): Promise<Ending>
+  /** `body` runs these steps. */
+  run (body: Body, steps: readonly Step[]): Promise<Ending>
   close? (): Promise<void>
   /** Only a path that does not write to the node has it. */
   stored? (): Promise<Record<string, unknown>>
@@ -62,11 +67,12 @@ function chained (site: Site): Runner {
   const increment = async (tx: any): Promise<void> => { await tx.put('hot', String(Number(await tx.get('hot') ?? 0) + 1)) }
   let increments = 0
   return {
-    hasNeighbours: true,
-    async run (body, isSlow) {
+    async run (body, steps) {
+      // On a client, such a function makes thousands of round trips in sequence.
+      const isSlow = steps.some(({ method, calls }) => method === 'tx.clear' && calls === THOUSANDS)
       // One slow run fits into the default 10 s, but this path forces a second. See "Rules" in `docs/transactions.md`.
       const options = isSlow && place !== site.node ? { timeoutMs: 30_000 } : {}
-      const { spoil, restore } = await neighboursOf(site)
+      const { keys, spoil, restore } = await neighboursOf(site)
       let isReached = false
       let ended = 0
       let thrown: unknown
@@ -98,30 +104,43 @@ function chained (site: Site): Runner {
       const stored = Number(await site.within('a read', site.node.db.get('hot')))
       if (stored !== increments) throw new Error(`${increments} increments have made ${stored}`)
       // A failed write ends the first run all the same, with its own error.
-      return { outcome: thrown === undefined || outcome === 'committed' ? outcome : codeOf(thrown), isReached }
+      return { outcome: thrown === undefined || outcome === 'committed' ? outcome : codeOf(thrown), isReached, neighbourKeys: keys }
     }
   }
 }
 
 /**
  * The function is the results of a job, on a new worker. A worker shares no commit until it has seen small results, so
- * with `neighbours`, one job goes first. Each job writes a mark, and a feed tells which marks have one commit.
+ * with `isShared`, one job goes first. Each job writes a mark, and a feed tells which marks have one commit.
+ *
+ * That first job spoils some of the program's keys, and the job before the function restores them. The function first
+ * runs on the spoiled data, so the worker has to notice which of its reads and writes meet those of that job.
  */
-function results (site: Site, neighbours: readonly string[]): Runner {
+function results (site: Site, isShared: boolean): Runner {
   const { place, node } = site
   const work = queue(place.owner, 'work', { attempts: 1 })
   let round = 0
   return {
-    async run (body) {
+    async run (body, steps) {
       const prefix = `mark/${++round}/`
+      // The other keys let some functions share the commit. A job with a long value would not be in the batch.
+      const takes = (index: number, value = ''): boolean => (index + round) % 3 === 0 && value.length < 100
+      // Thousands of open iterators would keep a client's batch from committing while the function waits for it.
+      const neighbours = isShared && steps.every(({ calls }) => calls < THOUSANDS) ? await neighboursOf(site, takes) : undefined
       const outcomes = new Map<string, string>()
       let onEnd = (): void => {}
+      let onRestored = (): void => {}
+      const restored = new Promise<void>(resolve => { onRestored = resolve })
       let company = 0
+      let runs = 0
+      let wasSmall = false
       const end = (name: string, outcome: string): void => {
         outcomes.set(name, outcome)
+        if (name === 'before') onRestored()
         onEnd()
       }
       const runJobs = async (names: string[]): Promise<void> => {
+        for (const name of names) outcomes.delete(name)
         await place.owner.transaction((tx: any) => Promise.all(names.map(name => work.add(name, { tx }))))
         while (!names.every(name => outcomes.has(name))) await new Promise<void>(resolve => { onEnd = resolve })
       }
@@ -136,14 +155,29 @@ function results (site: Site, neighbours: readonly string[]): Runner {
       })()
       const worker = work.work(({ payload: name }) => async (tx: any) => {
         tx.put(prefix + name, '')
-        if (name === 'subject') await body(place.scope(tx))
+        if (name === 'first') await neighbours?.spoil(tx)
+        if (name === 'before') await neighbours?.restore(tx)
+        if (name !== 'subject') return
+        const isSpoiled = ++runs === 1 && neighbours !== undefined
+        await body(place.scope(tx))
+        if (!isSpoiled) return
+        // A run that is not small commits apart from the batch, and must not overtake it. Calls that nobody awaits count too.
+        await tx.finish()
+        await site.sleep(0)
+        wasSmall = isSmall(Transaction.viewOf(tx))
+        if (!wasSmall) await restored
       }, {
         concurrency: 3,
         closeTimeoutMs: Infinity,
         onError (error, job) { end(job?.payload ?? 'the worker', codeOf(error)) }
       })
-      if (neighbours.length > 0) await site.within('the first job', runJobs(['first']))
-      await site.within('the job', runJobs([...neighbours.slice(0, 1), 'subject', ...neighbours.slice(1)]))
+      if (isShared) await site.within('the first job', runJobs(['first']))
+      await site.within('the job', runJobs(isShared ? ['before', 'subject', 'after'] : ['subject']))
+      const hasLostToNeighbour = wasSmall && runs > 1
+      // A function that throws fails its job at once, and the spoiled data may be the cause. So it gets another job.
+      if (neighbours !== undefined && runs === 1 && outcomes.get('subject') !== 'committed') {
+        await site.within('the second job', runJobs(['subject', 'after']))
+      }
       await site.within('worker.close()', worker.close())
       await site.within('the feed', Promise.all([feed.return(), following]))
       // A worker shares its client's limit of iterators with its jobs: see docs/reference/limits.md#each-client.
@@ -151,7 +185,8 @@ function results (site: Site, neighbours: readonly string[]): Runner {
       for (const [name, outcome] of outcomes) {
         if (name !== 'subject' && outcome !== 'committed') throw new Error(`'${name}' has failed with ${outcome}`)
       }
-      return { outcome: outcomes.get('subject') as string, isReached: neighbours.length > 0 ? company > 1 : company === 1 }
+      const isReached = isShared ? company > 1 : company === 1
+      return { outcome: outcomes.get('subject') as string, isReached, neighbourKeys: neighbours?.keys ?? [], hasLostToNeighbour }
     }
   }
 }
@@ -241,8 +276,8 @@ export const reference: Path = { name: 'transaction on a node', hasClient: false
 export const paths: readonly Path[] = [
   { name: 'transaction on a client', hasClient: true, isMutatorTx: false, open: lone },
   ...onBoth('chain', chained),
-  ...onBoth('lone results', site => results(site, [])),
-  ...onBoth('shared results', site => results(site, ['before', 'after'])),
+  ...onBoth('lone results', site => results(site, false)),
+  ...onBoth('shared results', site => results(site, true)),
   { name: 'server.tx of a mutator', hasClient: false, isMutatorTx: false, open: site => mutator(site, false) },
   ...onBoth('mutator', site => mutator(site, true), true),
   { name: 'mutator in a page', hasClient: false, isMutatorTx: true, open: page }

@@ -6,7 +6,6 @@ import { chosenSeeds } from '../../support/seeds.ts'
 import type { Difference } from './differences.ts'
 import { differences } from './differences.ts'
 import { methodsOf } from './methods.ts'
-import { NEIGHBOUR_KEYS } from './transaction-neighbours.ts'
 import { optionsProgram } from './transaction-options.ts'
 import type { Body, Path } from './transaction-paths.ts'
 import { paths, reference } from './transaction-paths.ts'
@@ -36,6 +35,7 @@ const withoutStep = {
 type Seen = Record<string, any>
 
 const reached = new Map<Path, number>()
+const contested = new Set<string>()
 const occurred = new Set<Difference>()
 
 /** A node's store holds bytes, and a client takes strings too. */
@@ -66,13 +66,13 @@ async function runProgram (program: Program, path: Path, onSeen: (seen: Seen, in
       ofLastRun = []
       return runSteps(steps, scope, ofLastRun)
     }
-    const isSlow = steps.some(({ method, calls }) => method === 'tx.clear' && calls === THOUSANDS)
-    const { outcome, isReached } = await runner.run(body, isSlow).catch(error => {
+    const { outcome, isReached, neighbourKeys = [], hasLostToNeighbour } = await runner.run(body, steps).catch(error => {
       throw error instanceof Hang ? new Hang(`${error.message}, with function ${index}:${quote(steps)}`) : error
     })
     if (process.env.TRANSCRIPT === '1') console.log(`${path.name}, function ${index}:${quote(steps)}\n  ${outcome} ${show(ofLastRun)}`)
     if (isReached) reached.set(path, (reached.get(path) ?? 0) + 1)
-    for (const key of program.hasListener && runner.hasNeighbours === true ? [...NEIGHBOUR_KEYS, ...NEIGHBOUR_KEYS] : []) {
+    if (hasLostToNeighbour === true) contested.add(path.name)
+    for (const key of program.hasListener ? [...neighbourKeys, ...neighbourKeys] : []) {
       const at = events.findIndex(event => event[0] !== 'clear' && event[1] === key)
       if (at === -1) throw new Error(`A neighbour's write of ${key} has no event`)
       events.splice(at, 1)
@@ -152,5 +152,9 @@ if (SEEDS.every(seed => seeds.includes(seed))) {
   test('each documented difference has occurred', { timeout }, async t => {
     const own = differences.filter(entry => paths.some(({ name }) => entry.paths.includes(name)))
     for (const entry of own) t.ok(occurred.has(entry), entry.why)
+  })
+
+  test('a job of a shared batch has made a function run again', { timeout }, async t => {
+    t.deepEqual([...contested].sort(), ['shared results on a client', 'shared results on a node'])
   })
 }
