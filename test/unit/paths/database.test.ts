@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import { chosenSeeds, seedRange } from '../../support/seeds.ts'
-import { effectsOf } from './database-options.ts'
+import { effectsOf, keysAroundClose } from './database-options.ts'
 import type { Contents, Opened } from './database-paths.ts'
 import { contentsOf, paths, peerContents, reference, settled } from './database-paths.ts'
 import type { Turn } from './database-programs.ts'
@@ -11,7 +11,7 @@ import type { Outcome } from './database-runner.ts'
 import { Runner } from './database-runner.ts'
 import type { Difference } from './differences.ts'
 import { differences } from './differences.ts'
-import { addedCases, levelCases } from './option-cases.ts'
+import { addedCases, ephemeralCases, hasOption, levelCases, usedWriteOptions } from './option-cases.ts'
 
 const timeout = 3_600_000
 const SEEDS = seedRange(1, 6)
@@ -93,6 +93,28 @@ for (const hasAdded of isWhole ? [false, true] : []) {
       const own = cases.filter(({ method, option }) => !lacking.some(each => [method, option].includes(each.method)))
       const seen = await effectsOf(await open(1000), own, hasAdded)
       for (const [i, each] of own.entries()) t.deepEqual(seen[i], expected[cases.indexOf(each)], `${path}: ${each.code(each.option)}`)
+    }
+  })
+}
+
+if (isWhole) {
+  test('an ephemeral key goes with its owner on every path that has owners', { timeout }, async (t) => {
+    const [owned, plain] = ['owned', 'plain'].map(prefix => ephemeralCases(prefix).map((_, i) => prefix + i)) as [string[], string[]]
+    for (const [path, open] of Object.entries(paths)) {
+      // With three members, the peer can go on without the owner.
+      if (path !== 'page') t.deepEqual(await keysAroundClose(await open(3)), [[...owned, ...plain], plain], `${path}: ephemeral keys`)
+    }
+  })
+
+  test('each write option has a case for each call that uses it', { timeout }, async (t) => {
+    const cases = [...levelCases, ...addedCases, ...ephemeralCases('')]
+    const forms = [
+      ['put', /^put\(/], ['put', /^batch\(\[.*"put"/], ['del', /^del\(/], ['del', /^batch\(\[.*"del"/],
+      ['clear', /^clear\(/], ['write', /\.write\(\{/]
+    ] as const
+    for (const [call, form] of forms) {
+      const own = cases.filter(({ code }) => form.test(code('')))
+      t.deepEqual(usedWriteOptions(call).filter(name => !own.some(({ option }) => hasOption(option, name))), [], `the options of ${form}`)
     }
   })
 }

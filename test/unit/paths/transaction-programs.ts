@@ -27,6 +27,8 @@ export interface Program {
   readonly fitsMutator: boolean
   /** A listener changes how a client writes, so some programs have none. */
   readonly hasListener: boolean
+  /** Its last committed function puts keys with and without `ephemeral`. */
+  readonly hasEphemeralKeys?: boolean
   readonly functions: ReadonlyArray<readonly Step[]>
 }
 

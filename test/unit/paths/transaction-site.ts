@@ -12,6 +12,7 @@ import { hours, withoutKey } from './transaction-steps.ts'
 const HANG_MS = 120_000
 
 const schema = z.object({ id: z.number(), owner: z.string().min(1), rank: z.number(), email: z.string().optional() })
+const newerSchema = schema.extend({ tag: z.string().default('none') })
 const indexes = { byOwner: ['owner', 'rank'], byEmail: { fields: ['email'], unique: true } }
 
 export class Hang extends Error {}
@@ -23,6 +24,8 @@ export class Place {
   readonly owner: any
   readonly data: any
   readonly rows: any
+  readonly newerRows: any
+  readonly notes: any
   readonly jobs: any
 
   constructor (db: any, owner: any) {
@@ -30,18 +33,20 @@ export class Place {
     this.owner = owner
     this.data = db.sublevel('data')
     this.rows = table(owner, 'rows', { schema, key: ['id'], indexes } as any)
+    this.newerRows = table(owner, 'rows', { schema: newerSchema, key: ['id'], indexes } as any)
+    this.notes = table(owner, 'notes', { schema } as any)
     this.jobs = queue(owner, 'jobs')
   }
 
   scope (tx: any): Scope {
-    const { db, data, rows, jobs } = this
+    const { db, data, rows, newerRows, notes, jobs } = this
     const reject = (reason: string): never => { throw new Error(reason) }
-    return { tx, data: { db: data }, root: {}, opening: () => ({ db: db.sublevel('data') }), rows, jobs, reject }
+    return { tx, data: { db: data }, root: {}, opening: () => ({ db: db.sublevel('data') }), rows, newerRows, notes, jobs, reject }
   }
 
   /** Whether programs write this key. Those of queues have times and random parts, so they do not count. */
   isCompared (key: string): boolean {
-    return /^(k|!data!|!rows[!.])/.test(key)
+    return /^(k|!data!|!(rows|notes)[!.])/.test(key)
   }
 }
 
@@ -101,6 +106,16 @@ export class Site {
       ttls: ttls.map(hours),
       queue: { waiting, dead, schedules, isPaused }
     }
+  }
+
+  /** Ends the owner of ephemeral keys, which is the client or this run of the node. Resolves with the keys before and after. */
+  async keysAroundEnd (range: object): Promise<string[][]> {
+    const machine = this.cluster.machine('a')
+    const read = (): Promise<string[]> => this.within('a read', machine.db.keys(range).all() as Promise<string[]>)
+    const before = await read()
+    await this.within('close() of the owner', this.place.db.close())
+    if (this.place === this.node) await this.within('db.open()', machine.db.open().then(() => machine.replicator.ready()))
+    return [before, await read()]
   }
 
   async close (): Promise<void> {

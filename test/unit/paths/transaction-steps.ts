@@ -11,6 +11,10 @@ export interface Scope {
   /** Names that sublevel by a new object, which is still opening. */
   readonly opening: () => object
   readonly rows: any
+  /** The same table, with a schema that has gained a default. */
+  readonly newerRows: any
+  /** A table without key fields. */
+  readonly notes: any
   readonly jobs: any
   readonly reject: (reason: string) => never
 }

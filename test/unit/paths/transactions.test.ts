@@ -1,4 +1,5 @@
 /** Sends the same seeded programs down every path of a transaction, and compares what they see with a lone one on a node. */
+import { deepStrictEqual } from 'node:assert'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import { transactionOf } from '../../../lib/add-ons/live/transaction.ts'
@@ -6,7 +7,8 @@ import { chosenSeeds } from '../../support/seeds.ts'
 import type { Difference } from './differences.ts'
 import { differences } from './differences.ts'
 import { methodsOf } from './methods.ts'
-import { optionsProgram } from './transaction-options.ts'
+import { hasOption } from './option-cases.ts'
+import { declaredOptions, EPHEMERAL_RANGE, mutatorOptionsProgram, optionsProgram, unabortedProgram } from './transaction-options.ts'
 import type { Body, Path } from './transaction-paths.ts'
 import { paths, reference } from './transaction-paths.ts'
 import type { Program, Step } from './transaction-programs.ts'
@@ -18,7 +20,11 @@ const timeout = 600_000
 /** These seeds have a step for every method, and meet every documented difference. */
 const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186, 342]
 const seeds = chosenSeeds ?? SEEDS
-const programs = [...chosenSeeds === undefined ? [optionsProgram] : [], ...seeds.map(generate)]
+const fixedPrograms = chosenSeeds === undefined ? [optionsProgram, mutatorOptionsProgram] : []
+const programs = [...fixedPrograms, ...seeds.map(generate)]
+
+/** The keys that the program of options puts with and without `ephemeral`. */
+const [OWNED, PLAIN] = [['owned0', 'owned1', 'owned2'], ['plain0', 'plain1', 'plain2']]
 
 /** The methods that have no step. */
 const withoutStep = {
@@ -47,11 +53,16 @@ const quote = (steps: readonly Step[]): string =>
 /** Concurrent calls on different keys may emit their events in any order. */
 const byKey = (events: any[][]): unknown => events.sort(([, a = ''], [, b = '']) => Number(a > b) - Number(a < b))
 
-/** Calls `onSeen` after each function, and ends the program if that returns false. */
+/** Calls `onSeen` after each function, and ends the program if that returns false. Throws if ephemeral keys outlast their owner. */
 async function runProgram (program: Program, path: Path, onSeen: (seen: Seen, index: number) => boolean): Promise<void> {
   const site = await Site.start(program.seed, path.hasClient)
   const runner = await path.open(site)
   const { place } = site
+  const end = async (hasEphemeralKeys = false): Promise<void> => {
+    await runner.close?.()
+    if (hasEphemeralKeys) deepStrictEqual(await site.keysAroundEnd(EPHEMERAL_RANGE), [[...OWNED, ...PLAIN], PLAIN], 'ephemeral keys go with their owner')
+    await site.close()
+  }
   const events: any[][] = []
   if (program.hasListener) {
     place.db.on('write', (operations: any[]) => {
@@ -78,10 +89,9 @@ async function runProgram (program: Program, path: Path, onSeen: (seen: Seen, in
       events.splice(at, 1)
     }
     const stored = await runner.stored?.() ?? { ...await site.within('a read', site.stored()), events: byKey(events.splice(0)) }
-    if (!onSeen({ outcome, steps: ofLastRun, ...stored }, index)) break
+    if (!onSeen({ outcome, steps: ofLastRun, ...stored }, index)) return await end()
   }
-  await runner.close?.()
-  await site.close()
+  await end(program.hasEphemeralKeys)
 }
 
 /** Where two values first differ. */
@@ -118,14 +128,24 @@ test('each method of a transaction, a table and a queue has a step', { timeout }
   await site.close()
 })
 
+test('each declared option of a write and of a table has a case', { timeout }, async t => {
+  const calls = optionsProgram.functions.flat().map(({ code }) => code.replaceAll(/\b(rows|newerRows|notes)\./g, 'table.'))
+  for (const [method, names] of Object.entries(declaredOptions)) {
+    const own = calls.filter(call => call.includes(`${method}(`)).map(call => call.slice(call.indexOf(`${method}(`)))
+    t.deepEqual(names.filter(name => !own.some(call => hasOption(call, name))), [], `the options of ${method}`)
+  }
+})
+
 for (const program of programs) {
-  test(`the program of ${program === optionsProgram ? 'options' : `seed ${program.seed}`} sees the same on every path`, { timeout }, async t => {
+  const fixed = fixedPrograms.find(each => each === program)
+  test(`the program of ${fixed?.name ?? `seed ${program.seed}`} sees the same on every path`, { timeout }, async t => {
     const wanted: Seen[] = []
     await runProgram(program, reference, seen => wanted.push(seen) > 0)
-    if (program === optionsProgram) t.deepEqual(wanted.map(({ outcome }) => outcome), wanted.map(() => 'committed'), 'the reference takes all options')
-    for (const path of paths.filter(({ isMutatorTx }) => program.fitsMutator || !isMutatorTx)) {
+    if (fixed !== undefined) t.deepEqual(wanted.map(({ outcome }) => outcome), fixed.outcomes, 'the reference takes all options')
+    for (const path of paths.filter(({ isMutatorTx }) => isMutatorTx ? program.fitsMutator : program !== mutatorOptionsProgram)) {
       const problems: string[] = []
-      await runProgram(program, path, (found, index) => {
+      const own = program === optionsProgram && path.name === 'server.tx of a mutator' ? unabortedProgram : program
+      await runProgram(own, path, (found, index) => {
         const [steps, expected] = [program.functions[index] as Step[], wanted[index] as Seen]
         const problem = unexplained(path, steps, expected, found)
         if (problem !== undefined) problems.push(`${problem}, in function ${index}:${quote(steps)}`)
