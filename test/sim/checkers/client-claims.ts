@@ -3,7 +3,8 @@ import { HIDDEN } from '../../../lib/store/keys.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { SimProcess } from '../../../lib/tools/sim/process.ts'
 import type { Change, LogEntry, Operation, Outcome } from '../../support/check/history.ts'
-import { inRange } from '../../support/check/history.ts'
+import { describe, inRange, isWrite } from '../../support/check/history.ts'
+import { deletionSignature, identify } from '../../support/check/identify.ts'
 import { checkSerializability } from '../../support/check/serializability.ts'
 import { splitSharedEntries } from '../../support/check/shared-entries.ts'
 
@@ -62,9 +63,16 @@ function judgeRegisters (history: readonly Operation[], log: readonly LogEntry[]
     changes: changes.filter(({ key }) => REGISTERS.includes(key)),
     clients: new Set(changes.flatMap(({ key }) => RECEIPT.exec(key)?.[1] ?? [])).size
   })).filter(({ changes }) => changes.length > 0)
-  const verdict = checkSerializability(history, { log: splitSharedEntries(history, entries, REGISTERS) })
-  if (verdict.verdict === 'ok') return []
+  const split = splitSharedEntries(history, entries, REGISTERS)
+  const verdict = checkSerializability(history, { log: split })
+  if (verdict.verdict === 'ok') return lostWrites(history, split).map(lost => `lost-write: The log lacks ${describe(lost)}`)
   return verdict.verdict === 'undecided' ? [verdict.message] : verdict.problems.map(({ rule, message }) => `${rule}: ${message}`)
+}
+
+/** The check of the order passes over a write that has no entry, unless that write only deletes. */
+function lostWrites (history: readonly Operation[], log: readonly LogEntry[]): Operation[] {
+  const { indexesOf } = identify(history, log)
+  return history.filter(each => isWrite(each) && each.outcome === 'ok' && deletionSignature(each) === null && !indexesOf.has(each.id))
 }
 
 function judgePuts (puts: Claims['puts'], ordered: readonly Change[]): string[] {
