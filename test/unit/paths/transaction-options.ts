@@ -48,6 +48,8 @@ const refused = [ABORTED, 'timeoutMs: 1000', 'idempotencyKey: "key"']
 
 const functions = [
   [fill, putRows],
+  // This one is small enough for a shared batch, where it reads what its neighbour writes.
+  ['tx.getMany(["k0", "k1", "k2", "k3"], data)'],
   [...keyCalls(false), ...iteratorCases((method, options) => `tx.${method}({ ...data, ${options} })`).map(({ code, option }) => code(option))],
   [...keyCalls(true), ...conditionalCalls].flatMap(call => conditionalCalls.includes(call) ? [call, look] : [fill, call, look]),
   [

@@ -152,8 +152,8 @@ for (const program of programs) {
         // After another outcome, the data differ, and so would all that follows.
         return problem === undefined && found.outcome === expected.outcome
       }).catch(error => problems.push(error instanceof Hang ? error.message : inspect(error)))
-      for (const line of problems.flatMap(problem => problem.split('\n'))) t.comment(line)
       t.equal(problems.length, 0, path.name)
+      for (const line of problems.flatMap(problem => problem.split('\n'))) t.comment(line)
     }
   })
 }
