@@ -10,6 +10,14 @@ const rights = 'lib/add-ons/serve/rights.ts'
 /** What breaks the promises to a client without a copy, or lets one exceed its rights. */
 export const clientMutants: readonly Mutant[] = [
   {
+    name: 'client: a write with an idempotency key resolves, and is never sent',
+    file: 'lib/add-ons/client/pipeline.ts',
+    find: 'const { length } = this.#queue',
+    replace: "if (idempotencyKey !== '') return Promise.resolve()\n    const { length } = this.#queue",
+    test,
+    failure: 'lost-write'
+  },
+  {
     name: 'client: a write is accepted whatever its receipt says',
     file: 'lib/add-ons/serve/receipts.ts',
     find: 'decode(receipt, stored).number >= ticket.number',

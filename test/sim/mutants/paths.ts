@@ -1,6 +1,7 @@
 import type { Mutant } from './index.ts'
 
 const test = 'test/unit/paths/database.test.ts'
+const transactions = 'test/unit/paths/transactions.test.ts'
 
 /** Bugs in one path of a call, which the comparison of paths has to find. */
 export const pathMutants: readonly Mutant[] = [
@@ -24,5 +25,37 @@ export const pathMutants: readonly Mutant[] = [
     }],
     test,
     failure: 'observer: clear({ limit: 1, reverse: true })'
+  },
+  {
+    name: 'paths: a batch takes a run that has read what an earlier one writes',
+    file: 'lib/add-ons/queue/worker/recorded-run.ts',
+    find: '[...run.#reads.keys.values()].some(isWritten)',
+    replace: 'false',
+    test: transactions,
+    failure: 'shared results'
+  },
+  {
+    name: 'paths: write() of a chained batch ignores ephemeral',
+    file: 'lib/database/replica-chained-batch.ts',
+    find: 'lastingOf(options.ttlMs, options.ephemeral)',
+    replace: 'lastingOf(options.ttlMs, undefined)',
+    test,
+    failure: 'ephemeral keys'
+  },
+  {
+    name: 'paths: seek() of a client ignores its keyEncoding',
+    file: 'lib/add-ons/client/iterator.ts',
+    find: '  _seek (target: Data): void {',
+    replace: '  seek (target: Data): void { super.seek(target) }\n\n  _seek (target: Data): void {',
+    test,
+    failure: 'client: (it => (it.seek('
+  },
+  {
+    name: 'paths: get() of a table on a client ignores defaults',
+    file: 'lib/add-ons/table/table.ts',
+    find: 'tx.get<string, Row>(stored, { db })))\n    if (defaults)',
+    replace: 'tx.get<string, Row>(stored, { db })))\n    if (defaults && !this.#storage.handle.isClient)',
+    test: transactions,
+    failure: 'on a client'
   }
 ]
