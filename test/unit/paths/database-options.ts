@@ -28,7 +28,7 @@ async function reopen (db: any, open: (seen: unknown[]) => Promise<void>): Promi
 /** The keys that the peer has after puts with and without `ephemeral`, and again when the database has closed. */
 export async function keysAroundClose (opened: Opened): Promise<string[][]> {
   const { db } = opened
-  // The peer of an eventual node keeps them for `leaseMs`: see "Data that a site owns" in docs/reference/exchange.md.
+  // The peer of an eventual node keeps them for `leaseMs`: see "What else travels" in docs/reference/exchange.md.
   const lagMs = opened.owner.exchange == null ? 0 : 61_000
   const keysOnPeer = async (pauseMs: number): Promise<string[]> => (await opened.readPeer(pauseMs)).map(([key]) => Buffer.from(key, 'hex').toString())
   const calls = [...ephemeralCases('owned').map(({ code, option }) => code(option)), ...ephemeralCases('plain').map(({ code }) => code(''))]
