@@ -22,6 +22,12 @@ function failsWith (errors: RegExp, reference: Outcome, seen: Outcome): boolean 
     seen.results.some(result => errors.test(result))
 }
 
+/** Whether a function has committed, although the thousands of large values of its only step are too many for the reference. */
+function commitsBeyondLimit ({ steps }: any, reference: any, seen: any): boolean {
+  return reference.outcome === 'LEVEL_TOO_LARGE' && seen.outcome === 'committed' &&
+    steps.length === 1 && steps[0].calls * 9000 > 16 * 2 ** 20 && steps[0].code.includes('.repeat(9000)')
+}
+
 export const differences: Difference[] = [
   // The calls of a database.
   {
@@ -75,6 +81,27 @@ export const differences: Difference[] = [
         ? seen.outcome === 'LEVEL_QUEUE_FULL'
         : seen.steps[index]?.every((result: any, i: number) =>
           result?.error === 'LEVEL_QUEUE_FULL' || isDeepStrictEqual(result, reference.steps[index][i])))
+  },
+  {
+    paths: ['transaction on a client', 'chain on a client', 'lone results on a client', 'shared results on a client', 'mutator on a client'],
+    method: 'tx.put',
+    why: 'A client sends only the last write of each key, so the node does not count the others for its limit.',
+    page: 'docs/reference/client.md#what-differs-from-a-node',
+    applies: commitsBeyondLimit
+  },
+  {
+    paths: ['server.tx of a mutator'],
+    method: 'table.putMany',
+    why: 'A live server takes an aborted call for an error that may pass, and lets the page try again.',
+    page: 'docs/reference/live.md#mutatorretryms',
+    applies: ({ method }, reference, seen) => method === 'outcome' && reference.outcome === 'LEVEL_ABORTED' && seen.outcome === 'RETRIED'
+  },
+  {
+    paths: ['mutator in a page'],
+    method: 'mutator.put',
+    why: 'A page does not know the limit of the server.',
+    page: 'docs/reference/live.md#what-differs-in-the-page',
+    applies: commitsBeyondLimit
   },
   {
     paths: ['mutator in a page'],

@@ -110,11 +110,6 @@ function programOf (name: string, fitsMutator: boolean, committed: string[][], a
 }
 
 export const optionsProgram = { ...programOf('options', false, functions, abortedFunctions), hasEphemeralKeys: true }
-/**
- * A live server takes LEVEL_ABORTED from a mutator's own signal for a transient error of the database, and answers 503.
- * No page documents that, so it has no entry in `differences.ts`. Until it is settled, `server.tx` runs this program.
- */
-export const unabortedProgram = { ...optionsProgram, functions: optionsProgram.functions.slice(0, functions.length) }
 export const mutatorOptionsProgram = programOf("a mutator's options", true, mutatorFunctions)
 
 /** The options that the library declares for the methods that take a `tx`. A reader returns each option that it knows. */

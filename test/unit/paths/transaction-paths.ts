@@ -207,6 +207,7 @@ async function mutator (site: Site, isOwnTx: boolean): Promise<Runner> {
     const body = JSON.stringify({ user: 'ann', device, mutations })
     const request = new Request(URL, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
     const response = await streams.response(request, { user: 'ann', db: place.data, mutators })
+    if (response.status === 503) return { isRetried: true }
     if (response.body === null || !response.ok) throw new Error(`The push has got ${response.status}`, { cause: failure })
     const reader = response.body.getReader()
     const { value } = await reader.read()
@@ -222,7 +223,8 @@ async function mutator (site: Site, isOwnTx: boolean): Promise<Runner> {
         isReached = server !== undefined
         return body(isOwnTx ? ownScope(site, tx) : place.scope(server.tx))
       }
-      const { rejected } = await site.within('the push', push(device, [{ n: ++n, id: `m${n}`, name: 'run' }], { run }))
+      const { rejected, isRetried } = await site.within('the push', push(device, [{ n: ++n, id: `m${n}`, name: 'run' }], { run }))
+      if (isRetried === true) return { outcome: 'RETRIED', isReached }
       const outcomes: Record<string, string> = { no: 'REJECTED', 'condition failed': 'LEVEL_CONDITION_FAILED', failed: codeOf(failure) }
       const reason = rejected[0]?.[1]
       return { outcome: reason === undefined ? 'committed' : outcomes[reason] ?? reason, isReached }

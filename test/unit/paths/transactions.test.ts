@@ -8,7 +8,7 @@ import type { Difference } from './differences.ts'
 import { differences } from './differences.ts'
 import { methodsOf } from './methods.ts'
 import { hasOption } from './option-cases.ts'
-import { declaredOptions, EPHEMERAL_RANGE, mutatorOptionsProgram, optionsProgram, unabortedProgram } from './transaction-options.ts'
+import { declaredOptions, EPHEMERAL_RANGE, mutatorOptionsProgram, optionsProgram } from './transaction-options.ts'
 import type { Body, Path } from './transaction-paths.ts'
 import { paths, reference } from './transaction-paths.ts'
 import type { Program, Step } from './transaction-programs.ts'
@@ -18,7 +18,7 @@ import { runSteps } from './transaction-steps.ts'
 
 const timeout = 600_000
 /** These seeds have a step for every method, and meet every documented difference. */
-const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186, 342]
+const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186, 342, 1020]
 const seeds = chosenSeeds ?? SEEDS
 const fixedPrograms = chosenSeeds === undefined ? [optionsProgram, mutatorOptionsProgram] : []
 const programs = [...fixedPrograms, ...seeds.map(generate)]
@@ -144,13 +144,12 @@ for (const program of programs) {
     if (fixed !== undefined) t.deepEqual(wanted.map(({ outcome }) => outcome), fixed.outcomes, 'the reference takes all options')
     for (const path of paths.filter(({ isMutatorTx }) => isMutatorTx ? program.fitsMutator : program !== mutatorOptionsProgram)) {
       const problems: string[] = []
-      const own = program === optionsProgram && path.name === 'server.tx of a mutator' ? unabortedProgram : program
-      await runProgram(own, path, (found, index) => {
+      await runProgram(program, path, (found, index) => {
         const [steps, expected] = [program.functions[index] as Step[], wanted[index] as Seen]
         const problem = unexplained(path, steps, expected, found)
         if (problem !== undefined) problems.push(`${problem}, in function ${index}:${quote(steps)}`)
-        // After another outcome, the data differ, and so would all that follows.
-        return problem === undefined && found.outcome === expected.outcome
+        // After another outcome, the data differ, and so would all that follows. A retried function has written nothing.
+        return problem === undefined && [expected.outcome, 'RETRIED'].includes(found.outcome)
       }).catch(error => problems.push(error instanceof Hang ? error.message : inspect(error)))
       t.equal(problems.length, 0, path.name)
       for (const line of problems.flatMap(problem => problem.split('\n'))) t.comment(line)
