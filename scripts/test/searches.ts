@@ -117,6 +117,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/lock/two-members': ['the dead holder is removed'],
   'unit/add-ons/queue/repeats': ['each call agrees with a model of the deaths of', 'after two kills, jobs with an attempt to spare'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],
+  'unit/add-ons/table/inner-arrays': ['elements with ids keep their unknown fields'],
   'unit/add-ons/table/shared-edits': ALL,
   'unit/add-ons/table/strict-schemas': ALL,
   'unit/base/wait': ['positions wake exactly the waits that are due'],

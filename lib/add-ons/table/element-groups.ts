@@ -1,6 +1,7 @@
 /** Tells by their values which elements of an array a schema can have made of which. It never calls the schema. */
 import type { ValuePath } from './json.ts'
-import { fieldNameOf, isPlain, leavesOf } from './json.ts'
+import { fieldNameOf, isPlain, leavesOf, valuesByName } from './json.ts'
+import type { Row } from './keys.ts'
 import { isObject } from './keys.ts'
 
 /** The schema has made the `outputs` of the `inputs`, and nothing shows which of which. Both are array positions. */
@@ -25,7 +26,9 @@ export function groupElements (
   const all = { inputs: [...input.keys()], outputs: [...output.keys()] }
   if (isStrippedFrom(input, output)) return inOrder(all)
   const exact = { inputs: fieldsOf(input, path, stamps), outputs: fieldsOf(output, path, stamps) }
-  const loose = { inputs: exact.inputs.map(folded), outputs: exact.outputs.map(folded) }
+  const defaults = new Set(innerDefaults(input, output, path, 0))
+  const loosened = (fields: Fields): Fields => folded([...fields].filter(([name]) => !defaults.has(name)))
+  const loose = { inputs: exact.inputs.map(loosened), outputs: exact.outputs.map(loosened) }
   return divide(all, [loose, loose, { ...loose, inputs: renamed(loose) }], exact)
 }
 
@@ -36,6 +39,21 @@ function isStrippedFrom (input: unknown, output: unknown): boolean {
   }
   if (!isPlain(input) || !isPlain(output)) return input === output
   return Object.keys(output).every(name => isStrippedFrom(input[name], output[name]))
+}
+
+/**
+ * The fields of objects within the elements that may have got a default: an input lacks them, and no output does.
+ * `evidenceOf()` cannot tell those by counting, because an element can have several such objects, or none.
+ */
+function * innerDefaults (inputs: unknown[], outputs: unknown[], path: ValuePath, depth: number): Generator<string> {
+  const [from, to] = [inputs, outputs].map(values => values.flat(Infinity).filter(isPlain)) as [Row[], Row[]]
+  const had = valuesByName(from)
+  for (const [name, values] of valuesByName(to)) {
+    const given = had.get(name)?.filter(value => value !== undefined) ?? []
+    if (depth > 0 && given.length < from.length && values.length === to.length && !values.includes(undefined)) {
+      for (const [field] of leavesOf(values, fieldNameOf([...path, name]), [])) yield field
+    } else yield * innerDefaults(given, values, [...path, name], depth + 1)
+  }
 }
 
 export function fieldsOf (array: unknown[], path: ValuePath, stamps: readonly string[]): Fields[] {
@@ -56,8 +74,8 @@ export const inOrder = ({ inputs, outputs }: Group): Group[] =>
 
 const sidesOf = ({ inputs, outputs }: Group, all: Sides): Sides =>
   ({ inputs: inputs.map(i => all.inputs[i] as Fields), outputs: outputs.map(i => all.outputs[i] as Fields) })
-const folded = (fields: Fields): Fields =>
-  new Map([...fields].map(([name, text]) => [name, text.replace(/\s|\\[nrt]/g, '').toLowerCase()]))
+const folded = (fields: Array<[string, string]>): Fields =>
+  new Map(fields.map(([name, text]) => [name, text.replace(/\s|\\[nrt]/g, '').toLowerCase()]))
 
 /** Gives a stripped field of the `inputs` the name under which one of its texts has come out. */
 function renamed ({ inputs, outputs }: Sides): Fields[] {

@@ -73,6 +73,15 @@ export function valueAt (value: unknown, path: ValuePath): unknown {
   return path.reduce((outer, step) => (outer as Row | undefined)?.[step], value)
 }
 
+/** For each field of these objects, the values of those that have it. */
+export function valuesByName (objects: unknown[]): Map<string, unknown[]> {
+  const values = new Map<string, unknown[]>()
+  for (const [name, value] of objects.filter(isObject).flatMap(Object.entries)) {
+    if (values.get(name)?.push(value) === undefined) values.set(name, [value])
+  }
+  return values
+}
+
 /** The JSON of the values at `path`, in any element of its arrays: the caller may have moved an element. */
 export function textsAt (value: unknown, [step, ...rest]: ValuePath): string[] {
   if (step === undefined) return value === undefined ? [] : [JSON.stringify(value)]

@@ -5,7 +5,7 @@ import type { ElementPairs, Place, Validate } from './element-pairs.ts'
 import { placeWithin, ROOT } from './element-pairs.ts'
 import { invalidRow } from './errors.ts'
 import type { ValuePath } from './json.ts'
-import { asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt } from './json.ts'
+import { asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt, valuesByName } from './json.ts'
 import type { Row } from './keys.ts'
 import { isObject } from './keys.ts'
 import { remember } from './strict/differences.ts'
@@ -162,12 +162,4 @@ function lostPaths (
   }
   if (hasLostFields(input, output)) compare([input], [output], '', [], 0)
   return lost
-}
-
-function valuesByName (objects: unknown[]): Map<string, unknown[]> {
-  const values = new Map<string, unknown[]>()
-  for (const [name, value] of objects.filter(isObject).flatMap(Object.entries)) {
-    if (values.get(name)?.push(value) === undefined) values.set(name, [value])
-  }
-  return values
 }

@@ -21,5 +21,12 @@ export const tableMutants: readonly Mutant[] = [
     replace: ') throw error\n        return',
     ...bulk,
     file: 'lib/add-ons/table/reader.ts'
+  },
+  {
+    name: 'tables: an inner default counts as evidence',
+    file: 'lib/add-ons/table/element-groups.ts',
+    find: '!defaults.has(name)',
+    replace: 'true',
+    test: 'test/unit/add-ons/table/inner-arrays.test.ts'
   }
 ]

@@ -1,0 +1,81 @@
+/**
+ * Seeded reads and updates of boxes that hold items, which have a default. Each box and item has an id, so the right
+ * result needs no pairing: it is the given list, arranged as the schema does it, and with each default set.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import { z } from 'zod'
+import { Replicator } from '../../../../index.ts'
+import { table } from '../../../../lib/add-ons/table/index.ts'
+import { Random } from '../../../../lib/tools/sim/random.ts'
+import { searchSeeds } from '../../../support/tier.ts'
+import { defer, errorCode } from '../../../support/toolkit.ts'
+
+const arrangements: Record<string, (boxes: any[]) => any[]> = {
+  'as given': boxes => boxes,
+  sorted: boxes => [...boxes].sort((a, b) => a.id.localeCompare(b.id)),
+  filtered: boxes => boxes.filter(({ isGone }) => isGone !== true),
+  'last 3': boxes => boxes.slice(-3)
+}
+const box = z.object({
+  id: z.string(),
+  isGone: z.boolean().optional(),
+  items: z.array(z.object({ id: z.string(), count: z.int().default(1) })),
+  lid: z.object({ color: z.string().default('red') }).optional()
+})
+
+const completed = (boxes: any[]): any[] => boxes.map(({ items, lid, ...rest }) =>
+  ({ ...rest, items: items.map((item: any) => ({ count: 1, ...item })), ...lid && { lid: { color: 'red', ...lid } } }))
+
+/** The schema does not know the field `label`. */
+function drawBox (random: Random, id: string, labelChance: number): any {
+  const label = (of: string) => random.chance(labelChance) && { label: `of ${of}` }
+  const items = ['ink', 'pad', 'pen'].filter(() => random.chance(0.5))
+    .map(item => ({ id: item, ...random.chance(0.5) && { count: random.pick([1, 1, 2]) }, ...label(id + item) }))
+  return { id, items, ...random.pick([{}, { lid: {} }, { lid: { color: 'red' } }]), ...label(id) }
+}
+
+function opener (t: test.Test): (options?: object) => any {
+  const node = Replicator(new MemoryLevel())
+  defer(t, () => node.db.close())
+  return options => table(node, 'rows', { key: ['id'], ...options })
+}
+
+test('elements with ids keep their unknown fields, and get their inner defaults', { timeout: 600_000 }, async t => {
+  const open = opener(t)
+  const failures: string[] = []
+  for (const seed of searchSeeds(1000, 2)) {
+    const random = new Random(seed)
+    const [order, strict, defaults] = [random.pick(Object.keys(arrangements)), random.chance(0.5), random.chance(0.5)]
+    const schema = z.object({ id: z.int(), boxes: z.array(box).transform(arrangements[order]!) })
+    const stored = ['b', 'c', 'd'].slice(0, 2 + random.below(2)).map(id => drawBox(random, id, 0.4))
+    const [added, at] = [drawBox(random, random.pick(['a', 'e']), 0), random.below(stored.length)]
+    const edit = random.pick<(boxes: any[]) => unknown>([
+      boxes => boxes.push(structuredClone(added)),
+      boxes => boxes.unshift(structuredClone(added)),
+      boxes => { boxes[at].isGone = true },
+      boxes => boxes[at].items.push({ id: 'cup' })
+    ])
+    const given = structuredClone(stored)
+    edit(given)
+
+    await open().put({ id: 1, boxes: stored })
+    const read = (await open({ schema, strict, defaults: true }).get(1)).boxes
+    const result = await open({ schema, strict, defaults }).update(1, (row: any) => { edit(row.boxes) })
+      .then(async () => (await open().get(1)).boxes, (error: Error) => error.message)
+    if (isDeepStrictEqual([read, result], [completed(stored), completed(arrangements[order]!(given))])) continue
+    failures.push(JSON.stringify({ seed, order, strict, defaults, stored, given, read, result }))
+  }
+  t.deepEqual(failures.slice(0, 3), [])
+})
+
+test('a number that the schema sets is no id if the inner arrays contradict it', async t => {
+  const open = opener(t)
+  const renumbered = (boxes: any[]) => boxes.sort((a, b) => a.items.length - b.items.length).map((each, i) => ({ ...each, id: `${i}` }))
+  const schema = z.object({ id: z.int(), boxes: z.array(box).transform(renumbered) })
+  const boxes = [{ id: '0', items: [], label: 'first' }, { id: '1', items: [{ id: 'ink' }], label: 'second' }]
+  await open().put({ id: 1, boxes })
+  const update = open({ schema }).update(1, (row: any) => { row.boxes[0].items.push({ id: 'pad' }, { id: 'pen' }) })
+  t.equal(await errorCode(update), 'LEVEL_INVALID_ROW')
+})
