@@ -109,7 +109,7 @@ async function runMix (seed: number): Promise<{ calls: Call[], problems: string[
   // Members that wake up need an election, for which there is no fixed time.
   const healthyAt = to + RECOVERY_MS + (frozen.length > 0 ? 5000 : 0)
   const problems = calls.flatMap(call => {
-    const problem = judge(call, applied.filter(key => key === call.key).length, healthyAt)
+    const problem = judge(call, applied.filter(key => key === call.key).length, healthyAt, latestEnd(call, calls))
     return problem === null ? [] : [`${outage}: ${call.kind} ${call.key} ${problem} (${call.error?.code}, ${call.error?.message})`]
   })
   const plain = applied.filter(key => isPlain((calls[Number(key.slice(1))] as Call).kind))
@@ -124,9 +124,19 @@ async function runMix (seed: number): Promise<{ calls: Call[], problems: string[
 
 function isPlain (kind: Call['kind']): boolean { return ['put', 'keyed', 'large'].includes(kind) }
 
-function judge ({ kind, deadline, endedAt = Infinity, error }: Call, applied: number, healthyAt: number): string | null {
+/** Once more than 32 plain writes have waited, the time of one counts from the last commit before it: see spec/client.md#batches. */
+function latestEnd (call: Call, calls: Call[]): number {
+  if (!isPlain(call.kind)) return call.deadline
+  const plain = calls.filter(({ kind }) => isPlain(kind))
+  const waitingAt = (time: number): number => plain.filter(({ calledAt, endedAt = Infinity }) => calledAt <= time && time <= endedAt).length
+  const commits = plain.slice(0, plain.indexOf(call)).flatMap(({ error, endedAt }) => error === undefined ? endedAt ?? [] : [])
+  const isInBacklog = commits.some(time => time > call.calledAt && waitingAt(time) > 32)
+  return isInBacklog ? Math.max(...commits) + call.deadline - call.calledAt : call.deadline
+}
+
+function judge ({ kind, deadline, endedAt = Infinity, error }: Call, applied: number, healthyAt: number, latest: number): string | null {
   const { code } = kinds[kind]
-  if (endedAt > deadline + FAILURE_MS / 2 + 5) return `ends ${endedAt - deadline} ms after its deadline`
+  if (endedAt > latest + FAILURE_MS / 2 + 5) return `ends ${endedAt - latest} ms after its deadline`
   if (applied > (code !== '' || error?.outcome === 'aborted' ? 0 : 1)) return `is applied ${applied} times`
   if (error === undefined) return code !== '' ? 'succeeds' : applied === 0 && kind !== 'increment' ? 'is lost' : null
   if (error.code === code) return null
