@@ -46,7 +46,8 @@ export interface LiveOptions {
   mutatorTimeoutMs?: number | undefined
   /**
    * A mutation that meets errors of the database for so long, and five times, is rejected. An attempt counts only if
-   * the database takes another write right after it, so an outage rejects nothing.
+   * the database takes another write right after it, so an outage rejects nothing. `LEVEL_ABORTED` is such an error,
+   * also from a `signal` that the mutator has passed itself.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
