@@ -26,10 +26,21 @@ export function groupElements (
   const all = { inputs: [...input.keys()], outputs: [...output.keys()] }
   if (isStrippedFrom(input, output)) return inOrder(all)
   const exact = { inputs: fieldsOf(input, path, stamps), outputs: fieldsOf(output, path, stamps) }
+  const divideWithout = (ignored: ReadonlySet<string>): Group[] => {
+    const loosened = (fields: Fields): Fields => folded([...fields].filter(([name]) => !ignored.has(name)))
+    const loose = { inputs: exact.inputs.map(loosened), outputs: exact.outputs.map(loosened) }
+    return divide(all, [loose, loose, { ...loose, inputs: renamed(loose) }], exact)
+  }
   const defaults = new Set(innerDefaults(input, output, path, 0))
-  const loosened = (fields: Fields): Fields => folded([...fields].filter(([name]) => !defaults.has(name)))
-  const loose = { inputs: exact.inputs.map(loosened), outputs: exact.outputs.map(loosened) }
-  return divide(all, [loose, loose, { ...loose, inputs: renamed(loose) }], exact)
+  const valuesOf = (element: unknown): string[] =>
+    [...leavesOf(element, fieldNameOf(path), stamps)].filter(([name]) => defaults.has(name)).map(String)
+  // A default only adds values. If a pair has lost one, it may rest on a number that the schema has set.
+  const keepsValues = ({ inputs, outputs }: Group): boolean => {
+    const made = new Set(outputs.flatMap(at => valuesOf(output[at])))
+    return outputs.length < inputs.length || inputs.flatMap(i => valuesOf(input[i])).every(value => made.has(value))
+  }
+  const groups = divideWithout(defaults)
+  return defaults.size === 0 || groups.every(keepsValues) ? groups : divideWithout(new Set())
 }
 
 /** Whether the schema has at most removed fields. */

@@ -20,10 +20,18 @@ export interface Place {
 /** What a schema does with the order of an array. It is `required` if the schema refuses the reversed array. */
 type Order = 'kept' | 'required' | 'unknown'
 
+type Change = 'none' | 'reversed' | 'shuffled' | 'other values'
+
 export const ROOT: Place = { input: [], output: [] }
 
 export function placeWithin ({ input, output }: Place, step: string | number, outputStep = step): Place {
   return { input: [...input, step], output: [...output, outputStep] }
+}
+
+function changeBetween (first: unknown[], second: unknown[]): Change {
+  if (String(first) === String(second)) return 'none'
+  if (String(first) === String(second.reverse())) return 'reversed'
+  return String(first.sort()) === String(second.sort()) ? 'shuffled' : 'other values'
 }
 
 /** Groups the arrays of one input, and asks the schema about their order where the values leave a doubt. */
@@ -63,15 +71,21 @@ export class ElementPairs {
   async #orderOf (output: Fields[], place: Place): Promise<Order> {
     const other = await this.#outputAfter(place, array => array.reverse())
     if (other === undefined) return 'required'
+    const changeOf = (valueOf: (fields: Fields) => string | undefined): Change =>
+      changeBetween(output.map(valueOf), other.map(valueOf))
     let order: Order = 'unknown'
+    const compared = new Set<string>()
     for (const name of new Set(output.flatMap(fields => [...fields.keys()]))) {
-      const [first, second] = [output, other].map(all => all.map(fields => fields.get(name))) as [unknown[], unknown[]]
-      if (String(first) === String(second)) continue
-      if (String(first) === String(second.reverse())) order = 'kept'
+      const change = changeOf(fields => fields.get(name))
       // A sort with ties reverses only a part of the array.
-      else if (String(first.sort()) === String(second.sort())) return 'unknown'
+      if (change === 'shuffled') return 'unknown'
+      if (change === 'reversed') order = 'kept'
+      const hasTies = new Set(output.map(fields => fields.get(name))).size < output.length
+      if (change === 'reversed' || (change === 'none' && hasTies)) compared.add(name)
     }
-    return order
+    // Those parts can add up to a whole field, as with the same shifts on each day of a list that is sorted by day.
+    const together = changeOf(fields => textOf([...fields].filter(([name]) => compared.has(name))))
+    return together === 'shuffled' ? 'unknown' : order
   }
 
   /** Whether copies of one element give the same output as the different elements did. */

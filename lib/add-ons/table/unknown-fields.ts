@@ -5,7 +5,9 @@ import type { ElementPairs, Place, Validate } from './element-pairs.ts'
 import { placeWithin, ROOT } from './element-pairs.ts'
 import { invalidRow } from './errors.ts'
 import type { ValuePath } from './json.ts'
-import { asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt, valuesByName } from './json.ts'
+import {
+  asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt, valuesByName
+} from './json.ts'
 import type { Row } from './keys.ts'
 import { isObject } from './keys.ts'
 import { remember } from './strict/differences.ts'

@@ -1,6 +1,6 @@
 /**
- * Seeded reads and updates of boxes that hold items, which have a default. Each box and item has an id, so the right
- * result needs no pairing: it is the given list, arranged as the schema does it, and with each default set.
+ * Seeded updates of arrays in which one value can be taken for another: boxes whose items have a default, and the cells
+ * of a grid. The right result needs no pairing: it is the given list, arranged as the schema does it.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { MemoryLevel } from 'memory-level'
@@ -70,7 +70,7 @@ test('elements with ids keep their unknown fields, and get their inner defaults'
   t.deepEqual(failures.slice(0, 3), [])
 })
 
-test('a number that the schema sets is no id if the inner arrays contradict it', async t => {
+test('a number that the schema sets is no id if the inner arrays contradict it', { timeout: 60_000 }, async t => {
   const open = opener(t)
   const renumbered = (boxes: any[]) => boxes.sort((a, b) => a.items.length - b.items.length).map((each, i) => ({ ...each, id: `${i}` }))
   const schema = z.object({ id: z.int(), boxes: z.array(box).transform(renumbered) })
@@ -78,4 +78,38 @@ test('a number that the schema sets is no id if the inner arrays contradict it',
   await open().put({ id: 1, boxes })
   const update = open({ schema }).update(1, (row: any) => { row.boxes[0].items.push({ id: 'pad' }, { id: 'pen' }) })
   t.equal(await errorCode(update), 'LEVEL_INVALID_ROW')
+})
+
+test('nor is it if an inner field with a default contradicts it', { timeout: 60_000 }, async t => {
+  const open = opener(t)
+  const renumbered = (boxes: any[]) => boxes.sort((a, b) => a.lid.color.localeCompare(b.lid.color)).map((each, i) => ({ ...each, id: `${i}` }))
+  const schema = z.object({ id: z.int(), boxes: z.array(box).transform(renumbered) })
+  await open().put({ id: 1, boxes: ['white', 'yellow'].map((color, i) => ({ id: `${i}`, items: [], lid: { color }, label: color })) })
+  const update = open({ schema }).update(1, (row: any) => { row.boxes.push({ id: '2', items: [], lid: {} }) })
+  t.equal(await errorCode(update), 'LEVEL_INVALID_ROW')
+})
+
+test('the cells of a grid keep their unknown fields, in whatever order the schema puts them', { timeout: 600_000 }, async t => {
+  const open = opener(t)
+  const cell = z.object({ day: z.int(), slot: z.string(), isFirst: z.boolean().optional() })
+  const arrangements = [
+    (cells: any[]) => [...cells].sort((a, b) => a.day - b.day),
+    (cells: any[]) => [...cells].sort((a, b) => b.slot.localeCompare(a.slot)),
+    (cells: any[]) => cells.map((each, i) => ({ ...each, isFirst: i === 0 }))
+  ]
+  const grid = [1, 2, 3].flatMap(day => ['am', 'pm'].map(slot => ({ day, slot, who: `${day} ${slot}` })))
+  const failures: string[] = []
+  for (const seed of searchSeeds(500, 2)) {
+    const random = new Random(seed)
+    const [arrange, strict, isUnique] = [random.pick(arrangements), random.chance(0.5), random.chance(0.5)]
+    const cells = z.array(cell).refine(all => !isUnique || new Set(all.map(({ day, slot }) => day + slot)).size === all.length)
+    const schema = z.object({ id: z.int(), cells: cells.transform(arrange) })
+    const left = [...grid]
+    const given = Array.from({ length: 3 + random.below(4) }, () => left.splice(random.below(left.length), 1)[0]!)
+    await open().put({ id: 1, cells: given.slice(1) })
+    const result = await open({ schema, strict }).update(1, (row: any) => { row.cells.unshift(given[0]) })
+      .then(async () => (await open().get(1)).cells, (error: Error) => error.message)
+    if (!isDeepStrictEqual(result, arrange(given))) failures.push(JSON.stringify({ seed, strict, isUnique, given, result }))
+  }
+  t.deepEqual(failures.slice(0, 3), [])
 })
