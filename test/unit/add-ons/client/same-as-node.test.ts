@@ -134,11 +134,16 @@ async function compare (seed: number, directory: string, codes: Set<string>): Pr
     await Promise.all([node.ready(), server.ready()])
     const [onNode, onClient] = [runnerOn(node.db, node, isWatched), runnerOn(client, client, isWatched)]
     const programs = new Programs(random)
+    const keysOfTransactions = new Set<string | undefined>()
     for (let i = 0; i < STEPS; i++) {
       const step = programs.step()
+      const key = /idempotencyKey: ("key\d+"|"k"\.repeat\(128\))/.exec(step)?.[1]
       if (process.env.TRANSCRIPT !== undefined) console.log(`# ${step}`)
       const [expected, actual] = [await onNode(step), await onClient(step)]
       codes.add((expected as { error?: string }).error ?? 'none')
+      // Row "a plain write with the idempotencyKey of a transaction". If the node has applied it, later reads differ.
+      if (keysOfTransactions.has(key) && 'value' in (expected as object) && (actual as any).error === 'LEVEL_KEY_REUSED') continue
+      if (key !== undefined && /^r\.(transaction|increment)/.test(step)) keysOfTransactions.add(key)
       if (isDeepStrictEqual(actual, expected)) continue
       const show = (result: unknown): string => inspect(result, { depth: 8, breakLength: Infinity, compact: true, maxStringLength: 40 })
       return `seed ${seed} ${show({ isOnDisk, isConfined })}, step ${i}: ${step}\nnode:   ${show(expected)}\nclient: ${show(actual)}`
