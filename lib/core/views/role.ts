@@ -192,6 +192,8 @@ export class Role {
         this.#ownersAfter(ledLast, waitUntil)
       )
       this.#coordinator = coordinator
+      // A faulty member may have claimed this epoch first.
+      this.#participant = null
       this.#heard = { epoch: view.epoch, owners: coordinator.intake.owners }
       this.#speaker.announce()
       for (const peer of peers.connected) coordinator.onUp(peer)
@@ -220,6 +222,8 @@ export class Role {
     const { knownView, vow } = ownViews
     // Without a promise of this very epoch, this node is not live in it.
     if (knownView?.epoch !== view.epoch || vow.epoch !== view.epoch || !isLive(view, self) || !copying.complete) return
+    // An epoch has one coordinator, so only a faulty member claims this node's.
+    if (this.leads) return
     const onInstalled = (participant: Participant): void => { this.#onInstalled(participant) }
     const isInstalled = ownViews.installedView?.epoch === view.epoch
     const { tailBytesMax } = this.#config
