@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import test from 'tape'
 import { readLine } from '../../../../lib/tools/command/serve/access-line.ts'
-import { seedsOr } from '../../../support/seeds.ts'
+import { hasDefaultSeeds, seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 30_000
 const bytesOf = (seed: number, outputLength: number): Buffer => createHash('shake256', { outputLength }).update(String(seed)).digest()
@@ -75,5 +75,8 @@ test('the secrets of generators and of people are accepted', { timeout }, async 
       String.fromCharCode(...bytes.map(byte => 33 + byte % 94))
     )
   }
-  t.deepEqual(secrets.filter(word => refusalOf(word) !== ''), [])
+  const refused = secrets.filter(word => refusalOf(word) !== '')
+  // Rarely, a random text has the form of a heading: see spec/corner-cases.md#files-of-secrets.
+  const isExcused = (word: string): boolean => !hasDefaultSeeds && /^([\w./:-]+:|\[[\w./:-]+\])$/.test(word)
+  t.deepEqual(refused.filter(word => !isExcused(word)), [])
 })
