@@ -34,13 +34,16 @@ export function groupElements (
   const defaults = new Set(innerDefaults(input, output, path, 0))
   const valuesOf = (element: unknown): string[] =>
     [...leavesOf(element, fieldNameOf(path), stamps)].filter(([name]) => defaults.has(name)).map(String)
-  // A default only adds values. If a pair has lost one, it may rest on a number that the schema has set.
+  const groups = divideWithout(defaults)
+  if (defaults.size === 0) return groups
+  const anywhere = new Set(output.flatMap(valuesOf))
+  // A default moves no value. If a pair has lost one to another, it may rest on a number that the schema has set.
   const keepsValues = ({ inputs, outputs }: Group): boolean => {
     const made = new Set(outputs.flatMap(at => valuesOf(output[at])))
-    return outputs.length < inputs.length || inputs.flatMap(i => valuesOf(input[i])).every(value => made.has(value))
+    return outputs.length < inputs.length ||
+      inputs.flatMap(i => valuesOf(input[i])).every(value => made.has(value) || !anywhere.has(value))
   }
-  const groups = divideWithout(defaults)
-  return defaults.size === 0 || groups.every(keepsValues) ? groups : divideWithout(new Set())
+  return groups.every(keepsValues) ? groups : divideWithout(new Set())
 }
 
 /** Whether the schema has at most removed fields. */

@@ -142,8 +142,9 @@ async function compare (seed: number, directory: string, codes: Set<string>): Pr
       const [expected, actual] = [await onNode(step), await onClient(step)]
       codes.add((expected as { error?: string }).error ?? 'none')
       // Row "a plain write with the idempotencyKey of a transaction". If the node has applied it, later reads differ.
-      if (keysOfTransactions.has(key) && 'value' in (expected as object) && (actual as any).error === 'LEVEL_KEY_REUSED') continue
-      if (key !== undefined && /^r\.(transaction|increment)/.test(step)) keysOfTransactions.add(key)
+      const isTransaction = /^r\.(transaction|increment)/.test(step)
+      if (!isTransaction && keysOfTransactions.has(key) && 'value' in (expected as object) && (actual as any).error === 'LEVEL_KEY_REUSED') continue
+      if (key !== undefined && isTransaction && 'value' in (expected as object)) keysOfTransactions.add(key)
       if (isDeepStrictEqual(actual, expected)) continue
       const show = (result: unknown): string => inspect(result, { depth: 8, breakLength: Infinity, compact: true, maxStringLength: 40 })
       return `seed ${seed} ${show({ isOnDisk, isConfined })}, step ${i}: ${step}\nnode:   ${show(expected)}\nclient: ${show(actual)}`

@@ -21,12 +21,13 @@ const arrangements: Record<string, (boxes: any[]) => any[]> = {
 const box = z.object({
   id: z.string(),
   isGone: z.boolean().optional(),
-  items: z.array(z.object({ id: z.string(), count: z.int().default(1) })),
+  items: z.array(z.object({ id: z.string(), count: z.int().default(1), note: z.string().trim().default('') })),
   lid: z.object({ color: z.string().default('red') }).optional()
 })
 
+const completedItem = ({ note = '', ...item }: any): any => ({ count: 1, note: note.trim(), ...item })
 const completed = (boxes: any[]): any[] => boxes.map(({ items, lid, ...rest }) =>
-  ({ ...rest, items: items.map((item: any) => ({ count: 1, ...item })), ...lid && { lid: { color: 'red', ...lid } } }))
+  ({ ...rest, items: items.map(completedItem), ...lid && { lid: { color: 'red', ...lid } } }))
 
 /** The schema does not know the field `label`. */
 function drawBox (random: Random, id: string, labelChance: number): any {
@@ -55,7 +56,8 @@ test('elements with ids keep their unknown fields, and get their inner defaults'
       boxes => boxes.push(structuredClone(added)),
       boxes => boxes.unshift(structuredClone(added)),
       boxes => { boxes[at].isGone = true },
-      boxes => boxes[at].items.push({ id: 'cup' })
+      boxes => boxes[at].items.push({ id: 'cup' }),
+      boxes => boxes[at].items.push({ id: 'cup', note: 'to be trimmed ' })
     ])
     const given = structuredClone(stored)
     edit(given)
@@ -68,6 +70,17 @@ test('elements with ids keep their unknown fields, and get their inner defaults'
     failures.push(JSON.stringify({ seed, order, strict, defaults, stored, given, read, result }))
   }
   t.deepEqual(failures.slice(0, 3), [])
+})
+
+test('a value that the schema trims costs no element its defaults', { timeout: 60_000 }, async t => {
+  const open = opener(t)
+  const boxes = [
+    { id: 'a', items: [{ id: 'pen', label: 'old' }] },
+    { id: 'b', items: [{ id: 'ink', count: 1, note: 'red ' }, { id: 'pad' }] }
+  ]
+  await open().put({ id: 1, boxes })
+  const read = await open({ schema: z.object({ id: z.int(), boxes: z.array(box) }), defaults: true }).get(1)
+  t.deepEqual(read.boxes.flatMap(({ items }: any) => items.map(({ count }: any) => count)), [1, 1, 1])
 })
 
 test('a number that the schema sets is no id if the inner arrays contradict it', { timeout: 60_000 }, async t => {
