@@ -162,6 +162,7 @@ export class RangeReads {
 
   /** In a transaction: all at once, with the others of its writes. */
   async #clearIn (step: TransactionStep, view: View, options: PrivateRangeOptions): Promise<void> {
+    step.view.isWrite = true
     for await (const keys of this.#mergedKeys(view, step, options)) step.write(keys.map(key => ({ type: 'del', key })))
     step.enter()
     return await step.view.settled

@@ -41,6 +41,8 @@ export class TransactionView {
   readonly settled: Promise<void>
   settle: (ending: { readonly value: unknown } | { readonly error: unknown }) => void = () => {}
   readonly bytesMax: number
+  /** The run has called a write that depends on what it reads, and so may have written nothing. */
+  isWrite = false
   readonly #part: Part | null
   /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
   #told: Map<string, Ttl> | null = null

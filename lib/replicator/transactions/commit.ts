@@ -27,7 +27,7 @@ const ofOne = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeou
 export function commit (
   host: TransactionsHost, runs: readonly TransactionRun[], moment: Moment, claimMs: number
 ): Array<Promise<CallResult | null>> {
-  const { entries, free } = toEntries(runs, moment, host.env.now())
+  const { entries, free } = toEntries(host, runs, moment)
   const endings = free.map(run => end(run, run.result))
   if (entries.length === 0) return endings
   const reads = readsAt(runs.slice(free.length).map(({ view }) => view.reads), moment, claimMs)
@@ -44,8 +44,9 @@ export function commit (
 
 /** `free`: the first runs, if they write nothing. What a snapshot shows was all there at one moment. */
 function toEntries (
-  runs: readonly TransactionRun[], moment: Moment, now: number
+  host: TransactionsHost, runs: readonly TransactionRun[], moment: Moment
 ): { entries: Entry[], free: TransactionRun[] } {
+  const now = host.env.now()
   const entries: Entry[] = []
   const free: TransactionRun[] = []
   for (const run of runs) {
@@ -53,7 +54,8 @@ function toEntries (
     // One that has thrown has not taken effect, and may be called again.
     const key = 'error' in run.result ? '' : idempotencyKey
     const last = entries.at(-1)
-    const isReader = !run.writes && !isRepeated && (moment.snapshot !== null || (last !== undefined && key === ''))
+    const standsAlone = moment.snapshot !== null && !isStaleWrite(host, run)
+    const isReader = !run.writes && !isRepeated && (standsAlone || (last !== undefined && key === ''))
     if (isReader) (last?.readers ?? free).push(run)
     else if (key === '' && last?.key === '' && isNear(deadline - now, last.deadline - now)) {
       last.writers.push(run)
@@ -61,6 +63,11 @@ function toEntries (
     } else entries.push({ writers: [run], readers: [], key, deadline })
   }
   return { entries, free }
+}
+
+/** Whether the run is a write that may have missed what was acknowledged before its call. */
+function isStaleWrite ({ isObserver }: TransactionsHost, { view, call }: TransactionRun): boolean {
+  return isObserver === true && view.isWrite && call.idempotencyKey === ''
 }
 
 function isNear (leftMs: number, otherMs: number): boolean {

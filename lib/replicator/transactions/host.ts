@@ -95,6 +95,7 @@ export function transactionsOf (
     writeBytesMax,
     backlogMax: Math.max(fixedLimits.backlog.value, settings.queueMax),
     part,
+    isObserver: settings.role === 'observer',
     sync (isKeyed) {
       const node = nodeOf()
       const waiting = node.requests.isLogVisible ? null : reachLevel(node, 'Transactions', 2)

@@ -39,6 +39,8 @@ export interface TransactionsHost {
   readonly heapBudget?: (() => HeapBudget) | undefined
   /** What an observer holds of the data; null: all. */
   readonly part: Part | null
+  /** Its states may lack acknowledged writes, unless the call has an idempotency key. */
+  readonly isObserver?: boolean
   /**
    * Null, or resolves when this node has all that was acknowledged anywhere before; in the turn in which it does,
    * `moment()` tells what to read. `isKeyed`: it may be called again.

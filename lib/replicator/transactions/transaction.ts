@@ -99,6 +99,11 @@ export class Transaction<KDefault = any, VDefault = any> {
     return new Transaction(tx.#db, tx.#view.nested(reads), 1, call, tx.#budget?.another())
   }
 
+  /** @internal See `TransactionView.isWrite`. A user's proxy of a transaction has no view. */
+  static declareWrite (tx: Transaction): void {
+    if (#view in tx) tx.#view.isWrite = true
+  }
+
   /** Makes this run reject, as a wrong write does. */
   static fail (tx: Transaction, error: unknown): void {
     const failure = Promise.reject(error)

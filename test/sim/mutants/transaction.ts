@@ -122,8 +122,8 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'without snapshots, what was read at several moments is told',
     file: 'lib/replicator/transactions/commit.ts',
-    find: 'moment.snapshot !== null || (',
-    replace: 'moment.line !== "" || (',
+    find: 'moment.snapshot !== null && ',
+    replace: 'moment.line !== "" && ',
     focus: { ...trading, plainStores: true }
   }
 ]
