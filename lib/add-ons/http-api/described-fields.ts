@@ -1,5 +1,5 @@
 /** Tells what a description says of one field, over all alternatives in which the field appears. */
-import type { DescribedType, Description } from '../table/description.ts'
+import type { DescribedType, Description } from '../table/schema/description.ts'
 import { PRIMARY } from '../table/definitions.ts'
 import type { StoredTable } from '../table/stored-table.ts'
 import type { Term } from '../table/types.ts'

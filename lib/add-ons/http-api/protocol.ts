@@ -4,7 +4,7 @@
  */
 import type { EraseReport, ScrubReport } from '../../../index.ts'
 import type { DeadJob, FoundJob, Schedule } from '../queue/types.ts'
-import type { Description } from '../table/description.ts'
+import type { Description } from '../table/schema/description.ts'
 import type { CheckReport, IndexStatus, Issue } from '../table/types.ts'
 import type { QueueReport } from '../monitor/queues.ts'
 

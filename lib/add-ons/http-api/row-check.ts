@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Schema } from '@cfworker/json-schema'
 import { validate } from '@cfworker/json-schema'
-import type { Description } from '../table/description.ts'
+import type { Description } from '../table/schema/description.ts'
 import { invalidRow } from '../table/errors.ts'
 import type { Row } from '../table/keys.ts'
 import { isObject } from '../table/keys.ts'

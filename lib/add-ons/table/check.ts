@@ -1,7 +1,7 @@
 /** Compares the rows of a table with its indexes, in both directions. */
 import { abortable } from '../../base/wait.ts'
 import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
-import { readDescription } from './description.ts'
+import { readDescription } from './schema/description.ts'
 import { liveEntries } from './entries.ts'
 import { hasOtherTimeForm, indexedFields, timeFields } from './indexed-times.ts'
 import type { Index } from './keys.ts'
@@ -11,7 +11,7 @@ import { TableSteps } from './steps.ts'
 import type { TableStorage } from './storage.ts'
 import { DEFINITIONS, DESCRIPTION, entryAt } from './storage.ts'
 import type { CheckReport } from './types.ts'
-import type { RowValidator } from './validation.ts'
+import type { RowValidator } from './schema/validation.ts'
 
 /** Gets the number of keys that one step has checked. */
 type OnStep = (what: 'rows' | 'entries', count: number) => void

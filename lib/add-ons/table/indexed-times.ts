@@ -3,8 +3,8 @@
  * each time of a description, and an index compares text, so it takes two forms of one time for different values.
  */
 import { quoted } from '../../base/quoted.ts'
-import type { Description } from './description.ts'
-import { readDescription } from './description.ts'
+import type { Description } from './schema/description.ts'
+import { readDescription } from './schema/description.ts'
 import type { IndexShape, Row } from './keys.ts'
 import { isObject } from './keys.ts'
 import type { TableStorage } from './storage.ts'

@@ -19,16 +19,16 @@ import { RowReader } from './reader.ts'
 import { Selection } from './selection.ts'
 import type { TableStorage } from './storage.ts'
 import { progressAt } from './storage.ts'
-import { describeRows, storeDescription } from './strict/describe.ts'
-import { StrictValidator } from './strict/validator.ts'
+import { describeRows, storeDescription } from './schema/strict/describe.ts'
+import { StrictValidator } from './schema/strict/validator.ts'
 import { callsIn } from './table-calls.ts'
-import { TrialValidator } from './trial/validator.ts'
+import { TrialValidator } from './schema/trial/validator.ts'
 import type {
   CheckOptions, CheckReport, CountQuery, DelManyQuery, DelOptions, FieldsOf, GetOptions, IndexStatus, Key,
   KeyPrefix, NextBounds, Page, PageQuery, PutManyOptions, PutOptions, Query, ReadyOptions, UniqueName, UniqueValues,
   UpdateOptions
 } from './types.ts'
-import type { OnLoss, RowValidator } from './validation.ts'
+import type { OnLoss, RowValidator } from './schema/validation.ts'
 import type { WriteCall } from './writer.ts'
 import { RowWriter } from './writer.ts'
 

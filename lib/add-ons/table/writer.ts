@@ -23,7 +23,7 @@ import type { TableStorage } from './storage.ts'
 import { DEFINITIONS, entryAt, rowAt } from './storage.ts'
 import type { TableCalls } from './table-calls.ts'
 import { callsIn } from './table-calls.ts'
-import type { RowValidator } from './validation.ts'
+import type { RowValidator } from './schema/validation.ts'
 import { WriteBatcher } from './write-batcher.ts'
 
 /** How many rows of an existing sublevel are compared with the declared key before it becomes a table. */

@@ -24,14 +24,14 @@ export const tableMutants: readonly Mutant[] = [
   },
   {
     name: 'tables: an inner default counts as evidence',
-    file: 'lib/add-ons/table/element-groups.ts',
+    file: 'lib/add-ons/table/schema/element-groups.ts',
     find: '!ignored.has(name)',
     replace: 'true',
     test: 'test/unit/add-ons/table/similar-elements.test.ts'
   },
   {
     name: 'tables: a sort with ties is taken for a kept order',
-    file: 'lib/add-ons/table/element-pairs.ts',
+    file: 'lib/add-ons/table/schema/element-pairs.ts',
     find: "change === 'none' && hasTies",
     replace: 'false',
     test: 'test/unit/add-ons/table/similar-elements.test.ts'

@@ -1,4 +1,4 @@
-import type { Description } from '../../../add-ons/table/description.ts'
+import type { Description } from '../../../add-ons/table/schema/description.ts'
 import { ExactNumber } from '../../../base/exact-number.ts'
 import { identifier } from './duckdb.ts'
 import type { Kind } from './value-kinds.ts'

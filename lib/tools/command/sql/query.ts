@@ -1,5 +1,5 @@
 /** Checks a query with DuckDB's parser, and finds the tables that it reads. */
-import type { Description } from '../../../add-ons/table/description.ts'
+import type { Description } from '../../../add-ons/table/schema/description.ts'
 import { hintFor } from '../../../base/options.ts'
 import { UsageError } from '../command.ts'
 import type { Connection } from './duckdb.ts'

@@ -1,5 +1,5 @@
 /** What `sql` tells apart in the values of a field, and in its description. */
-import type { DescribedType, Description } from '../../../add-ons/table/description.ts'
+import type { DescribedType, Description } from '../../../add-ons/table/schema/description.ts'
 import { ExactNumber } from '../../../base/exact-number.ts'
 
 /** The kinds of values, with their names for people. */

@@ -1,8 +1,8 @@
 /** Tells by their values which elements of an array a schema can have made of which. It never calls the schema. */
-import type { ValuePath } from './json.ts'
-import { fieldNameOf, isPlain, leavesOf, valuesByName } from './json.ts'
-import type { Row } from './keys.ts'
-import { isObject } from './keys.ts'
+import type { ValuePath } from '../json.ts'
+import { fieldNameOf, isPlain, leavesOf, valuesByName } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject } from '../keys.ts'
 
 /** The schema has made the `outputs` of the `inputs`, and nothing shows which of which. Both are array positions. */
 export interface Group {

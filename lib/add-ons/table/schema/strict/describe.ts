@@ -1,12 +1,12 @@
 /** Makes the description of a strict table from its declaration, and stores it. */
-import { codes } from '../../../base/errors.ts'
-import type { Declaration } from '../definitions.ts'
+import { codes } from '../../../../base/errors.ts'
+import type { Declaration } from '../../definitions.ts'
 import { DESCRIPTION_DEPTH_MAX, DESCRIPTION_LENGTH_MAX, subsetOf } from '../description.ts'
-import { TableError } from '../errors.ts'
-import type { Row } from '../keys.ts'
-import { isObject } from '../keys.ts'
-import type { TableStorage } from '../storage.ts'
-import { DESCRIPTION } from '../storage.ts'
+import { TableError } from '../../errors.ts'
+import type { Row } from '../../keys.ts'
+import { isObject } from '../../keys.ts'
+import type { TableStorage } from '../../storage.ts'
+import { DESCRIPTION } from '../../storage.ts'
 import { jsonSchemaOf } from './libraries.ts'
 
 /** The text to store; undefined if nothing is known about the rows. */

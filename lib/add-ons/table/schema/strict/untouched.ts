@@ -5,13 +5,13 @@
 import { pairOf } from '../element-groups.ts'
 import type { ElementPairs, Place } from '../element-pairs.ts'
 import { placeWithin, ROOT } from '../element-pairs.ts'
-import { invalidRow } from '../errors.ts'
-import type { ValuePath } from '../json.ts'
+import { invalidRow } from '../../errors.ts'
+import type { ValuePath } from '../../json.ts'
 import {
   asStored, equalsJson, fieldNameOf, isPlain, isRespelled, leavesOf, setField, textsAt, valueAt
-} from '../json.ts'
-import type { Row } from '../keys.ts'
-import { isObject } from '../keys.ts'
+} from '../../json.ts'
+import type { Row } from '../../keys.ts'
+import { isObject } from '../../keys.ts'
 import { replacedIssue } from '../unknown-fields.ts'
 import { differences, remember } from './differences.ts'
 

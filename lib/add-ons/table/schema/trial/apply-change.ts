@@ -1,6 +1,6 @@
-import type { Turn } from '../../handle/call-order.ts'
-import { copyOf, equalsJson, isPlain } from '../json.ts'
-import type { Row } from '../keys.ts'
+import type { Turn } from '../../../handle/call-order.ts'
+import { copyOf, equalsJson, isPlain } from '../../json.ts'
+import type { Row } from '../../keys.ts'
 
 /** What V8, JavaScriptCore and SpiderMonkey say when code reads or iterates a missing field. */
 const MISSING_FIELD = /\bundefined\b|is not iterable/

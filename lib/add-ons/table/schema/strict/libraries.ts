@@ -1,6 +1,6 @@
 /** Asks a schema library for JSON Schema, through the interface of Standard JSON Schema. */
-import type { Row } from '../keys.ts'
-import type { Schema } from '../types.ts'
+import type { Row } from '../../keys.ts'
+import type { Schema } from '../../types.ts'
 
 interface Convertible {
   readonly vendor?: string

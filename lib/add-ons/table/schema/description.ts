@@ -2,8 +2,8 @@
  * The description of a strict table's rows: a subset of JSON Schema 2020-12, which only the tools read. Any client that
  * may write the table can store one, so a node uses only what `readDescription()` returns. See `spec/tables.md`.
  */
-import { isObject, isTerm, parseRow } from './keys.ts'
-import type { Term } from './types.ts'
+import { isObject, isTerm, parseRow } from '../keys.ts'
+import type { Term } from '../types.ts'
 
 /** The most UTF-16 code units of a stored description. */
 export const DESCRIPTION_LENGTH_MAX = 65_536

@@ -4,10 +4,10 @@
  */
 import type { Fields, Group } from './element-groups.ts'
 import { areEqual, fieldsOf, groupElements, inOrder, pairOf, textOf } from './element-groups.ts'
-import type { ValuePath } from './json.ts'
-import { copyOf, fieldNameOf, valueAt } from './json.ts'
-import type { Row } from './keys.ts'
-import type { Validation } from './types.ts'
+import type { ValuePath } from '../json.ts'
+import { copyOf, fieldNameOf, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import type { Validation } from '../types.ts'
 
 export type Validate = (row: Row) => Validation<unknown> | Promise<Validation<unknown>>
 

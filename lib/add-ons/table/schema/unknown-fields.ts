@@ -1,17 +1,17 @@
 /** An update keeps the fields of a stored row that the schema of this program does not know. */
-import { quoted } from '../../base/quoted.ts'
+import { quoted } from '../../../base/quoted.ts'
 import { groupElements, pairOf } from './element-groups.ts'
 import type { ElementPairs, Place, Validate } from './element-pairs.ts'
 import { placeWithin, ROOT } from './element-pairs.ts'
-import { invalidRow } from './errors.ts'
-import type { ValuePath } from './json.ts'
+import { invalidRow } from '../errors.ts'
+import type { ValuePath } from '../json.ts'
 import {
   asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt, valuesByName
-} from './json.ts'
-import type { Row } from './keys.ts'
-import { isObject } from './keys.ts'
+} from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject } from '../keys.ts'
 import { remember } from './strict/differences.ts'
-import type { Issue } from './types.ts'
+import type { Issue } from '../types.ts'
 
 export interface UnknownFields {
   /** The names of those that were put back. */

@@ -1,8 +1,8 @@
 /** Compares a row with what its schema has made of it. Stamps, and all within them, do not count. */
-import type { ValuePath } from '../json.ts'
-import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../json.ts'
-import type { Row } from '../keys.ts'
-import { isObject, isTerm } from '../keys.ts'
+import type { ValuePath } from '../../json.ts'
+import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../../json.ts'
+import type { Row } from '../../keys.ts'
+import { isObject, isTerm } from '../../keys.ts'
 
 /** `from` or `to` is undefined if the field is absent there. */
 export interface Difference {

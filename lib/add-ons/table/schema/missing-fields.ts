@@ -1,8 +1,8 @@
 /** Completes a stored row whose shape is older than the schema of this program. */
 import { groupElements, inOrder } from './element-groups.ts'
-import type { ValuePath } from './json.ts'
-import { copyOf, fieldNameOf, isPlain, setField, valueAt } from './json.ts'
-import { isObject, isTerm } from './keys.ts'
+import type { ValuePath } from '../json.ts'
+import { copyOf, fieldNameOf, isPlain, setField, valueAt } from '../json.ts'
+import { isObject, isTerm } from '../keys.ts'
 
 /** Adds the fields that `stored` lacks, and that the schema's `output` for it has. It changes no stored value. */
 export function addMissingFields (

@@ -1,12 +1,12 @@
 /** What the two validators share: that of strict tables in `strict/`, and that of all others in `trial/`. */
-import type { Turn } from '../handle/call-order.ts'
-import type { Declaration } from './definitions.ts'
-import { invalidField, invalidRow } from './errors.ts'
-import { asStored } from './json.ts'
-import type { Row } from './keys.ts'
-import { fieldOf, isKeyValue, KEY_VALUE } from './keys.ts'
-import { unindexableField } from './row-entries.ts'
-import type { Validation } from './types.ts'
+import type { Turn } from '../../handle/call-order.ts'
+import type { Declaration } from '../definitions.ts'
+import { invalidField, invalidRow } from '../errors.ts'
+import { asStored } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { fieldOf, isKeyValue, KEY_VALUE } from '../keys.ts'
+import { unindexableField } from '../row-entries.ts'
+import type { Validation } from '../types.ts'
 
 /** What a write of a table that is not strict does about a value that JSON or an index would spoil. */
 export type OnLoss = 'warn' | 'refuse'

@@ -3,11 +3,11 @@
  * does not describe transforms, so this module finds them by trial. Strict tables never get here. Released programs
  * rely on its verdicts, so they stay as they are. See `spec/tables.md`.
  */
-import type { ValuePath } from '../json.ts'
-import { asStored, copyOf, fieldNameOf, textsAt, valueAt } from '../json.ts'
-import type { Row } from '../keys.ts'
-import { isObject } from '../keys.ts'
-import type { Schema, Validation } from '../types.ts'
+import type { ValuePath } from '../../json.ts'
+import { asStored, copyOf, fieldNameOf, textsAt, valueAt } from '../../json.ts'
+import type { Row } from '../../keys.ts'
+import { isObject } from '../../keys.ts'
+import type { Schema, Validation } from '../../types.ts'
 
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:/i
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i

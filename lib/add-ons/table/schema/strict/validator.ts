@@ -2,15 +2,15 @@
  * The rule of a strict table: its schema leaves each stored row as it is, but for the stamps. Each write checks that
  * for its own row, so nothing depends on earlier writes, or on the form of a value. See `spec/tables.md`.
  */
-import { quoted } from '../../../base/quoted.ts'
-import type { Declaration } from '../definitions.ts'
+import { quoted } from '../../../../base/quoted.ts'
+import type { Declaration } from '../../definitions.ts'
 import { ElementPairs } from '../element-pairs.ts'
-import { describeIssues, invalidRow } from '../errors.ts'
-import type { ValuePath } from '../json.ts'
-import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
-import type { Row } from '../keys.ts'
+import { describeIssues, invalidRow } from '../../errors.ts'
+import type { ValuePath } from '../../json.ts'
+import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../../json.ts'
+import type { Row } from '../../keys.ts'
 import { addMissingFields } from '../missing-fields.ts'
-import type { Issue, Schema, Validation } from '../types.ts'
+import type { Issue, Schema, Validation } from '../../types.ts'
 import { keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
 import type { RowUpdate, RowValidator } from '../validation.ts'
 import { andThen, storedRowOf } from '../validation.ts'
