@@ -1,6 +1,7 @@
 /** Compares the rows of a table with its indexes, in both directions. */
 import { abortable } from '../../base/wait.ts'
 import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
+import type { Definitions } from './definitions.ts'
 import { readDescription } from './schema/description.ts'
 import { liveEntries } from './entries.ts'
 import { hasOtherTimeForm, indexedFields, timeFields } from './indexed-times.ts'
@@ -22,9 +23,13 @@ export async function check (
   const report: CheckReport = { rows: 0, missing: 0, stale: 0, duplicates: [], invalid: [] }
   const steps = new TableSteps(storage, signal)
   const [definitions, description] = await storage.read(undefined, [DEFINITIONS, DESCRIPTION])
-  const { indexes: all = [] } = storage.definitionsOf(definitions) ?? {}
+  const atStart = storage.definitionsOf(definitions)
+  const { indexes: all = [], nextId = 1 } = atStart ?? {}
   const times = timeFields(readDescription(description), indexedFields(storage.declared.key, all))
   const otherTimeForms: string[] = []
+  for (let id = 1; id < nextId; id++) {
+    if (isFullyDropped(atStart, id)) report.stale += await checkDropped(storage, steps, id, repair, onStep)
+  }
   for (const index of all) {
     report.stale += await checkEntries(storage, steps, index, repair, onStep)
   }
@@ -54,6 +59,38 @@ export async function check (
     after = done.last
   } while (after !== undefined)
   return otherTimeForms.length === 0 ? report : { ...report, otherTimeForms }
+}
+
+/**
+ * Whether an index had this id, and its drop has finished. That is not so for an id from `nextId` on, whose entries may
+ * be those of a load that has not reached the definitions yet.
+ */
+function isFullyDropped (definitions: Definitions | undefined, id: number): boolean {
+  if (definitions === undefined || id >= definitions.nextId) return false
+  return !definitions.dropped.includes(id) && !definitions.indexes.some(index => index.id === id)
+}
+
+/** Returns the number of entries that a restore has brought back for a dropped index. */
+async function checkDropped (
+  storage: TableStorage, steps: TableSteps, id: number, repair: boolean, onStep?: OnStep
+): Promise<number> {
+  const range = rangeOf(entryPrefix(id))
+  let count = 0
+  for (let gte: string | undefined = range.gte; gte !== undefined;) {
+    const rest: typeof range = { ...range, gte }
+    const { next, stale } = await steps.run(async (tx, limit) => {
+      // A restore may have brought back the definition too, since the previous step.
+      const isDropped = isFullyDropped(await storage.readDefinitions(tx), id)
+      const keys = isDropped ? await storage.keys(tx, 'meta', { ...rest, limit }).all() : []
+      if (repair) await Promise.all(keys.map(key => storage.del(tx, entryAt(key))))
+      const next = keys.length < limit ? undefined : `${keys.at(-1)}\0`
+      return { next, stale: keys.length, size: keys.join('').length }
+    })
+    onStep?.('entries', stale)
+    count += stale
+    gte = next
+  }
+  return count
 }
 
 /** Returns the number of stale entries. Like a build, it ends at what was the last key when it began. */

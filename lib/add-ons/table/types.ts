@@ -353,7 +353,7 @@ export interface CheckReport {
   rows: number
   /** Entries that a row lacked, or that had another deadline than their row. */
   missing: number
-  /** Entries that matched no row. */
+  /** Entries that matched no row, or that a restore had brought back for a dropped index. */
   stale: number
   /** Not repaired: change or delete one row of each pair, and check again. At most 100 are listed. */
   duplicates: Duplicate[]
