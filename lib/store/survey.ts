@@ -67,14 +67,15 @@ async function digestVisible (store: Store): Promise<{ position: number, data: D
 
 /**
  * Deletes all that the replicator has stored, its identity last. `log`: in files, if there can be any. Refuses if the
- * log has writes that are not in the data, unless `force` is set.
+ * log has writes that are not in the data, or is in files that were not given, unless `force` is set.
  */
 export async function purge (store: Store, log: FileLog | null, force: boolean): Promise<void> {
+  const isOutOfReach = log === null && await store.get(logFileKey) !== undefined
   // All of the data would be read for a digest of them, if this node belongs to no cluster yet.
   const needsNoDigest = (): boolean => true
   const disk = await recover(store, log, needsNoDigest).catch((error: unknown) => {
     // A damaged log has nothing that could still be applied. One that cannot be read just now may have.
-    if (force || isDamage(error)) return null
+    if (force || (isDamage(error) && !isOutOfReach)) return null
     throw error
   })
   if (

@@ -1,7 +1,7 @@
 import test from 'tape'
 import { goingOperations } from '../../../lib/store/going.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
-import { encodeApplied, encodeRow, appliedKey, goingKey, logKey, originKey } from '../../../lib/store/layout.ts'
+import { encodeApplied, encodeLogFile, encodeRow, appliedKey, goingKey, logFileKey, logKey, originKey } from '../../../lib/store/layout.ts'
 import { digestReplica, purge } from '../../../lib/store/survey.ts'
 import { fromHex } from '../../../lib/wire/hex.ts'
 import { viewOf } from '../../support/core-parts.ts'
@@ -51,6 +51,17 @@ test('a log that cannot be read just now is not purged', { timeout }, async (t) 
   const before = store.batches.length
   t.equal(await purge(store, null, false).then(() => 'purged', String), 'Error: too many open files')
   t.equal(store.batches.length, before, 'nothing is changed')
+})
+
+test('a log in files that were not given is purged only by force', { timeout }, async (t) => {
+  const store = await member(3, 3)
+  await store.batch([{ type: 'put', key: logFileKey, value: encodeLogFile('ab'.repeat(8)) }], { sync: true })
+  const before = await contentsOf(store)
+  const outcome = await purge(store, null, false).then(() => 'purged', ({ code, message }) => `${code}: ${message}`)
+  t.match(outcome, /^LEVEL_LOG_CORRUPT: .*the option 'location'/)
+  t.deepEqual(await contentsOf(store), before)
+  await purge(store, null, true)
+  t.deepEqual(await contentsOf(store), [])
 })
 
 test('a damaged record does not keep a database from being purged', { timeout }, async (t) => {
