@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Job } from './job.ts'
@@ -57,11 +58,18 @@ export async function readBody (
 }
 
 function parse (body: Uint8Array): { text: string, json: unknown } {
+  // UTF-16 without a byte order mark can be valid UTF-8, but its first character then has a zero byte.
+  if (!isUtf8(body) || body.subarray(0, 2).includes(0)) {
+    const remedy = body[0] === 0x1f && body[1] === 0x8b ? 'send it without gzip' : 'convert it to that encoding'
+    throw new ReplicatorError(codes.protocol, `The body of the request is not UTF-8: ${remedy}`)
+  }
+  const text = new TextDecoder().decode(body) || '{}'
   try {
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(body) || '{}'
     return { text, json: JSON.parse(text) }
-  } catch {
-    throw new ReplicatorError(codes.protocol, 'The body of the request is not JSON')
+  } catch (error) {
+    // The parser gives the position of the mistake, or quotes the text around it.
+    const where = (error as Error).message.replace(/\s+/g, ' ')
+    throw new ReplicatorError(codes.protocol, `The body of the request is not JSON: ${where}`)
   }
 }
 
