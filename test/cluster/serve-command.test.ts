@@ -245,3 +245,17 @@ test('docs/backup.md: restore from snapshots of volumes', { timeout }, async (t)
     t.deepEqual(await restarted.keys().all(), ['before snapshot 0', 'before snapshot 1', 'restored'])
   }
 })
+
+test('secrets in quotes are logged, and work with their quotes', { timeout }, async (t) => {
+  const [port, monitorPort] = (await freePorts(2)).map(String) as [string, string]
+  const env = {
+    QUORUM_LEVEL_SECRET: '"the-secret-of-the-members"',
+    QUORUM_LEVEL_ADMIN_TOKEN: '"the-secret-of-the-admin"',
+    QUORUM_LEVEL_CLIENT_SECRET: '"the-secret-of-the-clients"'
+  }
+  const node = serve(t, [join(await tempDirectory(t), 'data'), '--port', port, '--monitor', monitorPort, '--json'], env)
+  await node.ready()
+  t.equal(await errorCode(client(t, [`127.0.0.1:${port}`], env.QUORUM_LEVEL_CLIENT_SECRET).get('key')), 'resolved')
+  t.equal(await node.stop(), 0)
+  t.deepEqual(node.output.stderr.match(/\w+-doubtful|the-secret/g), ['secret-doubtful', 'secret-doubtful', 'list-doubtful'])
+})

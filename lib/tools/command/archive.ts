@@ -11,7 +11,7 @@ import { command, durationOf, interruption, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 import type { Output } from './output.ts'
-import { secretFormsOf, secretHint } from './secret.ts'
+import { doubtAbout, secretFormsOf, secretHint, textOf } from './secret.ts'
 import { inFlagTerms, tlsOf, tlsOptions } from './tls.ts'
 
 const HOUR_MS = 3_600_000
@@ -43,6 +43,8 @@ export const archive = command({
     const [peers, tls] = [nodes.flatMap(readNodes), tlsOf(flags)]
     const retention = age === undefined ? {} : { keepMs: readAge(age) }
     const [key, forms, folder] = [keyOf(), await secretFormsOf(secretFile), await checkedFolderOf(text)]
+    const doubt = forms[0] && doubtAbout(textOf(forms[0]), secretFile ?? 'QUORUM_LEVEL_SECRET')
+    if (doubt !== undefined) output.note(doubt)
     const stop = interruption()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})

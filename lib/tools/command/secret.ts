@@ -47,6 +47,20 @@ export function isLongEnough (secret: Buffer): boolean {
   }
 }
 
+/** The syntax of configuration files, which is not removed from a secret. Padding of base64 is no assignment. */
+const CONFIG_SYNTAX: ReadonlyArray<readonly [name: string, pattern: RegExp]> = [
+  ['a comment', /\s#|^#.*\s|(^|\s)(;|\/\/) |^[\da-f]{32,}#/i],
+  ['a leading NAME=', /^(export |set |\$env:)?[a-z_][\w.-]{2,} *= *[^=\s]/i],
+  ['quotes', /^["'`“”„‘’].*["'`“”‘’][,;]?$/s]
+]
+
+/** A warning if a trimmed secret seems to include more than was meant. Null stands for a binary secret. */
+export function doubtAbout (secret: string | null, source: string): string | undefined {
+  const [name] = CONFIG_SYNTAX.find(([, pattern]) => pattern.test(secret ?? '')) ?? []
+  return name && `The secret in ${source} seems to include ${name}. Nothing is removed from it, ` +
+    'so the other side must give the same text'
+}
+
 /**
  * The forms of the cluster's secret that a command tries when it connects as a node: as it was saved, which is how a
  * program reads a file, and trimmed, which is how `serve` does. Empty if none is given.

@@ -12,7 +12,7 @@ import { monitorAt, requestTlsOf } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { AdminError, UsageError } from '../command.ts'
 import { printableInLine } from '../printable.ts'
-import { textOf } from '../secret.ts'
+import { doubtAbout, textOf } from '../secret.ts'
 import { tlsOf, tlsOptions } from '../tls.ts'
 
 const TOKEN_VARIABLE = 'QUORUM_LEVEL_ADMIN_TOKEN'
@@ -92,8 +92,9 @@ export class AdminClient {
       throw cut('its answer broke off')
     } catch (error) {
       const { message, code, outcome } = error as AdminError
+      const doubt = response?.statusCode === 401 && doubtAbout(this.#token, `--token-file or ${TOKEN_VARIABLE}`)
       throw new AdminError({
-        message: `${this.label}: ${printableInLine(inCommandTerms(String(message)))}`,
+        message: `${this.label}: ${printableInLine(inCommandTerms(String(message)))}${doubt ? `. ${doubt}` : ''}`,
         code,
         outcome: !isChange(route, fields) ? this.#outcomeOfReads : outcome === 'aborted' ? outcome : 'unknown'
       })

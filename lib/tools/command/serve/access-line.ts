@@ -9,6 +9,7 @@
  */
 import { sublevelPrefix } from '../../../base/sublevel-prefix.ts'
 import { UsageError } from '../command.ts'
+import { doubtAbout } from '../secret.ts'
 
 export interface AccessLine {
   readonly word: string
@@ -69,6 +70,8 @@ export function readLine (lines: readonly string[], i: number, source: string, i
     doubt = `The punctuation after sublevel= in ${source} counts as part of the name. Only spaces separate rights`
   } else if (!isSecret && (MARKED.test(word) || isRule(word))) {
     doubt = `The first word in ${source} counts as a secret. If it is a heading or a comment, begin it with #`
+  } else {
+    doubt = doubtAbout(word, source)
   }
   const sublevel = names.length === 0 ? undefined : names
   return { word, readOnly: rights.includes('read-only'), sublevel, doubt, mayBeWrapped }

@@ -36,6 +36,8 @@ interface Plan extends NodeSettings {
   readonly directory: string
   readonly secret: readonly Buffer[]
   readonly token: string | undefined
+  /** The warnings about `secret` and `token`. */
+  readonly doubts: readonly string[]
   /** Null if no data tokens were given. */
   readonly tokens: { readonly list: AccessList, readonly entries: readonly Access[] } | null
   readonly list: AccessList
@@ -84,7 +86,9 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   }
   const directory = directoryOf(text)
   const settings = readSettings(peers, flags)
-  const [secret, token] = [await memberSecrets(flags, settings.isAlone), await adminToken(flags)]
+  const doubts: string[] = []
+  const secret = await memberSecrets(flags, settings.isAlone, process.env, doubts)
+  const token = await adminToken(flags, process.env, doubts)
   readOptions({ ...settings.replicator, secret })
   const reserved = token === undefined ? secret : [...secret, Buffer.from(token)]
   const given = new AccessList(clientSecrets, flags['clients-file'], reserved)
@@ -102,13 +106,14 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
     ? null
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
   const createDatabase = await prepareDatabase(directory, backup?.folder, true)
-  return { ...settings, directory, secret, token, tokens, list, clients, secretFile, backup, createDatabase }
+  return { ...settings, directory, secret, token, doubts, tokens, list, clients, secretFile, backup, createDatabase }
 }
 
 /** Resolves after a graceful shutdown. Rejects if the node fails for good, so that its supervisor starts it again. */
 async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<void> {
   const logger = new NodeLog(output, plan.replicator.name)
   if (output.isJson) logProcessEvents(logger)
+  for (const doubt of plan.doubts) logger.warn(doubt, { event: 'secret-doubtful' })
   await warnIfReadable(plan.directory, logger)
   const db = plan.createDatabase()
   const replicator = Replicator(db, { ...plan.replicator, secret: plan.secret, logger })

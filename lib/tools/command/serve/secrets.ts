@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { readToken, TOKEN_RULE } from '../../../add-ons/http-api/token.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import { UsageError } from '../command.ts'
-import { encodingOf, isLongEnough, textOf, trimmed, unique } from '../secret.ts'
+import { doubtAbout, encodingOf, isLongEnough, textOf, trimmed, unique } from '../secret.ts'
 import type { Flags } from './options.ts'
 
 /** Each may take two entries of the option `secret`. */
@@ -37,8 +37,11 @@ export function checkedSecret (bytes: Buffer, source: string): Buffer {
 /**
  * The option `secret`: each secret trimmed, and then as it was saved, since programs and `archive --secret-file` keep
  * a final newline. A node that is alone needs none: it gets one that nobody knows, so that nobody can join it.
+ * Adds its warnings to `doubts`.
  */
-export async function memberSecrets (flags: Flags, isAlone: boolean, env = process.env): Promise<Buffer[]> {
+export async function memberSecrets (
+  flags: Flags, isAlone: boolean, env = process.env, doubts: string[] = []
+): Promise<Buffer[]> {
   const files = flags['secret-file']
   if (files.length > SECRETS_MAX) throw new UsageError(`--secret-file can be given at most ${SECRETS_MAX} times`)
   const saved = files.length > 0
@@ -50,6 +53,7 @@ export async function memberSecrets (flags: Flags, isAlone: boolean, env = proce
       "Give the members' secret with --secret-file FILE, or in QUORUM_LEVEL_SECRET. Make one with: openssl rand -hex 32"
     )
   }
+  doubts.push(...saved.flatMap(doubtsOf))
   const forms = saved.map(({ bytes, source }) => {
     const both = [checkedSecret(trimmed(bytes), source), bytes]
     // Nodes of 0.5.0 take big-endian UTF-16 for binary, and accept only its exact bytes.
@@ -58,7 +62,8 @@ export async function memberSecrets (flags: Flags, isAlone: boolean, env = proce
   return unique([0, 1].flatMap(i => forms.map(both => both[i] as Buffer)))
 }
 
-export async function adminToken (flags: Flags, env = process.env): Promise<string | undefined> {
+/** Adds its warning to `doubts`. */
+export async function adminToken (flags: Flags, env = process.env, doubts: string[] = []): Promise<string | undefined> {
   const file = flags['token-file']
   const [saved] = file === undefined
     ? fromVariables(env, 'QUORUM_LEVEL_ADMIN_TOKEN')
@@ -66,5 +71,11 @@ export async function adminToken (flags: Flags, env = process.env): Promise<stri
   if (saved === undefined) return undefined
   const token = readToken(textOf(saved.bytes))
   if (token === null) throw new UsageError(`The admin token in ${saved.source} must have ${TOKEN_RULE}`)
+  doubts.push(...doubtsOf(saved))
   return token
+}
+
+function doubtsOf ({ bytes, source }: Saved): string[] {
+  const doubt = doubtAbout(textOf(bytes), source)
+  return doubt === undefined ? [] : [doubt]
 }
