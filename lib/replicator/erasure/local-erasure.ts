@@ -12,6 +12,7 @@ import type { Store } from '../../store/store.ts'
 import { unless } from '../../store/system-files.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
 import { archivesOf } from './archives.ts'
+import { storedExchanges } from './exchanges.ts'
 import type { ErasureHost, Waiter } from './host.ts'
 import type { Outcome, Request } from './messages.ts'
 import { TableEraser } from './table-eraser.ts'
@@ -90,11 +91,15 @@ export class LocalErasure implements Waiter {
     const { range } = this.#request
     const location = directory === null ? null : dirname(resolve(directory))
     for (const archive of archivesOf(db)) this.#remaining.push({ kind: 'archive', where: archive.stats().folder })
-    for (const name of exchanges.keys()) this.#remaining.push({ kind: 'exchange', where: name })
+    this.#listExchanges(exchanges.keys())
     if (location !== null) await this.#findSetAsides(join(location, 'autopilot'))
 
     // A witness is sent no entries, so it never reaches the position.
-    if (!this.#node.standing.isWitness) await this.#eraseLog()
+    if (!this.#node.standing.isWitness) {
+      await this.#catchUp()
+      this.#listExchanges(await storedExchanges(this.#store))
+      await this.#eraseLog()
+    }
     await this.#eraseOverwritten()
     if (!db.supports.permanence) return
     if (location === null || !this.#store.flushes) {
@@ -110,10 +115,20 @@ export class LocalErasure implements Waiter {
     this.assertRunning()
   }
 
-  async #eraseLog (): Promise<void> {
+  #listExchanges (names: Iterable<string>): void {
+    for (const name of names) {
+      const isListed = this.#remaining.some(({ kind, where }) => kind === 'exchange' && where === name)
+      if (!isListed) this.#remaining.push({ kind: 'exchange', where: name })
+    }
+  }
+
+  async #catchUp (): Promise<void> {
     const { position } = this.#request
     await this.until(() => this.#hasData && this.#core.applied >= position, 'It has not caught up')
     this.#needsData = true
+  }
+
+  async #eraseLog (): Promise<void> {
     // First, because the other members truncate their logs only as far as this one has applied durably.
     await this.#makeAppliesDurable()
     await this.#flushArchives()

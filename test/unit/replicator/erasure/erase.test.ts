@@ -195,6 +195,20 @@ test('the records of an exchange lose a value whose deletion it has seen', { tim
   t.deepEqual(filesWith(directory, secret), [])
 })
 
+test('each member lists the exchanges that it stores, until they are purged', { timeout }, async t => {
+  const { a, b } = await cluster(t)
+  const names = ['büro', 'x'.repeat(256)]
+  const start = (name: string, i: number) => exchange(a.replicator, { name, db: a.db.sublevel(`part${i}`) })
+  for (const site of names.map(start)) {
+    await site.flush()
+    await site.close()
+  }
+  const listed = async () => (await b.replicator.erase(range)).remaining.map(({ kind, node, where }) => `${kind} ${node} ${where}`)
+  t.deepEqual((await listed()).sort(), ['a', 'b', 'c'].flatMap(node => names.map(name => `exchange ${node} ${name}`)))
+  for (const site of names.map(start)) await site.purge()
+  t.deepEqual(await listed(), [])
+})
+
 test('a replicated sublevel is erased, and a store in memory is done', { timeout }, async t => {
   const directory = await tempDirectory(t)
   const secret = newSecret()
