@@ -107,6 +107,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/exchange/folder-plan': ['sites that compact at once, crash, and see old'],
   'unit/add-ons/exchange/folder': ['a synchronised directory delivers in any order'],
   'unit/add-ons/exchange/handover': ['no write is lost when a stopped job'],
+  'unit/add-ons/exchange/merge-warnings': ['a queue is warned of if two sites have added to'],
   'unit/add-ons/exchange/stream-flow': ['stream: sites converge whatever is cut and fails'],
   'unit/add-ons/handle/locks': ['under random faults, a lock has one holder, and'],
   'unit/add-ons/http-api/typed-values': ['a typed bound finds what it means, or is'],
@@ -117,6 +118,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/lock/two-members': ['the dead holder is removed'],
   'unit/add-ons/queue/repeats': ['each call agrees with a model of the deaths of', 'after two kills, jobs with an attempt to spare'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],
+  'unit/add-ons/table/restored-entries': ['check() deletes exactly the entries that have'],
   'unit/add-ons/table/shared-edits': ALL,
   'unit/add-ons/table/similar-elements': ['keep their unknown fields'],
   'unit/add-ons/table/strict-schemas': ALL,
@@ -139,5 +141,6 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/store/flush': ['what was written before a flush survives a power'],
   'unit/store/image-layout': ALL,
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],
+  'unit/tools/command/secret-doubts': ['a secret keeps its quotes, name or comment, and'],
   'unit/tools/command/untidy-rows': ['each answer about untidy rows is right, or has a']
 }
