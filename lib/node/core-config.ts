@@ -2,6 +2,7 @@ import type { CoreConfig } from '../core/model/config.ts'
 import type { MemberId } from '../core/model/entry.ts'
 import { fixedLimits } from '../config/limits.ts'
 import type { Settings } from '../config/options.ts'
+import { goingKey } from '../store/layout.ts'
 
 /** Not with names: they do not tell how many nodes are missing behind them. */
 export function beginsWithout ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {
@@ -28,7 +29,7 @@ export function coreConfig (
     level: settings.level,
     wantedLevel: settings.wantedLevel,
     schema: settings.schema,
-    part: settings.part,
+    copiedParts: settings.part === null ? null : [settings.part, goingKey(settings.part)],
     compares: own.compares,
     mayFound: settings.mayFound,
     founders: settings.founders,

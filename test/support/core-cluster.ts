@@ -243,7 +243,7 @@ export class CoreCluster {
       schema: firstSchema,
       witness: node.witness,
       observer: node.observer,
-      part: null,
+      copiedParts: null,
       compares: true,
       registersLate: node.observer,
       mayFound: node.joins === null,

@@ -13,7 +13,7 @@ import { LEARNER_VERSION } from '../model/messages.ts'
 import type { OwnViews } from '../members/own-views.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
 import type { Part } from '../model/part.ts'
-import { beforePart, isBeyondPart, isInPart } from '../model/part.ts'
+import { isBeyondPart, isInPart, skipToParts } from '../model/part.ts'
 import type { Peers } from '../members/peers.ts'
 import { allowsLocalRecords } from '../model/level.ts'
 import type { Unconfirmed } from '../model/unconfirmed.ts'
@@ -81,7 +81,8 @@ export class CatchUp {
   /** No more is fetched while this many bytes wait to be applied. */
   readonly #tailBytesMax: number
   readonly #follows: boolean
-  readonly #part: Part | null
+  /** What a copy takes, in the order of the keys; null: all data. */
+  readonly #parts: readonly Part[] | null
   readonly #compares: boolean
   readonly #takesImages: boolean
   /** The last member that has given no image for this copy. */
@@ -113,8 +114,8 @@ export class CatchUp {
     host: Host,
     { ownViews, peers, health, paceReports, log, application, copying }: CatchUpParts,
     patienceMs: number,
-    { tailBytesMax, observer, part, compares, takesImages }:
-    Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'part' | 'compares' | 'takesImages'>,
+    { tailBytesMax, observer, copiedParts, compares, takesImages }:
+    Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'copiedParts' | 'compares' | 'takesImages'>,
     announce: () => void
   ) {
     this.#host = host
@@ -127,7 +128,7 @@ export class CatchUp {
     this.#copying = copying
     this.#announce = announce
     this.#follows = observer
-    this.#part = part
+    this.#parts = copiedParts
     this.#compares = compares
     this.#takesImages = takesImages === true
     this.#patienceMinMs = this.#patienceMs = patienceMs
@@ -309,12 +310,12 @@ export class CatchUp {
     this.#left = left
     this.#check.onChunk(from, copy.after.length === 0)
     for (const [key, value] of entries) this.#copied += key.length + value.length
-    const part = this.#part
-    const end = through === null || (part !== null && isBeyondPart(part, through)) ? null : through
+    const parts = this.#parts
+    const end = through === null || parts?.every(part => isBeyondPart(part, through)) === true ? null : through
     this.#copying.restore({
       after: copy.after,
       through: end,
-      entries: entries.filter(([key]) => isInPart(part, key)),
+      entries: entries.filter(([key]) => parts?.some(part => isInPart(part, key)) ?? true),
       copy: { after: end, high: Math.max(copy.high, high) }
     })
     this.#fetchNext = true
@@ -450,7 +451,7 @@ export class CatchUp {
       this.#copying.takeImage(source)
     } else if (copy.after !== null) {
       this.#ask(source, 'copy', { type: 'copy', after: this.#after(copy.after), applied })
-    } else if (this.#part !== null || !this.#compares) {
+    } else if (this.#parts !== null || !this.#compares) {
       // No member has the digest of a part; and it would read all of its data for nothing.
       this.#waiting = 'disk'
       this.#finish()
@@ -475,9 +476,9 @@ export class CatchUp {
     }
   }
 
-  /** The key after which the next chunk begins. A copy of a part skips all keys before it. */
+  /** The key after which the next chunk begins. */
   #after (key: Uint8Array): Uint8Array {
-    return key.length === 0 && this.#part !== null ? beforePart(this.#part) : key
+    return this.#parts === null ? key : skipToParts(this.#parts, key)
   }
 
   #compare (): void {

@@ -81,7 +81,7 @@ export class Copying {
   begin (snapshot: Snapshot, then: () => void, step: Partial<Persist> = {}): void {
     const { base, ...tables } = snapshot
     this.#ownViews.mustCopy = false
-    this.#log.reset(base)
+    this.#log.reset(base, tables.lineage.stamp)
     this.#application.reset({ position: base.position, ...tables })
     if (!this.#isWitness) this.#state = { after: new Uint8Array(0), high: base.position }
     const { self, start } = this.#host

@@ -1,7 +1,11 @@
 import type { MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
+import type { LogClock } from '../members/log-clock.ts'
+import type { Peers } from '../members/peers.ts'
 import type { Standing } from './standing.ts'
+
+type ReadIndexParts = Readonly<{ log: Log, standing: Standing, peers: Peers, clock: LogClock }>
 
 interface Question {
   readonly number: number
@@ -20,12 +24,16 @@ export class ReadIndexes {
   readonly #host: Host
   readonly #log: Log
   readonly #standing: Standing
+  readonly #peers: Peers
+  readonly #clock: LogClock
   readonly #asked = new Map<MemberId, Question>()
 
-  constructor (host: Host, { log, standing }: { log: Log, standing: Standing }) {
+  constructor (host: Host, { log, standing, peers, clock }: ReadIndexParts) {
     this.#host = host
     this.#log = log
     this.#standing = standing
+    this.#peers = peers
+    this.#clock = clock
   }
 
   onReadIndex (peer: MemberId, number: number): void {
@@ -51,6 +59,9 @@ export class ReadIndexes {
       const { number, position } = question
       if (position === null || question.cuts !== cuts || position > committed) continue
       this.#asked.delete(peer)
+      // The log shows an observer only the age of the last write, which may be long ago.
+      const clock = this.#peers.isObserver(peer) ? this.#clock.reading : null
+      if (clock !== null) this.#host.send(peer, { type: 'heartbeat', epoch: 0, sent: 0, applied: 0, clock })
       this.#host.send(peer, { type: 'index', number, position })
     }
   }

@@ -1,6 +1,6 @@
 import { assert } from '../../base/errors.ts'
 import type { Recovered } from '../model/config.ts'
-import type { Group, LogName } from '../model/entry.ts'
+import type { Group, LogName, Stamp } from '../model/entry.ts'
 import { groupBytes, lastPosition } from '../model/entry.ts'
 import { Holdings } from './holdings.ts'
 import type { Host } from '../model/host.ts'
@@ -120,8 +120,9 @@ export class Log {
       : this.#ranges.lastTouching(this.tail.after(this.tail.base), inRange, this.#pace.awake)
   }
 
-  /** Empties the log, which then continues after `base`. */
-  reset (base: LogName): void {
+  /** Empties the log, which then continues after `base`, whose stamp is `stamp`. */
+  reset (base: LogName, stamp: Stamp): void {
+    this.#clock.onCopy(stamp)
     this.tail.reset(base)
     this.pending.clear()
     this.#cuts++

@@ -22,7 +22,7 @@ export class LogClock {
   #stamp: Stamp
   /** When it was made, by this node's clock; null: before this node started. */
   #at: number | null = null
-  /** No heartbeats come: groups are as new as anything. */
+  /** This node is an observer. It gets no regular heartbeats, so it takes each group to be new. */
   readonly #follows: boolean
   /** The newest age that this node was told, or has given to a group. */
   #told: number
@@ -71,7 +71,14 @@ export class LogClock {
     this.#told = this.#stamp.age
   }
 
+  /** A copy begins at this stamp. Members of earlier releases tell an observer no other age until the next write. */
+  onCopy (stamp: Stamp): void {
+    if (this.#follows && stamp.time > 0 && stamp.age >= this.age) this.take(stamp)
+  }
+
   onHeard (from: MemberId, { wall, age }: ClockReading): void {
+    // An observer hears only from a member that answers its read index, and may never reach the coordinator.
+    if (this.#follows) return this.#advance({ time: 0, age })
     this.#walls.set(from, wall - this.#host.now)
     // Where a machine was suspended, the clocks of others are ahead of the log: if it followed them, keys would go too
     // early.

@@ -70,8 +70,8 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   readonly wantedLevel?: number
   /** The versions of the application's data that this node can read and write. */
   readonly schema: Schema
-  /** An observer may hold only a part of the data; null: all of them. */
-  readonly part: Part | null
+  /** What an observer of a sublevel copies: its keys, and then their expiry records. Null: all data. */
+  readonly copiedParts: readonly Part[] | null
   /** Its store can give a digest of one moment, to compare with that of another node. */
   readonly compares: boolean
   /** It tries to get an image before it asks for chunks. */

@@ -22,8 +22,14 @@ function isBound (part: Part, key: Uint8Array): boolean {
   return isFirst && (key.length === length || (key.length === length + 1 && key[length] === 0))
 }
 
+/** The key after which a copy of these sorted parts continues, once it has all keys through `key`. */
+export function skipToParts (parts: readonly Part[], key: Uint8Array): Uint8Array {
+  const next = parts.find(part => !isBeyondPart(part, key))
+  return next !== undefined && comparePart(beforePart(next), key) > 0 ? beforePart(next) : key
+}
+
 /** A copy of the part begins after this key. */
-export function beforePart (part: Part): Uint8Array {
+function beforePart (part: Part): Uint8Array {
   return part.subarray(0, -1)
 }
 

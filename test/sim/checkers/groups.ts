@@ -12,6 +12,8 @@ export interface KnownGroup {
   readonly last: number
   /** What each of its writes changes. */
   readonly writes: ReadonlyArray<{ readonly position: number, readonly changes: readonly DiskChange[] }>
+  /** The age at which each key that it writes expires; null if the key has no TTL. */
+  readonly deadlines: ReadonlyMap<string, number | null>
 }
 
 /** Decodes the records of the log, each once, however many disks have it. */
@@ -28,11 +30,14 @@ export class Groups {
   }
 }
 
-function describe ({ epoch, first, entries }: Group, record: Uint8Array): KnownGroup {
+function describe ({ epoch, first, entries, stamp }: Group, record: Uint8Array): KnownGroup {
+  const deadlines = new Map<string, number | null>()
   const writes = entries.flatMap((entry, i) => {
     if (entry.kind !== 'write') return []
-    const changes = decodeOperations(entry.body).map(op => ({ key: toText(op.key), value: op.type === 'put' ? op.value : null }))
+    const operations = decodeOperations(entry.body)
+    for (const op of operations) deadlines.set(toText(op.key), op.type === 'put' && typeof op.lasts === 'number' ? (stamp?.age ?? 0) + op.lasts : null)
+    const changes = operations.map(op => ({ key: toText(op.key), value: op.type === 'put' ? op.value : null }))
     return [{ position: first + i, changes }]
   })
-  return { record, epoch, first, last: first + entries.length - 1, writes }
+  return { record, epoch, first, last: first + entries.length - 1, writes, deadlines }
 }

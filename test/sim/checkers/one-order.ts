@@ -2,7 +2,7 @@ import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import type { DiskChange } from '../../../lib/tools/sim/disk.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import { HIDDEN, RESERVED } from '../../../lib/store/keys.ts'
-import { appliedKey, copyKey, decodeApplied } from '../../../lib/store/layout.ts'
+import { appliedKey, copyKey, decodeApplied, decodeGoing, goingEnd, goingStart } from '../../../lib/store/layout.ts'
 import { sameBytes } from '../harness/bytes.ts'
 import type { Groups, KnownGroup } from './groups.ts'
 import type { LogView } from './log-view.ts'
@@ -83,11 +83,13 @@ export class OneOrder {
 
   #checkWhole (machine: SimMachine, position: number, what: string): void {
     const expected = new Map<string, Uint8Array>([...this.#before(machine, this.#copied.has(machine))].filter(([key]) => key.startsWith(partOf(machine))).map(([key, value]) => [key, new TextEncoder().encode(value)]))
+    const deadlines = new Map<string, number | null>()
     let end = 0
     for (const [first, record] of [...this.log].sort(([a], [b]) => a - b)) {
       if (first > position) break
       const group = this.#groups.of(record)
       end = group.last
+      for (const [key, age] of group.deadlines) deadlines.set(key, age)
       for (const { key, value } of changesOf(group, machine)) {
         if (value === null) expected.delete(key)
         else expected.set(key, value)
@@ -97,7 +99,17 @@ export class OneOrder {
     const actual = asChanges([...machine.disk.range(null, reserved), ...machine.disk.range(hidden, null)])
     const sorted = asChanges([...expected].sort(([a], [b]) => a < b ? -1 : 1))
     if (!isSame(actual, sorted)) this.problems.push(`${machine.name} has ${what} as of ${position} with ${show(actual)}, and the log says ${show(sorted)}`)
+    const logged = [...deadlines].filter(([key, age]) => age !== null && key.startsWith(partOf(machine))).sort(([a], [b]) => a < b ? -1 : 1)
+    const [has, says] = [deadlinesOn(machine), logged].map(list => JSON.stringify(list))
+    if (has !== says) this.problems.push(`${machine.name} has ${what} as of ${position} with the deadlines ${has}, and the log says ${says}`)
   }
+}
+
+function deadlinesOn ({ disk }: SimMachine): Array<[key: string, age: number]> {
+  return disk.range(toText(goingStart), toText(goingEnd)).flatMap(([key, record]): Array<[string, number]> => {
+    const { by, at } = decodeGoing(record)
+    return by === 'time' ? [[key.slice(goingStart.length), at]] : []
+  })
 }
 
 /** What is in the data; as it will be, if the last write is torn. */

@@ -5,8 +5,8 @@ import { toBytes, toText } from '../../../lib/tools/sim/disk.ts'
 import { fixedLimits } from '../../../lib/config/limits.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
 import {
-  acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, decodeLineage, decodeRow, identityKey, intactKey, keyedEnd, keyedStart, lineageKey, logEnd, logFileKey, logStart, originsEnd, originsStart, partKey,
-  progressKey, repairedKey, sightingsEnd, sightingsStart, unconfirmedKey, viewKey, vowKey
+  acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, decodeLineage, decodeRow, goingStart, identityKey, intactKey, keyedEnd, keyedStart, lineageKey, logEnd, logFileKey, logStart, originsEnd, originsStart, partKey,
+  progressKey, repairedKey, sightingsEnd, sightingsStart, soonRange, unconfirmedKey, viewKey, vowKey
 } from '../../../lib/store/layout.ts'
 import { decodeGroup } from '../../../lib/wire/group.ts'
 import { decodeOperations } from '../../../lib/wire/operations.ts'
@@ -43,7 +43,7 @@ export function judge (calls: History, observed: readonly Observed[], machines: 
     ...broken(known),
     ...checkObserverReads(history, observed, known, initial),
     ...machines.flatMap(machine => strangeLog(machine, log)),
-    ...machines.flatMap(strangeRecords),
+    ...machines.flatMap(machine => strangeRecords(machine, machines.some(other => partOf(other) !== ''))),
     ...machines.flatMap(strangeFiles),
     ...machines.flatMap(machine => strangeLines(machine, log)),
     ...differentTables(machines)
@@ -133,7 +133,7 @@ export function strangeWitness ({ name, disk }: SimMachine): string[] {
 }
 
 /** Nothing is forgotten in the reserved key space: each record is one of those that the specification names. */
-function strangeRecords (machine: SimMachine): string[] {
+function strangeRecords (machine: SimMachine, hasTtls: boolean): string[] {
   const { name, disk } = machine
   const problems: string[] = []
   const { inFiles } = logOf(disk)
@@ -142,6 +142,7 @@ function strangeRecords (machine: SimMachine): string[] {
   let keys = 0
   let sightings = 0
   for (const [key, value] of disk.range(toText(RESERVED), null)) {
+    if (hasTtls && key >= toText(goingStart) && key < toText(soonRange[1])) continue
     if (isOrigin(key)) origins[decodeRow(value).observer === true ? 'observers' : 'members']++
     else if (key > toText(keyedStart) && key < toText(keyedEnd)) keys++
     else if (key === toText(copyKey)) problems.push(`${name} has a copy that is not complete`)

@@ -26,3 +26,8 @@ export function withinPart (machine: SimMachine, range: KeyRange): KeyRange {
   const end = lte === undefined ? lt : `${lte}\0`
   return { ...rest, gte: gte > PREFIX ? gte : PREFIX, lt: end < BEYOND ? end : BEYOND }
 }
+
+/** Where an observer holds a part, puts have a TTL for it to copy. It outlasts the run, and level 1 knows none. */
+export function ttlOf ({ observers, upgrades }: SimSettings): number | undefined {
+  return observers !== null && observers.partial > 0 && upgrades === 0 ? 1e12 : undefined
+}

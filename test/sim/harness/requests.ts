@@ -32,6 +32,8 @@ export interface CallOptions {
   /** The same for ways that came later; null: not at all. */
   readonly ways: Random | null
   readonly idempotencyKey: string | undefined
+  /** The TTL of a single put. Batches give none, so they remove it again. */
+  readonly ttlMs?: number | undefined
 }
 
 /** Asks the database of a machine for what a client wants of it. */
@@ -42,7 +44,7 @@ export async function send (machine: SimMachine, request: Request, call: CallOpt
   switch (request.kind) {
     case 'put': {
       const { level, key } = placeOf(db, request.key, ways)
-      return await level.put(key, request.value, options)
+      return await level.put(key, request.value, { ...options, ttlMs: call.ttlMs })
     }
     case 'del': {
       const { level, key } = placeOf(db, request.key, ways)

@@ -8,7 +8,7 @@ import { durableLogOf, logOf } from '../checkers/log-view.ts'
 import type { Observed } from '../checkers/observed.ts'
 import { isObserver } from './observers.ts'
 import { appliedOn } from '../checkers/one-order.ts'
-import { BEYOND, keysOf, partOf, PREFIX, withinPart } from './parts.ts'
+import { BEYOND, keysOf, partOf, PREFIX, withinPart, ttlOf } from './parts.ts'
 import type { Request } from './requests.ts'
 import { readSnapshot, send } from './requests.ts'
 import type { SimSettings } from './settings.ts'
@@ -169,7 +169,7 @@ export class Workload {
       const call = (on: SimMachine): void => {
         calls++
         const isRelayed = !isRead && isObserver(on) && isCutOff(on)
-        send(on, request, { random: this.#random, ways: this.#ways, idempotencyKey: key }).then(
+        send(on, request, { random: this.#random, ways: this.#ways, idempotencyKey: key, ttlMs: ttlOf(this.#settings) }).then(
           (result) => {
             if (!isRead) this.onAcknowledged(on, changesOf(request), invoked)
             if (!isRead) this.#note({ kind: 'written', observer: on.name, completed: this.#cluster.world.stamp(), write: id })

@@ -93,7 +93,7 @@ class FakeHost extends PartHost {
 
 function setUp (change: Partial<FakeHost> = {}, compares = true): { host: FakeHost, catchUp: CatchUp } {
   const host = Object.assign(new FakeHost(), change)
-  const catchUp = new CatchUp(host, playedBy(host), patience, { tailBytesMax: 1000, observer: false, part: null, compares }, () => { host.log.push('caught up or not') })
+  const catchUp = new CatchUp(host, playedBy(host), patience, { tailBytesMax: 1000, observer: false, copiedParts: null, compares }, () => { host.log.push('caught up or not') })
   catchUp.go()
   return { host, catchUp }
 }

@@ -1,6 +1,8 @@
 import tape from 'tape'
 import type { Host } from '../../../lib/core/model/host.ts'
 import type { Log } from '../../../lib/core/log/log.ts'
+import type { LogClock } from '../../../lib/core/members/log-clock.ts'
+import { Peers } from '../../../lib/core/members/peers.ts'
 import { ReadIndexes } from '../../../lib/core/catch-up/read-index.ts'
 import type { Standing } from '../../../lib/core/catch-up/standing.ts'
 
@@ -8,7 +10,8 @@ tape('a question that comes again is answered, however long commits take', { tim
   const log = { committed: 10, end: 20, cuts: 0 }
   const answers: unknown[] = []
   const host = { send: (_to: string, message: object) => { answers.push(message) } }
-  const indexes = new ReadIndexes(host as unknown as Host, { log: log as Log, standing: { isCurrent: true } as Standing })
+  const parts = { log: log as Log, standing: { isCurrent: true } as Standing, peers: new Peers(), clock: { reading: null } as LogClock }
+  const indexes = new ReadIndexes(host as unknown as Host, parts)
   indexes.onReadIndex('o', 1)
   Object.assign(log, { committed: 19, end: 40 })
   indexes.onReadIndex('o', 1)
