@@ -6,6 +6,7 @@ import { quoted } from '../../base/quoted.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Turn } from '../handle/call-order.ts'
 import { CallOrder, PerTransaction } from '../handle/call-order.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import type { Schema, Validation } from '../table/types.ts'
 import { deleteDead, idOfDeath, takeDeath } from './deaths.ts'
 import { QueueDraft } from './draft.ts'
@@ -344,8 +345,12 @@ export class Queue<Payload = any, Input = Payload> {
   ): Promise<Result> {
     if (tx === undefined) {
       const text = encoding instanceof Promise ? await encoding : encoding
-      return await this.#storage.transaction(tx => fn(tx, text))
+      return await this.#storage.transaction(tx => {
+        declareWrite(tx)
+        return fn(tx, text)
+      })
     }
+    declareWrite(tx)
     // The call gets the error when it has its turn.
     if (encoding instanceof Promise) encoding.catch(() => {})
     return await orderByQueue.get(tx, this.name).write(name, async turn => fn(tx, await turn.suspend(encoding), turn))

@@ -4,6 +4,7 @@ import { quoted } from '../../base/quoted.ts'
 import { sleep } from '../../base/wait.ts'
 import { nameOf } from '../../database/conditions.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import type { Backfilled } from './backfill.ts'
 import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
 import { indexNamed } from './definitions.ts'
@@ -155,6 +156,7 @@ function droppedError (storage: TableStorage, { name }: Index): TableError {
 /** Removes the definition, after which no write and no query uses the index. False if there is none. */
 export function undefine (storage: TableStorage, name: string, signal: AbortSignal | undefined): Promise<boolean> {
   return storage.transaction(async tx => {
+    declareWrite(tx)
     const definitions = await storage.readDefinitions(tx)
     const index = indexNamed(definitions, name)
     if (definitions === undefined || index === undefined) return false

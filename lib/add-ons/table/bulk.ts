@@ -3,6 +3,7 @@ import { abortError } from '../../base/abort-error.ts'
 import { assert, codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, Conditions, nextTurnOf } from '../../base/wait.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import type { RowWrite } from './entry-plan.ts'
 import { TableError } from './errors.ts'
 import type { Index } from './keys.ts'
@@ -34,6 +35,8 @@ export class BulkWrite {
   readonly #options: BulkOptions
   /** The number of rows that are committed. */
   #done = 0
+  /** After the first piece, an observer has all that was acknowledged before the call. */
+  #isFirst = true
   /** The number of rows in the next piece. */
   #limit = FIRST_ROWS
 
@@ -158,6 +161,7 @@ export class BulkWrite {
   }
 
   async delIn (tx: Transaction, selection: Selection, most: number): Promise<number> {
+    declareWrite(tx)
     const find = async (giveWay: () => void): Promise<Map<string, string>> => {
       const texts = new Map<string, string>()
       for await (const { key, text } of selection.all(tx, Infinity, Math.min(PIECE_ROWS, most + 1), giveWay)) {
@@ -187,6 +191,7 @@ export class BulkWrite {
       // The rows of the last run, which decide only how to go on after an error. All else is a run's own result.
       let tried = this.#limit
       const committed = await this.#storage.transaction(async tx => {
+        if (this.#isFirst) declareWrite(tx)
         if (tx.attempt > 1) this.#limit = Math.ceil(this.#limit / 4)
         assert(this.#limit >= 1, 'a piece has room for a row')
         const piece = await next(tx, this.#limit)
@@ -201,6 +206,7 @@ export class BulkWrite {
         this.#limit = Math.ceil(tried / 2)
         continue
       }
+      this.#isFirst = false
       const { piece, count, size } = committed
       this.#limit = Math.min(PIECE_ROWS, 2 * this.#limit, size === 0 ? Infinity : Math.ceil(count * PIECE_SIZE / size))
       if (count > 0) await this.#writer.afterCommit(toClean)

@@ -5,6 +5,7 @@ import type { Ttl } from '../../database/transaction-view.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Turn } from '../handle/call-order.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import { hasHooks } from '../handle/hooks.ts'
 import { checkEntries } from './check.ts'
 import type { Definitions } from './definitions.ts'
@@ -221,6 +222,7 @@ export class RowWriter {
     call: WriteCall, key: string, mayShare: boolean, write: (scope: Scope) => Promise<Result>, toClean: Index[] = []
   ): Promise<Result> {
     const inOrder = (tx: Transaction): Promise<Result> => {
+      declareWrite(tx)
       const shared = callsIn(tx, this.#storage)
       return shared.write(key, turn => write({ tx, turn, shared, toClean: tx === call.tx ? undefined : toClean }))
     }

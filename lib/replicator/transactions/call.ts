@@ -112,6 +112,8 @@ export class Call implements TimeLimit {
   context: Context = fn => fn()
   /** A write with its key is in the log already: its function does not run again. */
   isRepeated = false
+  /** The log has a conflict of this call, so its further runs see all that was acknowledged before it. */
+  hasLoggedConflict = false
   /** Made when the function asks for its signal: most do not. */
   #controller: AbortController | null = null
   /** Why it is over, whatever its function does. */

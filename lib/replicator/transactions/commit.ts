@@ -67,7 +67,7 @@ function toEntries (
 
 /** Whether the run is a write that may have missed what was acknowledged before its call. */
 function isStaleWrite ({ isObserver }: TransactionsHost, { view, call }: TransactionRun): boolean {
-  return isObserver === true && view.isWrite && call.idempotencyKey === ''
+  return isObserver === true && view.isWrite && call.idempotencyKey === '' && !call.hasLoggedConflict
 }
 
 function isNear (leftMs: number, otherMs: number): boolean {
@@ -85,6 +85,7 @@ async function endWriter (
     const { code, outcome } = error as Partial<ReplicatorError>
     if (error instanceof ReplicatorError && error.code === codes.conflict) {
       if (moment.isOfThisView) run.call.onConflict(host.healthCheck())
+      run.call.hasLoggedConflict = true
     } else if (isShared && outcome === 'aborted' && ofOne.has(code)) run.call.joins = false
     else return await end(run, { error })
     return run.discard()

@@ -10,7 +10,7 @@ import type { TransactionOptions } from './call.ts'
 import { transactionOptions } from './call.ts'
 import type { Encodings } from './conditions.ts'
 import { copyOf } from './conditions.ts'
-import type { Transaction } from './transaction.ts'
+import { Transaction } from './transaction.ts'
 
 /** What `increment()` takes. */
 export interface IncrementOptions<K = any> extends TransactionOptions, In<K, any>, Encodings {
@@ -44,6 +44,7 @@ export function incrementing (
     new ReplicatorError(codes.notANumber, `The key ${nameOf(key)} ${why}`, { cause, outcome: 'aborted' })
 
   return async tx => {
+    Transaction.declareWrite(tx)
     const [read, leftMs] = await Promise.all([
       Promise.allSettled([tx.get(key, where)]).then(([read]) => read),
       tx.timeLeft(key, { db, keyEncoding })

@@ -98,19 +98,23 @@ const mutatorFunctions = [
   ofMutator(keyCalls(true)).flatMap(call => [...mutatorFill, call, 'tx.iterator(data).all()'])
 ]
 
+/** Each condition fails, in each write of a mutator, and the put before it must not happen. */
+const failingFunctions = ['del("k0"', 'put("k0", "2"'].flatMap(call => ['ifAbsent: true', 'ifValue: "other"']
+  .map(condition => ['tx.put("k0", "1", { ...data })', `tx.${call}, { ...data, ${condition} })`]))
+
 export interface OptionsProgram extends Program {
   readonly name: string
   /** How each function ends on the reference. */
   readonly outcomes: readonly string[]
 }
 
-function programOf (name: string, fitsMutator: boolean, committed: string[][], aborted: string[][] = []): OptionsProgram {
-  const outcomes = [...committed.map(() => 'committed'), ...aborted.map(() => 'LEVEL_ABORTED')]
+function programOf (name: string, fitsMutator: boolean, committed: string[][], aborted: string[][], code: string): OptionsProgram {
+  const outcomes = [...committed.map(() => 'committed'), ...aborted.map(() => code)]
   return { name, seed: 0, fitsMutator, hasListener: true, outcomes, functions: [...committed, ...aborted].map(calls => calls.map(stepOf)) }
 }
 
-export const optionsProgram = { ...programOf('options', false, functions, abortedFunctions), hasEphemeralKeys: true }
-export const mutatorOptionsProgram = programOf("a mutator's options", true, mutatorFunctions)
+export const optionsProgram = { ...programOf('options', false, functions, abortedFunctions, 'LEVEL_ABORTED'), hasEphemeralKeys: true }
+export const mutatorOptionsProgram = programOf("a mutator's options", true, mutatorFunctions, failingFunctions, 'LEVEL_CONDITION_FAILED')
 
 /** The options that the library declares for the methods that take a `tx`. A reader returns each option that it knows. */
 export const declaredOptions: Record<string, readonly string[]> = {

@@ -1,7 +1,9 @@
 /** A simulated node with a client, a table and a queue, on which one program goes down one path. */
 import { z } from 'zod'
+import { handleOf } from '../../../lib/add-ons/handle/index.ts'
 import { PermanentError, queue } from '../../../lib/add-ons/queue/index.ts'
 import { table } from '../../../lib/add-ons/table/index.ts'
+import { sleep } from '../../../lib/base/wait.ts'
 import type { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { readyCluster } from '../../sim/harness/client-sockets.ts'
 import { KEYS } from './transaction-programs.ts'
@@ -17,7 +19,7 @@ const indexes = { byOwner: ['owner', 'rank'], byEmail: { fields: ['email'], uniq
 
 export class Hang extends Error {}
 
-/** The node or the client. */
+/** The node, the client, or an observer. */
 export class Place {
   readonly db: any
   /** The replicator, or the client again. */
@@ -42,6 +44,15 @@ export class Place {
     const { db, data, rows, newerRows, notes, jobs } = this
     const reject = (reason: string): never => { throw new Error(reason) }
     return { tx, data: { db: data }, root: {}, opening: () => ({ db: db.sublevel('data') }), rows, newerRows, notes, jobs, reject }
+  }
+
+  /** The queue must be empty. */
+  async addDead (ids: readonly string[]): Promise<void> {
+    const { jobs } = this
+    for (const id of ids) await jobs.add(0, { id })
+    const worker = jobs.work(() => { throw new PermanentError('dead') }, { onError () {} })
+    while ((await jobs.counts()).dead < ids.length) await sleep(handleOf(this.owner).env, 20)
+    await worker.close()
   }
 
   /** Whether programs write this key. Those of queues have times and random parts, so they do not count. */
@@ -124,12 +135,9 @@ export class Site {
   }
 
   async #prepare (): Promise<void> {
-    const { jobs, rows } = this.node
+    const { rows } = this.node
     await rows.ready()
     if (this.place !== this.node) await this.place.rows.ready()
-    for (const id of ['dead0', 'dead1']) await jobs.add(0, { id })
-    const worker = jobs.work(() => { throw new PermanentError('dead') }, { onError () {} })
-    while ((await jobs.counts()).dead < 2) await this.sleep(20)
-    await worker.close()
+    await this.node.addDead(['dead0', 'dead1'])
   }
 }

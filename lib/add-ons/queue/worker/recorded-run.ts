@@ -82,6 +82,9 @@ export class RecordedRun {
   /** Whether a later transaction can check its reads. */
   get isRecorded (): boolean { return this.#observed !== null }
 
+  /** It has called a write that depends on what it has read. */
+  get isWrite (): boolean { return this.#view.isWrite }
+
   /** What it adds to the reads and writes of a transaction. */
   get bytes (): number { return this.#view.bytes + this.#observedBytes }
 

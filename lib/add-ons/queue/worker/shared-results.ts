@@ -77,6 +77,8 @@ export class SharedResults {
     const { result } = run
     assert(result !== null, 'a group hands over only finished runs')
     try {
+      // A write may have failed on an observer's stale state, which only a transaction of its own finds out.
+      if ('error' in result && run.isWrite && storage.handle.isObserver) return 'conflict'
       if ('error' in result) throw result.error
       if (result.value === false) return 'lost'
       if (!run.isSmall) this.#pauseFor(PAUSE_AFTER_LARGE)
