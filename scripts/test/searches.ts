@@ -129,6 +129,8 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/net/links/flow': ['flow control: all data arrive, once and in'],
   'unit/node/expiry': ['a key expires also if a slow disk stores it'],
   'unit/paths/database': ALL,
+  'unit/paths/lagging-observer': ALL,
+  'unit/paths/late-observer': ALL,
   'unit/paths/transactions': ALL,
   'unit/replicator/feeds/cost': ['a stretch gives the same writes whether it is', 'the range index finds exactly the ranges that'],
   'unit/replicator/split-keys/seeds': ALL,

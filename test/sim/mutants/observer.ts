@@ -179,5 +179,26 @@ export const observerMutants: readonly Mutant[] = [
     }],
     focus: putBack,
     from: 40
+  },
+  {
+    name: 'a late observer copies a part without its TTLs',
+    file: 'lib/node/core-config.ts',
+    find: '[settings.part, goingKey(settings.part)]',
+    replace: '[settings.part]',
+    focus: { ...partial, upgrades: 0 }
+  },
+  {
+    name: 'a late observer is not told the age of the log',
+    file: 'lib/core/catch-up/read-index.ts',
+    find: 'if (clock !== null)',
+    replace: 'if (false)',
+    test: 'test/unit/paths/late-observer.test.ts'
+  },
+  {
+    name: 'a late observer ignores the stamp of its copy',
+    file: 'lib/core/log/log.ts',
+    find: 'this.#clock.onCopy(stamp)',
+    replace: '',
+    test: 'test/released/history/observers.test.ts'
   }
 ]

@@ -2,6 +2,7 @@ import type { Mutant } from './index.ts'
 
 const test = 'test/unit/paths/database.test.ts'
 const transactions = 'test/unit/paths/transactions.test.ts'
+const lagging = 'test/unit/paths/lagging-observer.test.ts'
 
 /** Bugs in one path of a call, which the comparison of paths has to find. */
 export const pathMutants: readonly Mutant[] = [
@@ -57,5 +58,36 @@ export const pathMutants: readonly Mutant[] = [
     replace: 'tx.get<string, Row>(stored, { db })))\n    if (defaults && !this.#storage.handle.isClient)',
     test: transactions,
     failure: 'on a client'
+  },
+  {
+    name: 'paths: del() of a mutator ignores its condition',
+    file: 'lib/add-ons/live/confine.ts',
+    find: 'tx.del(within(key, options), { ...options, db })',
+    replace: 'tx.del(within(key, options), { keyEncoding: options.keyEncoding, db })',
+    test: transactions,
+    failure: 'mutator on a'
+  },
+  {
+    name: 'paths: a lagging observer ends a write on its own state',
+    file: 'lib/replicator/transactions/commit.ts',
+    find: ' && !isStaleWrite(host, run)',
+    replace: '',
+    test: lagging,
+    failure: 'case'
+  },
+  {
+    name: 'paths: a lagging observer fails a job on its own state',
+    file: 'lib/add-ons/queue/worker/shared-results.ts',
+    find: 'run.isWrite && storage.handle.isObserver',
+    replace: 'false',
+    test: lagging,
+    failure: 'results'
+  },
+  {
+    name: 'paths: a lagging observer validates a failed condition for ever',
+    file: 'lib/replicator/transactions/commit.ts',
+    find: ' && !call.hasLoggedConflict',
+    replace: '',
+    test: lagging
   }
 ]
