@@ -37,9 +37,7 @@ import type { ImageSupport } from './system-internals.ts'
 import { Trace } from '../node/trace.ts'
 import { Trust } from '../node/trust.ts'
 import { sameAddress } from '../wire/identity.ts'
-
-/** The key under which an unfinished `restore()` records its progress. */
-const RESTORING = new TextEncoder().encode('!quorum-level-archive!restoring')
+import { warnOfUnfinishedRestore } from './unfinished-restore.ts'
 
 type RunnerProgram = Program & Pick<NodeGate, 'transact'> & Pick<RestarterHost, 'watchListeners'>
 
@@ -289,7 +287,9 @@ export class Runner {
       interception: () => this.interception,
       makeRun: () => this.#context(() => this.#makeRun(this.#internals.network(this.#settings, this.#env))),
       holdForRestart: (run, isWrite) => this.#restarter?.hold(run, isWrite),
-      onStarted: () => this.#warnOfUnfinishedRestore(),
+      onStarted: () => warnOfUnfinishedRestore(this.lifecycle.run, this.interception.store, this.directory, text => {
+        this.notices.warn(text, { event: 'unfinished-restore' })
+      }),
       onFailed: error => { this.reporter.onFailed(error) }
     })
   }
@@ -354,17 +354,5 @@ export class Runner {
   /** How a part logs its warnings: under this event, unless the fields of a warning name another. */
   #warner (event: string): (message: string, fields?: LogFields) => void {
     return (message, fields = { event }) => { this.notices.log(message, 'warn', fields) }
-  }
-
-  async #warnOfUnfinishedRestore (): Promise<void> {
-    // A failed read must not fail the opening, which would leave the storage open. It costs only the warning.
-    const restoring = await this.interception.store.get(RESTORING).catch(() => undefined)
-    if (restoring !== undefined) {
-      this.notices.warn(
-        'This database has only a part of what was being restored: ' +
-          'call restore() again, into this replicator, or begin with an empty directory',
-        { event: 'unfinished-restore' }
-      )
-    }
   }
 }

@@ -73,6 +73,8 @@ export interface Directory {
   readonly guard?: StoreGuard
   readonly room?: DiskRoom
   readonly restored?: RestoredRecords
+  /** Tells whether the command `restore` has begun here, and nobody has finished it. */
+  readonly restoreMarker?: { review (store: Store): Promise<boolean> }
   /** Only in a page. */
   fence? (): WriteFence
   /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */

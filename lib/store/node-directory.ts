@@ -4,6 +4,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { SystemDiskRoom } from './disk-room.ts'
 import type { Directory, Files } from './files.ts'
 import { DamageDetector } from './leveldb/damage-detector.ts'
+import { RestoreMarker, RESTORING_SUFFIX } from './restore-marker.ts'
 import { RESTORED_SUFFIX } from './restored-file.ts'
 import { RestoredSeeds } from './restored-seeds.ts'
 import { neglectError } from './store-error.ts'
@@ -28,6 +29,7 @@ export class NodeDirectory implements Directory {
   readonly guard: DamageDetector
   readonly room: SystemDiskRoom
   readonly restored: RestoredSeeds
+  readonly restoreMarker: RestoreMarker
   readonly #directory: string
   readonly #onError: (error: Error) => void
   #held: Held | null = null
@@ -39,6 +41,7 @@ export class NodeDirectory implements Directory {
     this.#onError = onError
     this.room = new SystemDiskRoom(this.#directory)
     this.restored = new RestoredSeeds(this.#directory + RESTORED_SUFFIX, onError, onWarning)
+    this.restoreMarker = new RestoreMarker(this.#directory + RESTORING_SUFFIX)
     this.guard = new DamageDetector(this.#directory, { crashedEarly: () => this.#crashedEarly, onError, onWarning })
   }
 

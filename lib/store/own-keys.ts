@@ -5,6 +5,8 @@ export const ARCHIVE_SUBLEVEL = 'quorum-level-archive'
 
 const encoder = new TextEncoder()
 const ARCHIVE = encoder.encode(`!${ARCHIVE_SUBLEVEL}!`)
+/** This key exists from the first write of a restore to its last. */
+export const RESTORING: Uint8Array = encoder.encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
 const LOCKS = encoder.encode('!locks!')
 /** The end of a place in the line for a lock: a slash, a time and a UUID. */
 const PLACE = /^\/\d{16}-[\da-f-]{36}$/

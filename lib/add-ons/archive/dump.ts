@@ -3,8 +3,11 @@ import { assertOptions, flag, optionsOf } from '../../base/options.ts'
 import { isReserved } from '../../store/keys.ts'
 import { isLegacyPlace } from '../../store/own-keys.ts'
 import { BatchWriter } from './batches.ts'
+import { syncDirectoriesOf, syncOptionsOf } from './durability.ts'
 import type { Pieces } from './entries.ts'
 import { readEntries, ttlOf } from './entries.ts'
+import { guardingBytes } from './hook-guard.ts'
+import { IgnoredMembers, OverwrittenQueues } from './load-warnings.ts'
 import { keepsTtls, ttlReaderOf } from './ttls.ts'
 
 /** A replicator: it knows when a read sees everything that was written before. */
@@ -110,15 +113,24 @@ export async function load (db: AnyLevel, text: Pieces, options?: LoadOptions): 
   const { ttl = false } = readTtlOption({ ttl: options?.ttl })
   if (ttl && !keepsTtls(db)) throw new TypeError("The option 'ttl' needs a replicated database, or a client")
   let count = 0
-  const batches = new BatchWriter(db)
-  for await (const entry of readEntries(text)) {
+  const [ignored, queues] = [new IgnoredMembers(), new OverwrittenQueues(db)]
+  const batches: BatchWriter = new BatchWriter({
+    async batch (operations) {
+      await queues.inspect(operations)
+      await guardingBytes(db, () => db.batch(operations, syncOptionsOf(db)))
+    }
+  })
+  for await (const entry of readEntries(text, ignored.add)) {
+    if (!ttl && entry.ttlMs !== undefined) ignored.add('ttlMs')
     const [key, value] = [Buffer.from(entry.key), Buffer.from(entry.value)]
     const put = { type: 'put', key, value, ...bytes, ...ttl && ttlOf(entry) } as const
     const flushed = batches.add(put, key.length + value.length)
     if (flushed !== null) await flushed
     count++
   }
+  if (ignored.warning !== null) process.emitWarning(ignored.warning)
   await batches.flush()
+  await syncDirectoriesOf(db)
   return count
 }
 

@@ -18,26 +18,36 @@ export interface FileEntry {
 /** A file or a text, whole or in pieces; or entries. */
 export type Pieces = string | Uint8Array | AsyncIterable<Piece> | Iterable<Piece>
 type Piece = string | Uint8Array | { readonly key: unknown, readonly value: unknown }
+type OnIgnored = (member: string) => void
 
 /** No entry that a node takes is as long. */
 const entryLengthMax = 2 ** 26
 /** Longer entries are checked without `JSON.parse()`, whose result may not fit into the heap. */
 const parsedLengthMax = 2 ** 18
 const memberNames = ['key', 'value', 'ttlMs']
+/** The first two bytes of gzip: as they are, and after a caller has decoded them as UTF-8. */
+const gzipHeads = ['\x1f\x8b', '\x1f\ufffd']
 
 /**
  * Reads entries as people save them: a line for each or an array of all, in any encoding that shows which one it is.
- * Throws an error that names the line and the cause.
+ * Throws an error that names the line and the cause. `onIgnored` gets the name of each unknown member of an entry.
  */
-export async function * readEntries (pieces: Pieces): AsyncGenerator<FileEntry> {
+export async function * readEntries (pieces: Pieces, onIgnored: OnIgnored = () => {}): AsyncGenerator<FileEntry> {
   const scanner = new Scanner()
   let decoder: Decoder | null = null
   let bytes = 0
+  let head = ''
   for await (const given of typeof pieces === 'string' || pieces instanceof Uint8Array ? [pieces] : pieces) {
     const piece = typeof given === 'string' || given instanceof Uint8Array ? given : toLine(given)
+    if (head.length < 2) {
+      head += typeof piece === 'string' ? piece.slice(0, 2) : String.fromCharCode(...piece.subarray(0, 2))
+      if (gzipHeads.includes(head.slice(0, 2))) {
+        throw new SyntaxError('the file is compressed with gzip: decompress it first, as with gunzip')
+      }
+    }
     bytes += piece.length
     const text = typeof piece === 'string' ? piece : (decoder ??= new Decoder(piece)).decode(piece, scanner)
-    for (const { line, text: entry } of scanner.scan(text)) yield { line, bytes, ...parse(entry, line) }
+    for (const { line, text: entry } of scanner.scan(text)) yield { line, bytes, ...parse(entry, line, onIgnored) }
   }
   decoder?.end()
   scanner.end()
@@ -181,11 +191,12 @@ class Scanner {
   }
 }
 
-function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value' | 'ttlMs'> {
+function parse (text: string, line: number, onIgnored: OnIgnored): Pick<FileEntry, 'key' | 'value' | 'ttlMs'> {
   let entry: unknown
   let members: Map<string, Member> | undefined
   try {
-    entry = text.length <= parsedLengthMax ? JSON.parse(text) : outlineOf(members = membersOf(text, memberNames))
+    if (text.length > parsedLengthMax) members = membersOf(text, memberNames, onIgnored)
+    entry = members === undefined ? JSON.parse(text) : outlineOf(members)
   } catch (err) {
     const cause = /,\s*}$/.test(text) ? 'a comma before the last }' : (err as Error).message.replace(/\s+/g, ' ')
     throw new SyntaxError(`line ${line} is not JSON: ${cause}`)
@@ -194,6 +205,7 @@ function parse (text: string, line: number): Pick<FileEntry, 'key' | 'value' | '
   const { key, value, ttlMs } = entry as { key?: unknown, value?: unknown, ttlMs?: unknown }
   const [rawKey, rawValue] = [rawOf(key, line), rawOf(value, line)]
   if (rawKey === null || value === undefined) throw new SyntaxError(unlike(line))
+  for (const name in entry as object) if (!memberNames.includes(name)) onIgnored(name)
   // Values are text here, so anything else is kept as JSON.
   const kept = rawValue ?? ((members ?? membersOf(text, memberNames)).get('value') as Member).json
   return { key: rawKey, value: kept, ...ttlMs == null ? {} : { ttlMs } }

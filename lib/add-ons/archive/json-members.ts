@@ -13,9 +13,11 @@ export interface Member {
 
 /**
  * The members with these names of a JSON object; of several with one name, the last. It checks the whole text without
- * building its values, which can take 30 times the memory. Throws a SyntaxError.
+ * building its values, which can take 30 times the memory. Throws a SyntaxError. `onOther` gets the other names.
  */
-export function membersOf (object: string, names: readonly string[]): Map<string, Member> {
+export function membersOf (
+  object: string, names: readonly string[], onOther?: (name: string) => void
+): Map<string, Member> {
   const members = new Map<string, Member>()
   const grammar = new Grammar()
   let [name, json, tokens] = ['', '', 0]
@@ -27,6 +29,7 @@ export function membersOf (object: string, names: readonly string[]): Map<string
       if (token !== '}') name = JSON.parse(token) as string
     } else if (depth === 1 && expected === 'comma or end') {
       if (names.includes(name)) members.set(name, { json: json + pieces.splice(0).join(''), tokens })
+      else onOther?.(name)
       json = ''
       tokens = 0
     } else if ((depth > 1 || (depth === 1 && expected === 'value')) && names.includes(name)) {

@@ -1,8 +1,8 @@
-import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { Write } from './content.ts'
+import { directoryOfStore } from './durability.ts'
 import { SpillingMap } from './spilling-map.ts'
 
 export interface RestoredWrite extends Write {
@@ -27,9 +27,8 @@ export class LastOperations {
 
   /** `db`: the database that is restored into. */
   constructor (db: AnyLevel) {
-    const { location } = db as { readonly location?: unknown }
     // The system's temporary directory may be read-only, or in memory.
-    this.#directory = typeof location === 'string' && existsSync(`${location}/.`) ? location : tmpdir()
+    this.#directory = directoryOfStore(db) ?? tmpdir()
     this.#numbers = new SpillingMap(this.#directory)
   }
 

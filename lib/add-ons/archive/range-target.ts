@@ -1,5 +1,6 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Operations } from './batches.ts'
+import { guardingBytes } from './hook-guard.ts'
 import type { Put } from './queue-parts.ts'
 import { toBatch } from './target.ts'
 
@@ -27,7 +28,7 @@ export interface Running {
 interface Transaction {
   hasMany (keys: unknown[], options: object): Promise<boolean[]>
   getMany (keys: unknown[], options: object): Promise<Array<Uint8Array | undefined>>
-  batch (operations: Operations): unknown
+  batch (operations: Operations): Promise<void>
 }
 
 /** The running cluster that gets a range back: a replicator in this process, or a node that a command reaches. */
@@ -68,7 +69,7 @@ export function rangeTargetOf (into: Running): RangeTarget {
         if (expected === undefined) return true
         return value === null || expected === null ? value === expected : Buffer.compare(value, expected) === 0
       })
-      if (isExpected) await tx.batch(puts.map(({ put }) => toBatch(put)))
+      if (isExpected) await guardingBytes(dbOf(into), () => tx.batch(puts.map(({ put }) => toBatch(put))))
       return isExpected
     }) === true,
     del: key => dbOf(into).del(key, bytes)
@@ -78,13 +79,13 @@ export function rangeTargetOf (into: Running): RangeTarget {
 /** Resolves with the number of keys written. Without `overwrite`, what the application has written meanwhile stays. */
 export async function putAll (into: Running, operations: Operations, overwrite: boolean): Promise<number> {
   if (overwrite) {
-    await dbOf(into).batch(operations)
+    await guardingBytes(dbOf(into), () => dbOf(into).batch(operations))
     return operations.length
   }
   return await into.transaction(async (tx: Transaction) => {
     const isThere = await tx.hasMany(operations.map(({ key }) => key), { keyEncoding: 'view' })
     const missing = operations.filter((operation, i) => isThere[i] !== true)
-    await tx.batch(missing)
+    await guardingBytes(dbOf(into), () => tx.batch(missing))
     return missing.length
   }) ?? 0
 }

@@ -1,5 +1,6 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { optionsOf, unchecked } from '../../base/options.ts'
+import type { RestoreMarker } from '../../store/restore-marker.ts'
 import type { RestoredFileWriter } from '../../store/restored-file.ts'
 import { LastOperations } from './last-operations.ts'
 import { noteOrigin } from './origin.ts'
@@ -43,13 +44,16 @@ export async function restore (options: RestoreOptions): Promise<Restored> {
   return await restoreWith(options, null)
 }
 
-/** `restore()`. `recordsFile` gets what a plain database cannot hold. */
-export async function restoreWith (options: RestoreOptions, recordsFile: RestoredFileWriter | null): Promise<Restored> {
+/** `restore()`. `recordsFile` gets what a plain database cannot hold. `marker` is written before the first phase. */
+export async function restoreWith (
+  options: RestoreOptions, recordsFile: RestoredFileWriter | null, marker?: RestoreMarker
+): Promise<Restored> {
   const { to, branch, onProgress = () => {} } = readRestoreOptions(options)
   const source = new RestoreSource(options)
   const target = new Target(options.into)
   const asked = JSON.stringify([to ?? null, branch ?? null])
   const before = await target.begin(asked)
+  await marker?.write()
   const catalog = await source.reader.catalog()
   const wish = before === null ? await source.wish(catalog) : { ...before.end, branch: before.branch }
   const last = new LastOperations(target.db)

@@ -7,15 +7,19 @@ import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { DigestBodies } from '../../store/digest-body.ts'
 import { isHidden, isOwnedBy, RESERVED } from '../../store/keys.ts'
 import { isArchiveKey } from '../../store/own-keys.ts'
+import { RestoreMarker } from '../../store/restore-marker.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations, operationBytes, operationsOf } from '../../wire/operations.ts'
 import type { Operations } from './batches.ts'
 import { BatchWriter } from './batches.ts'
 import type { Write } from './content.ts'
+import { directoryOfStore, syncDirectoriesOf, syncOptionsOf } from './durability.ts'
+import { guardingBytes } from './hook-guard.ts'
 import type { RestoredWrite } from './last-operations.ts'
 import type { Point } from './names.ts'
 import type { OwnKeys } from './own-keys.ts'
 import { ownKeysOf } from './own-keys.ts'
+import { keepsTtls } from './ttls.ts'
 
 /** The replicator of the first node of a new cluster. */
 export interface Replicated {
@@ -113,9 +117,26 @@ export class Target {
    * that note is there. One that has begun before would take the restore for writes of its site, so that is refused.
    */
   async start (progress: Progress): Promise<void> {
+    await this.#guarding(progress, () => this.#start(progress))
+  }
+
+  /** Hooks see the note of the progress too. What they make of it is undone, or the restore could not be resumed. */
+  async #guarding (progress: Progress, write: () => Promise<void>): Promise<void> {
+    const note = { value: JSON.stringify(progress), valueEncoding: 'utf8' }
+    // The key as the database sees it, and as its root does.
+    const keys = [true, false].map(isLocal => Buffer.from(this.#own.prefixKey(PROGRESS, 'utf8', isLocal)))
+    const isOwn = (key: unknown): boolean =>
+      (typeof key === 'string' || key instanceof Uint8Array) && keys.some(own => own.equals(Buffer.from(key)))
+    await guardingBytes(this.#own, write, operation => {
+      const { key, sublevel } = operation
+      if (sublevel === this.#own ? key === PROGRESS : isOwn(key)) Object.assign(operation, note)
+    })
+  }
+
+  async #start (progress: Progress): Promise<void> {
     const space = this.#space
     // Level 1 has no transactions.
-    if (space === null || space.level === 1) return await this.#own.put(PROGRESS, progress)
+    if (space === null || space.level === 1) return await this.#own.put(PROGRESS, progress, syncOptionsOf(this.#db))
     await space.transaction(async tx => {
       const isResumed = await tx.get(PROGRESS, { db: this.#own }) !== undefined
       if (!isResumed) await this.#dropEmptyExchange(space, tx)
@@ -136,14 +157,33 @@ export class Target {
   /** Deletes all but the progress: this may be interrupted, too. */
   async clear (): Promise<void> {
     const key = this.#own.prefixKey(PROGRESS, 'utf8', true)
-    await this.#db.clear({ lt: key, keyEncoding: 'utf8' })
-    await this.#db.clear({ gt: key, keyEncoding: 'utf8' })
+    await this.#clear({ lt: Buffer.from(key) })
+    await this.#clear({ gt: Buffer.from(key) })
     if (this.#space?.exists === true) await this.#space.clear(EXCHANGES)
   }
 
+  /** The `clear()` of a plain database cannot sync, so a power cut could bring its keys back. */
+  async #clear (bound: { lt: Uint8Array } | { gt: Uint8Array }): Promise<void> {
+    const range = { ...bound, keyEncoding: 'view' }
+    if (keepsTtls(this.#db)) return await this.#db.clear(range)
+    const batches = this.#batches()
+    for await (const key of this.#db.keys<Uint8Array>(range)) {
+      await batches.add(toBatch({ type: 'del', key }), key.length)
+    }
+    await batches.flush()
+  }
+
+  #batches (): BatchWriter {
+    return new BatchWriter({ batch: operations => this.#db.batch(operations, syncOptionsOf(this.#db)) })
+  }
+
   async write (writes: Iterable<RestoredWrite>, progress: Progress): Promise<void> {
+    await this.#guarding(progress, () => this.#write(writes, progress))
+  }
+
+  async #write (writes: Iterable<RestoredWrite>, progress: Progress): Promise<void> {
     if (this.#replicator !== null) await this.#remember(writes, progress.time)
-    const batches = new BatchWriter<Operations[number]>(this.#db)
+    const batches = this.#batches()
     const space = this.#replicator === null ? null : this.#space
     const exchanges = space && new BatchWriter<Operation>({ batch: operations => space.write(operations) })
     for (const { time, last } of writes) {
@@ -192,7 +232,10 @@ export class Target {
   }
 
   async end (): Promise<void> {
-    await this.#own.del(PROGRESS)
+    await this.#own.del(PROGRESS, syncOptionsOf(this.#db))
+    await syncDirectoriesOf(this.#db)
+    const location = directoryOfStore(this.#db)
+    if (location !== null) await RestoreMarker.in(location).remove()
   }
 }
 

@@ -44,7 +44,7 @@ export async function ttlReaderOf (db: AnyLevel, snapshot: object | undefined): 
 }
 
 /** The nearest replicated database or client above `db`, else its topmost parent; and the prefix of `db` in that. */
-function rootOf (db: AnyLevel): { root: AnyLevel, prefix: Uint8Array } {
+export function rootOf (db: AnyLevel): { root: AnyLevel, prefix: Uint8Array } {
   let [root, prefix]: [AnyLevel, Uint8Array] = [db, new Uint8Array(0)]
   for (;;) {
     const { parent } = root as { parent?: AnyLevel | null }

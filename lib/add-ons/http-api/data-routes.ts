@@ -2,6 +2,7 @@
 import type { Operations } from '../archive/batches.ts'
 import { BatchWriter } from '../archive/batches.ts'
 import { toJson } from '../archive/dump.ts'
+import { guardingBytes } from '../archive/hook-guard.ts'
 import { putAll } from '../archive/range-target.ts'
 import { toBatch } from '../archive/target.ts'
 import { ttlReaderOf } from '../archive/ttls.ts'
@@ -136,7 +137,7 @@ export const put: Route = (node, request, root) => {
     async run (_signal, reads) {
       let written = operations.length
       if (ifAbsent) written = await putAll(node.replicator, operations, false)
-      else await write(node, operations, scope, fields.idempotencyKey)
+      else await guardingBytes(node.kernel.db, () => write(node, operations, scope, fields.idempotencyKey))
       return { written, ...written > 0 && await new RawWrites(node, root).add(operations).warning(reads) }
     }
   }

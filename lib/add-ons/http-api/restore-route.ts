@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { toJson } from '../archive/dump.ts'
+import { guardingBytes } from '../archive/hook-guard.ts'
 import { decodeKey } from '../table/keys.ts'
 import type { OldRow, Refusal } from '../table/restore-rows.ts'
 import { restoreRows } from '../table/restore-rows.ts'
@@ -45,8 +46,8 @@ export const restore: Route = ({ replicator }, request, root) => {
       try {
         await storage.open()
         for (let at = 0; at < rows.length;) {
-          const { done, written, refusals } = await steps.run((tx, limit) =>
-            restoreRows(storage, tx, rows.slice(at, at + limit), { overwrite, dryRun }))
+          const { done, written, refusals } = await steps.run((tx, limit) => guardingBytes(storage.level('rows'), () =>
+            restoreRows(storage, tx, rows.slice(at, at + limit), { overwrite, dryRun })))
           at += done
           yield [{ written, refused: refusals.map(report) }]
         }

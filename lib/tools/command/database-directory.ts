@@ -7,6 +7,7 @@ import { open, readdir, readFile, rmdir, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { pathOf } from '../../add-ons/folders/location.ts'
 import { readName } from '../../add-ons/archive/names.ts'
+import { RESTORE_MARKER } from '../../store/restore-marker.ts'
 import { UsageError } from './command.ts'
 
 /** What systems and tools leave in a directory that counts as empty. LevelDB touches none of it. */
@@ -46,7 +47,7 @@ export async function checkDatabaseDirectory (directory: string, forMember = fal
     const isOwn = isDatabase
       ? OF_A_DATABASE.test(name) && (!name.endsWith('.log') || await isWriteAheadLog(join(directory, name)))
       : OF_A_BEGINNING.test(name) && names.includes('LOCK')
-    if (isOwn) own.add(name)
+    if (isOwn || name === RESTORE_MARKER) own.add(name)
   }
   refuseForeign(directory, names.filter(name => !own.has(name)))
 }

@@ -24,9 +24,14 @@ export async function prepareDatabase (
   return () => new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
 }
 
-export async function openDatabase (text: string, folder: Folder): Promise<Database> {
+/** `beforeOpening` runs once all checks have passed. */
+export async function openDatabase (
+  text: string, folder: Folder, beforeOpening?: () => Promise<void>
+): Promise<Database> {
   const directory = directoryOf(text)
-  const db = (await prepareDatabase(directory, folder))()
+  const create = await prepareDatabase(directory, folder)
+  await beforeOpening?.()
+  const db = create()
   await db.open().catch(({ message, cause }: Error) => {
     throw new Error(`${directory} could not be opened: ${(cause as Error | undefined)?.message ?? message}`)
   })

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Catalog } from '../../add-ons/archive/catalog.ts'
 import { choose } from '../../add-ons/archive/choice.ts'
 import { branches } from '../../add-ons/archive/index.ts'
@@ -9,6 +11,7 @@ import type { SourceOptions } from '../../add-ons/archive/source.ts'
 import { findCheckpoint, RestoreSource } from '../../add-ons/archive/source.ts'
 import { readTime } from '../../add-ons/archive/time.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { RestoreMarker } from '../../store/restore-marker.ts'
 import { RestoredFileWriter, restoredPathIn } from '../../store/restored-file.ts'
 import { command } from './command.ts'
 import { checkDatabaseDirectory, directoryOf, undoerOf } from './database-directory.ts'
@@ -109,14 +112,18 @@ async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<v
 
 async function restoreInto (directory: string, options: SourceOptions & Archive, output: Output): Promise<void> {
   const undo = await undoerOf(directory)
-  const db = await openDatabase(directory, options.folder)
+  const marker = RestoreMarker.in(directory)
+  const db = await openDatabase(directory, options.folder, async () => {
+    // A database that exists may be in use, so it is marked only when the restore has accepted it.
+    if (!existsSync(join(directory, 'CURRENT'))) await marker.write()
+  })
   const records = new RestoredFileWriter(restoredPathIn(directory))
   let isEmpty = false
   try {
     const onProgress = ({ files, of }: { files: number, of: number }): void => {
       output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
     }
-    const restored = await restoreWith({ ...options, into: db, onProgress }, records)
+    const restored = await restoreWith({ ...options, into: db, onProgress }, records, marker)
     const { position, time, unencrypted } = restored
     await output.tell(
       restored,

@@ -28,6 +28,7 @@ import { listenForHttp, monitorsOfPeers } from './monitor-server.ts'
 import type { Flags, NodeSettings } from './options.ts'
 import { options, readSettings } from './options.ts'
 import { adminToken, memberSecrets } from './secrets.ts'
+import { refuseUnfinishedRestore } from './unfinished-restore.ts'
 import { logProcessEvents, warnIfReadable, warnOfOtherCluster } from './warnings.ts'
 
 const LOG_TICK_MS = 1000
@@ -105,6 +106,7 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   const backup = flags.archive === undefined
     ? null
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
+  await refuseUnfinishedRestore(directory)
   const createDatabase = await prepareDatabase(directory, backup?.folder, true)
   return { ...settings, directory, secret, token, doubts, tokens, list, clients, secretFile, backup, createDatabase }
 }

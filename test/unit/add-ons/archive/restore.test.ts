@@ -201,16 +201,12 @@ test('a restore that had to begin again, and was interrupted in that, leaves not
   // This time, a file cannot be read, and an older state takes its place.
   const bytes = folder.files.get(needed) as Uint8Array
   folder.files.set(needed, bytes.subarray(0, 20))
-  const clear = into.clear.bind(into)
-  let clears = 0
-  Object.assign(into, {
-    clear: async (...args: Parameters<typeof clear>) => {
-      await clear(...args)
-      if (++clears === 2) throw new Error('the power is gone')
-    }
-  })
+  let isCleared = false
+  into.on('write', (operations: Array<{ type: string }>) => { isCleared ||= operations.some(({ type }) => type === 'del') })
+  const mend = failing(into, () => isCleared)
   t.match(String(await rejection(restore({ folder, into }))), /the power is gone/)
-  Object.assign(into, { clear })
+  t.equal(await into.get('a'), undefined, 'it was interrupted just after it had cleared the database')
+  mend()
   folder.files.set(needed, bytes)
   await restore({ folder, into })
   t.equal(await contents(into), 'a=1 b=1 c=1')

@@ -1,0 +1,44 @@
+/** Makes what a restore or a load has written survive a power cut. */
+import { constants, existsSync } from 'node:fs'
+import { access, realpath, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import type { AnyLevel } from '../../base/any-level.ts'
+import { syncDirectory } from '../../store/system-files.ts'
+import { keepsTtls } from './ttls.ts'
+
+/**
+ * The options for every write to `db`. One sync at the end is not enough, because LevelDB syncs only its newest log
+ * file. A replicated database or a client needs none: the cluster's `durability` decides.
+ */
+export function syncOptionsOf (db: AnyLevel): object {
+  // abstract-level spreads these into each operation. Unless they are frozen, that triples a batch's CPU time in V8.
+  return Object.freeze(keepsTtls(db) ? {} : { sync: true })
+}
+
+/** The directory of a root database; null if its store has none. */
+export function directoryOfStore (db: AnyLevel): string | null {
+  const { location } = db as { readonly location?: unknown }
+  return typeof location === 'string' && location !== '' && existsSync(`${location}/.`) ? location : null
+}
+
+/**
+ * Syncs the directory of `db`, and each one above it in which the store may have created a directory. LevelDB syncs
+ * neither those nor the name of a new log file.
+ */
+export async function syncDirectoriesOf (db: AnyLevel): Promise<void> {
+  const { parent } = db as { readonly parent?: AnyLevel | null }
+  if (parent != null) return await syncDirectoriesOf(parent)
+  const location = directoryOfStore(db)
+  if (location === null) return
+  const { dev } = await stat(location)
+  for (let path = await realpath(location); await isWritable(path); path = dirname(path)) {
+    if ((await stat(path)).dev !== dev) return
+    await syncDirectory(path)
+    if (path === dirname(path)) return
+  }
+}
+
+/** A sync also needs the right to read. Sandboxes refuse with errors of their own, so any error means no. */
+async function isWritable (directory: string): Promise<boolean> {
+  return await access(directory, constants.R_OK | constants.W_OK).then(() => true, () => false)
+}
