@@ -82,7 +82,7 @@ export class CatchUp {
   readonly #tailBytesMax: number
   readonly #follows: boolean
   /** What a copy takes, in the order of the keys; null: all data. */
-  readonly #parts: readonly Part[] | null
+  readonly #copiedParts: readonly Part[] | null
   readonly #compares: boolean
   readonly #takesImages: boolean
   /** The last member that has given no image for this copy. */
@@ -128,7 +128,7 @@ export class CatchUp {
     this.#copying = copying
     this.#announce = announce
     this.#follows = observer
-    this.#parts = copiedParts
+    this.#copiedParts = copiedParts
     this.#compares = compares
     this.#takesImages = takesImages === true
     this.#patienceMinMs = this.#patienceMs = patienceMs
@@ -474,6 +474,12 @@ export class CatchUp {
     } else if (decision.is === 'recopy' && this.#waiting === null && !this.#ownViews.isCountedOn) {
       this.#ask(this.#source = decision.peer, 'copy', { type: 'copy', after: null, applied })
     }
+  }
+
+  /** Before its first stamp, a log has no expiry records, and a source of 0.1.0 would refuse a request for them. */
+  get #parts (): readonly Part[] | null {
+    const parts = this.#copiedParts
+    return parts !== null && this.#application.lineage.stamp.time === 0 ? parts.slice(0, 1) : parts
   }
 
   /** The key after which the next chunk begins. */

@@ -12,6 +12,7 @@ export interface LateJoin {
   readonly large: readonly string[]
   /** The time from the last write until the observer starts. */
   readonly quietMs: number
+  readonly level?: number
   /** The releases that the two run, if not this version. */
   readonly member?: SimMachine['program']
   readonly observer?: SimMachine['program']
@@ -24,9 +25,9 @@ const KEYS = ['', 'count', 'kept', 'plain', 'zz']
 const SLACK_MS = 500
 
 /** Resolves with the cluster of the member `a` and the observer `o`. */
-export async function joinLate ({ seed, isPartial, large, quietMs, member = null, observer = null }: LateJoin): Promise<SimCluster> {
+export async function joinLate ({ seed, isPartial, large, quietMs, level, member = null, observer = null }: LateJoin): Promise<SimCluster> {
   const random = new Random(seed)
-  const cluster = new SimCluster({ seed, names: ['a'], network: { bandwidth: 1e6 } })
+  const cluster = new SimCluster({ seed, names: ['a'], replicators: { a: { level } }, network: { bandwidth: 1e6 } })
   const a = cluster.machine('a')
   a.program = member
   await cluster.start().run(() => false, 5000)
