@@ -1,4 +1,5 @@
 import type { AnyLevel } from '../../base/any-level.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import type { Operations } from './batches.ts'
 import { guardingBytes } from './hook-guard.ts'
 import type { Put } from './queue-parts.ts'
@@ -83,6 +84,7 @@ export async function putAll (into: Running, operations: Operations, overwrite: 
     return operations.length
   }
   return await into.transaction(async (tx: Transaction) => {
+    declareWrite(tx)
     const isThere = await tx.hasMany(operations.map(({ key }) => key), { keyEncoding: 'view' })
     const missing = operations.filter((operation, i) => isThere[i] !== true)
     await guardingBytes(dbOf(into), () => tx.batch(missing))

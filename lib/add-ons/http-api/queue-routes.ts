@@ -3,6 +3,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import { deleteDead } from '../queue/deaths.ts'
 import { QueueDraft } from '../queue/draft.ts'
 import { countJobs, isRegistered, queueNames } from '../queue/inspect.ts'
@@ -179,8 +180,10 @@ function changing (change: typeof deleteDead, selectAll: (storage: Storage) => S
         for await (const chunk of chunks(storage)) {
           // After the first yield, an error has the outcome 'unknown', as some of these may commit.
           yield []
-          const results = await Promise.all(chunk.map(({ id, cursor = id }) =>
-            storage.transaction(tx => QueueDraft.apply(storage, tx, draft => change(draft, cursor)))))
+          const results = await Promise.all(chunk.map(({ id, cursor = id }) => storage.transaction(tx => {
+            declareWrite(tx)
+            return QueueDraft.apply(storage, tx, draft => change(draft, cursor))
+          })))
           changed += results.filter(Boolean).length
           yield chunk.filter((_, i) => results[i] === false).map(({ id }) => ({ skipped: id }))
         }

@@ -1,6 +1,7 @@
 /** The route that changes rows and jobs in one transaction. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
+import { declareWrite } from '../handle/declare-write.ts'
 import { TableError } from '../table/errors.ts'
 import { anyJson, flag, list, object, oneOf, optional, text } from './fields.ts'
 import { add, discard, pause, resume, retry, runNow } from './job-operations.ts'
@@ -60,6 +61,7 @@ export const write: Route = (node, request, root) => {
       const contexts: WriteContext[] = []
       try {
         const results = await node.replicator.transaction(tx => {
+          if (!dryRun) declareWrite(tx)
           const context = new WriteContext(node, tx, dryRun)
           contexts.push(context)
           return applyAll(context, reads)
