@@ -20,9 +20,8 @@ import { Selection } from './selection.ts'
 import type { TableStorage } from './storage.ts'
 import { progressAt } from './storage.ts'
 import { describeRows, storeDescription } from './schema/strict/describe.ts'
-import { StrictValidator } from './schema/strict/validator.ts'
+import { validatorOf } from './schema/index.ts'
 import { callsIn } from './table-calls.ts'
-import { TrialValidator } from './schema/trial/validator.ts'
 import type {
   CheckOptions, CheckReport, CountQuery, DelManyQuery, DelOptions, FieldsOf, GetOptions, IndexStatus, Key,
   KeyPrefix, NextBounds, Page, PageQuery, PutManyOptions, PutOptions, Query, ReadyOptions, UniqueName, UniqueValues,
@@ -45,9 +44,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
   constructor (storage: TableStorage) {
     this.#storage = storage
     const { declared, name } = storage
-    this.#validator = declared.strict === undefined
-      ? new TrialValidator(declared, name)
-      : new StrictValidator(declared, name, declared.strict.stamps)
+    this.#validator = validatorOf(declared, name)
     this.#timeForms = new TimeFormWarning(storage, () => describeRows(declared, name))
     this.#writer = new RowWriter(storage, this.#validator, this.#timeForms)
     this.#reader = new RowReader(storage)

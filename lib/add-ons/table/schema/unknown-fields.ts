@@ -3,19 +3,23 @@ import { quoted } from '../../../base/quoted.ts'
 import { groupElements, pairOf } from './element-groups.ts'
 import type { ElementPairs, Place, Validate } from './element-pairs.ts'
 import { placeWithin, ROOT } from './element-pairs.ts'
-import { invalidRow } from '../errors.ts'
 import type { ValuePath } from '../json.ts'
 import {
   asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt, valuesByName
 } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { isObject } from '../keys.ts'
+import { repairedRows } from './repaired-rows.ts'
+import type { Suspect } from './replaced-values.ts'
+import { assertNotReplaced } from './replaced-values.ts'
 import { remember } from './strict/differences.ts'
 import type { Issue } from '../types.ts'
 
 export interface UnknownFields {
   /** The names of those that were put back. */
   readonly kept: string[]
+  /** Those that were put back although the caller has given them another value. */
+  readonly ignored: ValuePath[]
   /** The arrays in which it is not known to which elements they belong. */
   readonly unpaired: ValuePath[]
 }
@@ -23,14 +27,15 @@ export interface UnknownFields {
 /**
  * Puts the fields of `stored` that the schema does not know back into `row`, which the schema has made of `given`.
  * A field is unknown if the schema strips it from the stored row. The caller removes one by setting it to `undefined`.
- * Throws if the old value of such a field would replace one that the caller has set.
+ * Throws if the schema has copied the old value of such a field over a known one that the caller has set.
  */
 export async function keepUnknownFields (
   validate: Validate, pairs: ElementPairs, stored: Row, given: unknown, row: Row
 ): Promise<UnknownFields> {
-  const fields: UnknownFields = { kept: [], unpaired: [] }
+  const fields: UnknownFields = { kept: [], ignored: [], unpaired: [] }
   if (!hasLostFields(stored, row)) return fields
   const unknown = await unknownPaths(validate, stored, given, row, pairs.stamps)
+  const suspects: Suspect[] = []
   const storedTexts = new Map<string, Set<string>>()
   const storedAt = (path: ValuePath): Set<string> => remember(storedTexts, path, () => new Set(textsAt(stored, path)))
 
@@ -60,7 +65,7 @@ export async function keepUnknownFields (
           if (typeof value !== 'object') continue
           await restore(target[name], given[name], value, inner, placeWithin(place, name))
         } else if (unknown.has(inner) && !(Object.hasOwn(given, name) && given[name] === undefined)) {
-          assertNothingReplaced(target, given, name, value, place.input)
+          noteReplaced(target, given, name, value, place)
           setField(target, name, value)
           fields.kept.push(name)
         }
@@ -69,20 +74,21 @@ export async function keepUnknownFields (
   }
 
   /** `value` is the old one of the unknown field `name`. The schema may have copied it into a field that it knows. */
-  function assertNothingReplaced (target: Row, given: Row, name: string, value: unknown, path: ValuePath): void {
+  function noteReplaced (target: Row, given: Row, name: string, value: unknown, place: Place): void {
+    const path = place.input
     if (Object.hasOwn(given, name) && given[name] !== value && !equalsJson(asStored({ v: given[name] }).v, value)) {
-      const message = 'The function has set this field, which the schema does not know. Declare it, or leave it alone'
-      throw invalidRow([{ message, path: [...path, name] }])
+      fields.ignored.push([...path, name])
     }
     if (typeof value !== 'string' || value === '') return
     const isSet = (field: string): boolean => given[field] !== undefined &&
       !storedAt([...path, field]).has(JSON.stringify(given[field]))
     const field = Object.keys(target).find(field => target[field] === value && !isRespelled(given[field], value) &&
       !pairs.stamps.includes(fieldNameOf([...path, field])) && isSet(field) && !isSet(name))
-    if (field !== undefined) throw invalidRow([replacedIssue([...path, field], name)])
+    if (field !== undefined) suspects.push({ place: placeWithin(place, field), cause: name })
   }
 
   if (unknown.size > 0) await restore(row, given, stored, '', ROOT)
+  await assertNotReplaced(validate, given, suspects)
   return fields
 }
 
@@ -93,11 +99,9 @@ export function unpairedIssue (path: ValuePath): Issue {
   return { message, path }
 }
 
-/** `cause` names the field of the stored row that makes the schema do so, or may. */
-export function replacedIssue (path: ValuePath, cause: string): Issue {
-  const message = 'The schema has replaced the value that the function has set by an old one, perhaps because of the ' +
-    `stored field ${quoted(cause)}. Rewrite the row with put() first, or add that field to 'stamps' if it is one`
-  return { message, path }
+export function ignoredWarning (path: ValuePath): string {
+  return `an update has set ${quoted(fieldNameOf(path))}, which the schema does not know, so the row keeps its old ` +
+    'value. Declare the field, or set it to undefined to remove it'
 }
 
 async function unknownPaths (
@@ -107,14 +111,20 @@ async function unknownPaths (
     const stripped = paths.length === 0 ? undefined : lostPaths(given, row, stamps).stripped
     return paths.filter(path => stripped?.has(path))
   }
-  // A stored row of an older shape may be valid only with what the caller has added.
-  for (const candidate of [stored, { ...stored, ...given as Row }]) {
-    const result = await validate(copyOf(candidate))
-    if (result.issues !== undefined) continue
-    const { stripped, dropped } = lostPaths(stored, result.value, stamps)
+  const verdict = await validate(copyOf(stored))
+  if (verdict.issues === undefined) {
+    const { stripped, dropped } = lostPaths(stored, verdict.value, stamps)
     return new Set([...stripped, ...strippedNow([...dropped])])
   }
-  return new Set(strippedNow([...fieldsWithin(stored, '')].map(([path]) => path)))
+  const paths = [...fieldsWithin(stored, '')].map(([path]) => path)
+  for (const repaired of repairedRows(stored, given, verdict.issues)) {
+    const result = await validate(copyOf(repaired))
+    if (result.issues !== undefined) continue
+    // The output is compared with its own input: the schema has not stripped a field that it never got.
+    const { stripped } = lostPaths(repaired, result.value, stamps)
+    return new Set([...paths.filter(path => stripped.has(path)), ...strippedNow(paths)])
+  }
+  return new Set(strippedNow(paths))
 }
 
 /** Each field within `value`, at any depth, with its path. The elements of an array share a path. */

@@ -6,7 +6,7 @@ import { asStored } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { fieldOf, isKeyValue, KEY_VALUE } from '../keys.ts'
 import { unindexableField } from '../row-entries.ts'
-import type { Validation } from '../types.ts'
+import type { Schema, Validation } from '../types.ts'
 
 /** What a write of a table that is not strict does about a value that JSON or an index would spoil. */
 export type OnLoss = 'warn' | 'refuse'
@@ -39,6 +39,23 @@ export function andThen<Value extends object, Result> (
   value: Value | Promise<Value>, next: (value: Value) => Result | Promise<Result>
 ): Result | Promise<Result> {
   return typeof (value as Promise<Value>).then === 'function' ? Promise.resolve(value).then(next) : next(value as Value)
+}
+
+/**
+ * Validates a stored row. The schema may not be written for such an input, so its exception counts as a refusal, unless
+ * it comes from a call of the database.
+ */
+export function attempt (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
+  const refusal = (error: unknown): Validation<unknown> => {
+    if (String((error as { code?: unknown } | undefined)?.code).startsWith('LEVEL_')) throw error
+    return { issues: [{ message: String(error) }] }
+  }
+  try {
+    const result = schema['~standard'].validate(row)
+    return 'then' in result ? Promise.resolve(result).catch(refusal) : result
+  } catch (error) {
+    return refusal(error)
+  }
 }
 
 /** The stored form of a schema's output. It throws unless that is a row which the key and the indexes can take. */

@@ -29,12 +29,70 @@ onBoth('an upgrade does not put an old value over a new one', async (t, { users 
   }
 })
 
-onBoth('the change of an unknown field is not undone silently', async (t, { users }) => {
-  await users().put({ id: 1, added: [1] })
+onBoth('an unknown field that the function changes keeps its value, with one warning', async (t, { users }) => {
+  const warnings = t.capture(console as any, 'warn')
   for (const strict of [true, false]) {
-    const rows = users({ strict, schema: z.object({ id }) })
-    t.match((await caught(rows.update(1, row => { row.added = [2] }))).message, /added: .*does not know/)
-    t.deepEqual(await rows.update(1, row => { row.added = [1] }), { id: 1, added: [1] })
+    await users().put({ id: 1, name: 'Ann', added: [1] })
+    const rows = users({ strict, schema: z.object({ id, name: z.string() }) })
+    t.deepEqual(await rows.update(1, row => { row.added = [1] }), { id: 1, name: 'Ann', added: [1] })
+    t.deepEqual(warnings(), [])
+    for (const name of ['Anne', 'Anna']) t.deepEqual(await rows.update(1, row => ({ ...row, name, added: [2] })), { id: 1, name, added: [1] })
+    t.deepEqual(warnings().map(({ args }) => /set '(\w+)'.*does not know/.exec(String(args[0]))?.[1]), ['added'])
+  }
+})
+
+onBoth('a value that the schema converts to the old one is not taken for a lost change', async (t, { users }) => {
+  t.capture(console as any, 'warn')
+  const text = z.string().nullable().transform(text => text || null)
+  const runs: number[] = []
+  for (const length of [2, 50]) {
+    let count = 0
+    const schema = z.object({ id, name: text, phone: text, fax: text, pets: z.array(z.object({ id, name: text })) }).refine(() => ++count)
+    const pets = (name: unknown) => Array.from({ length }, (_, id) => ({ id, name }))
+    const stored = { id: 1, name: 'Ann', phone: '', fax: null, pets: pets(null) }
+    await users().put(stored)
+    t.deepEqual(await users({ strict: true, schema }).update(1, row => ({ ...row, name: 'Anne', fax: '', pets: pets('') })), { ...stored, name: 'Anne' })
+    runs.push(count)
+  }
+  t.equal(runs[1], runs[0], 'the schema does not run for each such value')
+
+  for (const strict of [true, false]) {
+    await users().put({ id: 1, language: 'no', locale: 'en' })
+    const rows = users({ strict, schema: z.object({ id, language: z.string().transform(text => text || 'en') }) })
+    t.deepEqual(await rows.update(1, row => { row.language = '' }), { id: 1, language: 'en', locale: 'en' })
+  }
+})
+
+onBoth('an upgrade does not undo a change, however long its version is', async (t, { users }) => {
+  for (const version of ['2', 'urn:example:notes:version:2']) {
+    const schema = z.object({ id, version: z.string(), size: z.int() }).transform(row => row.version === version ? row : { ...row, version, size: 0 })
+    await users().put({ id: 1, version: '1', size: 0 })
+    t.match((await caught(users({ strict: true, schema }).update(1, row => { row.size = 5 }))).message, /size: .*'version'/)
+  }
+})
+
+onBoth('a removed field stays removed if only its removal makes the row valid', async (t, { users }) => {
+  const roles = z.record(z.string(), z.string())
+  const assertNoBo = (all: object) => { if ('bo' in all) throw new RangeError('Bo has left') }
+  for (const rule of [roles.refine(all => !('bo' in all)), roles.superRefine(assertNoBo)]) {
+    for (const strict of [true, false]) {
+      await users().put({ id: 1, roles: { ann: 'owner', bo: 'admin' }, unknown: 1 })
+      const rows = users({ strict, schema: z.object({ id, roles: rule }) })
+      t.deepEqual(await rows.update(1, () => ({ id: 1, roles: { ann: 'owner' } })), { id: 1, roles: { ann: 'owner' }, unknown: 1 })
+    }
+  }
+})
+
+onBoth('undefined removes the fields that cannot be told from unknown ones', async (t, { users }) => {
+  t.capture(console as any, 'warn')
+  const card = z.object({ by: z.literal('card'), card: z.int(), expiry: z.int() })
+  const union = z.discriminatedUnion('by', [z.object({ by: z.literal('cash') }), card])
+  for (const pay of [union, z.object({ by: z.string(), card: z.string() }).partial().catch({})]) {
+    for (const strict of [true, false]) {
+      const rows = users({ strict, schema: z.object({ id, pay }) })
+      await users().put({ id: 1, pay: { by: 'card', card: 42 } })
+      t.deepEqual((await rows.update(1, row => { row.pay = { by: 'cash', card: undefined } })).pay, { by: 'cash' })
+    }
   }
 })
 

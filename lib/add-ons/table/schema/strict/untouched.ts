@@ -3,16 +3,14 @@
  * An update that leaves such a value alone keeps it as it is. See `spec/tables.md`, "Strict tables".
  */
 import { pairOf } from '../element-groups.ts'
-import type { ElementPairs, Place } from '../element-pairs.ts'
+import type { ElementPairs, Place, Validate } from '../element-pairs.ts'
 import { placeWithin, ROOT } from '../element-pairs.ts'
-import { invalidRow } from '../../errors.ts'
-import type { ValuePath } from '../../json.ts'
 import {
   asStored, equalsJson, fieldNameOf, isPlain, isRespelled, leavesOf, setField, textsAt, valueAt
 } from '../../json.ts'
 import type { Row } from '../../keys.ts'
 import { isObject } from '../../keys.ts'
-import { replacedIssue } from '../unknown-fields.ts'
+import { assertNotReplaced } from '../replaced-values.ts'
 import { differences, remember } from './differences.ts'
 
 /** How often each value occurs, by its field and its JSON. */
@@ -28,7 +26,7 @@ interface Pass {
   /** The kept values that the schema would do more to than respell, such as a version. By their object's path. */
   readonly outdated: Map<string, string>
   /** The values that the function has set, and that have come out of the schema as the old ones. */
-  readonly replaced: ValuePath[]
+  readonly replaced: Place[]
 }
 
 export class UntouchedValues {
@@ -61,14 +59,15 @@ export class UntouchedValues {
    * schema ignore what the function has set, as the old version of a row does in a schema that upgrades it.
    * Resolves with the names of their fields.
    */
-  async restore (given: unknown, row: Row, pairs: ElementPairs): Promise<string[]> {
+  async restore (validate: Validate, given: unknown, row: Row, pairs: ElementPairs): Promise<string[]> {
     const counts = this.#countsOf(given, ROOT)
     const pass: Pass = { given, counts, pairs, kept: new Set(), outdated: new Map(), replaced: [] }
     await this.#restored(given, row, ROOT, pass, false)
-    for (const path of pass.replaced) {
+    await assertNotReplaced(validate, given, pass.replaced.flatMap(place => {
+      const path = place.input
       const cause = path.map((_, end) => pass.outdated.get(JSON.stringify(path.slice(0, end)))).find(Boolean)
-      if (cause !== undefined) throw invalidRow([replacedIssue(path, cause)])
-    }
+      return cause === undefined ? [] : [{ place, cause }]
+    }))
     return [...pass.kept]
   }
 
@@ -86,10 +85,10 @@ export class UntouchedValues {
     }
     if (!Array.isArray(given) || !Array.isArray(output)) {
       if (!isUntouched && !this.#isKept(given, output, place, pass)) {
-        if (this.#isReplaced(given, output, place, pass)) pass.replaced.push(place.input)
+        if (this.#isReplaced(given, output, place, pass)) pass.replaced.push(place)
         return output
       }
-      if (output !== undefined && !isRespelled(given, output) && mayBeVersion(output)) {
+      if (output !== undefined && !isRespelled(given, output)) {
         pass.outdated.set(JSON.stringify(place.input.slice(0, -1)), field)
       }
       pass.kept.add(field)
@@ -159,11 +158,6 @@ export class UntouchedValues {
     }
     return counts
   }
-}
-
-/** A time or an ETag is longer than this, and a forgotten stamp must not block an update. */
-function mayBeVersion (value: unknown): boolean {
-  return typeof value === 'number' ? value < 1e9 : JSON.stringify(value).length < 20
 }
 
 function isInArray ({ input }: Place): boolean {

@@ -11,16 +11,14 @@ import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '..
 import type { Row } from '../../keys.ts'
 import { addMissingFields } from '../missing-fields.ts'
 import type { Issue, Schema, Validation } from '../../types.ts'
-import { keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
+import { ignoredWarning, keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
 import type { RowUpdate, RowValidator } from '../validation.ts'
-import { andThen, storedRowOf } from '../validation.ts'
+import { andThen, attempt, storedRowOf } from '../validation.ts'
+import { SchemaWarnings } from '../warnings.ts'
 import type { Difference } from './differences.ts'
 import { differences, unintendedChange } from './differences.ts'
 import { lossIn } from './losses.ts'
 import { UntouchedValues } from './untouched.ts'
-
-/** The most warnings that a table prints. The names of fields can come from the data. */
-const WARNINGS_MAX = 256
 
 /** A stored row, as the function of an update gets it. */
 interface Completed {
@@ -31,13 +29,12 @@ interface Completed {
 
 export class StrictValidator implements RowValidator {
   readonly #declared: Declaration
-  readonly #table: string
+  readonly #warnings: SchemaWarnings
   readonly #stamps: readonly string[]
-  readonly #warnedFields = new Set<string>()
 
   constructor (declared: Declaration, table: string, stamps: readonly string[]) {
     this.#declared = declared
-    this.#table = table
+    this.#warnings = new SchemaWarnings(table)
     this.#stamps = stamps
   }
 
@@ -62,20 +59,12 @@ export class StrictValidator implements RowValidator {
 
     const kept = this.#keepValues(schema, stored, given, row, untouched)
     // An asynchronous schema may read this table.
-    const keptFields = await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
+    const warnings = await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
     if (untouched !== undefined) assertKey(row)
     const unintended = equalsJson(given, row) ? undefined : unintendedChange(before, given, row, this.#stamps)
     if (unintended !== undefined) throw invalidRow([leftAloneIssue(unintended)])
-    for (const field of keptFields) this.#warnOfKept(field)
+    for (const warning of warnings) this.#warnings.print(warning)
     return row
-  }
-
-  #warnOfKept (field: string): void {
-    if (this.#warnedFields.has(field) || this.#warnedFields.size === WARNINGS_MAX) return
-    this.#warnedFields.add(field)
-    console.warn(`quorum-level: In the table ${this.#table}, an update has kept a value of ${quoted(field)} that the ` +
-      "schema would change. If the schema is meant to set it at each write, add it to 'stamps'. Otherwise rewrite " +
-      'such rows with put(): check() lists them')
   }
 
   /** A default that differs between two runs of the schema would never be stored, so a read does not return it. */
@@ -132,16 +121,17 @@ export class StrictValidator implements RowValidator {
   }
 
   /**
-   * Gives `row` the unknown fields and the untouched values again. It must then pass, but for those values, with whose
-   * fields this resolves.
+   * Gives `row` the unknown fields and the untouched values again. It must then pass, but for those values.
+   * Resolves with the warnings to print unless the update is refused.
    */
   async #keepValues (
     schema: Schema, stored: Row, given: unknown, row: Row, untouched: UntouchedValues | undefined
   ): Promise<string[]> {
     const validate = (candidate: Row): ReturnType<typeof attempt> => attempt(schema, candidate)
     const pairs = new ElementPairs(validate, given, this.#stamps)
-    const { kept, unpaired } = await keepUnknownFields(validate, pairs, stored, given, row)
-    const keptFields = await untouched?.restore(given, row, pairs) ?? []
+    const { kept, ignored, unpaired } = await keepUnknownFields(validate, pairs, stored, given, row)
+    const keptFields = await untouched?.restore(validate, given, row, pairs) ?? []
+    const warnings = [...ignored.map(ignoredWarning), ...keptFields.map(keptWarning)]
     const isLost = (path: ValuePath): boolean =>
       [...differences(valueAt(given, path), valueAt(row, path), this.#stamps, path)]
         .some(({ from }) => from !== undefined)
@@ -150,15 +140,15 @@ export class StrictValidator implements RowValidator {
       // A field that the schema strips from the old row may mean something to it in the new one.
       const issues = kept.length === 0 ? [] : await this.#issuesOf(schema, row)
       if (issues.length > 0) throw invalidRow([keptFieldsIssue(kept, issues)])
-      return []
+      return warnings
     }
     const output = await validate(copyOf(row))
     const second = storedFormOf(output, row)
     if (second.issues !== undefined) throw invalidRow([refusedOutputIssue(second.issues)])
-    await untouched.restore(row, second.value, new ElementPairs(validate, row, this.#stamps))
+    await untouched.restore(validate, row, second.value, new ElementPairs(validate, row, this.#stamps))
     const changed = [...differences(row, second.value, this.#stamps)].find(each => !isStripped(each, output))
     if (changed !== undefined) throw invalidRow([changedOutputIssue(changed)])
-    return keptFields
+    return warnings
   }
 
   /** `original` is a copy of `given`, which the schema does not get. */
@@ -182,23 +172,6 @@ export class StrictValidator implements RowValidator {
     const loss = lossIn((result as { value: unknown }).value)
     if (loss !== undefined) throw invalidRow([loss])
     return row
-  }
-}
-
-/**
- * Validates a stored row. The schema may not be written for such an input, so its exception counts as a refusal, unless
- * it comes from a call of the database.
- */
-function attempt (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
-  const refusal = (error: unknown): Validation<unknown> => {
-    if (String((error as { code?: unknown } | undefined)?.code).startsWith('LEVEL_')) throw error
-    return { issues: [{ message: String(error) }] }
-  }
-  try {
-    const result = schema['~standard'].validate(row)
-    return 'then' in result ? Promise.resolve(result).catch(refusal) : result
-  } catch (error) {
-    return refusal(error)
   }
 }
 
@@ -232,6 +205,11 @@ function completedBy (result: Validation<Row>, row: Row, stamps: readonly string
 function isStripped ({ path, to }: Difference, output: Validation<unknown>): boolean {
   const outer = valueAt((output as { value: unknown }).value, path.slice(0, -1))
   return to === undefined && !Object.hasOwn(outer ?? {}, path.at(-1) as string)
+}
+
+function keptWarning (field: string): string {
+  return `an update has kept a value of ${quoted(field)} that the schema would change. If the schema is meant to set ` +
+    "it at each write, add it to 'stamps'. Otherwise rewrite such rows with put(): check() lists them"
 }
 
 function refusedOutputIssue (issues: readonly Issue[]): Issue {

@@ -8,13 +8,14 @@ import { asStored, copyOf, equalsJson, fieldNameOf, visitInstances, YEAR_10000 }
 import type { Row } from '../../keys.ts'
 import { addMissingFields } from '../missing-fields.ts'
 import type { Issue, Schema, Validation } from '../../types.ts'
-import { keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
+import { ignoredWarning, keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
 import type { OnLoss, RowUpdate, RowValidator } from '../validation.ts'
-import { andThen, storedRowOf } from '../validation.ts'
+import { andThen, attempt, storedRowOf } from '../validation.ts'
+import { SchemaWarnings } from '../warnings.ts'
 import { applyChange } from './apply-change.ts'
 import { repeatedTransform, trial } from './transforms.ts'
 
-/** The most field names for which a table tries its schema, and the most warnings that it prints. */
+/** The most field names for which a table tries its schema. */
 const REMEMBERED_MAX = 256
 
 const TRANSFORMS = 'The schema changes its own output, so each update() would change this field again: convert or ' +
@@ -23,15 +24,14 @@ const TRANSFORMS = 'The schema changes its own output, so each update() would ch
 
 export class TrialValidator implements RowValidator {
   readonly #declared: Declaration
-  readonly #table: string
+  readonly #warnings: SchemaWarnings
   readonly #triedFields = new Set<string>()
   /** The fields in which the schema has changed its own output for a new row. */
   readonly #transformedFields = new Set<string>()
-  readonly #warned = new Set<string>()
 
   constructor (declared: Declaration, table: string) {
     this.#declared = declared
-    this.#table = table
+    this.#warnings = new SchemaWarnings(table)
   }
 
   #validate (given: unknown, onLoss: OnLoss): Row | Promise<Row> {
@@ -96,8 +96,9 @@ export class TrialValidator implements RowValidator {
       if (isSpoiled) throw invalidRow([{ message: TRANSFORMS, path: [name] }])
     }
     const pairs = new ElementPairs(candidate => trial(schema, candidate), given, [])
-    const { unpaired } = await keepUnknownFields(row => schema['~standard'].validate(row), pairs, stored, given, row)
+    const { ignored, unpaired } = await keepUnknownFields(row => attempt(schema, row), pairs, stored, given, row)
     if (unpaired.length > 0) throw invalidRow(unpaired.map(unpairedIssue))
+    for (const path of ignored) this.#warnings.print(ignoredWarning(path))
   }
 
   #rowOf (result: Validation<unknown>, onLoss: OnLoss): Row {
@@ -125,11 +126,9 @@ export class TrialValidator implements RowValidator {
 
   #warn (what: string, { message, path = [] }: Issue): void {
     const field = fieldNameOf(path.map(step => typeof step === 'object' ? step.key : step) as ValuePath)
-    if (this.#warned.has(what + field) || this.#warned.size === REMEMBERED_MAX) return
-    this.#warned.add(what + field)
     const place = field === '' ? '' : `, at ${quoted(field)}`
     const advice = message === TRANSFORMS ? '' : ". With 'strict: true', a table stores no such row"
-    console.warn(`quorum-level: In the table ${this.#table}, ${what}${place}. ${message}${advice}`)
+    this.#warnings.print(`${what}${place}. ${message}${advice}`, what + field)
   }
 }
 

@@ -1,0 +1,36 @@
+/**
+ * A schema shows which fields it knows only for a row that it accepts. If it refuses the stored row, it is asked about
+ * that row with some of the update's values. See `spec/tables.md`, "Unknown fields".
+ */
+import { valuesByName } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject } from '../keys.ts'
+import type { Issue } from '../types.ts'
+
+/** Each row has more of `given` than the one before it. The rows share values with the arguments. */
+export function * repairedRows (stored: Row, given: unknown, issues: readonly Issue[]): Generator<Row> {
+  const paths = issues.map(({ path = [] }) =>
+    Array.from(path, step => String(typeof step === 'object' ? step.key : step)))
+  yield repairedAt(paths, stored, given) as Row
+  yield merged(stored, given) as Row
+  yield { ...stored, ...given as Row }
+}
+
+/** `stored`, with the values of `given` at these paths. An array is taken whole, because its elements may have moved. */
+function repairedAt (paths: string[][], stored: unknown, given: unknown): unknown {
+  if (!isObject(stored) || !isObject(given) || paths.some(path => path.length === 0)) return merged(stored, given)
+  const fields = new Map(Object.entries(stored))
+  for (const [name, inner] of valuesByName(paths.map(([name = '', ...rest]) => ({ [name]: rest })))) {
+    if (Object.hasOwn(given, name)) fields.set(name, repairedAt(inner as string[][], fields.get(name), given[name]))
+    else fields.delete(name)
+  }
+  return Object.fromEntries(fields)
+}
+
+/** `given`, with the fields of `stored` that it lacks, also in inner objects. */
+function merged (stored: unknown, given: unknown): unknown {
+  if (!isObject(stored) || !isObject(given)) return given
+  const fields = new Map(Object.entries(stored))
+  for (const [name, value] of Object.entries(given)) fields.set(name, merged(fields.get(name), value))
+  return Object.fromEntries(fields)
+}

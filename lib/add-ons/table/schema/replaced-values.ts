@@ -1,0 +1,41 @@
+/** Refuses an update in which the schema's upgrade of an old row has overwritten a value that the function has set. */
+import { quoted } from '../../../base/quoted.ts'
+import { invalidRow } from '../errors.ts'
+import { asStored, copyOf, equalsJson, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import type { Place, Validate } from './element-pairs.ts'
+
+/** A value that the function has set, and that has come out of the schema as an old one. */
+export interface Suspect {
+  readonly place: Place
+  /** The field of the stored row that may have made the schema do so. */
+  readonly cause: string
+}
+
+export async function assertNotReplaced (validate: Validate, given: unknown, suspects: Suspect[]): Promise<void> {
+  const replaced = suspects.length === 0 ? undefined : await firstReplaced(validate, given, suspects)
+  if (replaced === undefined) return
+  const message = 'The schema has replaced the value that the function has set by an old one, perhaps because of the ' +
+    `stored field ${quoted(replaced.cause)}. Rewrite the row with put() first, or add that field to 'stamps' if it ` +
+    'is one'
+  throw invalidRow([{ message, path: replaced.place.input }])
+}
+
+/**
+ * The schema's own output needs no upgrade. So a value that comes out the same within that output has only been
+ * converted, as from empty text to `null`.
+ */
+async function firstReplaced (validate: Validate, given: unknown, suspects: Suspect[]): Promise<Suspect | undefined> {
+  const first = await validate(copyOf(given) as Row)
+  if (first.issues !== undefined) return suspects[0]
+  const made = asStored(first.value)
+  const probe = copyOf(made)
+  for (const { place: { input, output } } of suspects) {
+    const outer: object = Object(valueAt(probe, output.slice(0, -1)))
+    Reflect.set(outer, String(output.at(-1)), copyOf(valueAt(given, input)))
+  }
+  const second = await validate(probe)
+  if (second.issues !== undefined) return suspects[0]
+  const remade = asStored(second.value)
+  return suspects.find(({ place }) => !equalsJson(valueAt(remade, place.output), valueAt(made, place.output)))
+}
