@@ -35,5 +35,12 @@ export const tableMutants: readonly Mutant[] = [
     find: "change === 'none' && hasTies",
     replace: 'false',
     test: 'test/unit/add-ons/table/similar-elements.test.ts'
+  },
+  {
+    name: 'tables: a field that the function has removed counts as stripped',
+    file: 'lib/add-ons/table/schema/unknown-fields.ts',
+    find: 'lostPaths(repaired, result.value, stamps)',
+    replace: 'lostPaths(stored, result.value, stamps)',
+    test: 'test/unit/add-ons/table/set-values.test.ts'
   }
 ]
