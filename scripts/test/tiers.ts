@@ -121,6 +121,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/serve/memory',
   'unit/add-ons/serve/serve',
   'unit/add-ons/table/call-order',
+  'unit/add-ons/table/csv-imports',
   'unit/add-ons/table/erasure',
   'unit/add-ons/table/indexed-times',
   'unit/add-ons/table/large-pages',
@@ -209,7 +210,8 @@ export function exceedsQuickTier (file: string): boolean {
 export function downloads (file: string): boolean {
   return [
     'cluster/nextjs', 'cluster/reload', 'cluster/rocksdb', 'cluster/workers', 'level/rocksdb', 'unit/add-ons/adapters',
-    'unit/add-ons/compat'
+    'unit/add-ons/compat', 'unit/add-ons/table/csv-imports', 'unit/add-ons/table/manual',
+    'unit/tools/command/untidy-rows'
   ].some(name => isNamedBy(file, name))
 }
 

@@ -1,5 +1,13 @@
 /** Reads CSV for tests. */
-import { pipeline, Readable, Transform } from 'node:stream'
+import { createReadStream } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream'
+import type { Test } from 'tape'
+import { importFromNpm } from './from-npm.ts'
+import { tempDirectory } from './toolkit.ts'
+
+const PARSER = 'csv-parse@7.0.3'
 
 export interface CsvCell {
   readonly text: string
@@ -17,24 +25,10 @@ export function readCsv (file: string, separator = ','): CsvCell[][] {
   return records.slice(0, -1)
 }
 
-/** Stands in for csv-parse, with the options that the manual gives it. */
-function parse ({ delimiter, columns, trim, cast, info }: any) {
-  return new Transform({
-    objectMode: true,
-    transform (file: string, _, done) {
-      const [head = [], ...records] = readCsv(file, delimiter)
-      const names = columns(head.map(({ text }, column) => cast(text, { header: true, column })))
-      for (const [i, cells] of records.entries()) {
-        const record = Object.fromEntries(cells.map(({ text, isQuoted }, at) =>
-          [names[at], cast(trim && !isQuoted ? text.trim() : text, { column: names[at], quoting: isQuoted })]))
-        this.push(info ? { record, info: { lines: i + 2 } } : record)
-      }
-      done()
-    }
-  })
-}
-
-/** What the manual's imports need to read this text as their file. */
-export function importScope (file: string) {
-  return { parse, pipeline, createReadStream: () => Readable.from([file]) }
+/** What the manual's imports need to read a file with this content. */
+export async function importScope (t: Test, content: string | Uint8Array): Promise<Record<string, unknown>> {
+  const { parse } = await importFromNpm<{ parse: unknown }>(PARSER, [PARSER], "export { parse } from 'csv-parse'")
+  const folder = await tempDirectory(t)
+  await writeFile(join(folder, 'products.csv'), content)
+  return { parse, pipeline, createReadStream: (name: string, options?: object) => createReadStream(join(folder, name), options) }
 }

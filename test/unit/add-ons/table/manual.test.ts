@@ -1,4 +1,3 @@
-import { pipeline, Readable, Transform } from 'node:stream'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { z } from 'zod'
@@ -42,9 +41,11 @@ for (const kind of ['node', 'client']) {
     const { createdAt, changedAt } = await pages.update('home', (row: object) => ({ ...row, text: 'Welcome' }))
     t.ok(createdAt === 1 && changedAt > 1, 'only the stamp is renewed')
     t.deepEqual(await reference.run('search', scope, '[ann.id, rows.length]'), [1, 1])
-    const csv = importScope('sku,name,price\na,Lamp,9.5\nb,Desk,0\n')
+    const csv = await importScope(t, 'sku,name,price\na,Lamp,9.5\nb,Desk,0\n')
     const products = await recipes.run<any>('import', { ...scope, ...csv, console }, 'products')
     t.deepEqual((await products.find('primary')).rows, [{ sku: 'a', name: 'Lamp', price: 9.5 }])
+    const customers = await page.run<any>('exact', scope, 'customers')
+    t.deepEqual(await customers.get('c1'), { id: 'c1', address: { street: 'New Lane 2' }, points: 20 })
     t.deepEqual(await changes.run('adopt', scope, 'keys'), ['user:17'])
     t.deepEqual(await next.check(), { rows: 4, missing: 0, stale: 0, duplicates: [], invalid: [] })
   })
@@ -77,45 +78,6 @@ test('the bookings of the recipes never overlap', { timeout }, async (t) => {
   await visit([30, 40])
   const booked = await Promise.all([[25, 45], [20, 30], [39, 41], [41, 50]].map(visit))
   t.deepEqual(booked.map(Boolean), [false, true, false, true])
-})
-
-/** The table and the options that the import of the recipes declares. */
-const declareImport = (t: test.Test, file: string) =>
-  recipes.run<any>('import', { db: served(t).node, z, table, ...importScope(file), console: { log () {} } }, '{ products, options }')
-
-for (const separator of [',', ';', '\t']) {
-  test(`the import of the recipes reads a header in any case, and ${JSON.stringify(separator)}`, { timeout }, async (t) => {
-    const file = (lines: string) => `SKU|Name|PRICE|In stock\r\n${lines}`.replaceAll('|', separator)
-    const { products, options } = await declareImport(t, file('a|"x,;\ty"|1.5|false\nb|null|2|TRUE\rc|Lamp|3|""\n'))
-    t.deepEqual(await products.rows.values().all(), [
-      { sku: 'a', name: 'x,;\ty', price: 1.5, inStock: false }, { sku: 'b', name: 'null', price: 2, inStock: true }, { sku: 'c', name: 'Lamp', price: 3 }
-    ])
-    const bad = ['null|true', '|true', '""|true', '" "|true', '"1,5"|true', '0x10|true', '1|no', '1|null']
-    const printed: string[] = []
-    const scope = importScope(file(bad.map((cells, i) => `bad${i}|Lamp|${cells}\n`).join('')))
-    await recipes.run('skip', { products, options, ...scope, console: { error: (line: string) => printed.push(line) } })
-    t.deepEqual([printed.length, await products.count('primary')], [bad.length, 3])
-  })
-}
-
-test('the import of the recipes skips and reports bad rows', { timeout }, async (t) => {
-  const lines = Array.from({ length: 300 }, (_, i) => `s${i === 299 ? 0 : i},Lamp,${i === 7 ? 'free' : 1}\n`)
-  const printed: string[] = []
-  const { products, options } = await declareImport(t, '')
-  const csv = importScope(`sku,name,price\n${lines.join('')}`)
-  await recipes.run('skip', { products, options, ...csv, console: { error: (line: string) => printed.push(line) } })
-  t.match(printed.join('\n'), /^Line 9: .*price.*\nLine 301: .*already has.*$/)
-  t.equal(await products.count('primary'), 298)
-})
-
-test('the import of the recipes stops where the parser may skip good rows', { timeout }, async (t) => {
-  const codes = ['CSV_RECORD_INCONSISTENT_COLUMNS', 'INVALID_OPENING_QUOTE', 'CSV_INVALID_CLOSING_QUOTE']
-  const parse = () => new Transform({ objectMode: true, transform (error, _, done) { this.emit('skip', error); done() } })
-  const errors = codes.map((code, i) => Object.assign(new Error(code), { code, lines: i + 2 }))
-  const printed: string[] = []
-  const scope = { options: {}, createReadStream: () => Readable.from(errors), parse, pipeline, console: { error: (line: string) => printed.push(line) } }
-  t.equal(await errorCode(recipes.run('skip', scope)), codes[2])
-  t.deepEqual(printed, [`Line 2: ${codes[0]}`, `Line 3: ${codes[1]}`])
 })
 
 test('a mutator writes to a table, and its live copy follows', { timeout }, async (t) => {

@@ -167,7 +167,7 @@ test("the manual's import reads its export back unchanged", { timeout }, async (
   await products.putMany(rows)
   const words = /^npx quorum-level rows \S+ (.*) > products.csv$/m.exec(manual('docs/data.md').block('export'))![1]
   const { stdout } = await run(`rows ${source.node} ${words}`)
-  const scope = { db: target.replicator, z, table, ...importScope(stdout), console: { log () {} } }
+  const scope = { db: target.replicator, z, table, ...await importScope(t, stdout), console: { log () {} } }
   const imported = await manual('docs/table-recipes.md').run<any>('import', scope, 'products')
   t.deepEqual(await imported.rows.values().all(), rows)
 

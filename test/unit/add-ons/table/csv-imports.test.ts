@@ -1,0 +1,70 @@
+/** The two CSV imports of the manual, with the real parser and real files. */
+import test from 'tape'
+import type { Test } from 'tape'
+import { z } from 'zod'
+import { table } from '../../../../lib/add-ons/table/index.ts'
+import { importScope } from '../../../support/csv.ts'
+import { manual } from '../../../support/toolkit.ts'
+import { caught, served, timeout } from './support.ts'
+
+const recipes = manual('docs/table-recipes.md')
+
+/** Runs one of the imports. For the second, the last statements of the first get no records. */
+async function runImport (t: Test, name: 'import' | 'skip', file: string | Uint8Array) {
+  const [warnings, skipped]: [string[], string[]] = [[], []]
+  const console = { log () {}, warn: (line: string) => warnings.push(line), error: (line: string) => skipped.push(line) }
+  const scope = { db: served(t).node, z, table, console, ...await importScope(t, file) }
+  const declared = name === 'skip' && await recipes.run<object>('import', { ...scope, pipeline: () => [] }, '{ products, options, readText }')
+  const error = await caught(recipes.run(name, { ...scope, ...declared }))
+  return { error, warnings, skipped, rows: await table(scope.db, 'products', { key: ['sku'] }).rows.values().all() }
+}
+
+const lamp = { sku: 'a', name: 'Café lamp', price: 1.5 }
+
+for (const [separator, end] of [[',', '\n'], [';', '\r\n'], ['\t', '\r']] as const) {
+  test(`the imports read a header in any case, and ${JSON.stringify(separator)}`, { timeout }, async (t) => {
+    const file = (lines: string) => `SKU|Name|PRICE|In stock\r\n${lines}`.replaceAll('|', separator)
+    t.deepEqual((await runImport(t, 'import', file('a|"x,;\ty"|1.5|false\nb|null|2|TRUE\rc|Lamp|3|""\n'))).rows, [
+      { sku: 'a', name: 'x,;\ty', price: 1.5, inStock: false }, { sku: 'b', name: 'null', price: 2, inStock: true }, { sku: 'c', name: 'Lamp', price: 3 }
+    ])
+    const bad = ['null|true', '|true', '""|true', '" "|true', '"1,5"|true', '0x10|true', '1|no', '1|null']
+    const { skipped, rows } = await runImport(t, 'skip', file(bad.map((cells, i) => `bad${i}|Lamp|${cells}\n`).join('')))
+    t.deepEqual([skipped.length, rows], [bad.length, []])
+  })
+
+  test(`the imports find their header, and name what they drop, with ${JSON.stringify(separator)}`, { timeout }, async (t) => {
+    for (const title of [[], ['sep=|'], ['Prices; by SKU, name', '', '|||'], ['Écrans 27" wide'], ['"Two', 'lines"', 'Sorted by|SKU']]) {
+      const text = (lines: string[]) => lines.join(end).replaceAll('|', separator)
+      const file = (...more: string[]) => Buffer.from(
+        `\ufeff${text([...title, '"Size, cm"|"SKU"|Name|Price', '30|a|Café lamp|1.5', ...more])}`, separator === '\t' ? 'utf16le' : 'utf8')
+      const warnings = [...title.filter(line => /\w/.test(line)).map(line => `Skipped above the header: ${text([line]).trim()}`), 'Dropped column 1: "Size, cm"']
+      t.deepEqual(await runImport(t, 'import', file()), { error: {}, warnings, skipped: [], rows: [lamp] })
+      const { skipped, ...rest } = await runImport(t, 'skip', file('80|b|Desk|free'))
+      t.deepEqual(rest, { error: {}, warnings, rows: [lamp] })
+      t.deepEqual(skipped.map(line => line.split(':')[0]), [`Line ${title.length + 3}`])
+    }
+  })
+}
+
+test('the imports refuse a file without their header, and take an empty one', { timeout }, async (t) => {
+  for (const name of ['import', 'skip'] as const) {
+    for (const file of ['a,Lamp,1\n', 'Prices\nsku,name,cost\na,Lamp,1\n']) {
+      t.match((await runImport(t, name, file)).error.message, /needs a header with the columns sku, name, price/)
+    }
+    t.deepEqual(await runImport(t, name, ''), { error: {}, warnings: [], skipped: [], rows: [] })
+  }
+})
+
+test('the second import skips and reports bad rows, in a file of several chunks', { timeout }, async (t) => {
+  const name = 'é'.repeat(300)
+  const lines = Array.from({ length: 300 }, (_, i) => `s${i === 299 ? 0 : i},${name},${i === 7 ? 'free' : 1}\n`)
+  const { skipped, rows } = await runImport(t, 'skip', `Prices\nsku,name,price\n${lines.join('')}`)
+  t.match(skipped.join('\n'), /^Line 10: .*price.*\nLine 302: .*already has.*$/)
+  t.deepEqual(rows.map((row: any) => row.name === name), Array(298).fill(true))
+})
+
+test('the second import stops where the parser may skip good rows', { timeout }, async (t) => {
+  const { error, skipped } = await runImport(t, 'skip', 'sku,name,price\na,Lamp\nb,27" screen,1\nc,"Big"lamp,1\nd,Desk,1\n')
+  t.equal(error.code, 'CSV_INVALID_CLOSING_QUOTE')
+  t.deepEqual(skipped.map(line => line.split(':')[0]), ['Line 2', 'Line 3'])
+})
