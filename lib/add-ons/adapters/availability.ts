@@ -1,4 +1,4 @@
-import type { Environment } from '../../base/env.ts'
+import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import type { Handle, Outage } from '../handle/index.ts'
 
@@ -6,7 +6,7 @@ import type { Handle, Outage } from '../handle/index.ts'
 export const FAIL_FAST_AFTER_MS = 2000
 
 /** In an outage, a read waits this long at most for a write of its key that cannot be decided. */
-const OUTAGE_READ_MS = 1000
+export const OUTAGE_READ_MS = 1000
 
 /**
  * Keeps the requests of an application from waiting for a cluster that is known to be away. Only an outage that has
@@ -28,8 +28,13 @@ export class Availability {
 
   /** Throws in an outage. Call it before a write, or before anything else that needs other nodes. */
   assertReady (): void {
+    const error = this.outageError()
+    if (error !== null) throw error
+  }
+
+  outageError (): ReplicatorError | null {
     const outage = this.#outage()
-    if (outage !== null) throw this.#errorOf(outage)
+    return outage && this.#errorOf(outage)
   }
 
   /**
@@ -60,6 +65,22 @@ export class Availability {
     return await new Promise((resolve, reject) => {
       const timer = this.#env.setTimer(() => { reject(this.#errorOf(this.#outage() ?? outage)) }, OUTAGE_READ_MS)
       read().finally(() => { timer.cancel() }).then(resolve, reject)
+    })
+  }
+
+  /** Waits for earlier writes, but gives up when the node is not ready. It checks that once a second. */
+  whileReady (earlier: Promise<unknown>): Promise<void> {
+    return new Promise(resolve => {
+      let timer: Timer | undefined
+      const check = (): void => {
+        if (this.#handle.outage(0) === null) timer = this.#env.setTimer(check, OUTAGE_READ_MS)
+        else resolve()
+      }
+      check()
+      void earlier.then(() => {
+        timer?.cancel()
+        resolve()
+      })
     })
   }
 

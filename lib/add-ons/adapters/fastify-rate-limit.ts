@@ -5,8 +5,8 @@ type Callback = (error: Error | null, result?: { current: number, ttl: number })
 /** The store of one limiter, as `@fastify/rate-limit` calls it. */
 export interface FastifyStore {
   incr (key: string, callback: Callback, timeWindow: number, max: number): void
-  read (key: string, callback: Callback): void
-  decr (key: string, callback: Callback): void
+  read (key: string, callback: Callback, timeWindow?: number): void
+  decr (key: string, callback: Callback, timeWindow?: number): void
   child (options: object): FastifyStore
 }
 
@@ -46,12 +46,12 @@ export function fastifyStoreOf (counters: HitCounters): FastifyStoreClass {
       answer(counters.increment(this.#prefix + String(key), { windowMs, restartMs }), callback)
     }
 
-    read (key: string, callback: Callback): void {
-      answer(counters.get(this.#prefix + String(key)), callback)
+    read (key: string, callback: Callback, timeWindow?: number): void {
+      answer(counters.get(this.#prefix + String(key), timeWindow), callback)
     }
 
-    decr (key: string, callback: Callback): void {
-      answer(counters.decrement(this.#prefix + String(key)), callback)
+    decr (key: string, callback: Callback, timeWindow?: number): void {
+      answer(counters.decrement(this.#prefix + String(key), timeWindow), callback)
     }
 
     /**

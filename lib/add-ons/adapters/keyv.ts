@@ -1,9 +1,10 @@
 import { EventEmitter } from 'events'
+import type { Transaction } from '../../../index.ts'
 import { optional, optionsOf } from '../../base/options.ts'
 import { Namespace } from './keyv-namespace.ts'
+import { toTtl } from './record.ts'
 import type { Backend, StoreOptions } from './table.ts'
-import { failFastAfterMs, AdapterTable, tableName, toTtl } from './table.ts'
-import { inOrder } from './write-order.ts'
+import { failFastAfterMs, AdapterTable, tableName } from './table.ts'
 
 export interface KeyvStoreOptions extends StoreOptions {
   /** The name of its sublevel. Default: `keyv`. */
@@ -39,12 +40,12 @@ export class KeyvStore extends EventEmitter {
 
   async get (key: string): Promise<any> {
     const stored = this.#namespace.keyOf(key)
-    return await this.#table.availability.read(async () => this.#unexpired(stored, await this.#table.db.get(stored)))
+    return await this.#read([stored], async () => this.#unexpired(stored, await this.#table.db.get(stored)))
   }
 
   async getMany (keys: string[]): Promise<any[]> {
     const stored = this.#stored(keys)
-    return await this.#table.availability.read(async () => {
+    return await this.#read(stored, async () => {
       const values = await this.#table.db.getMany(stored)
       return await Promise.all(stored.map((key, i) => this.#unexpired(key, values[i])))
     })
@@ -72,8 +73,7 @@ export class KeyvStore extends EventEmitter {
       const ttlMs = typeof ttl === 'number' && !Number.isNaN(ttl) ? toTtl(ttl) : undefined
       return { type: 'put' as const, key: this.#namespace.keyOf(key), value, ttlMs }
     })
-    this.#table.availability.assertReady()
-    await inOrder(db, puts.map(({ key }) => key), 'plain', () => db.batch(puts))
+    await this.#table.write(puts.map(({ key }) => key), 'put', () => db.batch(puts))
     return entries.map(() => true)
   }
 
@@ -88,8 +88,7 @@ export class KeyvStore extends EventEmitter {
   }
 
   async clear (): Promise<void> {
-    this.#table.availability.assertReady()
-    await this.#table.db.clear(this.#namespace.rangeFor())
+    await this.#table.clear(this.#namespace.rangeFor())
   }
 
   async * iterator (): AsyncGenerator<[key: string, value: any], void> {
@@ -99,20 +98,41 @@ export class KeyvStore extends EventEmitter {
   async * #iterate (caller?: { name: string | undefined }): AsyncGenerator<[key: string, value: any], void> {
     const range = this.#namespace.rangeFor(caller)
     this.#table.availability.assertReadable()
+    const entries = this.#entries(range)
+    const first = await this.#table.read({ prefix: range.gte }, () => entries.next()).catch(error => {
+      // After a timeout, the first read may still be under way. The caller has its error already.
+      void Promise.allSettled([entries.return()])
+      throw error
+    })
+    try {
+      if (first.done !== true) yield first.value
+      yield * entries
+    } finally {
+      await entries.return()
+    }
+  }
+
+  async * #entries (range: { gte: string, lt: string }): AsyncGenerator<[key: string, value: any], void> {
     for await (const [key, value] of this.#table.db.iterator(range)) {
       if (await this.#unexpired(key, value) !== undefined) yield [key.slice(range.gte.length), value]
     }
   }
 
+  #read<Result> (stored: string[], read: () => Promise<Result>): Promise<Result> {
+    return this.#table.availability.read(() => this.#table.read(stored, read))
+  }
+
   async #delete (keys: string[]): Promise<boolean[]> {
-    const [{ db }, stored] = [this.#table, this.#stored(keys)]
-    // Before it waits for an earlier write of these keys.
-    this.#table.availability.assertReady()
-    return await inOrder(db, stored, 'transaction', () => this.#table.write(async tx => {
+    const [table, stored] = [this.#table, this.#stored(keys)]
+    const { db } = table
+    const remove = async (tx: Transaction): Promise<boolean[]> => {
       const found = await tx.hasMany(stored, { db })
       for (const key of stored) void tx.del(key, { db })
       return found
-    }))
+    }
+    if (stored.length !== 1) return await table.write(stored, 'write', () => table.transaction(remove))
+    table.availability.assertReady()
+    return await table.onKey(stored[0] as string, 'write', (_, tx) => remove(tx))
   }
 
   /**

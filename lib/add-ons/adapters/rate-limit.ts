@@ -16,7 +16,7 @@ export interface RateLimitStoreOptions extends StoreOptions {
    * @defaultValue `'rate-limit'`
    */
   name?: string | undefined
-  /** The timeout of each transaction. A hit waits for two at most. Default: `writeTimeoutMs`. */
+  /** How long each call waits for the cluster. Default: `writeTimeoutMs`. */
   timeoutMs?: number | undefined
 }
 
@@ -64,7 +64,7 @@ export class RateLimitStore {
   }
 
   async get (key: string): Promise<Hits | undefined> {
-    const count = await this.#counters.get(String(key))
+    const count = await this.#counters.get(String(key), this.#windowMs)
     return count && hitsOf(count)
   }
 
@@ -76,16 +76,15 @@ export class RateLimitStore {
 
   /** Never below 0, and starts no window. */
   async decrement (key: string): Promise<void> {
-    await this.#counters.decrement(String(key))
+    await this.#counters.decrement(String(key), this.#windowMs)
   }
 
   async resetKey (key: string): Promise<void> {
-    await this.#table.write(tx => tx.del(String(key), { db: this.#table.db }))
+    await this.#counters.reset(String(key))
   }
 
   async resetAll (): Promise<void> {
-    this.#table.availability.assertReady()
-    await this.#table.db.clear()
+    await this.#table.clear()
   }
 }
 

@@ -1,8 +1,10 @@
 import { EventEmitter } from 'events'
 import type { AnyLevel, Transaction } from '../../../index.ts'
 import { number, optional, optionsOf, unchecked } from '../../base/options.ts'
+import { declareWrite } from '../handle/declare-write.ts'
+import type { RecordDraft, StoredRecord } from './record.ts'
 import type { Backend, StoreOptions } from './table.ts'
-import { duration, failFastAfterMs, AdapterTable, tableName, toTtl } from './table.ts'
+import { ALL_KEYS, duration, failFastAfterMs, AdapterTable, tableName } from './table.ts'
 
 export interface SessionStoreOptions extends StoreOptions {
   /**
@@ -59,7 +61,6 @@ const readOptions = optionsOf<SessionStoreOptions>()({
 
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
 export class SessionStore extends EventEmitter {
-  readonly #replicator: Backend
   readonly #table: AdapterTable
   readonly #express: ExpressMethods | undefined
   readonly #ttlMs: number
@@ -67,13 +68,14 @@ export class SessionStore extends EventEmitter {
   readonly #isObserver: boolean
   /** The cookie with which each session object of express-session was loaded. */
   readonly #loaded = new WeakMap<object, Stored>()
+  /** The data with which each session object of @fastify/session was last saved. */
+  readonly #saved = new WeakMap<object, string>()
 
   constructor (replicator: Backend, options: SessionStoreOptions = {}) {
     super()
     const { session, ttlMs, touchAfterMs, ...settings } = readOptions(options)
     this.#table = new AdapterTable(replicator, settings)
     this.#table.assertStrong('a logout would not hold on the others')
-    this.#replicator = replicator
     this.#express = session?.Store?.prototype
     this.#ttlMs = ttlMs
     this.#touchAfterMs = touchAfterMs
@@ -119,15 +121,14 @@ export class SessionStore extends EventEmitter {
   }
 
   destroy (id: string, callback?: Callback): Promise<void> {
-    return settle(this.#destroy([id]), callback)
+    return settle(this.#destroy(id), callback)
   }
 
   /** All sessions, by their ids. */
   all (): Promise<Record<string, any>>
   all (callback: Callback<Record<string, any>>): void
   all (callback?: Callback<Record<string, any>>): unknown {
-    const parse = ([id, value]: [string, string]): [string, unknown] => [id, JSON.parse(value)]
-    return settle(this.#entries().then(entries => Object.fromEntries(entries.map(parse))), callback)
+    return settle(this.#entries().then(entries => Object.fromEntries(entries)), callback)
   }
 
   length (): Promise<number>
@@ -138,7 +139,7 @@ export class SessionStore extends EventEmitter {
 
   /** Destroys all sessions. */
   clear (callback?: Callback): Promise<void> {
-    return settle(this.#entries().then(entries => this.#destroy(entries.map(([id]) => id))), callback)
+    return settle(this.#clear(), callback)
   }
 
   regenerate (request: unknown, callback: Callback): void {
@@ -162,12 +163,11 @@ export class SessionStore extends EventEmitter {
   }
 
   async #get (id: string): Promise<Stored | null> {
-    await this.#sync()
-    const found = await this.#table.transaction(tx => this.#table.read(tx, id))
-    const stored: Stored | null = found === undefined ? null : JSON.parse(found.value)
+    this.#assertTransacts()
+    const stored = sessionOf(await this.#table.onKey(id, 'read', record => record.read(), true)) ?? null
     // A key outlasts its cookie by the time of a write. @fastify/session would regenerate such a session, and fail the
     // request if the key expires meanwhile.
-    return stored?.__fastifySessionMetadata !== undefined && expiryOf(stored) <= Date.now() ? null : stored
+    return stored?.__fastifySessionMetadata !== undefined && hasExpired(stored) ? null : stored
   }
 
   async #save (id: string, session: object, call: 'set' | 'touch' | 'compareAndSet', expected?: string): Promise<void> {
@@ -177,17 +177,19 @@ export class SessionStore extends EventEmitter {
     const { sessionId, sessionStoreId = sessionId, isModified } = session as Record<string, unknown>
     const isFastify = sessionStoreId === id && typeof isModified === 'function'
     const isRegenerated = call === 'compareAndSet' && generationOf(given, id) !== expected
-    const isUnmodified = isFastify && !isRegenerated && isModified.call(session) === false
+    const isUnmodified = isFastify && this.#noteSave(session, given) && !isRegenerated && isModified.call(session) === false
     // express-session renews the cookie with the headers, and saves it at the end: for a stream, much later.
     const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
     const loaded = this.#loaded.get(session)
     const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
-    if (this.#isObserver) table.availability.assertReady()
-    if (call === 'compareAndSet') await this.#sync()
+    // A request that only renews its session has synced when it loaded that.
+    const isRenewal = isUnmodified || (call === 'touch' && loaded !== undefined)
+    this.#assertTransacts()
     const assertReady = table.availability.laterAssertReady()
-    await table.transaction(async tx => {
-      const found = await table.read(tx, id)
-      const stored: Stored | undefined = found && JSON.parse(found.value)
+    await table.onKey(id, 'write', async (record, tx) => {
+      if (!isRenewal && call !== 'compareAndSet') declareWrite(tx)
+      const found = await record.read()
+      const stored = sessionOf(found)
       if (call === 'compareAndSet' && (stored === undefined || generationOf(stored, id) !== expected)) {
         throw Object.assign(new Error('The session has ended, or was regenerated'), { code: 'ENOENT' })
       }
@@ -202,39 +204,84 @@ export class SessionStore extends EventEmitter {
       const ttlMs = Number.isNaN(expiresAt) ? this.#ttlMs : expiresAt - Date.now()
       if (ttlMs <= 0) {
         assertReady()
-        return this.#end(tx, id)
+        return this.#end(record, tx, id)
       }
       const slackMs = Math.min(this.#touchAfterMs, ttlMs / 10)
       if (found && stored && Math.abs(ttlMs - found.leftMs) <= slackMs && isAlike(stored, next, slackMs)) return
       assertReady()
-      await tx.put(id, JSON.stringify(next), { db: table.db, ttlMs: toTtl(ttlMs) })
+      record.put(JSON.stringify(next), ttlMs)
+    }, call === 'compareAndSet')
+  }
+
+  /**
+   * Returns false if this object was last saved with other data. `isModified()` of @fastify/session misses a change
+   * that was made during a save.
+   */
+  #noteSave (session: object, { cookie, ...data }: Stored): boolean {
+    const text = JSON.stringify(data)
+    const last = this.#saved.get(session) ?? text
+    this.#saved.set(session, text)
+    return last === text
+  }
+
+  async #destroy (id: string): Promise<void> {
+    this.#table.availability.assertReady()
+    await this.#table.onKey(id, 'write', async (record, tx) => { this.#end(record, tx, id) })
+  }
+
+  async #clear (): Promise<void> {
+    const table = this.#table
+    await table.write(ALL_KEYS, 'write', async () => {
+      await table.sync()
+      const ids = await table.db.keys().all()
+      for (let i = 0; i < ids.length; i += 1000) {
+        await table.transaction(async tx => {
+          for (const id of ids.slice(i, i + 1000)) {
+            void tx.del(id, { db: table.db })
+            this.#putTombstone(tx, id)
+          }
+        })
+      }
     })
   }
 
-  async #destroy (ids: string[]): Promise<void> {
-    for (let i = 0; i < ids.length; i += 1000) {
-      await this.#table.write(async tx => { for (const id of ids.slice(i, i + 1000)) this.#end(tx, id) })
-    }
+  #end (record: RecordDraft, tx: Transaction, id: string): void {
+    record.del()
+    this.#putTombstone(tx, id)
   }
 
-  /** Leaves a tombstone for a day, so that a request in flight cannot save the session again. */
-  #end (tx: Transaction, id: string): void {
-    void tx.del(id, { db: this.#table.db })
+  /** A tombstone lasts for a day, so that a request in flight cannot save the session again. */
+  #putTombstone (tx: Transaction, id: string): void {
     void tx.put(id, '', { db: this.#table.beside('destroyed'), ttlMs: DAY_MS })
   }
 
-  async #entries (): Promise<Array<[string, string]>> {
-    await this.#sync()
-    this.#table.availability.assertReadable()
-    return await this.#table.db.iterator().all()
+  async #entries (): Promise<Array<[string, Stored]>> {
+    const table = this.#table
+    if (this.#isObserver) table.availability.assertReady()
+    table.availability.assertReadable()
+    const entries = await table.read(ALL_KEYS, async () => {
+      await table.sync()
+      return await table.db.iterator().all()
+    }, true)
+    return entries.map(([id, value]): [string, Stored] => [id, JSON.parse(value)]).filter(([, one]) => !hasExpired(one))
   }
 
-  /** Without this, an observer could miss a login or a logout on another node. */
-  async #sync (): Promise<void> {
-    if (!this.#isObserver) return
-    this.#table.availability.assertReady()
-    await this.#replicator.sync()
+  /** An observer needs the cluster even to read a session. */
+  #assertTransacts (): void {
+    if (this.#isObserver) this.#table.availability.assertReady()
+    else this.#table.availability.assertTransacts()
   }
+}
+
+/** A session that has lost its TTL ends with its cookie. */
+function sessionOf (found: StoredRecord | undefined): Stored | undefined {
+  if (found === undefined) return undefined
+  const stored: Stored = JSON.parse(found.value)
+  return found.leftMs === Infinity && hasExpired(stored) ? undefined : stored
+}
+
+function hasExpired (session: Stored): boolean {
+  return expiryOf(session) <= Date.now()
 }
 
 function jsonOf (session: object): Stored {

@@ -5,10 +5,17 @@ import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
 import type { Handle } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
-import { Availability } from './availability.ts'
+import { Availability, OUTAGE_READ_MS } from './availability.ts'
+import type { Step } from './batch.ts'
+import { Batch } from './batch.ts'
+import type { Scope } from './key-order.ts'
+import { KeyOrder } from './key-order.ts'
+import { StoreCall } from './store-call.ts'
 
-/** The longest TTL that a put takes. */
-const TTL_MS_MAX = 2 ** 48
+export const ALL_KEYS: Scope = { prefix: '' }
+
+/** By sublevel, so that the stores of one database with the same name share their order. */
+const orders = new WeakMap<object, KeyOrder>()
 
 /** What a store runs on: a replicator, or a client that `connect()` has returned. */
 export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
@@ -40,13 +47,16 @@ export const tableName = checked(
 )
 export const duration = optional(number({ min: 1 }))
 
-/** The sublevel in which an adapter keeps its strings. */
+/**
+ * The sublevel in which an adapter keeps its strings. Each call of a store passes through `onKey()`, `write()` or
+ * `read()` before it awaits anything, and so takes effect after the earlier writes of this process to its keys.
+ */
 export class AdapterTable {
   readonly availability: Availability
   readonly handle: Handle
+  readonly timeoutMs: number | undefined
   readonly #replicator: Backend
   readonly #name: string
-  readonly #timeoutMs: number | undefined
 
   constructor (replicator: Backend, { name, failFastAfterMs, timeoutMs }: TableSettings) {
     if (typeof replicator?.transaction !== 'function') {
@@ -56,7 +66,7 @@ export class AdapterTable {
     this.availability = new Availability(this.handle, failFastAfterMs, timeoutMs)
     this.#replicator = replicator
     this.#name = name
-    this.#timeoutMs = timeoutMs
+    this.timeoutMs = timeoutMs
   }
 
   get db (): OwnSublevel<string> {
@@ -68,27 +78,73 @@ export class AdapterTable {
     return ownSublevel(this.handle.db, `${this.#name}~${suffix}`, 'utf8')
   }
 
-  /** A transaction that may only read. Before it writes, `fn` checks with `availability.laterAssertReady()`. */
-  async transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
-    this.availability.assertTransacts()
-    return await this.#replicator.transaction(fn, { timeoutMs: this.#timeoutMs })
+  /**
+   * Runs a step in a transaction, which it shares with the other calls that wait for this key. The caller has checked
+   * `availability`. With `isFresh`, an observer first gets all that was acknowledged before the call.
+   */
+  onKey<Result> (key: string, kind: 'read' | 'write', step: Step<Result>, isFresh = false): Promise<Result> {
+    const order = this.#order
+    // The database stores an id that is no string under its text.
+    const name = String(key)
+    let turn = order.lastOf(name)
+    // A write joins no batch of reads, which would then have to wait for its commit.
+    if (turn?.batch?.admits(this) !== true || (kind === 'write' && turn.kind === 'read')) {
+      const batch = new Batch(this, key)
+      turn = order.add([name], kind, () => batch.run(), batch)
+    }
+    const call = this.#call<Result>([name], kind === 'write', this.handle.writeTimeoutMs)
+    const needsSync = isFresh && this.handle.isObserver
+    turn.batch?.add({ call, step, needsSync })
+    if (turn.waiting !== null || needsSync) call.waitBehind(order.progress)
+    return call.result
   }
 
-  /** A transaction that is meant to write. */
-  async write<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
+  /** Runs a write that shares no transaction. For the kind `put`, `work` must make one plain write, at once. */
+  write<Result> (scope: Scope, kind: 'put' | 'write', work: () => Promise<Result>): Promise<Result> {
     this.availability.assertReady()
-    return await this.transaction(fn)
+    const order = this.#order
+    const call = this.#call<Result>(scope, true, this.handle.writeTimeoutMs)
+    if (order.add(scope, kind, () => call.run(work)).waiting !== null) call.waitBehind(order.progress)
+    return call.result
+  }
+
+  /**
+   * Runs a read outside a transaction. It holds up no later write, and so may see one. With `isFresh`, `work` calls
+   * `sync()`.
+   */
+  read<Result> (scope: Scope, work: () => Promise<Result>, isFresh = false): Promise<Result> {
+    const order = this.#order
+    const earlier = order.after(scope)
+    if (earlier === null) return work()
+    // Local reads may be stale so that they work offline, and a write that cannot commit must not fail them.
+    const isLocal = this.handle.isObserver ? !isFresh : this.handle.readsLocally
+    const turn = isLocal ? this.availability.whileReady(earlier) : earlier
+    const call = this.#call<Result>(scope, false, this.handle.readTimeoutMs)
+    call.waitBehind(order.progress)
+    void turn.then(() => call.run(work))
+    return call.result
+  }
+
+  /** Deletes the keys of a range that are all those with the prefix `gte`, or else all keys. */
+  clear (range?: { gte: string, lt: string }): Promise<void> {
+    return this.write({ prefix: range?.gte ?? '' }, 'write', async () => {
+      await this.sync()
+      await this.db.clear(range ?? {})
+    })
+  }
+
+  /** Only for work that has its turn. */
+  transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
+    return this.#replicator.transaction(fn, { timeoutMs: this.timeoutMs })
+  }
+
+  /** Without this, an observer could miss a write on another node, such as a login or a logout. */
+  async sync (): Promise<void> {
+    if (this.handle.isObserver) await this.#replicator.sync()
   }
 
   timeLeft (key: string): Promise<number | null> {
     return this.#replicator.timeLeft(key, { db: this.db })
-  }
-
-  /** A key counts as absent from its deadline on, although it is deleted only later, and only while writes commit. */
-  async read (tx: Transaction, key: string): Promise<{ value: string, leftMs: number } | undefined> {
-    const { db } = this
-    const [value, leftMs] = await Promise.all([tx.get<string, string>(key, { db }), tx.timeLeft(key, { db })])
-    return value === undefined || leftMs === 0 ? undefined : { value, leftMs: leftMs ?? Infinity }
   }
 
   /** `what` is a promise of the adapter that only a cluster can keep. */
@@ -97,9 +153,18 @@ export class AdapterTable {
     const message = `With eventual consistency each node decides alone, so ${what}: say consistency: 'strong'`
     throw new ReplicatorError(codes.notSupported, message)
   }
-}
 
-/** The nearest TTL that a put takes. */
-export function toTtl (ms: number): number {
-  return Math.min(Math.max(Math.ceil(ms), 1), TTL_MS_MAX)
+  get #order (): KeyOrder {
+    const { db } = this
+    let order = orders.get(db)
+    if (order === undefined) orders.set(db, order = new KeyOrder(this.handle.env))
+    return order
+  }
+
+  #call<Result> (scope: Scope, isWrite: boolean, defaultTimeoutMs: number): StoreCall<Result> {
+    const lateError = this.availability.outageError()
+    const timeoutMs = Math.min(this.timeoutMs ?? defaultTimeoutMs, lateError === null ? Infinity : OUTAGE_READ_MS)
+    const hasOwnTimeout = this.timeoutMs !== undefined || lateError !== null
+    return new StoreCall(this.handle, { isWrite, isOnAllKeys: 'prefix' in scope, timeoutMs, hasOwnTimeout, lateError })
+  }
 }

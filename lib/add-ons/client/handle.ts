@@ -71,6 +71,9 @@ export class ClientHandle implements Handle {
     }
   }
 
+  /** A client has one timeout for all calls. */
+  get readTimeoutMs (): number { return this.writeTimeoutMs }
+
   get processName (): string | undefined { return this.env.processName?.() }
 
   get isClosed (): boolean { return this.db.status === 'closing' || this.db.status === 'closed' }

@@ -46,6 +46,7 @@ export interface Handle {
   readonly isObserver: boolean
   /** Its reads wait for no other node. */
   readonly readsLocally: boolean
+  readonly readTimeoutMs: number
   readonly writeTimeoutMs: number
   /** A position of the log that is committed, and not before the state that a transaction has just read. */
   readonly position: number

@@ -21,6 +21,7 @@ export class ReplicatorHandle implements Handle {
   get isClosed (): boolean { return this.#replicator.status === 'closed' }
   get isEventual (): boolean { return this.#replicator.stats?.().consistency === 'eventual' }
   get readsLocally (): boolean { return kernelOf(this.#replicator)?.settings.reads === 'local' }
+  get readTimeoutMs (): number { return kernelOf(this.#replicator)?.settings.readTimeoutMs ?? Infinity }
   get writeTimeoutMs (): number { return kernelOf(this.#replicator)?.settings.writeTimeoutMs ?? Infinity }
   get position (): number { return this.#replicator.stats().applied }
   get hidden (): Handle['hidden'] { return requireKernel(this.#replicator).hidden }

@@ -134,3 +134,17 @@ test('the Fastify store finds window and limit in the arguments of each version 
     t.deepEqual(await hit(), [2, restarts ? 6 : 5], name)
   }
 })
+
+test('a count that has lost its TTL gets a window at its next use', { timeout }, async (t) => {
+  const { a, until, pass } = await simulatedTrio()
+  const [store, ofFastify] = [storeOf(a), new (fastifyStore(a.replicator))({})]
+  for (const key of ['hit', 'read', 'refund', '[]incr', '[]read', '[]decr']) await until(a.db.put(`!rate-limit!${key}`, '5'))
+  const [hit, read] = await until(Promise.all([store.increment('hit'), store.get('read'), store.decrement('refund')]))
+  t.deepEqual([hit, read!].map(({ totalHits, resetTime }) => [totalHits, Number.isFinite(resetTime.getTime())]), [[6, true], [5, true]])
+  for (const [name, current] of [['incr', 6], ['read', 5], ['decr', 4]] as const) {
+    const answer = new Promise(resolve => { ofFastify[name](name, (error, count) => { resolve(error ?? count) }, 60_000, 10) })
+    t.deepEqual(await until(answer), { current, ttl: 60_000 }, name)
+  }
+  await pass(62_000)
+  t.deepEqual(await until(a.db.keys().all()), [])
+})

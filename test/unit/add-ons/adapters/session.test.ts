@@ -197,3 +197,16 @@ test('a request that leaves the cookie alone does not undo the change of another
   await until(here.touch('id', forgetting))
   t.equal(await hoursLeft(), 1, 'a request that changes it wins')
 })
+
+test('a session that has lost its TTL ends with its cookie, and gets a TTL with its next request', { timeout }, async (t) => {
+  const { a, until } = await simulatedTrio()
+  const store = new SessionStore(a.replicator)
+  const loaded = { ended: fresh({ user: 1 }, -1), valid: fresh({ user: 2 }), lasting: lasting({ user: 3 }) }
+  for (const [id, one] of Object.entries(loaded)) await until(store.db.put(id, JSON.stringify(one)))
+  await until(store.touch('ended', fresh({ user: 1 })))
+  t.deepEqual([await until(store.get('ended')), Object.keys(await until(store.all()))], [null, ['lasting', 'valid']])
+  for (const [id, hours] of [['valid', 1], ['lasting', 24]] as const) {
+    await until(store.touch(id, await until(store.get(id))))
+    t.equal(Math.round((await until(a.replicator.timeLeft(`!sessions!${id}`)) ?? 0) / HOUR), hours, id)
+  }
+})

@@ -1,0 +1,94 @@
+/**
+ * The order of one process's calls on the keys of a store. Each piece of work is a turn, which is first waiting, then
+ * running, and then done. It is done only after all earlier turns on its keys, so the last turn of a key stands for all.
+ */
+import type { Environment } from '../../base/env.ts'
+import { BACKLOG_MIN, QueueProgress } from '../../replicator/transactions/call.ts'
+import type { Batch } from './batch.ts'
+
+/** Some keys, or all keys with a prefix. */
+export type Scope = readonly string[] | { readonly prefix: string }
+
+/**
+ * A `write` runs alone on its keys. A `read` runs beside earlier reads, and a `put` beside earlier puts, because the
+ * database keeps plain writes in order.
+ */
+export type TurnKind = 'read' | 'put' | 'write'
+
+export interface Turn {
+  readonly kind: TurnKind
+  /** The shared transaction that the turn runs, if later calls may join it. */
+  readonly batch: Batch | undefined
+  /** Resolves when the turn is running; null from then on. */
+  waiting: Promise<void> | null
+  readonly done: Promise<void>
+}
+
+/** Holds only the keys that have a turn under way. */
+export class KeyOrder {
+  /** The progress through a large burst of calls, which extends the default timeout of those that wait. */
+  readonly progress = new QueueProgress()
+  readonly #env: Environment
+  readonly #lastOfKey = new Map<string, Turn>()
+  /** A turn of `#lastOfKey` is later than each of these that covers its key. */
+  readonly #lastOfPrefix = new Map<string, Turn>()
+  #turnCount = 0
+
+  constructor (env: Environment) {
+    this.#env = env
+  }
+
+  lastOf (key: string): Turn | undefined { return this.#lastOfKey.get(key) }
+
+  /** Resolves when the present turns on these keys are done; null if there are none. It holds up no later turn. */
+  after (scope: Scope): Promise<unknown> | null {
+    if (this.#turnCount === 0) return null
+    const earlier = this.#lastTurns(scope)
+    return earlier.length === 0 ? null : Promise.all(earlier.map(({ done }) => done))
+  }
+
+  /** Calls `work` in its turn, which may be at once. `work` resolves with whether it succeeded, and never rejects. */
+  add (scope: Scope, kind: TurnKind, work: () => Promise<boolean>, batch?: Batch): Turn {
+    const addedAt = this.#env.now()
+    const earlier = this.#lastTurns(scope)
+    let finish: () => void
+    const turn: Turn = { kind, batch, waiting: null, done: new Promise(resolve => { finish = resolve }) }
+    const [lastOf, names] = 'prefix' in scope ? [this.#lastOfPrefix, [scope.prefix]] : [this.#lastOfKey, scope]
+    if ('prefix' in scope) for (const key of this.#keysWith(scope.prefix)) this.#lastOfKey.delete(key)
+    for (const name of names) lastOf.set(name, turn)
+    this.#turnCount++
+
+    const run = async (): Promise<void> => {
+      turn.waiting = null
+      const hasSucceeded = await work()
+      for (const { done } of earlier) await done
+      for (const name of names) if (lastOf.get(name) === turn) lastOf.delete(name)
+      if (--this.#turnCount <= BACKLOG_MIN) this.progress.endBacklog()
+      else if (hasSucceeded) this.progress.onCommit(addedAt, this.#env.now())
+      finish()
+    }
+    const waits = earlier.flatMap(other => kind !== 'write' && kind === other.kind ? other.waiting ?? [] : other.done)
+    if (waits.length === 0) void run()
+    else turn.waiting = Promise.all(waits).then(() => { void run() })
+    return turn
+  }
+
+  #lastTurns (scope: Scope): Turn[] {
+    const turns: Turn[] = []
+    for (const key of 'prefix' in scope ? this.#keysWith(scope.prefix) : scope) {
+      const turn = this.#lastOfKey.get(key)
+      if (turn !== undefined) turns.push(turn)
+    }
+    for (const [prefix, turn] of this.#lastOfPrefix) if (overlaps(scope, prefix)) turns.push(turn)
+    return turns
+  }
+
+  #keysWith (prefix: string): string[] {
+    return [...this.#lastOfKey.keys()].filter(key => key.startsWith(prefix))
+  }
+}
+
+function overlaps (scope: Scope, prefix: string): boolean {
+  if ('prefix' in scope) return scope.prefix.startsWith(prefix) || prefix.startsWith(scope.prefix)
+  return scope.some(key => key.startsWith(prefix))
+}
