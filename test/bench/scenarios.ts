@@ -1,5 +1,6 @@
 /** All scenarios, in the order in which a run measures them: what is compared is measured close to each other. */
 import type { Scenario } from './scenario.ts'
+import { adapters } from './scenarios/adapters.ts'
 import { archive } from './scenarios/archive.ts'
 import { archiveSnapshot } from './scenarios/archive-snapshot.ts'
 import { catchUp } from './scenarios/catch-up.ts'
@@ -34,4 +35,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

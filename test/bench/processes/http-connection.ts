@@ -8,7 +8,7 @@ export type Post = (body: string) => Promise<void>
  * A keep-alive connection to a server whose responses have a Content-Length. The callers share the CPU with the servers, so the cost of
  * the client of node:http would pull every ratio towards 1.
  */
-export async function httpConnection (port: number): Promise<Post> {
+export async function httpConnection (port: number, path = '/', headerLines = ''): Promise<Post> {
   const socket = connect({ host: '127.0.0.1', port, noDelay: true }).setEncoding('latin1')
   await once(socket, 'connect')
   let waiting: { resolve (): void, reject (error: Error): void } | undefined
@@ -31,6 +31,6 @@ export async function httpConnection (port: number): Promise<Post> {
   return body => new Promise((resolve, reject) => {
     if (ended !== undefined) throw ended
     waiting = { resolve, reject }
-    socket.write(`POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
+    socket.write(`POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${headerLines}Content-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
   })
 }

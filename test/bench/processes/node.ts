@@ -6,6 +6,8 @@ import type { ReplicaDigest, ReplicatorOptions, ReplicatorStats, SyncProgress } 
 import { freshKey, numberedKey, valueOf } from './entries.ts'
 import { archiveMethods } from './archives.ts'
 import type { ArchiveMethods } from './archives.ts'
+import { adapterMethods } from './adapters.ts'
+import type { AdapterMethods } from './adapters.ts'
 import { costMethods } from './costs.ts'
 import type { CostMethods } from './costs.ts'
 import { feedMethods } from './feeds.ts'
@@ -68,7 +70,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ArchiveMethods, CostMethods, ExportMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TicketMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, AdapterMethods, ArchiveMethods, CostMethods, ExportMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TicketMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'epoch' | 'live' | 'slowMembers' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -143,6 +145,7 @@ const methods: NodeMethods = {
   ...scrubMethods(replicator),
   ...exportMethods(replicator),
   ...servingMethods(replicator, config.library),
+  ...adapterMethods(replicator, config.library),
   ...costMethods(db, replicator),
   ...ticketMethods(levelTickets(replicator)),
   ...troubleMethods(replicator),

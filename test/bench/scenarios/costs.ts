@@ -1,14 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { buildCommit, resolveCommit } from '../build.ts'
-import { Child } from '../child.ts'
-import { Cluster } from '../cluster.ts'
+import type { Contender as Build, Place } from '../builds.ts'
+import { withBuilds } from '../builds.ts'
 import { cpuMs, hasCpuTimes } from '../compare/cpu.ts'
 import { sum } from '../measure-load.ts'
-import type { CostedCall, CostMethods } from '../processes/costs.ts'
+import type { CostedCall } from '../processes/costs.ts'
 import { median, medianRatio } from '../report/statistics.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 
-type Place = 'node' | 'client'
 type Side = readonly [place: Place, call: CostedCall]
 
 /** The figure of the row is that of `over`, divided by that of `under`. */
@@ -20,12 +18,7 @@ interface Comparison {
   figure: 'cpuUs' | 'perSecond'
 }
 
-/** One build of the library: a cluster and a client. */
-interface Contender {
-  /** Follows the names of its rows. */
-  suffix: string
-  cluster: Cluster
-  callers: Record<Place, Pick<Child<CostMethods>, 'call' | 'pid'>>
+interface Contender extends Build {
   counts: number
 }
 
@@ -65,36 +58,12 @@ export const costs: Scenario = {
       bench.note('left out: the CPU times of processes need Linux')
       return []
     }
-    const builds: Array<{ suffix: string, library?: string }> = [{ suffix: '' }]
-    for (const commit of bench.lineup.against) {
-      builds.push({ suffix: ` at ${commit}`, library: await buildCommit(resolveCommit(commit)) })
-    }
-    const startRest = (started: Contender[]): Promise<Row[]> => {
-      const next = builds[started.length]
-      return next === undefined ? measureAll(bench, started) : withContender(bench, next, one => startRest([...started, one]))
-    }
-    return await startRest([])
+    return await withBuilds(bench, builds => measureAll(bench, builds.map(build => ({ ...build, counts: 0 }))))
   }
 }
 
-function withContender<T> (
-  bench: Bench, { suffix, ...build }: { suffix: string, library?: string }, use: (contender: Contender) => Promise<T>
-): Promise<T> {
-  return Cluster.use(bench, { replicator: { secret: 'the secret of the members' }, ...build }, async cluster => {
-    const { coordinator } = cluster
-    await coordinator.call('serveClients')
-    await cluster.untilAllLive()
-    await coordinator.call('fillRows')
-    const client = await Child.start<CostMethods>('cost-client', { port: coordinator.config.port, ...build })
-    try {
-      return await use({ suffix, cluster, callers: { node: coordinator.child, client }, counts: 0 })
-    } finally {
-      await client.kill()
-    }
-  })
-}
-
 async function measureAll (bench: Bench, contenders: readonly Contender[]): Promise<Row[]> {
+  for (const { cluster } of contenders) await cluster.coordinator.call('fillRows')
   const rows: Row[] = []
   for (const comparison of costComparisons) rows.push(...await alternate(bench, comparison, contenders))
   for (const { cluster, counts } of contenders) {
