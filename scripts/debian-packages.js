@@ -23,3 +23,11 @@ function apt (...args) {
   console.error(`apt-get ${args[0]} failed:\n${stdout}${stderr}`)
   process.exit(1)
 }
+
+/** Installs the package of this name, unless its program runs with `argument`. Ends the process if it may not. */
+export function requireProgram (name, argument) {
+  if (spawnSync(name, [argument]).status === 0) return
+  if (canInstall) return installPackages([name])
+  console.error(`There is no ${name} on the PATH: install Debian's package ${name}`)
+  process.exit(1)
+}

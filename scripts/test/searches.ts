@@ -95,6 +95,8 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'transcript/owners': ['no log has the end of an owner that counts on'],
   'transcript/views': ['two proposers duel, and one view results'],
   'unit/add-ons/adapters/differential': ALL,
+  'unit/add-ons/adapters/order': ['in an outage, each call ends'],
+  'unit/add-ons/adapters/redis': ALL,
   'unit/add-ons/archive/any-loss': ALL,
   'unit/add-ons/archive/implied-links': ['the files of one log are one history, whichever'],
   'unit/add-ons/archive/json-members': ALL,

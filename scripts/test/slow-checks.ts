@@ -68,6 +68,7 @@ const subjects: Readonly<Record<string, readonly string[]>> = {
   'browser/data-page': ['lib/add-ons/data-page', 'lib/add-ons/http-api'],
   'browser/deployment': ['lib/add-ons/live', 'docs/live.md'],
   'browser/react': ['lib/add-ons/live/client', 'docs/react.md', 'test/support/react-guide.ts'],
+  'browser/redirects': ['lib/add-ons/adapters'],
   'interop/prometheus': ['lib/add-ons/monitor', 'docs/alerts.yml', 'docs/monitor.md'],
   'level/trio-classic': ['lib/database'],
   'released/compare/known-breaks': ['test/released/compare'],

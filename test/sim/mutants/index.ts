@@ -1,4 +1,5 @@
 import { changingWith, flushing, leftBehind, withinALease } from './focuses.ts'
+import { adapterMutants } from './adapter.ts'
 import { autopilotMutants } from './autopilot.ts'
 import { clientMutants } from './client.ts'
 import { deferralMutants } from './deferral.ts'
@@ -60,6 +61,7 @@ export const mutants: readonly Mutant[] = [
   ...levelMutants,
   ...archiveMutants,
   ...lineMutants,
+  ...adapterMutants,
   ...autopilotMutants,
   ...lockMutants,
   ...queueMutants, ...exchangeMutants, ...folderMutants,
