@@ -98,6 +98,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/adapters/order': ['in an outage, each call ends'],
   'unit/add-ons/adapters/redis': ALL,
   'unit/add-ons/archive/any-loss': ALL,
+  'unit/add-ons/archive/durability': ['a power cut takes nothing', 'a node warns after a power cut'],
   'unit/add-ons/archive/implied-links': ['the files of one log are one history, whichever'],
   'unit/add-ons/archive/json-members': ALL,
   'unit/add-ons/archive/restore-queues': ['no acknowledged job is lost to a restore of any'],
@@ -145,6 +146,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/store/flush': ['what was written before a flush survives a power'],
   'unit/store/image-layout': ALL,
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],
+  'unit/tools/command/dump': ['no write but the last leaves', 'a damaged directory is named'],
   'unit/tools/command/secret-doubts': ['a secret keeps its quotes, name or comment, and'],
   'unit/tools/command/untidy-rows': ['each answer about untidy rows is right, or has a']
 }

@@ -77,6 +77,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/archive/any-loss',
   'unit/add-ons/archive/archive',
   'unit/add-ons/archive/catalog',
+  'unit/add-ons/archive/durability',
   'unit/add-ons/archive/each-start',
   'unit/add-ons/archive/other-clusters',
   'unit/add-ons/archive/restore',
@@ -180,6 +181,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/tools/command/archive',
   'unit/tools/command/check',
   'unit/tools/command/directories',
+  'unit/tools/command/dump',
   'unit/tools/command/log',
   'unit/tools/command/restore',
   'unit/tools/command/restore-rows',
@@ -187,6 +189,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/tools/command/run',
   'unit/tools/command/serve-access',
   'unit/tools/command/sql',
+  'unit/tools/command/unfinished-restore',
   'unit/tools/command/untidy-rows',
   'unit/tools/transport-suite'
 ]

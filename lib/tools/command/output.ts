@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { fstatSync } from 'node:fs'
+import { fstatSync, writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { printable, printableInLine, printableJson } from './printable.ts'
 
@@ -23,6 +23,7 @@ export class Output {
   readonly #out: Stream
   readonly #err: Stream
   readonly #streams: Streams
+  #isFile: boolean | undefined
   #bar = ''
   #countedAt = -Infinity
 
@@ -37,7 +38,7 @@ export class Output {
   get isTerminal (): boolean { return this.#out.isTTY === true }
 
   /** They go to a file, and so no other command of a pipeline uses the terminal. */
-  get isFile (): boolean { return this.#out.fd !== undefined && fstatSync(this.#out.fd).isFile() }
+  get isFile (): boolean { return (this.#isFile ??= this.#out.fd !== undefined && fstatSync(this.#out.fd).isFile()) }
 
   /** Standard input. A process opens it when this is first read. */
   get input (): AsyncIterable<string | Uint8Array> | readonly never[] { return this.#streams.stdin ?? [] }
@@ -60,7 +61,26 @@ export class Output {
   /** A part of a long result, as it is: the caller has made it printable. Resolves when the reader takes more. */
   async write (data: string | Uint8Array): Promise<void> {
     if (this.isTerminal) this.#show('')
-    if (!this.#out.write(data)) await once(this.#out, 'drain')
+    if (this.isFile) this.#writeFile(data)
+    else if (!this.#out.write(data)) await once(this.#out, 'drain')
+  }
+
+  /** Like `write()`, but resolves only when the system has the data, so they are never joined with the next. */
+  async writeThrough (data: Uint8Array): Promise<void> {
+    if (this.isFile) return this.#writeFile(data)
+    const error = await new Promise<Error | null | undefined>(resolve => { this.#out.write(data, resolve) })
+    if (error != null) throw error
+  }
+
+  /** The stream that Node.js has for a file takes a short write, as on a full disk, for a whole one. */
+  #writeFile (data: string | Uint8Array): void {
+    try {
+      writeFileSync(this.#out.fd as number, data)
+    } catch (error) {
+      // The stream's listener decides whether the process goes on.
+      this.#out.emit('error', error)
+      throw error
+    }
   }
 
   /** Resolves with whether a person answers yes. */

@@ -1,11 +1,18 @@
+import { randomBytes } from 'node:crypto'
+import { statSync } from 'node:fs'
 import { counted, size } from '../../../add-ons/monitor/format.ts'
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import { isAddress } from '../ask-monitor.ts'
 import type { Given } from '../command.ts'
 import { command } from '../command.ts'
+import { directoryOf } from '../database-directory.ts'
 import type { Output } from '../output.ts'
 import { printableJson } from '../printable.ts'
 import { yesOption } from './confirm.ts'
+import { streamDump } from './dump-stream.ts'
 import { boundOptions, keyOptions, Keys } from './keys.ts'
 import { confirmedPath, intoFile } from './output-file.ts'
+import { Salvage } from './salvage.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
 const dumpOptions = {
@@ -23,28 +30,44 @@ interface Dumped {
 
 export const dump = command({
   summary: 'Exports a range from one snapshot, as one line of JSON per entry.',
-  notes: `${sourceHelp} FILE appears only when it is complete. Without it, the lines go to standard output.`,
+  notes: `${sourceHelp} FILE appears only when it is complete. Without it, the lines go to standard output. ` +
+    'From a damaged directory, it writes what it can, and fails.',
   words: 'NODE [FILE]',
   options: dumpOptions,
   examples: [
-    ['dump db1:9000 shop.ndjson', 'everything'],
-    ['dump ./db1 --sublevel users | gzip > users.ndjson.gz', 'one sublevel, from a stopped node']
+    ['dump db1:9000 shop.ndjson --ttl', 'everything'],
+    ['dump ./db1 --sublevel users --ttl | gzip > users.ndjson.gz', 'one sublevel, from a stopped node']
   ],
   async run ([node = '', file = '-'], options, output) {
     const keys = new Keys(options)
-    const exportTo = exporter(node, keys, options, output, file !== '-')
-    if (file === '-') {
-      await exportTo(async text => { await output.write(text) }).catch(async (error: Error) => {
-        // A pipeline hides the exit code. No load takes this line.
-        if (!output.isTerminal) await output.write(`${printableJson({ error: 'This dump is incomplete' })}\n`)
-        throw error
-      })
-      return true
+    const salvage = isAddress(node) || node.includes('://') ? undefined : new Salvage(directoryOf(node), output)
+    const exportTo = exporter(node, keys, options, output, file !== '-', salvage)
+    const assertSound = (outcome: string): void => {
+      if (salvage?.isDamaged !== true) return
+      const advice = options.ttl ? '. Without --ttl, more may be readable' : ''
+      const message = `${node} is damaged, so entries may be wrong, outdated or missing. ${outcome}${advice}`
+      throw new ReplicatorError(codes.corruption, message)
     }
-    const path = await confirmedPath(file, output, options.yes)
-    if (path === null) return false
-    const { entries, bytes } = await intoFile(path, exportTo)
-    await output.tell({ file, entries, bytes }, `${file} has ${counted(entries, 'entry', 'entries')} (${size(bytes)})`)
+    if (file !== '-') {
+      const path = await confirmedPath(file, output, options.yes)
+      if (path === null) return false
+      // What is saved from a damaged directory must not replace an earlier, sound dump.
+      const isTaken = (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0
+      const salvaged = isTaken ? `${path}.${randomBytes(4).toString('hex')}.damaged` : path
+      const { entries, bytes } = await intoFile(path, exportTo, () => salvage?.isDamaged === true ? salvaged : path)
+      const content = `${counted(entries, 'entry', 'entries')} (${size(bytes)})`
+      assertSound(`${salvaged} has what could be read: ${content}`)
+      await output.tell({ file, entries, bytes }, `${file} has ${content}`)
+    } else if (output.isTerminal) {
+      await exportTo(text => output.write(text))
+      assertSound('This is what could be read')
+    } else {
+      await streamDump(output, async write => {
+        await exportTo(write)
+        assertSound('To load what could be read, remove the last line of the dump')
+      })
+    }
+    if (!options.ttl) output.note('This dump has no TTLs, so its keys will not expire. To keep them, add --ttl')
     return true
   }
 })
@@ -52,7 +75,7 @@ export const dump = command({
 type Exporter = (write: (text: string) => Promise<void>) => Promise<Dumped>
 
 function exporter (
-  node: string, keys: Keys, options: Given<typeof dumpOptions>, output: Output, isFile: boolean
+  node: string, keys: Keys, options: Given<typeof dumpOptions>, output: Output, isFile: boolean, salvage?: Salvage
 ): Exporter {
   const range = keys.range(options)
   return async write => await withData(node, options, output, async data => {
@@ -66,5 +89,5 @@ function exporter (
       output.count(() => `${counted(dumped.entries, 'entry', 'entries')}, ${size(dumped.bytes)}`)
     }
     return dumped
-  })
+  }, salvage)
 }

@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { BatchWriter } from '../../../add-ons/archive/batches.ts'
 import { readEntries, ttlOf } from '../../../add-ons/archive/entries.ts'
+import { IgnoredMembers } from '../../../add-ons/archive/load-warnings.ts'
 import type { Put } from '../../../add-ons/http-api/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
 import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
@@ -26,8 +27,8 @@ export const load = command({
     ...nodeOptions
   },
   examples: [
-    ['load db1:9000 users.ndjson --sublevel users --if-absent', 'only what is missing'],
-    ['load db1:9000 - --yes < shop.ndjson', 'from standard input']
+    ['load db1:9000 users.ndjson --sublevel users --ttl --if-absent', 'only what is missing'],
+    ['load db1:9000 - --ttl --yes < shop.ndjson', 'from standard input']
   ],
   async run ([node = '', file = ''], options, output) {
     const keys = new Keys(options)
@@ -44,7 +45,7 @@ export const load = command({
     if (!await confirm(output, plan, options.yes || checked?.entries === 0)) return false
 
     let [entries, written, lostTtls] = [0, 0, 0]
-    const [tables, queues] = [new WrittenTables(), new PassedQueues()]
+    const [tables, queues, ignored] = [new WrittenTables(), new PassedQueues(), new IgnoredMembers()]
     const warnings = new Set<string | undefined>()
     const batches = new BatchWriter<Put>({
       async batch (entries) {
@@ -54,7 +55,7 @@ export const load = command({
       }
     })
     try {
-      for await (const entry of readEntries(file === '-' ? output.input : createReadStream(file))) {
+      for await (const entry of readEntries(file === '-' ? output.input : createReadStream(file), ignored.add)) {
         const [key, value] = [keys.prefixed(entry.key), Buffer.from(entry.value)]
         const put = { key: base64(key), value: base64(value), ...options.ttl && ttlOf(entry) }
         const flushed = batches.add(put, key.length + value.length)
@@ -74,6 +75,7 @@ export const load = command({
     } finally {
       if (written > 0) await queues.warnOfWrites(client, output)
     }
+    if (ignored.warning !== null) output.note(ignored.warning)
     const kept = entries === written ? '' : `, and kept ${counted(entries - written, 'key')} that existed`
     const lost = lostTtls === 0 ? '' : `\nIgnored the TTL of ${entriesText(lostTtls)}: to keep it, add --ttl`
     const result = { entries, written, ...lostTtls > 0 && { lostTtls } }

@@ -20,8 +20,10 @@ export async function confirmedPath (file: string, output: Output, yes: boolean)
   return await confirm(output, `This replaces ${file} (${size(there.size)})`, yes) ? await realpath(file) : null
 }
 
-/** The file gets its name when all of it is on the disk. Only its owner can read it. */
-export async function intoFile<Result> (path: string, exportTo: (write: Write) => Promise<Result>): Promise<Result> {
+/** The file gets its name when all of it is on the disk. Only its owner can read it. `finalPath` is asked then. */
+export async function intoFile<Result> (
+  path: string, exportTo: (write: Write) => Promise<Result>, finalPath = (): string => path
+): Promise<Result> {
   const partial = `${path}.${randomBytes(4).toString('hex')}.partial`
   const file = await open(partial, 'wx', 0o600).catch(({ code }: NodeJS.ErrnoException) => {
     throw new UsageError(`${path} cannot be created (${code})`)
@@ -37,7 +39,7 @@ export async function intoFile<Result> (path: string, exportTo: (write: Write) =
     } finally {
       await file.close()
     }
-    await rename(partial, path)
+    await rename(partial, finalPath())
     // A directory that may be written but not read cannot be synced.
     await unless(['EACCES'], syncDirectory(dirname(path)))
     return result

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
 import { loadClassicLevel } from '../load-classic-level.ts'
+import type { Salvage } from './salvage.ts'
 import { withTemporary } from './temporary.ts'
 
 export type Database = ClassicLevel<Uint8Array, Uint8Array>
@@ -17,8 +18,11 @@ const LOG = /^\d+\.log$/
 const MANIFEST = /^MANIFEST-\d+$/
 
 /** Runs `fn` on what the database in `directory` has now. Rejects if a process has changed its files too much. */
-export async function withShadow<Result> (directory: string, fn: (db: Database) => Promise<Result>): Promise<Result> {
+export async function withShadow<Result> (
+  directory: string, fn: (db: Database) => Promise<Result>, salvage?: Salvage
+): Promise<Result> {
   const ClassicLevel = await loadClassicLevel()
+  await salvage?.checkFiles()
   const shadow = await mkdtemp(join(tmpdir(), 'quorum-level-shadow-'))
   return await withTemporary(shadow, async () => {
     const inUse = (): never => { throw new Error(`${directory} is in use: ask its node, or stop that first`) }
@@ -32,10 +36,16 @@ export async function withShadow<Result> (directory: string, fn: (db: Database) 
     const options = { keyEncoding: 'view', valueEncoding: 'view', createIfMissing: false }
     const db: Database = new ClassicLevel(shadow, options)
     try {
-      await db.open().catch(({ message, cause }: Error) => {
+      await db.open().catch(async (error: unknown) => {
+        if (salvage?.isDamaged !== true) throw error
+        // This gives the shadow a MANIFEST of the tables that are left. It writes only new files, so through no link.
+        await ClassicLevel.repair(shadow)
+        await db.open()
+      }).catch(({ message, cause }: Error) => {
         const why = (cause as Error | undefined)?.message ?? message
         throw new Error(`${directory} could not be read: ${why.replaceAll(shadow, directory)}`)
       })
+      await salvage?.checkOpening(shadow)
       return await fn(db)
     } finally {
       await db.close()

@@ -6,6 +6,7 @@ import type { Output } from '../output.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import type { Data } from './data.ts'
 import { dataOf } from './data.ts'
+import type { Salvage } from './salvage.ts'
 import { withDirectory } from './stopped-node.ts'
 
 export const sourceOptions = {
@@ -19,9 +20,10 @@ const withoutCluster = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unr
 
 /** Runs `fn` on the data of what was typed: an address, or a directory. */
 export async function withData<Result> (
-  text: string, options: Given<typeof sourceOptions>, output: Output, fn: (data: Data) => Promise<Result>
+  text: string, options: Given<typeof sourceOptions>, output: Output, fn: (data: Data) => Promise<Result>,
+  salvage?: Salvage
 ): Promise<Result> {
-  if (!isAddress(text)) return await withDirectory(text, output, fn)
+  if (!isAddress(text)) return await withDirectory(text, output, fn, salvage)
   try {
     return await fn(dataOf(await AdminClient.of(text, options, 'data'), options.local))
   } catch (error) {

@@ -13,6 +13,7 @@ import { UsageError } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
 import type { Output } from '../output.ts'
 import type { Data, Scan } from './data.ts'
+import type { Salvage } from './salvage.ts'
 import type { Database } from './shadow.ts'
 import { withShadow } from './shadow.ts'
 
@@ -21,7 +22,7 @@ const CHUNK_LENGTH = 2 ** 16
 
 /** Runs `fn` on the data in the directory of a node, or of a plain database. Changes nothing there. */
 export async function withDirectory<Result> (
-  text: string, output: Output, fn: (data: Data) => Promise<Result>
+  text: string, output: Output, fn: (data: Data) => Promise<Result>, salvage?: Salvage
 ): Promise<Result> {
   const directory = text.includes('://') ? null : directoryOf(text)
   if (directory === null || !existsSync(join(directory, 'CURRENT'))) {
@@ -35,7 +36,9 @@ export async function withDirectory<Result> (
   // Each replicated sublevel has its log in a directory that is named after its prefix.
   const prefixes = (await readdir(directory)).flatMap(name => /^quorum-level-((?:[\da-f]{2})+)$/.exec(name)?.[1] ?? [])
   return await withShadow(directory, async db => {
-    for (const prefix of ['', ...prefixes]) await describeNode(db, Buffer.from(prefix, 'hex'), directory, output)
+    for (const prefix of ['', ...prefixes]) {
+      await describeNode(db, Buffer.from(prefix, 'hex'), directory, output).catch(salvage?.tolerate)
+    }
     return await fn({
       async get (key) {
         const value = isRecord(key) ? undefined : await db.get(key)
@@ -44,10 +47,10 @@ export async function withDirectory<Result> (
       scan (options) {
         const unreadable = prefixes.length > 0 || existsSync(restoredPathIn(directory))
         if (options.ttl && unreadable) throw new UsageError(`Only a running node can tell the TTLs of ${directory}`)
-        return scan(db, options)
+        return scan(db, options, salvage)
       }
     })
-  })
+  }, salvage)
 }
 
 /** Says how far the data can be trusted. Throws if they are no state of the database. */
@@ -69,10 +72,12 @@ async function describeNode (db: Database, prefix: Buffer, directory: string, ou
   )
 }
 
-async function * scan (db: Database, { range, limit = Infinity, reverse, keysOnly, ttl }: Scan): AsyncGenerator<Put[]> {
+async function * scan (
+  db: Database, { range, limit = Infinity, reverse, keysOnly, ttl }: Scan, salvage?: Salvage
+): AsyncGenerator<Put[]> {
   const options = { gte: range.gte, ...range.lt && { lt: range.lt }, reverse: reverse === true, values: !keysOnly }
   let [entries, length, left] = [[] as Put[], 0, limit]
-  for await (const line of dump(db, { ...options, ttl })) {
+  for await (const line of salvage?.dump(db, { ...options, ttl }) ?? dump(db, { ...options, ttl })) {
     const entry = JSON.parse(line) as Put
     if (typeof entry.key !== 'string' && isRecord(bytesOf(entry.key))) continue
     entries.push(entry)

@@ -1,0 +1,67 @@
+import { readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Range } from '../../../add-ons/archive/dump.ts'
+import { dump } from '../../../add-ons/archive/dump.ts'
+import type { AnyLevel } from '../../../base/any-level.ts'
+import { isUnreadable, TableChecker } from '../../../store/leveldb/checker.ts'
+import { DamageMarker } from '../../../store/leveldb/damage-marker.ts'
+import { Damage } from '../../../store/leveldb/format.ts'
+import { readOpening } from '../../../store/leveldb/info-log.ts'
+import { corruptionIn } from '../../../store/store-error.ts'
+import type { Output } from '../output.ts'
+
+/** Names the damage in a directory, and lets a dump go on in spite of it: that may be the last copy of the data. */
+export class Salvage {
+  readonly #directory: string
+  readonly #output: Output
+  #isDamaged = false
+
+  constructor (directory: string, output: Output) {
+    this.#directory = directory
+    this.#output = output
+  }
+
+  get isDamaged (): boolean { return this.#isDamaged }
+
+  /** Call it first: LevelDB verifies no checksums as it reads, and a damaged block can abort the process. */
+  async checkFiles (): Promise<void> {
+    const checker = new TableChecker(this.#directory)
+    for (const table of await checker.survey().catch(this.tolerate) ?? []) {
+      await checker.check(table, () => {}).catch(this.tolerate)
+    }
+    // A compaction gives damaged data new checksums, so an earlier finding of a node counts too.
+    for (const name of (await readdir(this.#directory)).filter(name => /^quorum-level(-[\da-f]+)?$/.test(name))) {
+      const reason = new DamageMarker(join(this.#directory, name)).peek()
+      if (reason !== null) this.#report(`${reason} (found earlier by its node)`)
+    }
+  }
+
+  /** `shadow`: where LevelDB has opened the files. Only its info log says what it has skipped. */
+  async checkOpening (shadow: string): Promise<void> {
+    const { droppedBytes } = await readOpening(shadow, 0)
+    if (droppedBytes > 0) this.#report(`LevelDB skips ${droppedBytes} bytes of its write-ahead log`)
+  }
+
+  /** The lines of all entries that can be read. */
+  async * dump (db: AnyLevel, range: Range): AsyncGenerator<string> {
+    try {
+      // An iterator skips bad blocks, and fails only at its end. That drops the entries that it has read ahead.
+      yield * dump(db, { ...range, ...this.#isDamaged && { highWaterMarkBytes: 0 } })
+    } catch (error) {
+      this.tolerate(error)
+    }
+  }
+
+  /** Reports an error that may come from damage, and throws any other. */
+  readonly tolerate = (error: unknown): undefined => {
+    if (!this.#isDamaged && !(error instanceof Damage) && !isUnreadable(error) && corruptionIn(error) === null) {
+      throw error
+    }
+    this.#report((error as Error).message)
+  }
+
+  #report (finding: string): void {
+    this.#isDamaged = true
+    this.#output.note(`${this.#directory} is damaged: ${finding}`)
+  }
+}
