@@ -174,7 +174,7 @@ test('dump and load: the format of the library, in several writes, with progress
   await users.put(Uint8Array.of(255), Uint8Array.of(0, 254), view)
   await from.db.put('other', 'x')
   const file = join(folder, 'users.ndjson')
-  const dumped = await ask('', `dump ${from.node} ${file} --sublevel users`)
+  const dumped = await ask('', `dump ${from.node} ${file} --sublevel users --ttl`)
   t.match(dumped.stdout, /has 6,001 entries/)
   t.match(dumped.stderr, /\d entries, .*\r.\[K$/, 'a counter, which is taken away')
   let expected = ''
