@@ -98,9 +98,9 @@ const mutatorFunctions = [
   ofMutator(keyCalls(true)).flatMap(call => [...mutatorFill, call, 'tx.iterator(data).all()'])
 ]
 
-/** Each condition fails, in each write of a mutator, and the put before it must not happen. */
+/** Each condition fails, in each write of a mutator, and the put before it must not happen. Those writes return no promise. */
 const failingFunctions = ['del("k0"', 'put("k0", "2"'].flatMap(call => ['ifAbsent: true', 'ifValue: "other"']
-  .map(condition => ['tx.put("k0", "1", { ...data })', `tx.${call}, { ...data, ${condition} })`]))
+  .map(condition => ['tx.put("k0", "1", { ...data })', `void tx.${call}, { ...data, ${condition} })`]))
 
 export interface OptionsProgram extends Program {
   readonly name: string
