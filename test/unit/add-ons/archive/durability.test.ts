@@ -66,7 +66,7 @@ test('a power cut takes nothing from a restore or a load, and brings nothing bac
   }
 })
 
-test('each new directory is synced in its parent', { timeout, skip: process.platform === 'win32' }, async (t) => {
+test('each new directory is synced in its parent', { timeout }, async (t) => {
   const root = fs.realpathSync(await tempDirectory(t))
   const source = alone(t)
   const folder = new MemoryFolder()

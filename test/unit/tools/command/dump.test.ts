@@ -22,7 +22,6 @@ import { seedsOr } from '../../../support/seeds.ts'
 import { eventually, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 120_000
-const skip = process.platform === 'win32'
 
 const isRefused = (dump: string): Promise<boolean> =>
   load(new MemoryLevel(), dump).then(() => false, error => error instanceof SyntaxError)
@@ -42,7 +41,7 @@ test('no write but the last leaves a dump that loads', { timeout }, async (t) =>
   }
 })
 
-test('a dump that a signal has ended does not load', { timeout, skip }, async (t) => {
+test('a dump that a signal has ended does not load', { timeout }, async (t) => {
   const { token, folder } = await deskOf(t)
   const file = join(folder, 'dump')
   for (const [signal, entries] of [['SIGINT', 0], ['SIGTERM', 0], ['SIGHUP', 2], ['SIGKILL', 2]] as const) {
@@ -63,7 +62,7 @@ test('a dump that a signal has ended does not load', { timeout, skip }, async (t
   }
 })
 
-test('a short write to a file fails the command', { timeout, skip }, async (t) => {
+test('a short write to a file fails the command', { timeout }, async (t) => {
   const root = await tempDirectory(t)
   const db = new ClassicLevel(join(root, 'db'))
   await db.put('photo', 'x'.repeat(500_000))
