@@ -61,7 +61,7 @@ export class Exchange<K = any, V = any> {
     replicator: object,
     options: ExchangeOptions<K, V> = {},
     events: StreamEvents = {},
-    folderCourier?: RunHost['folderCourier']
+    parts?: Pick<RunHost, 'folderCourier' | 'onCommit'>
   ) {
     const kernel = requireKernel(replicator)
     const onError = (error: Error): void => {
@@ -83,7 +83,7 @@ export class Exchange<K = any, V = any> {
       scope,
       options: { ...options } as ExchangeOptions,
       direction,
-      folderCourier,
+      ...parts,
       events: { onWarning: warning => { kernel.warn(warning) }, ...events },
       others: new OtherSites(),
       errors,

@@ -1,7 +1,9 @@
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { KeyOf, ValueOf } from '../../replicator/transactions/transaction.ts'
 import { Exchange } from './exchange.ts'
 import { folderCourier } from './folder/index.ts'
+import { MergeWarnings } from './merge-warnings.ts'
 import type { ExchangeOptions } from './options.ts'
 
 export { s3 } from './folder/index.ts'
@@ -20,5 +22,7 @@ export type { ExchangeOptions }
 export function exchange<T, K = KeyOf<T>, V = ValueOf<T>> (
   replicator: DatabaseReplicator<T>, options: ExchangeOptions<K, V> = {}
 ): Exchange<K, V> {
-  return new Exchange(replicator, options, {}, folderCourier)
+  const kernel = requireKernel(replicator)
+  const warnings = new MergeWarnings(message => { kernel.warn(message) })
+  return new Exchange(replicator, options, {}, { folderCourier, onCommit: draft => { warnings.inspect(draft) } })
 }

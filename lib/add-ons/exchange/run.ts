@@ -37,6 +37,8 @@ export interface RunHost extends Omit<CourierHost, 'replica'> {
   readonly errors: ErrorReporter
   /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
   readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => Courier) | undefined
+  /** Given for the same reason: eventual nodes have no queues or tables to warn of. */
+  readonly onCommit?: Site['steps']['onCommit']
   onHead (head: Head): void
 }
 
@@ -67,6 +69,7 @@ export class ExchangeRun {
       onHead: host.onHead,
       onRollback: error => { host.errors.report(error) }
     })
+    this.site.steps.onCommit = host.onCommit
     const { name, env } = scope
     this.site.steps.handover = kernel.internals.handover?.(kernel.db, { name, env, couriers: this.couriers }) ?? null
     this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null

@@ -12,7 +12,6 @@ import { latestOf, spooled } from './export.ts'
 import type { Stored } from './heads.ts'
 import { Heads, register, RESTORING } from './heads.ts'
 import { ID_BYTES } from './model/delta.ts'
-import { MergeWarnings } from './merge-warnings.ts'
 import type { Head } from './model/head.ts'
 import { baseFor, encodeBase, encodeHead, FIRST_BASE, firstHead } from './model/head.ts'
 import type { Vector } from './model/vector.ts'
@@ -45,12 +44,13 @@ export interface StepEvents {
  */
 export class SiteSteps {
   readonly heads: Heads
+  /** Gets each step of this node that has committed. */
+  onCommit: ((draft: StepDraft) => void) | undefined
   latest: Latest | null = null
   writer: Writer
   /** Null where no writer outlives the process. */
   handover: WriterHandover | null = null
   readonly #kernel: Kernel
-  readonly #mergeWarnings: MergeWarnings
   readonly #scope: Scope
   readonly #signal: AbortSignal
   readonly #events: StepEvents
@@ -62,7 +62,6 @@ export class SiteSteps {
   constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, events: StepEvents) {
     this.heads = new Heads(kernel, scope, signal)
     this.#kernel = kernel
-    this.#mergeWarnings = new MergeWarnings(message => { kernel.warn(message) })
     this.#scope = scope
     this.#signal = signal
     this.#events = events
@@ -210,7 +209,7 @@ export class SiteSteps {
     onCommitted(this.writer, last.counter)
     this.latest = stored && latestOf(stored.head, draft)
     this.#keep(isErased ? null : { bytes, base, head }, snapshot, snapshot.position + 1)
-    this.#mergeWarnings.inspect(draft)
+    this.onCommit?.(draft)
     return draft
   }
 
