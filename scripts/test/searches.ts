@@ -121,6 +121,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/lock/two-members': ['the dead holder is removed'],
   'unit/add-ons/queue/repeats': ['each call agrees with a model of the deaths of', 'after two kills, jobs with an attempt to spare'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],
+  'unit/add-ons/table/formats': ALL,
   'unit/add-ons/table/restored-entries': ['check() deletes exactly the entries that have'],
   'unit/add-ons/table/shared-edits': ALL,
   'unit/add-ons/table/similar-elements': ['keep their unknown fields'],

@@ -49,8 +49,9 @@ export function fieldOf (row: Row, path: string): unknown {
 
 const float = new DataView(new ArrayBuffer(8))
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
-/** A page encodes the terms of each row, and `toString(16)` of a large number takes longer than all the rest. */
-const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => hex(byte, 2))
+const HEX_DIGITS = '0123456789abcdef'
+/** The character codes of a number's term. A page encodes the terms of each row, and joining strings is slower. */
+const numberCodes = Array.from('n0000000000000000\0', character => character.charCodeAt(0))
 // eslint-disable-next-line no-control-regex
 const MAY_ESCAPE = /[\0\x01\uD7FF-\uDFFF]/
 // eslint-disable-next-line no-control-regex
@@ -61,9 +62,12 @@ export function encodeTerm (term: Term): string {
   if (typeof term === 'string') return `s${MAY_ESCAPE.test(term) ? term.replace(ESCAPED, escapeCharacter) : term}\0`
   if (typeof term !== 'number') return term === null ? 'a\0' : term ? 'c\0' : 'b\0'
   float.setFloat64(0, term === 0 ? 0 : term)
-  let digits = ''
-  for (let i = 0; i < 8; i++) digits += HEX_BYTES[float.getUint8(i) ^ (term < 0 ? 0xff : i === 0 ? 0x80 : 0)]
-  return `n${digits}\0`
+  for (let i = 0; i < 8; i++) {
+    const byte = float.getUint8(i) ^ (term < 0 ? 0xff : i === 0 ? 0x80 : 0)
+    numberCodes[2 * i + 1] = HEX_DIGITS.charCodeAt(byte >> 4)
+    numberCodes[2 * i + 2] = HEX_DIGITS.charCodeAt(byte & 15)
+  }
+  return String.fromCharCode(...numberCodes)
 }
 
 /** The range of the encoded terms that have the type of this one. */

@@ -5,6 +5,7 @@ import { quoted } from '../../base/quoted.ts'
 import { toBytes } from '../../database/formats.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import { crc32c } from '../../wire/crc32c.ts'
+import { scratchSlab } from '../../wire/slab.ts'
 import type { Declaration, DeclaredIndex } from './definitions.ts'
 import { PRIMARY } from './definitions.ts'
 import { invalidKey, TableError } from './errors.ts'
@@ -14,6 +15,7 @@ import { folded } from './row-entries.ts'
 import type { Term } from './types.ts'
 
 const BOUNDS = ['gt', 'gte', 'lt', 'lte', 'prefix'] as const
+const encoder = new TextEncoder()
 
 export type RangeOptions = { reverse?: boolean } & { [Name in typeof BOUNDS[number] | 'eq' | 'after']?: unknown }
 
@@ -38,7 +40,7 @@ function successorOf (prefix: string): string | undefined {
 
 /** The key of a row, or with fewer values a prefix. A table without `key` has the strings of its caller. */
 export function encodeGivenKey (fields: readonly string[] | null, given: readonly unknown[]): string {
-  const values = Array.from(given, asJson)
+  const values = [...given].map(asJson)
   if (!values.every(isKeyValue)) throw invalidKey(`Each value of a key must be ${KEY_VALUE}`)
   if (fields !== null) return encodeKey(values, fields.length)
   if (values.some(value => typeof value !== 'string')) throw invalidKey("A table without 'key' has strings as keys")
@@ -46,7 +48,7 @@ export function encodeGivenKey (fields: readonly string[] | null, given: readonl
 }
 
 function encodeGivenTerms (index: DeclaredIndex, given: readonly unknown[]): string {
-  const terms = Array.from(given, (value, i) => folded(index, index.fields[i] as string, asJson(value)))
+  const terms = [...given].map((value, i) => folded(index, index.fields[i] as string, asJson(value)))
   if (!terms.every(isTerm)) throw invalidKey('Each value in a query must be a string, number, boolean, Date or null')
   return (terms as Term[]).map(encodeTerm).join('')
 }
@@ -83,14 +85,14 @@ export class QueryRange {
     const encode = (values: unknown[]): string =>
       index === undefined ? encodeGivenKey(key, values) : encodeGivenTerms(index, values)
     // The first key after all that begin with these values. A whole row key has no terminator.
-    const endOf = (values: unknown[]): string =>
-      isPrimary && values.length === count ? `${encode(values)}\0` : rangeOf(encode(values)).lt
+    const endOf = (values: unknown[], start = encode(values)): string =>
+      isPrimary && values.length === count ? `${start}\0` : rangeOf(start).lt
 
     this.name = name
     this.reverse = reverse
     this.canRowsMove = !isPrimary && eq.length < count
     this.gte = this.#prefix = encode(eq)
-    if (eq.length > 0) this.lt = endOf(eq)
+    if (eq.length > 0) this.lt = endOf(eq, this.gte)
     for (const bound of bounds) {
       const term = asBound(query[bound]) as Term
       const values = [...eq, term]
@@ -133,10 +135,10 @@ export class QueryRange {
 
   /** The checksum catches a damaged cursor, or one of another query. A forged one can only shrink the range. */
   cursorAt (position: string): string {
-    const checksum = crc32c(toBytes(JSON.stringify([this.name, this.reverse, position])))
-    const bytes = toBytes(checksum.toString(16).padStart(8, '0') + position.slice(this.#prefix.length))
-    let binary = ''
-    for (const byte of bytes) binary += String.fromCharCode(byte)
+    const checksum = checksumOf(JSON.stringify([this.name, this.reverse, position]))
+    const text = checksum.toString(16).padStart(8, '0') + position.slice(this.#prefix.length)
+    // `btoa()` takes one character for each byte of the UTF-8.
+    const binary = text.replace(/[\x80-\uFFFF]+/g, run => toBytes(run).reduce(appendByte, ''))
     return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
   }
 
@@ -157,6 +159,16 @@ export class QueryRange {
   #lower (lt: string): void {
     if (this.lt === undefined || isBefore(lt, this.lt)) this.lt = lt
   }
+}
+
+/** The CRC-32C of a text's UTF-8, which has at most three bytes for each code unit. */
+function checksumOf (text: string): number {
+  const bytes = scratchSlab.take(3 * text.length)
+  return crc32c(bytes.subarray(0, encoder.encodeInto(text, bytes).written))
+}
+
+function appendByte (binary: string, byte: number): string {
+  return binary + String.fromCharCode(byte)
 }
 
 /** In the order of the store, which is not that of JavaScript's strings. */

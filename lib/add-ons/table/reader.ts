@@ -133,7 +133,7 @@ export class RowReader {
     const joined = tx === undefined && index !== undefined
       ? await storage.lookup(keys.gte as string, keys.lt as string, reverse, limit)
       : undefined
-    const found = joined?.entries ?? await storage.scan(tx, space, { ...keys, reverse, limit })
+    const found = joined?.entries ?? await storage.scan(tx, space, { reverse, limit, ...keys })
     const skip = index === undefined ? 0 : entryPrefix(index.id).length
     const last = found.length < limit ? undefined : found.at(-1)?.[0].slice(skip)
     const matches: Match[] = []

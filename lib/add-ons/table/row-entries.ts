@@ -167,7 +167,7 @@ export class EntryMatcher {
     return terms !== undefined && encodeEntry(index, key, terms) === entry
   }
 
-  /** A query asks this for each row, so it builds no entry. */
+  /** A query asks this for each row, so it builds no entry. A search is faster than comparing a slice. */
   #isOnlyEntry (key: string, row: Row, entry: string): boolean {
     const index = this.#index
     let at = entry.indexOf('/') + 1
@@ -176,10 +176,12 @@ export class EntryMatcher {
       const term = folded(index, field, fieldOf(row, field))
       if (!isTerm(term)) return false
       const encoded = encodeTerm(term)
-      if (entry.slice(at, at += encoded.length) !== encoded) return false
+      if (entry.indexOf(encoded, at) !== at) return false
+      at += encoded.length
       lacksKey &&= term !== null
     }
-    return entry.slice(at) === (lacksKey ? '' : key)
+    const rest = lacksKey ? '' : key
+    return at + rest.length === entry.length && entry.includes(rest, at)
   }
 }
 

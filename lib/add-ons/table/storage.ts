@@ -15,6 +15,7 @@ import { handleOf } from '../handle/index.ts'
 import type { Declaration, Definitions } from './definitions.ts'
 import { encodeDefinitions, parseDefinitions } from './definitions.ts'
 import type { Row } from './keys.ts'
+import { rangeOf } from './keys.ts'
 import type { EntryBudget } from './row-entries.ts'
 
 /** A replicator or a client. */
@@ -26,6 +27,7 @@ export interface TableOwner {
 export type Space = 'rows' | 'meta'
 export type Address = readonly [Space, string]
 
+/** It has at most one lower and one upper bound. */
 export interface KeyRange {
   gt?: string
   gte?: string
@@ -112,10 +114,23 @@ export class TableStorage {
     return this.lastDefinitions
   }
 
-  scan (tx: Transaction | undefined, space: Space, range: KeyRange): Promise<Array<[string, string]>> {
-    const db = this.level(space)
-    const options = { ...range, ...TEXT }
-    return (tx?.iterator<string, string>({ db, ...options }) ?? db.iterator<string, string>(options)).all()
+  /** Like `read()`, it asks the parent, because a sublevel would wrap the parent's iterator in a second one. */
+  async scan (tx: Transaction | undefined, space: Space, range: KeyRange): Promise<Array<[string, string]>> {
+    const level = this.level(space)
+    // A sublevel that is not open has to defer or refuse the read itself.
+    const db: AnyLevel = level.status === 'open' ? this.#parent : level
+    const prefix = db === level ? '' : this.#prefixes[space]
+    const { gt, gte = '', lt, lte, reverse = false, limit = Infinity } = range
+    const options: KeyRange & typeof TEXT = { reverse, limit, keyEncoding: 'utf8', valueEncoding: 'utf8' }
+    if (gt !== undefined) options.gt = prefix + gt
+    else options.gte = prefix + gte
+    if (lte !== undefined) options.lte = prefix + lte
+    else if (lt !== undefined) options.lt = prefix + lt
+    else if (prefix !== '') options.lt = rangeOf(prefix).lt
+    const iterator = tx?.iterator<string, string>({ db, ...options }) ?? db.iterator<string, string>(options)
+    const entries = await iterator.all()
+    for (const entry of entries) entry[0] = entry[0].slice(prefix.length)
+    return entries
   }
 
   /** The entries of a range, with the definitions and the entries' rows, if the handle can read them in one call. */
