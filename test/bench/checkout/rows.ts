@@ -39,11 +39,13 @@ export const rateRows: readonly RateRow[] = loads.flatMap(({ name, title, atLeas
 /** In the scenario `embedded`, each system has this many HTTP servers. */
 export const webServers = 3
 
+const embeddedRequests = [['page', 'page'], ['keyed', 'page by key'], ['checkout', 'checkout']] as const
+
 export const embeddedRows: readonly RateRow[] = [
   { name: '33', title: '33 callers', callers: 33, poolSizes: [12, 33] },
   { name: '1', title: 'one caller', callers: 1, poolSizes: [webServers] }
-].flatMap(({ name, title, ...load }) => (['page', 'checkout'] as const).map(request =>
-  ({ ...load, request, part: `${request}-${name}`, title: `${request}, ${title}`, processes: webServers, isHot: false, isHttp: true })))
+].flatMap(({ name, title, ...load }) => embeddedRequests.map(([part, request]) =>
+  ({ ...load, request, part: `${part}-${name}`, title: `${request}, ${title}`, processes: webServers, isHot: false, isHttp: true })))
 
 /** `atMost` bounds the rate on plain tables without a schema, divided by that on strict ones. */
 export const strictRow = { title: '32 callers, strict tables', callers: 32, isHot: false, atMost: 1.1 }

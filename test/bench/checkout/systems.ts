@@ -14,6 +14,7 @@ import { withPostgres } from '../postgres-cluster.ts'
 import type { MemberConfig } from '../processes/level-shop.ts'
 import { addOnOf } from '../processes/remote.ts'
 import type { ShopConfig, ShopMethods } from '../processes/shop-client.ts'
+import { reviewTables } from '../processes/shop-pages.ts'
 import type { Bench } from '../scenario.ts'
 import { webServers } from './rows.ts'
 
@@ -141,8 +142,10 @@ function withPages<T> (build: Build, configs: Array<System['config']>, use: (sys
   return withShop(build, configs, async system => {
     await system.clients[0]!.call('fillPages')
     const result = await use(system)
-    const added = sum(await Promise.all(system.clients.map(client => client.call('reviewsAdded'))))
-    for (const reader of readersOf(system)) await reader.call('verifyReviews', added)
+    for (const table of reviewTables) {
+      const added = sum(await Promise.all(system.clients.map(client => client.call('reviewsAdded', table))))
+      for (const reader of readersOf(system)) await reader.call('verifyReviews', table, added)
+    }
     return result
   })
 }

@@ -5,7 +5,7 @@ import type * as Client from '../../../lib/add-ons/client/index.ts'
 import type * as Queue from '../../../lib/add-ons/queue/index.ts'
 import type * as Table from '../../../lib/add-ons/table/index.ts'
 import { addOnOf, clientSecret } from './remote.ts'
-import type { Page, Session } from './shop-pages.ts'
+import type { Page, ReviewTable, Session } from './shop-pages.ts'
 import { reviewsPerPage } from './shop-pages.ts'
 import type { Order, Product, Shop, ShopContents } from './shop.ts'
 import { runCalls } from './shop.ts'
@@ -66,7 +66,12 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
   const payments = queue(db, 'payments')
   const sessions = table(db, 'sessions', { key: ['id'] })
   const reviews = table(db, 'reviews', { key: ['id'], indexes: { byProduct: ['product', 'createdAt'] } })
-  for (const each of [...Object.values(plain), ...Object.values(strict ?? {}), sessions, reviews]) await each.ready()
+  const keyedReviews = table(db, 'keyed_reviews', { key: ['product', 'createdAt', 'id'] })
+  const reviewsIn: Record<ReviewTable, { reviews: Table.Table, index: string }> = {
+    reviews: { reviews, index: 'byProduct' },
+    keyed_reviews: { reviews: keyedReviews, index: 'primary' }
+  }
+  for (const each of [...Object.values(plain), ...Object.values(strict ?? {}), sessions, reviews, keyedReviews]) await each.ready()
   return {
     async fill (customerRows, productRows) {
       await insertAll(customerRows, row => customers.insert(row))
@@ -89,18 +94,19 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
     },
     async fillPages (sessionRows, reviewRows) {
       await insertAll(sessionRows, row => sessions.insert(row))
-      await insertAll(reviewRows, row => reviews.insert(row))
+      for (const { reviews } of Object.values(reviewsIn)) await insertAll(reviewRows, row => reviews.insert(row))
     },
     async page (visit, { style }) {
+      const { reviews, index } = reviewsIn[visit.table]
       if (visit.review !== undefined) await reviews.insert(visit.review)
       const [customer, product, newest] = await runCalls(style, [
         async () => await customers.get((await sessions.get(visit.session) as Session).customer),
         () => products.get(visit.product),
-        async () => (await reviews.find('byProduct', { eq: [visit.product], reverse: true, limit: reviewsPerPage })).rows
+        async () => (await reviews.find(index, { eq: [visit.product], reverse: true, limit: reviewsPerPage })).rows
       ])
       return { customer, product, reviews: newest } as Page
     },
-    countReviews: () => reviews.count('byProduct')
+    countReviews: name => reviewsIn[name].reviews.count(reviewsIn[name].index)
   }
 }
 

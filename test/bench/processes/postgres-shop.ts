@@ -1,12 +1,15 @@
 /** The shop in PostgreSQL, with prepared statements, at its default isolation level. */
 import type { PostgresPool } from './postgres-pool.ts'
 import { postgresPool } from './postgres-pool.ts'
-import type { Page } from './shop-pages.ts'
+import type { Page, ReviewTable } from './shop-pages.ts'
 import { reviewsPerPage } from './shop-pages.ts'
 import type { Shop } from './shop.ts'
 import { runCalls } from './shop.ts'
 
-/** The free space in the pages of `products` lets an update of the stock leave the indexes alone. */
+/**
+ * The free space in the pages of `products` lets an update of the stock leave the indexes alone. The key of `keyed_reviews` is a covering
+ * index, which allows index-only scans.
+ */
 const schema = `
 create table customers (id int primary key, text text);
 create table products (id int primary key, category int, price int, stock int, text text) with (fillfactor = 80);
@@ -19,9 +22,10 @@ create index on jobs (run_at);
 create table sessions (id text primary key, customer int, text text);
 create table reviews (id uuid primary key, product int, customer int, "createdAt" float8, text text);
 create index on reviews (product, "createdAt");
+create table keyed_reviews (like reviews, primary key (product, "createdAt", id) include (customer, text));
 `
 
-const newestReviews = `select * from reviews where product = $1 order by "createdAt" desc limit ${reviewsPerPage}`
+const newestReviews = (table: ReviewTable): string => `select * from ${table} where product = $1 order by "createdAt" desc limit ${reviewsPerPage}`
 const customerOfSession = 'select customers.* from sessions join customers on customers.id = customer where sessions.id = $1'
 
 export function postgresShop (port: number, installed: string): Shop {
@@ -61,25 +65,25 @@ export function postgresShop (port: number, installed: string): Shop {
       orders: await rowsOf('select items from orders'),
       jobs: (await rowsOf('select count(*)::int from jobs'))[0].count
     }),
-    fillPages: (sessions, reviews) => insertAll({ sessions, reviews }),
-    async page ({ session, product, review }, { style, poolSize }) {
+    fillPages: (sessions, reviews) => insertAll({ sessions, reviews, keyed_reviews: reviews }),
+    async page ({ table, session, product, review }, { style, poolSize }) {
       const connection = await poolOf(poolSize).connect()
       const all = async (name: string, text: string, ...values: unknown[]): Promise<any[]> => (await connection.query({ name, text }, values)).rows
       const one = async (name: string, text: string, value: unknown): Promise<any> => (await all(name, text, value))[0]
       try {
         // A connection runs its statements in order, so a pipeline can begin with the insert.
         const [, customer, productRow, reviews] = await runCalls(style, [
-          async () => review === undefined || await all('review', 'insert into reviews values ($1, $2, $3, $4, $5)',
+          async () => review === undefined || await all(`add to ${table}`, `insert into ${table} values ($1, $2, $3, $4, $5)`,
             review.id, review.product, review.customer, review.createdAt, review.text),
           () => one('visitor', customerOfSession, session),
           () => one('product', 'select * from products where id = $1', product),
-          () => all('reviews', newestReviews, product)
+          () => all(table, newestReviews(table), product)
         ])
         return { customer, product: productRow, reviews } as Page
       } finally {
         connection.release()
       }
     },
-    countReviews: async () => (await rowsOf('select count(*)::int from reviews'))[0].count
+    countReviews: async table => (await rowsOf(`select count(*)::int from ${table}`))[0].count
   }
 }

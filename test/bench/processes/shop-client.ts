@@ -11,6 +11,7 @@ import { measureRate } from './remote.ts'
 import { serve } from './serve.ts'
 import type { ShopLoad, ShopRequest } from './shop-load.ts'
 import { randomRequest, runCount } from './shop-load.ts'
+import type { ReviewTable } from './shop-pages.ts'
 import { fillPages, initialReviews, verifyPage } from './shop-pages.ts'
 import type { Shop } from './shop.ts'
 import { fillShop, orderFor, verifyShop } from './shop.ts'
@@ -23,7 +24,7 @@ export type ShopConfig =
 const config = JSON.parse(process.argv[2] as string) as ShopConfig | MemberConfig
 let member: Replicator<any> | undefined
 const shop = await openShop()
-let reviewsAdded = 0
+const reviewsAdded: Record<ReviewTable, number> = { reviews: 0, keyed_reviews: 0 }
 
 async function openShop (): Promise<Shop> {
   if (config.system === 'pg') return postgresShop(config.port, config.installed)
@@ -40,7 +41,7 @@ async function answer (request: ShopRequest): Promise<string> {
     return order.id
   }
   const page = await shop.page(request.visit, request.options)
-  if (request.visit.review !== undefined) reviewsAdded++
+  if (request.visit.review !== undefined) reviewsAdded[request.visit.table]++
   verifyPage(page, request.visit)
   return JSON.stringify(page)
 }
@@ -66,7 +67,7 @@ const methods = {
   httpPort: (): number => (server.address() as AddressInfo).port,
   rate: (load: ShopLoad, ms: number): Promise<Rate> => measureRate(() => answer(randomRequest(load)), load.callers, ms),
   run: (load: ShopLoad, count: number): Promise<Rate> => runCount(() => answer(randomRequest(load)), load.callers, count),
-  reviewsAdded: (): number => reviewsAdded,
+  reviewsAdded: (table: ReviewTable): number => reviewsAdded[table],
   /** Undefined unless this process holds a member. */
   liveMembers: (): number | undefined => member?.stats().live.length,
 
@@ -74,9 +75,9 @@ const methods = {
     verifyShop(await shop.contents(), checkouts)
   },
 
-  async verifyReviews (added: number): Promise<void> {
-    const found = await shop.countReviews() - initialReviews
-    if (found !== added) throw new Error(`${added} reviews were acknowledged, and there are ${found} new ones`)
+  async verifyReviews (table: ReviewTable, added: number): Promise<void> {
+    const found = await shop.countReviews(table) - initialReviews
+    if (found !== added) throw new Error(`${added} reviews were acknowledged, and ${table} has ${found} new ones`)
   }
 }
 

@@ -6,7 +6,7 @@ import type { Cart, ShopOptions } from './shop.ts'
 import { randomCart } from './shop.ts'
 
 export interface ShopLoad {
-  request: 'checkout' | 'page'
+  request: 'checkout' | 'page' | 'page by key'
   callers: number
   /** All checkouts have one product in common. */
   isHot: boolean
@@ -16,7 +16,8 @@ export interface ShopLoad {
 export type ShopRequest = ({ cart: Cart } | { visit: Visit }) & { options: ShopOptions }
 
 export function randomRequest ({ request, isHot, options }: ShopLoad): ShopRequest {
-  return request === 'page' ? { visit: randomVisit(), options } : { cart: randomCart(isHot), options }
+  if (request === 'checkout') return { cart: randomCart(isHot), options }
+  return { visit: randomVisit(request === 'page' ? 'reviews' : 'keyed_reviews'), options }
 }
 
 /** Makes exactly `count` calls. Each caller awaits one after another. */

@@ -18,8 +18,16 @@ export interface Review {
   text: string
 }
 
+/**
+ * The reviews are stored twice. `reviews` has the key `id`, and a secondary index on product and time. `keyed_reviews` has product, time
+ * and `id` as its key.
+ */
+export const reviewTables = ['reviews', 'keyed_reviews'] as const
+export type ReviewTable = typeof reviewTables[number]
+
 /** A request for a page. */
 export interface Visit {
+  table: ReviewTable
   session: string
   product: number
   /** It is inserted before the page is read. */
@@ -45,9 +53,9 @@ function reviewOf (product: number, customer: number, createdAt: number): Review
   return { id: randomUUID(), product, customer, createdAt, text: valueOf(textBytes) }
 }
 
-export function randomVisit (): Visit {
+export function randomVisit (table: ReviewTable): Visit {
   const [customer, product] = [randomInt(customerCount), randomInt(reviewedProducts)]
-  const visit = { session: sessionOf(customer), product }
+  const visit = { table, session: sessionOf(customer), product }
   return randomInt(visitsPerReview) === 0 ? { ...visit, review: reviewOf(product, customer, Date.now()) } : visit
 }
 

@@ -1,7 +1,7 @@
 /** The shop of the scenarios `checkout` and `embedded`: what is the same for quorum-level and PostgreSQL. */
 import { randomInt, randomUUID } from 'node:crypto'
 import { valueOf } from './entries.ts'
-import type { Page, Review, Session, Visit } from './shop-pages.ts'
+import type { Page, Review, ReviewTable, Session, Visit } from './shop-pages.ts'
 
 export interface Customer {
   id: number
@@ -54,7 +54,7 @@ export interface Shop {
   fillPages (sessions: Session[], reviews: Review[]): Promise<void>
   /** Inserts the visit's review, if it has one. Then reads the session, its customer, the product and its newest reviews. */
   page (visit: Visit, options: ShopOptions): Promise<Page>
-  countReviews (): Promise<number>
+  countReviews (table: ReviewTable): Promise<number>
 }
 
 export const productCount = 10_000

@@ -13,7 +13,7 @@ test('the verification of a page finds what is wrong or missing', { timeout }, a
   const text = 'x'.repeat(textBytes)
   const reviews = Array.from({ length: reviewsPerPage }, (_, i) => ({ id: `r${i}`, product: 7, customer: 1, createdAt: 100 - i, text }))
   const right = { customer: { id: 1, text }, product: { id: 7, category: 0, price: 1, stock: 1, text }, reviews }
-  const visit = { session: 'session-1', product: 7, review: reviews[0]! }
+  const visit = { table: 'reviews' as const, session: 'session-1', product: 7, review: reviews[0]! }
   const withLast = (change: object) => ({ ...right, reviews: [...reviews.slice(0, -1), { ...reviews.at(-1)!, ...change }] })
   t.doesNotThrow(() => verifyPage(right, visit))
   t.throws(() => verifyPage(right, { ...visit, session: 'session-2' }), /has customer 1/)
