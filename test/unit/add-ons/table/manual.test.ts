@@ -51,6 +51,16 @@ for (const kind of ['node', 'client']) {
   })
 }
 
+test('the composite key of the manual lists the newest rows first, and has the stated limits', { timeout }, async (t) => {
+  const { reviews, rows: [review] } = await page.run<any>('key', { db: served(t).node, z, table }, '{ reviews, rows }')
+  for (const other of [{ at: 9 }, { at: 10 }, { product: 'lamps' }]) await reviews.insert({ ...review, ...other })
+  const { rows } = await reviews.find('primary', { eq: ['lamp'], reverse: true })
+  t.deepEqual(rows, [review, { ...review, at: 10 }, { ...review, at: 9 }])
+  t.equal(await errorCode(reviews.get(review.id)), 'LEVEL_INVALID_KEY')
+  t.equal(await errorCode(reviews.find('primary', { eq: ['lamp'], gte: 10 })), 'LEVEL_INVALID_KEY')
+  t.equal(await errorCode(reviews.update(['lamp', 9, review.id], (row: object) => ({ ...row, at: 11 }))), 'LEVEL_INVALID_ROW')
+})
+
 test('the manual makes a table strict', { timeout }, async (t) => {
   const { node: db } = served(t)
   const old = { tenant: 'acme', title: 'No sound', createdAt: 1 }
