@@ -39,7 +39,7 @@ export const tableMutants: readonly Mutant[] = [
   {
     name: 'tables: a field that the function has removed counts as stripped',
     file: 'lib/add-ons/table/schema/unknown-fields.ts',
-    find: 'lostPaths(repaired, result.value, stamps)',
+    find: 'lostPaths(input, result.value, stamps)',
     replace: 'lostPaths(stored, result.value, stamps)',
     test: 'test/unit/add-ons/table/set-values.test.ts'
   }

@@ -107,24 +107,39 @@ export function ignoredWarning (path: ValuePath): string {
 async function unknownPaths (
   validate: Validate, stored: Row, given: unknown, row: Row, stamps: readonly string[]
 ): Promise<Set<string>> {
-  const strippedNow = (paths: string[]): string[] => {
-    const stripped = paths.length === 0 ? undefined : lostPaths(given, row, stamps).stripped
-    return paths.filter(path => stripped?.has(path))
+  const result = await validate(copyOf(stored))
+  if (result.issues !== undefined) return await unknownPathsOfRefused(validate, stored, given, result.issues, stamps)
+  const { stripped, dropped } = lostPaths(stored, result.value, stamps)
+  if (dropped.size === 0) return stripped
+  return new Set([...stripped, ...[...lostPaths(given, row, stamps).stripped].filter(path => dropped.has(path))])
+}
+
+/** Each output is compared with its own input: the schema has not stripped a field that it never got. */
+async function unknownPathsOfRefused (
+  validate: Validate, stored: Row, given: unknown, issues: readonly Issue[], stamps: readonly string[]
+): Promise<Set<string>> {
+  const lostFrom = async (input: unknown): Promise<ReturnType<typeof lostPaths> | undefined> => {
+    const result = await validate(copyOf(input) as Row)
+    return result.issues === undefined ? lostPaths(input, result.value, stamps) : undefined
   }
-  const verdict = await validate(copyOf(stored))
-  if (verdict.issues === undefined) {
-    const { stripped, dropped } = lostPaths(stored, verdict.value, stamps)
-    return new Set([...stripped, ...strippedNow([...dropped])])
+  const [storedValues, givenValues] = [valuesByPath(stored), valuesByPath(given)]
+  const strippedNow = [...(await lostFrom(given))?.stripped ?? []].filter(path => storedValues.has(path))
+  for (const repaired of repairedRows(stored, given, issues)) {
+    const lost = await lostFrom(repaired)
+    if (lost === undefined) continue
+    // The schema may strip a known field because of its new value, and then the old one must not come back.
+    const isLeftAlone = (path: string): boolean =>
+      givenValues.get(path)?.some(value => storedValues.get(path)?.some(old => equalsJson(value, old))) === true
+    return new Set([
+      ...[...lost.stripped].filter(path => storedValues.has(path)),
+      ...strippedNow.filter(path => lost.dropped.has(path) || isLeftAlone(path))
+    ])
   }
-  const paths = [...fieldsWithin(stored, '')].map(([path]) => path)
-  for (const repaired of repairedRows(stored, given, verdict.issues)) {
-    const result = await validate(copyOf(repaired))
-    if (result.issues !== undefined) continue
-    // The output is compared with its own input: the schema has not stripped a field that it never got.
-    const { stripped } = lostPaths(repaired, result.value, stamps)
-    return new Set([...paths.filter(path => stripped.has(path)), ...strippedNow(paths)])
-  }
-  return new Set(strippedNow(paths))
+  return new Set(strippedNow)
+}
+
+function valuesByPath (row: unknown): Map<string, unknown[]> {
+  return valuesByName([...fieldsWithin(row, '')].map(([path, value]) => ({ [path]: value })))
 }
 
 /** Each field within `value`, at any depth, with its path. The elements of an array share a path. */

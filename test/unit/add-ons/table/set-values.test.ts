@@ -83,6 +83,25 @@ onBoth('a removed field stays removed if only its removal makes the row valid', 
   }
 })
 
+onBoth('a repair does not bring back a value that the function has cleared through the schema', async (t, { users }) => {
+  const text = z.string().optional().transform(text => text || undefined)
+  const roles = z.record(z.string(), z.string().nullable()).transform(all => Object.fromEntries(Object.entries(all).filter(([, role]) => role)))
+  for (const strict of [true, false]) {
+    await users().put({ id: 1, fax: '555', roles: { bo: 'admin' } })
+    const rows = users({ strict, schema: z.object({ id, plan: z.string(), fax: text, roles }) })
+    t.deepEqual(await rows.update(1, row => ({ ...row, plan: 'free', fax: '', roles: { bo: null } })), { id: 1, plan: 'free', roles: {} })
+  }
+})
+
+onBoth('a repair that changes only the tag of a union keeps the fields that it has left alone', async (t, { users }) => {
+  const pay = z.discriminatedUnion('by', [z.object({ by: z.literal('cash') }), z.object({ by: z.literal('card'), card: z.int() })])
+  for (const strict of [true, false]) {
+    await users().put({ id: 1, pay: { by: 'card', card: 42 } })
+    const rows = users({ strict, schema: z.object({ id, plan: z.string(), pay }) })
+    t.deepEqual((await rows.update(1, row => ({ ...row, plan: 'free', pay: { ...row.pay, by: 'cash' } }))).pay, { by: 'cash', card: 42 })
+  }
+})
+
 onBoth('undefined removes the fields that cannot be told from unknown ones', async (t, { users }) => {
   t.capture(console as any, 'warn')
   const card = z.object({ by: z.literal('card'), card: z.int(), expiry: z.int() })
