@@ -72,7 +72,7 @@ async function run (site: Site, place: Place, { known, missed, call }: Case, way
 test('each write method has a case on a lagging observer', { timeout }, async t => {
   const site = await Site.start(1, false)
   const { db, owner, rows, jobs } = site.node
-  const tx = await site.within('a transaction', owner.transaction((tx: object) => tx))
+  const tx = await site.within<object>('a transaction', owner.transaction((tx: object) => tx))
   // The simulated store has methods of its own, so only those that wrapping adds are taken from it.
   const objects = { db: [new MemoryLevel(), { ...db }], replicator: [owner], tx: [tx], table: [rows], queue: [jobs] }
   for (const [name, all] of Object.entries(objects)) {
