@@ -68,13 +68,15 @@ export class Availability {
     })
   }
 
-  /** Waits for earlier writes, but gives up when the node is not ready. It checks that once a second. */
+  /** Waits for earlier writes while the node is ready, which it checks once a second, and leaves a read half of its time. */
   whileReady (earlier: Promise<unknown>): Promise<void> {
     return new Promise(resolve => {
       let timer: Timer | undefined
+      let leftMs = this.#handle.readTimeoutMs / 2
       const check = (): void => {
-        if (this.#handle.outage(0) === null) timer = this.#env.setTimer(check, OUTAGE_READ_MS)
-        else resolve()
+        if (leftMs <= 0 || this.#handle.outage(0) !== null) return resolve()
+        timer = this.#env.setTimer(check, Math.min(leftMs, OUTAGE_READ_MS))
+        leftMs -= OUTAGE_READ_MS
       }
       check()
       void earlier.then(() => {

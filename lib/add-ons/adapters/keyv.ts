@@ -1,5 +1,4 @@
 import { EventEmitter } from 'events'
-import type { Transaction } from '../../../index.ts'
 import { optional, optionsOf } from '../../base/options.ts'
 import { Namespace } from './keyv-namespace.ts'
 import { toTtl } from './record.ts'
@@ -66,14 +65,19 @@ export class KeyvStore extends EventEmitter {
 
   /** One write. Resolves with a `true` for each entry, which Keyv 5 passes on although its types say `void`. */
   async setMany (entries: Array<{ key: string, value: unknown, ttl?: number | undefined }>): Promise<any> {
-    const { db } = this.#table
+    const table = this.#table
     const puts = entries.map(({ key, value, ttl }) => {
       if (typeof value !== 'string') throw new TypeError("A value must be a string: keep Keyv's serialization on")
       // Keyv 5 passes NaN on, and never expires such a value.
       const ttlMs = typeof ttl === 'number' && !Number.isNaN(ttl) ? toTtl(ttl) : undefined
       return { type: 'put' as const, key: this.#namespace.keyOf(key), value, ttlMs }
     })
-    await this.#table.write(puts.map(({ key }) => key), 'put', () => db.batch(puts))
+    const only = puts.length === 1 ? puts[0] : undefined
+    if (only !== undefined && table.hasOpenBatch(only.key)) {
+      // Sets and deletes that alternate would otherwise need a commit each, and reads would wait for all of those.
+      table.availability.assertReady()
+      await table.onKey(only.key, 'write', async record => { record.put(only.value, only.ttlMs ?? Infinity) })
+    } else await table.write(puts.map(({ key }) => key), 'put', () => table.db.batch(puts))
     return entries.map(() => true)
   }
 
@@ -124,15 +128,19 @@ export class KeyvStore extends EventEmitter {
 
   async #delete (keys: string[]): Promise<boolean[]> {
     const [table, stored] = [this.#table, this.#stored(keys)]
-    const { db } = table
-    const remove = async (tx: Transaction): Promise<boolean[]> => {
-      const found = await tx.hasMany(stored, { db })
-      for (const key of stored) void tx.del(key, { db })
-      return found
+    if (stored.length === 1) {
+      table.availability.assertReady()
+      return await table.onKey(stored[0] as string, 'write', async record => {
+        const found = await record.has()
+        record.del()
+        return [found]
+      })
     }
-    if (stored.length !== 1) return await table.write(stored, 'write', () => table.transaction(remove))
-    table.availability.assertReady()
-    return await table.onKey(stored[0] as string, 'write', (_, tx) => remove(tx))
+    return await table.write(stored, 'write', () => table.transaction(async tx => {
+      const found = await tx.hasMany(stored, { db: table.db })
+      for (const key of stored) void tx.del(key, { db: table.db })
+      return found
+    }))
   }
 
   /**

@@ -6,7 +6,7 @@ const TTL_MS_MAX = 2 ** 48
 
 export interface StoredRecord {
   readonly value: string
-  /** Infinity if the key has lost its TTL, as in a dump without TTLs. */
+  /** Infinity if the key has no TTL, as after a dump without TTLs. */
   readonly leftMs: number
 }
 
@@ -34,7 +34,12 @@ export class RecordDraft {
     return (this.#record = value === undefined || leftMs === 0 ? undefined : { value, leftMs: leftMs ?? Infinity })
   }
 
-  /** Without `ttlMs`, the record keeps the deadline with which it was read or last put. */
+  /** Whether the key is stored, without reading its value or its TTL. */
+  async has (): Promise<boolean> {
+    return this.#state === 'unread' ? await this.#tx.has(this.#key, { db: this.#db }) : this.#record !== undefined
+  }
+
+  /** Without `ttlMs`, the record keeps the deadline with which it was read or last put. With Infinity, it has none. */
   put (value: string, ttlMs?: number): void {
     this.#record = { value, leftMs: ttlMs ?? this.#record?.leftMs ?? Infinity }
     this.#keepsTtl &&= ttlMs === undefined
@@ -51,7 +56,8 @@ export class RecordDraft {
     if (this.#state !== 'changed') return
     const [tx, db, key, record] = [this.#tx, this.#db, this.#key, this.#record]
     if (record === undefined) void tx.del(key, { db })
-    else void tx.put(key, record.value, this.#keepsTtl ? { db, keepTtl: true } : { db, ttlMs: toTtl(record.leftMs) })
+    else if (this.#keepsTtl) void tx.put(key, record.value, { db, keepTtl: true })
+    else void tx.put(key, record.value, { db, ttlMs: record.leftMs === Infinity ? undefined : toTtl(record.leftMs) })
   }
 }
 

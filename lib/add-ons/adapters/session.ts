@@ -232,7 +232,6 @@ export class SessionStore extends EventEmitter {
   async #clear (): Promise<void> {
     const table = this.#table
     await table.write(ALL_KEYS, 'write', async () => {
-      await table.sync()
       const ids = await table.db.keys().all()
       for (let i = 0; i < ids.length; i += 1000) {
         await table.transaction(async tx => {

@@ -93,18 +93,28 @@ export class AdapterTable {
       turn = order.add([name], kind, () => batch.run(), batch)
     }
     const call = this.#call<Result>([name], kind === 'write', this.handle.writeTimeoutMs)
-    const needsSync = isFresh && this.handle.isObserver
-    turn.batch?.add({ call, step, needsSync })
-    if (turn.waiting !== null || needsSync) call.waitBehind(order.progress)
+    const { isObserver } = this.handle
+    turn.batch?.add({ call, step, needsSync: isFresh && isObserver })
+    // On an observer, the batch may first sync for any of its calls.
+    if (turn.waiting !== null || isObserver) call.waitBehind(order.progress)
     return call.result
   }
+
+  /** Whether `onKey()` would join earlier calls. */
+  hasOpenBatch (key: string): boolean { return this.#order.lastOf(key)?.batch?.admits(this) === true }
 
   /** Runs a write that shares no transaction. For the kind `put`, `work` must make one plain write, at once. */
   write<Result> (scope: Scope, kind: 'put' | 'write', work: () => Promise<Result>): Promise<Result> {
     this.availability.assertReady()
     const order = this.#order
     const call = this.#call<Result>(scope, true, this.handle.writeTimeoutMs)
-    if (order.add(scope, kind, () => call.run(work)).waiting !== null) call.waitBehind(order.progress)
+    // A write on all keys finds them by a plain read, which may be stale on an observer.
+    const needsSync = 'prefix' in scope && this.handle.isObserver
+    const turn = order.add(scope, kind, async () => {
+      if (needsSync && !call.isOver) await this.sync().catch(error => { call.reject(error) })
+      return await call.run(work)
+    })
+    if (turn.waiting !== null || needsSync) call.waitBehind(order.progress)
     return call.result
   }
 
@@ -127,10 +137,7 @@ export class AdapterTable {
 
   /** Deletes the keys of a range that are all those with the prefix `gte`, or else all keys. */
   clear (range?: { gte: string, lt: string }): Promise<void> {
-    return this.write({ prefix: range?.gte ?? '' }, 'write', async () => {
-      await this.sync()
-      await this.db.clear(range ?? {})
-    })
+    return this.write({ prefix: range?.gte ?? '' }, 'write', () => this.db.clear(range ?? {}))
   }
 
   /** Only for work that has its turn. */

@@ -128,8 +128,40 @@ test('a burst that outlasts the default timeout fails no call while it is being 
   const { cluster, b, until } = await simulatedTrio({ replicator: { minConsensus: 1, writeTimeoutMs: 300 } })
   const { cache } = storesOf(b.replicator)
   const start = cluster.world.now
-  const results = await until(Promise.all(Array.from({ length: 800 }, (_, i) => i % 2 === 0 ? cache.set('k', 'v') : cache.delete('k'))))
+  const results = await until(Promise.all(Array.from({ length: 800 }, (_, i) => i % 2 === 0 ? cache.set('k', 'v') : cache.deleteMany(['k', 'k']))))
   t.deepEqual([results.every(Boolean), cluster.world.now - start > 600], [true, true])
+})
+
+test('sets and deletes of one key share commits, and each set has its own TTL', { timeout }, async (t) => {
+  const { a, backends, until, pass } = await simulatedBackends()
+  for (const [key, backend] of Object.entries(backends)) {
+    const { cache } = storesOf(backend)
+    for (const ttl of [3_600_000, undefined]) {
+      const before = a.replicator.stats().applied
+      const calls = []
+      for (let i = 0; i < 100; i++) {
+        if (i % 10 === 0) await pass(0.2)
+        calls.push(cache.set(key, 'v', 60_000), cache.delete(key))
+      }
+      t.ok((await until(Promise.all([...calls, cache.set(key, 'last', ttl)]))).every(Boolean))
+      const leftMs = await until(a.replicator.timeLeft(`!keyv!""${key}`))
+      t.deepEqual([await until(cache.get(key)), leftMs && Math.round(leftMs / 60_000)], ['last', ttl === undefined ? null : 60], key)
+      t.ok(a.replicator.stats().applied - before <= 20)
+    }
+  }
+})
+
+test('an observer that is cut off keeps its timeouts, and serves its cache', { timeout }, async (t) => {
+  const { cluster, backends: { observer }, until } = await simulatedBackends({ replicators: { o: { role: 'observer', readTimeoutMs: 1500 } } })
+  const cache = new KeyvStore(observer)
+  const [sessions, limits] = [new SessionStore(observer, { timeoutMs: 500 }), new RateLimitStore(observer, { timeoutMs: 500 })]
+  await until(cache.set('k', '{"value":1}'))
+  for (const name of ['a', 'b', 'c']) cluster.cut(name, 'o')
+  const outcomes = [sessions.set('id', sessionOf(1)), sessions.get('id'), limits.resetAll()].map(call => call.catch(error => error.outcome))
+  t.deepEqual(await until(Promise.all(outcomes), 550), ['aborted', 'aborted', 'aborted'])
+  const set = errorCode(cache.set('k', '{"value":2}'))
+  t.equal(await until(cache.get('k'), 800), '{"value":1}')
+  await until(set)
 })
 
 test('closing settles the calls that wait', { timeout }, async (t) => {
