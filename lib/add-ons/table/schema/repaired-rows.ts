@@ -16,7 +16,7 @@ export function * repairedRows (stored: Row, given: unknown, issues: readonly Is
   yield { ...stored, ...given as Row }
 }
 
-/** `stored`, with the values of `given` at these paths. An array is taken whole, because its elements may have moved. */
+/** `stored`, with the values of `given` at these paths. An array is taken whole, since its elements may have moved. */
 function repairedAt (paths: string[][], stored: unknown, given: unknown): unknown {
   if (!isObject(stored) || !isObject(given) || paths.some(path => path.length === 0)) return merged(stored, given)
   const fields = new Map(Object.entries(stored))
