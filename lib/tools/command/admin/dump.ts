@@ -44,8 +44,7 @@ export const dump = command({
     const exportTo = exporter(node, keys, options, output, file !== '-', salvage)
     const assertSound = (outcome: string): void => {
       if (salvage?.isDamaged !== true) return
-      const advice = options.ttl ? '. Without --ttl, more may be readable' : ''
-      const message = `${node} is damaged, so entries may be wrong, outdated or missing. ${outcome}${advice}`
+      const message = `${node} is damaged, so entries may be wrong, outdated or missing. ${outcome}`
       throw new ReplicatorError(codes.corruption, message)
     }
     if (file !== '-') {

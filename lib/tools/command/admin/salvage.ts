@@ -2,6 +2,8 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Range } from '../../../add-ons/archive/dump.ts'
 import { dump } from '../../../add-ons/archive/dump.ts'
+import type { Put } from '../../../add-ons/http-api/protocol.ts'
+import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { isUnreadable, TableChecker } from '../../../store/leveldb/checker.ts'
 import { DamageMarker } from '../../../store/leveldb/damage-marker.ts'
@@ -44,11 +46,17 @@ export class Salvage {
 
   /** The lines of all entries that can be read. */
   async * dump (db: AnyLevel, range: Range): AsyncGenerator<string> {
+    let last: string | undefined
     try {
       // An iterator skips bad blocks, and fails only at its end. That drops the entries that it has read ahead.
-      yield * dump(db, { ...range, ...this.#isDamaged && { highWaterMarkBytes: 0 } })
+      for await (last of dump(db, { ...range, ...this.#isDamaged && { highWaterMarkBytes: 0 } })) yield last
     } catch (error) {
       this.tolerate(error)
+      if (range.ttl !== true) return
+      // It may be only the record of a TTL that cannot be read.
+      this.#output.note('Any further entries are written without their TTLs')
+      const key = last === undefined ? null : bytesOf((JSON.parse(last) as Put).key)
+      yield * this.dump(db, { ...range, ttl: false, ...key && { gte: Buffer.concat([key, Buffer.alloc(1)]) } })
     }
   }
 

@@ -9,8 +9,10 @@ import { text } from 'node:stream/consumers'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import { Replicator } from '../../../../index.ts'
 import { load } from '../../../../lib/add-ons/archive/index.ts'
 import { CONTENT_TYPE } from '../../../../lib/add-ons/http-api/protocol.ts'
+import { goingKey } from '../../../../lib/store/layout.ts'
 import { DamageMarker } from '../../../../lib/store/leveldb/damage-marker.ts'
 import { streamDump } from '../../../../lib/tools/command/admin/dump-stream.ts'
 import { Output } from '../../../../lib/tools/command/output.ts'
@@ -133,4 +135,18 @@ test('a damaged directory is named, dumped as far as possible, and left as it is
     }
   }
   t.equal((await runCommand(['dump', db.location])).code, 0)
+})
+
+test('a TTL that cannot be read costs a damaged directory no entry', { timeout }, async (t) => {
+  const directory = await tempDirectory(t)
+  const { db } = Replicator(new ClassicLevel(directory))
+  for (const key of 'abc') await db.put(key, '1', { ttlMs: 600_000 })
+  await db.close()
+  const plain = new ClassicLevel<Uint8Array, string>(directory, { keyEncoding: 'view' })
+  await plain.put(goingKey(Buffer.from('b')), '')
+  await plain.close()
+  await new DamageMarker(join(directory, 'quorum-level')).write('a bad block')
+  const ended = await runCommand(['dump', directory, '--ttl'])
+  t.match(ended.stderr, /further entries are written without their TTLs/)
+  t.deepEqual(valuesOf(ended).slice(0, -1).map(({ key, ttlMs }) => [key, ttlMs > 0]), [['a', true], ['b', false], ['c', false]])
 })
