@@ -93,7 +93,7 @@ if (process.platform === 'linux') {
     t.match(calls, /^node-20: .*scripts\/test\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
     t.match(calls, /^node-24: .*eslint/m)
     t.match(calls, /model -- --ci \[[^]*mutants -- --ci \[/)
-    t.doesNotMatch(calls, /kubernetes\.js|wine|windows|--git|inherited/)
+    t.doesNotMatch(calls, /kubernetes\.js|wine|windows|silent power|--git|inherited/)
     t.match(stdout, /\n {2}tests +\d+ s\n[^]*\nTotal: .*\nLeft out .*: 0\.1\.0 cluster\/kubernetes\n\d+ passed, 0 failed\n$/)
   })
 
@@ -104,12 +104,13 @@ if (process.platform === 'linux') {
     t.doesNotMatch(runs[0]!.calls, /--ci/)
     t.match(runs[1]!.calls, /install-kubernetes[^]*test --silent -- --ci \[\]/)
     t.match(runs[0]!.calls, /install-wine[^]*check-windows/)
+    t.match(runs[0]!.calls, /run --silent power/)
     t.match(runs[0]!.calls, /check-install\.ts --git/)
   })
 
   test('the parts of .ci/run make the calls of the whole, each once', { timeout }, async (t) => {
     const callsOf = (...parts: string[]) => runScript(['--all', ...parts]).calls.split('\n').filter(call => /^node-(?!.*scripts\/install[\w-]*\.js)/.test(call))
-    t.same(['quick', 'tests', 'source', 'model', 'mutants', 'random'].flatMap(part => callsOf(part)).sort(), callsOf().sort())
+    t.same(['quick', 'tests', 'source', 'model', 'mutants', 'power', 'random'].flatMap(part => callsOf(part)).sort(), callsOf().sort())
   })
 
   test('.ci/run ends with the name and the output of any step that has failed', { timeout }, async (t) => {
