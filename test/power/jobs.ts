@@ -14,7 +14,7 @@ export const DEFAULT_JOBS: readonly string[] = [
   'ext4:single:20', 'xfs:single:20',
   'ext4:autopilot:50', 'xfs:autopilot:10',
   'ext4:archive:20', 'xfs:archive:10',
-  'ext4:restore:10', 'xfs:restore:10',
+  'ext4:restore:16', 'xfs:restore:10',
   'xfs:restore-store:6', 'ext4:restore-node:6'
 ]
 

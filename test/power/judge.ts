@@ -1,5 +1,5 @@
 /** Starts nodes on the files that a cut has left, on the host. They are connected in memory, so they dial no port. */
-import { cpSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, rmSync } from 'node:fs'
 import { PassThrough } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
 import { ClassicLevel } from 'classic-level'
@@ -82,7 +82,7 @@ export async function judge (job: Job, payload: string, top: string, { step, ack
     if (!isDeepStrictEqual(await readArchive('resumed'), entries)) throw new Error('The resumed archive restores other data')
   }
 
-  /** `serve` never offers a part of a backup, and never refuses a finished restore. It runs on a copy. */
+  /** `serve` starts on a database only if it is whole, and always after a finished restore. It runs on a copy. */
   async function checkServe (isFinished: boolean): Promise<void> {
     const copy = `${top}/${isFinished ? 'finished' : 'unfinished'}`
     cpSync(`${top}/0`, `${copy}/0`, { recursive: true })
@@ -90,11 +90,9 @@ export async function judge (job: Job, payload: string, top: string, { step, ack
     if (refusal !== null) {
       if (isFinished || !/\brestore\b/.test(refusal)) throw new Error(`serve does not start: ${refusal}`)
       log.push(`info serve ${refusal}`)
-    } else if (!isFinished) {
+    } else if (!isFinished && existsSync(`${top}/0/db/CURRENT`)) {
       const { db } = openNode(scenario, copy, 0)
-      const entries = await db.iterator().all().finally(() => db.close())
-      // The cut may have come before the restore's first sync.
-      if (entries.length > 0) checkEntries(entries, acked, valueBytesMax)
+      checkEntries(await db.iterator().all().finally(() => db.close()), acked, valueBytesMax)
     }
   }
 

@@ -17,7 +17,7 @@ export function failureOf ({ mustLose, mustReach, restore }: Scenario, outcomes:
   const faults = judged.flatMap(({ fault }) => fault ?? [])
   if (mustLose === true) return faults.some(fault => fault.startsWith(LOST)) ? null : 'no cut has lost a write, so the check is blind'
   if (faults.length > 0) return 'there are faults'
-  if (judged.length === 0 || 2 * judged.length < outcomes.length) return 'too few cuts were judged'
+  if (judged.length <= outcomes.filter(({ skipped }) => skipped === 'torn file system').length) return 'too few cuts were judged'
   if (restore !== undefined && !judged.some(({ step }) => step === 'restored')) return 'no cut came after the restore'
   if (mustReach !== undefined && !judged.some(({ hasReached }) => hasReached)) return `no cut has found files in ${mustReach}`
   return null

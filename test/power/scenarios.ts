@@ -44,7 +44,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
   restore: { nodes: 1, batches: 600, valueBytesMax: 4000, restore: 'command' },
   'restore-large': { nodes: 1, batches: 600, valueBytesMax: 32_000, restore: 'command' },
   'restore-store': { ...small, nodes: 1, batches: 600, restore: 'store' },
-  'restore-node': { nodes: 1, batches: 120, valueBytesMax: 4000, restore: 'node' },
+  'restore-node': { ...small, nodes: 1, restore: 'node' },
   defaults: { nodes: 1, batches: 72, valueBytesMax: 100_000, steps: life },
   'log-in-store': { ...small, nodes: 1, options: { ...shortLog, log: 'store' }, steps: life },
   three: { ...small, nodes: 3, options: manual, steps: life },
