@@ -11,11 +11,11 @@ export interface Job {
 
 export const DEFAULT_JOBS: readonly string[] = [
   'ext4:control:16',
+  'ext4:restore:16', 'xfs:restore:10',
+  'xfs:restore-store:6', 'ext4:restore-node:6',
   'ext4:single:20', 'xfs:single:20',
   'ext4:autopilot:50', 'xfs:autopilot:10',
-  'ext4:archive:20', 'xfs:archive:10',
-  'ext4:restore:16', 'xfs:restore:10',
-  'xfs:restore-store:6', 'ext4:restore-node:6'
+  'ext4:archive:20', 'xfs:archive:10'
 ]
 
 export function parseJob (text: string): Job {
