@@ -68,7 +68,7 @@ export class Availability {
     })
   }
 
-  /** Waits for earlier writes while the node is ready, which it checks once a second, and leaves a read half of its time. */
+  /** Waits for earlier writes while the node is ready, but leaves a read half of its time. */
   whileReady (earlier: Promise<unknown>): Promise<void> {
     return new Promise(resolve => {
       let timer: Timer | undefined

@@ -45,7 +45,9 @@ export class Batch {
     await Promise.resolve()
     this.#isOpen = false
     const syncing = this.#entries.filter(({ call, needsSync }) => needsSync && !call.isOver)
-    if (syncing.length > 0) await this.#host.sync().catch(error => { for (const { call } of syncing) call.reject(error) })
+    if (syncing.length > 0) {
+      await this.#host.sync().catch(error => { for (const { call } of syncing) call.reject(error) })
+    }
     return await this.#commit(this.#entries)
   }
 

@@ -1,6 +1,6 @@
 /**
  * The order of one process's calls on the keys of a store. Each piece of work is a turn, which is first waiting, then
- * running, and then done. It is done only after all earlier turns on its keys, so the last turn of a key stands for all.
+ * running, and then done. It is done only after all earlier turns on its keys, so a key's last turn stands for all.
  */
 import type { Environment } from '../../base/env.ts'
 import { BACKLOG_MIN, QueueProgress } from '../../replicator/transactions/call.ts'

@@ -177,7 +177,8 @@ export class SessionStore extends EventEmitter {
     const { sessionId, sessionStoreId = sessionId, isModified } = session as Record<string, unknown>
     const isFastify = sessionStoreId === id && typeof isModified === 'function'
     const isRegenerated = call === 'compareAndSet' && generationOf(given, id) !== expected
-    const isUnmodified = isFastify && this.#noteSave(session, given) && !isRegenerated && isModified.call(session) === false
+    const isUnmodified = isFastify && this.#noteSave(session, given) && !isRegenerated &&
+      isModified.call(session) === false
     // express-session renews the cookie with the headers, and saves it at the end: for a stream, much later.
     const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
     const loaded = this.#loaded.get(session)

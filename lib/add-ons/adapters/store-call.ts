@@ -86,7 +86,7 @@ export class StoreCall<Result> {
     const outage = this.#handle.outage(0)
     if (isOnAllKeys && this.#hasBegun && outage === null) return
     const reason = outage?.waitingFor ?? 'it waited for the cluster, or for earlier calls on its keys'
-    const { code, message } = lateError ?? { code: codes.timeout, message: `The call of the store timed out: ${reason}` }
+    const { code, message } = lateError ?? { code: codes.timeout, message: `The store's call timed out: ${reason}` }
     this.reject(new ReplicatorError(code, message, { outcome: isWrite && this.#hasBegun ? 'unknown' : 'aborted' }))
   }
 }
