@@ -101,7 +101,7 @@ export interface TraceShapes {
 
   /** This node catches up from `source`, in another phase than before; as in the event `sync`. */
   sync: { phase: 'log' | 'copy' | 'verify', source: MemberId, done: number, total: number }
-  /** It needs nothing more; its log ends there. */
+  /** The node has caught up. `end` is its last log position. */
   synced: { end: number }
   /** The copy that it gets begins: its own log is deleted, and begins after this position. */
   reset: { position: number }

@@ -78,7 +78,7 @@ export class Notices {
     this.#once(
       'error',
       this.#errors,
-      `${error.message}${code}. This is told once: listen for the event 'error' to be told each time`
+      `${error.message}${code}. Logged once. Listen for 'error' to see every occurrence.`
     )
   }
 

@@ -153,8 +153,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     ) {
       throw new ReplicatorError(
         codes.notSupported,
-        'This node has minConsensus 0 and started without peers, so it is unclear what a peer means: ' +
-          "say consistency: 'eventual' for nodes that write alone, or 'strong' for a cluster"
+        "To add a peer to a node with minConsensus 0, set consistency to 'eventual' or 'strong'"
       )
     }
     this.#runner.addPeer(address)

@@ -62,8 +62,7 @@ export class ReplicatorHandle implements Handle {
     if (lease !== 'free' || members.length < 2 || requireKernel(this.#replicator).settings.minConsensus !== null) return
     throw new ReplicatorError(
       codes.notSupported,
-      'Without minConsensus, this cluster waits for all of its members, ' +
-        'and the lock of a dead one would never pass on: set minConsensus to less than all others'
+      'Locks need failover: use autopilot, or minConsensus: 1 with three nodes'
     )
   }
 }

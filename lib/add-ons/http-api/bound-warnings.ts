@@ -39,8 +39,8 @@ export async function boundWarnings (field: IndexField, bound: Bound): Promise<W
   return warnings
 }
 
-/** Version 0.7.0 compared a bound as it was written. This looks for a row that the two readings judge differently. */
-export async function releaseWarnings (field: IndexField, { name, value, text }: Bound): Promise<Warning[]> {
+/** `find()` and SQL compare a bound as it is written. This looks for a row that its conversion moves. */
+export async function conversionWarnings (field: IndexField, { name, value, text }: Bound): Promise<Warning[]> {
   const period = periodOf(text)
   if (typeof value !== 'string' || text === undefined || period === undefined || value === text) return []
   const isAfter = name === 'gt' || name === 'lte'
@@ -50,13 +50,13 @@ export async function releaseWarnings (field: IndexField, { name, value, text }:
   const found = passed ?? await between(value, text)
   if (found === undefined) return []
   const isIncluded = (passed !== undefined) === (name === 'lt' || name === 'lte')
-  const [now, before] = isIncluded ? ['includes', 'left it out'] : ['leaves out', 'included it']
+  const [now, asText] = isIncluded ? ['includes', 'leave it out'] : ['leaves out', 'include it']
   const meaning = period.unit === 'time' ? excerptOf(value) : `the end of that ${period.unit}`
   const remedy = period.unit === 'time'
     ? 'Write the time in that form.'
     : `Write ${storedFormOf(period.last)} for the end, or ${storedFormOf(period.first)} for the start.`
   return [await field.warning(found, row => `The bound ${excerptOf(text)} on ${field.name} means ${meaning}, and so ` +
-    `${now} ${row}. Version 0.7.0 compared it as text, and ${before}. ${remedy}`)]
+    `${now} ${row}. A comparison as text would ${asText}. ${remedy}`)]
 }
 
 /** A date that meets other text was probably meant for another field, such as the one after the tenant. */

@@ -7,7 +7,7 @@ import { isTerm } from '../table/keys.ts'
 import type { RangeOptions } from '../table/query.ts'
 import { QueryRange } from '../table/query.ts'
 import type { Bound } from './bound-warnings.ts'
-import { boundWarnings, noDateWarnings, releaseWarnings, roundingWarnings } from './bound-warnings.ts'
+import { boundWarnings, conversionWarnings, noDateWarnings, roundingWarnings } from './bound-warnings.ts'
 import { allows } from './described-fields.ts'
 import type { OrderedType, QueryTarget } from './index-field.ts'
 import { IndexField } from './index-field.ts'
@@ -70,7 +70,7 @@ export async function resolveQuery (target: QueryTarget, given: Query): Promise<
   }
   for (const bound of bounds) {
     if (isTerm(bound.value)) warnings.push(...await boundWarnings(field, bound))
-    if (!isEquality) warnings.push(...await releaseWarnings(field, bound))
+    if (!isEquality) warnings.push(...await conversionWarnings(field, bound))
   }
   if (prefix !== undefined) warnings.push(...await noDateWarnings(field, prefix))
   // Both bounds can have the same cause.

@@ -102,7 +102,7 @@ test('an error without a listener ends no process, and is told once if it lasts'
   const [lastError, ...told] = output.split('\n')
   t.equal(lastError, 'LEVEL_CONNECTION_LOST')
   t.equal(told.length, 1)
-  t.match(told[0] ?? '', /^quorum-level: .*127\.0\.0\.1:1.*LEVEL_CONNECTION_LOST.*listen for the event 'error'/)
+  t.match(told[0] ?? '', /^quorum-level: .*127\.0\.0\.1:1.*LEVEL_CONNECTION_LOST.*Listen for 'error'/)
 })
 
 test('a listener that throws does not stop the node', { timeout }, async (t) => {

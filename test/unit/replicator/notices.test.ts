@@ -97,7 +97,7 @@ test('tells at once, and once, what is wrong; of what may be over soon only that
   const told = (errors: readonly Error[]): string[] => {
     lines.length = 0
     for (const error of errors) notices.error(error)
-    return lines.map(line => line.replace(/\. This is told once.*/, ''))
+    return lines.map(line => line.replace(/\. Logged once.*/, ''))
   }
   const mismatch = new ReplicatorError('LEVEL_CLUSTER_MISMATCH', 'another cluster')
   t.deepEqual(told([away, mismatch, away, mismatch, new Error('odd')]), ['quorum-level: another cluster (LEVEL_CLUSTER_MISMATCH)', 'quorum-level: odd'])

@@ -72,7 +72,7 @@ test('the main entry point picks the mode', { timeout }, async (t) => {
   }
 
   const alone = MainReplicator(new MemoryLevel(), { minConsensus: 0 })
-  t.throws(() => { alone.addPeer({ host, port: 1 }) }, /consistency: 'eventual'.*'strong'/, 'a later peer changes no mode')
+  t.throws(() => { alone.addPeer({ host, port: 1 }) }, /consistency to 'eventual' or 'strong'/, 'a later peer changes no mode')
   await alone.close()
 })
 

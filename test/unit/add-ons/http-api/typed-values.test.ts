@@ -69,10 +69,10 @@ test('a typed bound finds what it means, or is refused, or warns of a row', { ti
       const ids = reply.rows?.map(({ row }: any) => row.id).sort().join()
       const isRight = ids === unique.map(({ id }) => id).filter(id => holds(meant[id]!)).sort().join()
       const isRefused = reply.status === 400 && (reply.choices !== undefined || (typed.includes(',') && /separators/.test(reply.message)))
-      const isChange = ({ message }: any) => message.includes('Version 0.7.0')
+      const isChange = ({ message }: any) => message.includes('A comparison as text')
       const others = reply.warnings?.filter((warning: any) => !isChange(warning)) ?? []
       if (kind === 'times' && name !== 'eq') {
-        // That version compared the text, in lower case if the index has that.
+        // The text is compared in lower case if the index has that.
         const fold = (text: string) => isKey || Array.isArray(byAt) ? text : text.toLowerCase()
         const held = (at: string, text: string) => ({ gt: at > text, gte: at >= text, lt: at < text, lte: at <= text })[name]
         const differs = unique.some(({ id, at }) => held(fold(at as string), fold(typed)) !== holds(meant[id]!))
@@ -129,8 +129,8 @@ test('rows says how it has read a query, and warns of a date for a field without
     ['--index at --eq 2026-01 --eq x', noDates],
     ['--index at --prefix 2026-01', noDates],
     ['--index tenant --gte 2026-01-01', /Choose an index/],
-    ['--index at --eq acme --gt 2026-01-31', /^The query was read as 'tenant' = 'acme' and 'at' > '2026-01-31~' \(the end of that day, 2026-01-31T23:59:59.999Z\)\.\nWarning: .* leaves out the row 1\. Version 0\.7\.0 .* included it/],
-    ['--index at --eq acme --lte 2026-01-31', /includes the row 1\. Version 0\.7\.0 .* left it out/],
+    ['--index at --eq acme --gt 2026-01-31', /^The query was read as 'tenant' = 'acme' and 'at' > '2026-01-31~' \(the end of that day, 2026-01-31T23:59:59.999Z\)\.\nWarning: .* leaves out the row 1\. A comparison as text would include it/],
+    ['--index at --eq acme --lte 2026-01-31', /includes the row 1\. A comparison as text would leave it out/],
     ['--index at --eq acme --eq 2026-01-31', /^The query was read as .* 'at' >= '2026-01-31' and 'at' <= .*\n$/],
     ['--index ms --gte 2026-01-30', /^The query was read as 'ms' >= 1769731200000 \(2026-01-30T00:00:00.000Z\)\.\n$/],
     ['--eq 001', /^The query was read as 'id' = 1\.\n$/],
