@@ -1,7 +1,7 @@
 import type { AnyLevel, Replicator } from 'quorum-level'
 import { queue } from 'quorum-level/queue'
 import type { Queue, Worker } from 'quorum-level/queue'
-import { isNameTaken, migrate, usersOf } from './users.ts'
+import { isNameTaken, usersOf } from './users.ts'
 import type { Users } from './users.ts'
 
 export interface Report {
@@ -22,7 +22,7 @@ export class Shop {
   readonly counters: AnyLevel<string, number>
   readonly reports: AnyLevel<string, Report>
   readonly #welcomes: Queue<{ user: string, name: string }>
-  #migration: Promise<void> | undefined
+  #indexing: Promise<void> | undefined
 
   constructor (replicator: Replicator) {
     const { db } = replicator
@@ -37,7 +37,7 @@ export class Shop {
   /** False: somebody else has this name. The caller makes the id, so whoever asks again is no second user. */
   async signUp (id: string, name: string): Promise<boolean> {
     const { users, counters } = this
-    await this.#migrated()
+    await this.#indexReady()
     return await this.replicator.transaction(async tx => {
       const user = await users.get(id, { tx })
       if (user !== undefined) return user.name === name
@@ -55,7 +55,7 @@ export class Shop {
 
   /** The id of the user with this name, in any case. */
   async idOf (name: string): Promise<string | undefined> {
-    await this.#migrated()
+    await this.#indexReady()
     const { keys } = await this.users.find('byName', { eq: [name.toLowerCase()] })
     return keys[0]
   }
@@ -97,11 +97,11 @@ export class Shop {
   }
 
   /** Resolves when every user is in the index. After a failure, the next call tries again. */
-  #migrated (): Promise<void> {
-    this.#migration ??= migrate(this.users).catch((error: unknown) => {
-      this.#migration = undefined
+  #indexReady (): Promise<void> {
+    this.#indexing ??= this.users.ready().catch((error: unknown) => {
+      this.#indexing = undefined
       throw error
     })
-    return this.#migration
+    return this.#indexing
   }
 }
