@@ -29,11 +29,16 @@ function matches (printed: string, expected: string): boolean {
   return new RegExp(`^${parts.join('(?:.*\\n)+')}$`).test(printed)
 }
 
+/** Makes a page that names the published package install the build, which is what the check is about. */
+export function withTarball (page: string): string {
+  return page.replace(/(?<=^npm install (?:.* )?)quorum-level(?:@\S+)?(?=\s)/gm, '../quorum-level/quorum-level-*.tgz')
+}
+
 /** `folder` is empty. The tutorial expects the packed `tarball` in a clone there. */
 export async function checkTutorial (folder: string, tarball: string): Promise<void> {
   mkdirSync(join(folder, 'quorum-level'), { recursive: true })
   copyFileSync(tarball, join(folder, 'quorum-level', basename(tarball)))
-  const page = readFileSync('docs/tutorial.md', 'utf8')
+  const page = withTarball(readFileSync('docs/tutorial.md', 'utf8'))
   const steps = stepsOf(page)
   if (steps.length !== page.match(/^```(?!output)\w+$/gm)?.length) {
     throw new Error('docs/tutorial.md has a block that is not run')

@@ -35,6 +35,13 @@ function dateOf (version: string): string | undefined {
   return readFileSync('CHANGELOG.md', 'utf8').split(`\n## ${version} - `)[1]?.match(/^\d{4}-\d\d-\d\d/)?.[0]
 }
 
+/** The headings in a version's part of the changelog that have no text below them. */
+function emptySectionsOf (version: string): string[] {
+  const part = readFileSync('CHANGELOG.md', 'utf8').split(/^(?=## )/m).find(text => text.startsWith(`## ${version} - `))
+  const sections = part?.split(/^(?=### )/m).map(text => text.trim()) ?? []
+  return sections.slice(sections.length > 1 ? 1 : 0).filter(text => !text.includes('\n'))
+}
+
 /** An abandoned release of this version may have left the code of another commit in the cache of the tests. */
 function removeCached (version: string): void {
   mkdirSync('.tmp', { recursive: true })
@@ -44,6 +51,8 @@ function removeCached (version: string): void {
 }
 
 function finish (version: string): void {
+  const empty = emptySectionsOf(version)
+  if (empty.length > 0) fail(`CHANGELOG.md has empty sections. Fill or remove these first:\n${empty.join('\n')}`)
   const commands = [
     '.ci/run --all',
     `git tag --annotate v${version} --message ${version}`,

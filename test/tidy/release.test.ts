@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import test from 'tape'
 import { version } from '../../lib/base/version.ts'
 import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { withTarball } from '../../scripts/check-tutorial.ts'
 import { compareVersions } from '../../scripts/versions.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { listFiles } from './source.ts'
@@ -21,8 +22,8 @@ function repository (maker: string) {
   }).trim()
   for (const file of [...edited, '.gitignore', 'scripts/write-version.js']) cpSync(file, `${cwd}/${file}`)
   writeFileSync(`${cwd}/test/support/make-released.ts`, maker)
-  // The version of this checkout may be finished already.
-  writeFileSync(`${cwd}/CHANGELOG.md`, readFileSync('CHANGELOG.md', 'utf8').replace(/^(## \S+ - ).*/m, '$1unreleased'))
+  // The version of this checkout may be finished already, or have no entries yet.
+  writeFileSync(`${cwd}/CHANGELOG.md`, readFileSync('CHANGELOG.md', 'utf8').replace(/^(## \S+ - )[^]*?(?=^## )/m, '$1unreleased\n\n### Fixed\n\n- A fault\n\n'))
   writeFileSync(`${cwd}/UPGRADING.md`, readFileSync('UPGRADING.md', 'utf8').replace(/[\d-]{10} \| \|/, 'not released yet | |'))
   git('init')
   git('add', '.')
@@ -57,6 +58,11 @@ test('a release is dated before it is pinned, and then begins the next version',
   t.same(read('CHANGELOG.md').match(/^## .*/gm)?.slice(0, 2), [`## ${next} - unreleased`, `## ${version} - ${date}`])
   t.ok(read('UPGRADING.md').includes(`| ${version} | ${date} | ${commit.slice(0, 7)} | ${NEWEST_LEVEL} |\n| ${next} | not released yet |`))
   t.equal(/^## From .*/m.exec(read('UPGRADING.md'))?.[0], `## From ${version}`)
+
+  git('commit', '--all', '--message', 'The next version')
+  const refused = release()
+  t.match(refused.stderr, /has empty sections.*\n### Added\n### Changed\n### Fixed\n$/)
+  t.same([refused.status, git('status', '--porcelain')], [1, ''], 'a version without entries is not dated')
 })
 
 test('a release that cannot be made says why', { timeout }, async (t) => {
@@ -84,6 +90,12 @@ test('a release that cannot be made says why', { timeout }, async (t) => {
   const { status, stderr } = release(next)
   t.equal(status, 1)
   t.match(stderr, /All is done but some fixtures\. Make them with: node /)
+})
+
+test('the tutorial is checked with the build, whatever it calls the package', { timeout }, async (t) => {
+  for (const name of ['../quorum-level/quorum-level-*.tgz', 'quorum-level', 'quorum-level@next']) {
+    t.equal(withTarball(`cd notes\nnpm install --silent ${name} level@10\n`), 'cd notes\nnpm install --silent ../quorum-level/quorum-level-*.tgz level@10\n')
+  }
 })
 
 test('no page, example or script names the tarball of one version', { timeout }, async (t) => {

@@ -29,13 +29,13 @@ test('a copy of the folder installs all that it imports, and needs no newer Node
   const [own, root] = [`${folder}/package.json`, 'package.json'].map(path => JSON.parse(readFileSync(path, 'utf8')))
   const sources = readdirSync(folder).filter(name => name.endsWith('.ts')).map(name => readFileSync(`${folder}/${name}`, 'utf8'))
   const imported = new Set([...sources.join('\n').matchAll(/ from '([a-z-]+)['/]/g)].map(([, name]) => name as string))
-  t.ok(imported.delete(root.name), 'the package itself comes from its tarball')
+  t.ok(imported.delete(root.name), 'the package itself is installed by a command')
   for (const name of [...imported, 'tsx']) t.equal(own.dependencies[name] ?? 'missing', root.devDependencies[name], name)
   for (const file of ['README.md', 'Dockerfile']) {
-    t.match(readFileSync(`${folder}/${file}`, 'utf8'), /npm install .*\.\/quorum-level-\*\.tgz$/m, `${file} installs the tarball`)
+    t.match(readFileSync(`${folder}/${file}`, 'utf8'), /npm install .*quorum-level(-\*\.tgz|@\S+)?$/m, `${file} installs the package`)
   }
-  const [beforeInstall] = readFileSync(`${folder}/Dockerfile`, 'utf8').split('RUN npm install')
-  t.match(beforeInstall ?? '', /^COPY .*quorum-level-\*\.tgz /m, 'the image has the tarball when it installs')
+  const [beforeInstall = '', install = ''] = readFileSync(`${folder}/Dockerfile`, 'utf8').split('RUN npm install')
+  t.equal(/^COPY .*quorum-level-\*\.tgz /m.test(beforeInstall), install.includes('.tgz'), 'the image has the tarball if it installs that')
   t.deepEqual(own.engines, root.engines)
 })
 
