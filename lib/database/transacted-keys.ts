@@ -4,7 +4,9 @@ import { decodeGoing, goingKey } from '../store/layout.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { Condition } from './conditions.ts'
 import { assertHolds } from './conditions.ts'
+import { GatheredReads } from './gathered-reads.ts'
 import { Overlay } from './overlay.ts'
+import type { Data, PrivateOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
 import type { TransactionView, Ttl } from './transaction-view.ts'
 import { withTtl } from './transaction-view.ts'
@@ -15,14 +17,17 @@ import type { OverlayPacer } from './unapplied.ts'
  * method looks at the transaction's own writes before it returns, and counts its keys as read.
  */
 export class TransactedKeys {
-  readonly #store: RawStore
+  /** Each update of a table's row reads its TTL, so many small reads of one snapshot begin together. */
+  readonly #reads: GatheredReads<Uint8Array | undefined>
   readonly #age: () => number
   readonly #pace: OverlayPacer
 
   /** `age`: that of the log now, by which keys expire. */
   constructor (store: RawStore, age: () => number, pace: OverlayPacer) {
     this.#pace = pace
-    this.#store = store
+    const getMany = (keys: Data[], { snapshot }: PrivateOptions): Promise<Array<Uint8Array | undefined>> =>
+      store.getMany(keys as Uint8Array[], snapshot)
+    this.#reads = new GatheredReads(async (key, options) => (await getMany([key], options))[0], getMany)
     this.#age = age
   }
 
@@ -86,11 +91,11 @@ export class TransactedKeys {
     return { leftMs: Math.max(0, deadline - this.#age()), deadline }
   }
 
-  async #read ({ snapshot }: TransactionView, keys: readonly Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
+  async #read ({ snapshot }: TransactionView, keys: Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
     if (keys.length === 0) return await this.#pace([])
     snapshot?.ref()
     try {
-      return await this.#store.getMany(keys, snapshot)
+      return await this.#reads.read(keys, { snapshot })
     } finally {
       snapshot?.unref()
     }
