@@ -69,6 +69,33 @@ export function * entriesBetween (
   }
 }
 
+/**
+ * The data blocks whose keys are out of order, each as the position of its compression type. It reads synchronously,
+ * and throws a `Damage` if the index is damaged.
+ */
+export function disorderedBlocks (fd: number, size: number): number[] {
+  return [...pairsIn(readIndex(fd, size))].flatMap(([bound, handle]) => {
+    const block = blockAt(new RecordCursor(handle))
+    return isDisordered(readBytes(fd, block.offset, block.size + 1), bound) ? [block.offset + block.size] : []
+  })
+}
+
+function isDisordered (stored: Uint8Array, bound: Uint8Array): boolean {
+  let previous: Uint8Array = new Uint8Array(0)
+  try {
+    const contents = decompressed(stored)
+    for (const [internal] of contents === null ? [] : pairsIn(contents)) {
+      const key = userKeyOf(internal)
+      if (compareBytes(key, previous) < 0 || compareBytes(key, userKeyOf(bound)) > 0) return true
+      previous = key
+    }
+  } catch (error) {
+    // LevelDB also stops at what it cannot decode, and goes on with the next block.
+    if (!(error instanceof Damage || error instanceof RangeError)) throw error
+  }
+  return false
+}
+
 /** The index block of a table, read synchronously. */
 export function readIndex (fd: number, size: number): Uint8Array {
   return readBlock(fd, parseFooter(readBytes(fd, size - FOOTER_BYTES, FOOTER_BYTES), size).index)

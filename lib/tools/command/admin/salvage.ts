@@ -1,21 +1,28 @@
-import { readdir } from 'node:fs/promises'
+import { open, readdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Range } from '../../../add-ons/archive/dump.ts'
 import { dump } from '../../../add-ons/archive/dump.ts'
 import type { Put } from '../../../add-ons/http-api/protocol.ts'
 import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
 import type { AnyLevel } from '../../../base/any-level.ts'
-import { isUnreadable, TableChecker } from '../../../store/leveldb/checker.ts'
+import { isUnreadable, nameOf, TableChecker } from '../../../store/leveldb/checker.ts'
 import { DamageMarker } from '../../../store/leveldb/damage-marker.ts'
 import { Damage } from '../../../store/leveldb/format.ts'
 import { readOpening } from '../../../store/leveldb/info-log.ts'
+import type { Table } from '../../../store/leveldb/manifest.ts'
+import { disorderedBlocks } from '../../../store/leveldb/table.ts'
 import { corruptionIn } from '../../../store/store-error.ts'
+import { unless } from '../../../store/system-files.ts'
 import type { Output } from '../output.ts'
+
+/** LevelDB skips a block of this type. */
+const UNKNOWN_COMPRESSION = 0xff
 
 /** Names the damage in a directory, and lets a dump go on in spite of it: that may be the last copy of the data. */
 export class Salvage {
   readonly #directory: string
   readonly #output: Output
+  readonly #damagedTables: Table[] = []
   #isDamaged = false
 
   constructor (directory: string, output: Output) {
@@ -29,12 +36,30 @@ export class Salvage {
   async checkFiles (): Promise<void> {
     const checker = new TableChecker(this.#directory)
     for (const table of await checker.survey().catch(this.tolerate) ?? []) {
-      await checker.check(table, () => {}).catch(this.tolerate)
+      await checker.check(table, () => {}).catch((error: unknown) => {
+        this.tolerate(error)
+        this.#damagedTables.push(table)
+      })
     }
     // A compaction gives damaged data new checksums, so an earlier finding of a node counts too.
     for (const name of (await readdir(this.#directory)).filter(name => /^quorum-level(-[\da-f]+)?$/.test(name))) {
       const reason = new DamageMarker(join(this.#directory, name)).peek()
       if (reason !== null) this.#report(`${reason} (found earlier by its node)`)
+    }
+  }
+
+  /**
+   * Call it before `shadow` is opened. An iterator passes over all keys below its last one, so one key that damage has
+   * made too large would hide the rest of the database.
+   */
+  async skipDisorderedBlocks (shadow: string): Promise<void> {
+    for (const { number, size } of this.#damagedTables) {
+      const path = join(shadow, nameOf(number))
+      const bytes = await withoutDisorder(path, size).catch(this.tolerate)
+      if (bytes === undefined) continue
+      // It may be a link to the original.
+      await rm(path)
+      await writeFile(path, bytes, { flag: 'wx' })
     }
   }
 
@@ -71,5 +96,24 @@ export class Salvage {
   #report (finding: string): void {
     this.#isDamaged = true
     this.#output.note(`${this.#directory} is damaged: ${finding}`)
+  }
+}
+
+/** The bytes of a table, changed so that LevelDB skips its disordered blocks. Undefined if none can be found. */
+async function withoutDisorder (path: string, size: number): Promise<Buffer | undefined> {
+  const file = await unless(['ENOENT'], open(path))
+  if (file === undefined) return undefined
+  try {
+    const positions = disorderedBlocks(file.fd, size)
+    if (positions.length === 0) return undefined
+    const bytes = await file.readFile()
+    for (const position of positions) bytes[position] = UNKNOWN_COMPRESSION
+    return bytes
+  } catch (error) {
+    // The check of the table has reported that.
+    if (error instanceof Damage) return undefined
+    throw error
+  } finally {
+    await file.close()
   }
 }

@@ -33,6 +33,7 @@ export async function withShadow<Result> (
     const before = await versionOf(directory).catch(onMissing)
     const linked = await mirror(directory, shadow).catch(onMissing)
     if (await versionOf(directory).catch(onMissing) !== before) inUse()
+    await salvage?.skipDisorderedBlocks(shadow)
     const options = { keyEncoding: 'view', valueEncoding: 'view', createIfMissing: false }
     const db: Database = new ClassicLevel(shadow, options)
     try {

@@ -150,3 +150,28 @@ test('a TTL that cannot be read costs a damaged directory no entry', { timeout }
   t.match(ended.stderr, /further entries are written without their TTLs/)
   t.deepEqual(valuesOf(ended).slice(0, -1).map(({ key, ttlMs }) => [key, ttlMs > 0]), [['a', true], ['b', false], ['c', false]])
 })
+
+test('a damaged key costs a dump only its block', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const keys = Array.from({ length: 1000 }, (_, i) => `order${1000 + i}`)
+  for (const seed of seedsOr(1, 4)) {
+    const random = new Random(seed)
+    const db = new ClassicLevel(join(root, String(seed)), { compression: seed % 2 === 0 })
+    await db.batch(keys.map(key => ({ type: 'put', key, value: 'v'.repeat(100) })))
+    await db.compactRange('a', 'z')
+    await db.put('other', '1')
+    await db.close()
+    const path = join(db.location, fs.readdirSync(db.location).find(name => name.endsWith('.ldb')) as string)
+    const bytes = fs.readFileSync(path)
+    bytes[bytes.indexOf('order', random.below(bytes.length >> 1)) + random.below(5)] = random.pick([0x7a, 0xff])
+    fs.writeFileSync(path, bytes)
+    for (const range of [[], ['--prefix', 'order']]) {
+      const ended = await runCommand(['dump', db.location, ...range])
+      const saved = new Set(valuesOf(ended).map(({ key }) => key))
+      const lost = keys.filter(key => !saved.has(key)).length
+      // A block ends after 4,096 bytes.
+      t.ok(ended.code === 2 && lost <= 41, `seed ${seed}: ${lost} lost`)
+    }
+    t.ok(fs.readFileSync(path).equals(bytes), 'the table is unchanged')
+  }
+})
