@@ -8,6 +8,7 @@ import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
 import { describeWrong } from '../../../add-ons/monitor/ask.ts'
 import { RESERVED } from '../../../store/keys.ts'
 import * as layout from '../../../store/layout.ts'
+import { RESTORING } from '../../../store/own-keys.ts'
 import { restoredPathIn } from '../../../store/restored-file.ts'
 import { UsageError } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
@@ -38,6 +39,10 @@ export async function withDirectory<Result> (
   return await withShadow(directory, async db => {
     for (const prefix of ['', ...prefixes]) {
       await describeNode(db, Buffer.from(prefix, 'hex'), directory, output).catch(salvage?.tolerate)
+    }
+    // A failed read costs only this note: the keys that were asked for may be readable.
+    if (await db.get(RESTORING).catch(() => undefined) !== undefined) {
+      output.note(`${directory} has only a part of what was being restored`)
     }
     return await fn({
       async get (key) {

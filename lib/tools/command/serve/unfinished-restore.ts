@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { RESERVED } from '../../../store/keys.ts'
 import { RESTORING } from '../../../store/own-keys.ts'
-import { RestoreMarker } from '../../../store/restore-marker.ts'
+import { RESTORE_MARKER, RestoreMarker } from '../../../store/restore-marker.ts'
 import type { Database } from '../admin/shadow.ts'
 import { withShadow } from '../admin/shadow.ts'
 
@@ -11,10 +11,11 @@ import { withShadow } from '../admin/shadow.ts'
 export async function refuseUnfinishedRestore (directory: string): Promise<void> {
   if (!RestoreMarker.in(directory).exists) return
   const refuse = (cause?: Error): never => {
+    const doubt = cause && `. If it has finished, delete its file ${RESTORE_MARKER}. The check failed: ${cause.message}`
     throw new ReplicatorError(
       codes.incomplete,
       `The restore into ${directory} has not finished. Let it end, or repeat 'quorum-level restore' with the same ` +
-        `options. To start over, move the directory away${cause === undefined ? '' : `. Also: ${cause.message}`}`
+        `options. To start over, move the directory away${doubt ?? ''}`
     )
   }
   if (!existsSync(join(directory, 'CURRENT')) || !await withShadow(directory, isFinished).catch(refuse)) refuse()

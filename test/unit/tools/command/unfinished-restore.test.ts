@@ -79,6 +79,9 @@ test('an unfinished restore is refused until anybody has finished it', { timeout
       t.deepEqual(await embed(directory), { keys: ['a', 'b'], warnings: '' })
     }
   }
+  const [, half = ''] = states.find(([phase]) => phase === 'restoring') ?? []
+  t.match((await runCommand(['dump', half])).stderr, /only a part/)
+  t.doesNotMatch((await runCommand(['dump', whole])).stderr, /only a part/)
   const served = await runCommand(['serve', unopened])
   t.match(`${served.code} ${served.stderr}`, /^2 .*has not finished.*repeat 'quorum-level restore'.*LEVEL_INCOMPLETE/)
 
@@ -87,6 +90,9 @@ test('an unfinished restore is refused until anybody has finished it', { timeout
   // An earlier release or a client has finished it, or the command has died at its very end.
   fs.writeFileSync(join(whole, MARKER), '')
   t.ok(await isServed(whole))
+  const unreadable = copyOf(whole)
+  fs.writeFileSync(join(unreadable, 'CURRENT'), '')
+  t.match(String(await refuseUnfinishedRestore(unreadable).catch(String)), /If it has finished, delete its file/)
   t.deepEqual(await embed(whole, replicator => replicator.db.clear()), { keys: [], warnings: '' })
   t.ok(await isServed(whole), 'also when its keys are gone later')
 })
