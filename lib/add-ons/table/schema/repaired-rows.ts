@@ -29,7 +29,7 @@ function repairedAt (paths: string[][], stored: unknown, given: unknown): unknow
 
 /** `given`, with the fields of `stored` that it lacks, also in inner objects. */
 function merged (stored: unknown, given: unknown): unknown {
-  if (!isObject(stored) || !isObject(given)) return given
+  if (!isObject(stored) || !isObject(given) || given instanceof Date) return given
   const fields = new Map(Object.entries(stored))
   for (const [name, value] of Object.entries(given)) fields.set(name, merged(fields.get(name), value))
   return Object.fromEntries(fields)

@@ -108,7 +108,9 @@ async function unknownPaths (
   validate: Validate, stored: Row, given: unknown, row: Row, stamps: readonly string[]
 ): Promise<Set<string>> {
   const result = await validate(copyOf(stored))
-  if (result.issues !== undefined) return await unknownPathsOfRefused(validate, stored, given, result.issues, stamps)
+  if (result.issues !== undefined) {
+    return await unknownPathsOfRefused(validate, stored, given, row, result.issues, stamps)
+  }
   const { stripped, dropped } = lostPaths(stored, result.value, stamps)
   if (dropped.size === 0) return stripped
   return new Set([...stripped, ...[...lostPaths(given, row, stamps).stripped].filter(path => dropped.has(path))])
@@ -116,17 +118,18 @@ async function unknownPaths (
 
 /** Each output is compared with its own input: the schema has not stripped a field that it never got. */
 async function unknownPathsOfRefused (
-  validate: Validate, stored: Row, given: unknown, issues: readonly Issue[], stamps: readonly string[]
+  validate: Validate, stored: Row, given: unknown, row: Row, issues: readonly Issue[], stamps: readonly string[]
 ): Promise<Set<string>> {
-  const lostFrom = async (input: unknown): Promise<ReturnType<typeof lostPaths> | undefined> => {
-    const result = await validate(copyOf(input) as Row)
-    return result.issues === undefined ? lostPaths(input, result.value, stamps) : undefined
-  }
+  // The schema has just accepted `given`, but may depend on a service. Its failure does not make any field a known one.
+  const again = await validate(copyOf(given) as Row)
+  if ('thrown' in again) throw again.thrown
+  const { stripped } = lostPaths(given, again.issues === undefined ? again.value : row, stamps)
   const [storedValues, givenValues] = [valuesByPath(stored), valuesByPath(given)]
-  const strippedNow = [...(await lostFrom(given))?.stripped ?? []].filter(path => storedValues.has(path))
-  for (const repaired of repairedRows(stored, given, issues)) {
-    const lost = await lostFrom(repaired)
-    if (lost === undefined) continue
+  const strippedNow = [...stripped].filter(path => storedValues.has(path))
+  for (const input of repairedRows(stored, given, issues)) {
+    const result = await validate(copyOf(input))
+    if (result.issues !== undefined) continue
+    const lost = lostPaths(input, result.value, stamps)
     // The schema may strip a known field because of its new value, and then the old one must not come back.
     const isLeftAlone = (path: string): boolean =>
       givenValues.get(path)?.some(value => storedValues.get(path)?.some(old => equalsJson(value, old))) === true
@@ -143,12 +146,15 @@ function valuesByPath (row: unknown): Map<string, unknown[]> {
 }
 
 /** Each field within `value`, at any depth, with its path. The elements of an array share a path. */
-function * fieldsWithin (value: unknown, path: string): Generator<[path: string, value: unknown]> {
-  if (Array.isArray(value)) for (const element of value) yield * fieldsWithin(element, `${path}[]`)
+function * fieldsWithin (value: unknown, path: string, outer: unknown[] = []): Generator<[string, unknown]> {
+  // A field that the schema strips may have a cycle.
+  if (typeof value !== 'object' || outer.includes(value)) return
+  const parents = [...outer, value]
+  if (Array.isArray(value)) for (const element of value) yield * fieldsWithin(element, `${path}[]`, parents)
   if (!isPlain(value)) return
   for (const [name, inner] of Object.entries(value)) {
     if (inner !== undefined) yield [path + JSON.stringify(name), inner]
-    yield * fieldsWithin(inner, path + JSON.stringify(name))
+    yield * fieldsWithin(inner, path + JSON.stringify(name), parents)
   }
 }
 

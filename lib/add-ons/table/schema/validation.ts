@@ -43,12 +43,12 @@ export function andThen<Value extends object, Result> (
 
 /**
  * Validates a stored row. The schema may not be written for such an input, so its exception counts as a refusal, unless
- * it comes from a call of the database.
+ * it comes from a call of the database. Such a refusal has the exception as `thrown`.
  */
 export function attempt (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
-  const refusal = (error: unknown): Validation<unknown> => {
+  const refusal = (error: unknown): Validation<unknown> & { thrown: unknown } => {
     if (String((error as { code?: unknown } | undefined)?.code).startsWith('LEVEL_')) throw error
-    return { issues: [{ message: String(error) }] }
+    return { issues: [{ message: String(error) }], thrown: error }
   }
   try {
     const result = schema['~standard'].validate(row)

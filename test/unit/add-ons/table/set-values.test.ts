@@ -93,6 +93,35 @@ onBoth('a repair does not bring back a value that the function has cleared throu
   }
 })
 
+onBoth('a schema that begins to fail within an update costs the row no unknown field', async (t, { users }) => {
+  const failure = new Error('Too many requests')
+  for (const throws of [true, false]) {
+    for (const goodRuns of [1, 2, 3, 4, 5]) {
+      let runs = 0
+      const name = z.string().refine(() => {
+        if (++runs > goodRuns && throws) throw failure
+        return runs <= goodRuns
+      })
+      await users().put({ id: 1, name: 'Ann', unknown: 1 })
+      const error = await caught(users({ schema: z.object({ id, name }) }).update(1, row => { row.name = 'Anne' }))
+      t.deepEqual(await users().get(1), { id: 1, name: error === failure ? 'Ann' : 'Anne', unknown: 1 })
+    }
+  }
+})
+
+onBoth('a repair keeps unknown fields beside a Date that replaces an object, and a stripped cycle', async (t, { users }) => {
+  const schema = z.object({ id, at: z.coerce.date(), address: z.object({ street: z.string() }) })
+  const cycle: Record<string, unknown> = {}
+  cycle.children = [cycle]
+  for (const strict of [true, false]) {
+    for (const more of [{}, { cycle }]) {
+      await users().put({ id: 1, at: { seconds: 0 }, address: { street: 'Old Road', unknown: 1 } })
+      const row = await users({ strict, schema }).update(1, () => ({ id: 1, at: new Date(0), address: { street: 'New Lane' }, ...more }))
+      t.deepEqual(row, { id: 1, at: '1970-01-01T00:00:00.000Z', address: { street: 'New Lane', unknown: 1 } })
+    }
+  }
+})
+
 onBoth('a repair that changes only the tag of a union keeps the fields that it has left alone', async (t, { users }) => {
   const pay = z.discriminatedUnion('by', [z.object({ by: z.literal('cash') }), z.object({ by: z.literal('card'), card: z.int() })])
   for (const strict of [true, false]) {
