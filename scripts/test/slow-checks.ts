@@ -64,6 +64,7 @@ const subjects: Readonly<Record<string, readonly string[]>> = {
   'cluster/serve-command': ['lib/tools/command/serve', 'docs/backup.md'],
   'cluster/autopilot': ['lib/replicator/autopilot'],
   'cluster/rocksdb': ['lib/add-ons/compat'],
+  'browser/batches': ['lib/base/page'],
   'browser/board': ['lib/browser', 'lib/base/page', 'examples/browser'],
   'browser/data-page': ['lib/add-ons/data-page', 'lib/add-ons/http-api'],
   'browser/deployment': ['lib/add-ons/live', 'docs/live.md'],

@@ -3,7 +3,7 @@
  * `TEST_ENGINE`: see `scripts/test/engines.ts`.
  */
 import type { Lifetime } from '../support/cluster/cluster.ts'
-import type { Driver } from './engines/driver.ts'
+import type { Driver, Quota } from './engines/driver.ts'
 import { Tab } from './engines/tab.ts'
 
 export { INSECURE_HOST } from './engines/driver.ts'
@@ -21,15 +21,15 @@ export interface Browser {
   open (url: string, onError: (error: Error) => void): Promise<Tab>
 }
 
-const drivers: Record<Engine, () => Promise<{ start (lifetime: Lifetime): Promise<Driver> }>> = {
+const drivers: Record<Engine, () => Promise<{ start (lifetime: Lifetime, quota?: Quota): Promise<Driver> }>> = {
   chromium: () => import('./engines/chromium.ts'),
   firefox: () => import('./engines/firefox.ts'),
   webkit: () => import('./engines/webkit.ts')
 }
 
 /** A browser with storage of its own and with its back/forward cache switched on, until the test is over. */
-export async function startEngine (lifetime: Lifetime, name: Engine = engine): Promise<Browser> {
-  const driver = await (await drivers[name]()).start(lifetime)
+export async function startEngine (lifetime: Lifetime, name: Engine = engine, quota?: Quota): Promise<Browser> {
+  const driver = await (await drivers[name]()).start(lifetime, quota)
   return {
     async open (url, onError) {
       const tab = new Tab(await driver.openTab(onError))

@@ -7,6 +7,7 @@
  */
 import type { AnyLevel } from '../any-level.ts'
 import { abortAtSuspension, onTransaction, repeatAbortedReads } from './interruption.ts'
+import { pipelineBatches } from './pipeline.ts'
 
 /** What this needs of browser-level. */
 export interface BrowserStore {
@@ -46,6 +47,7 @@ export function guardKeys (store: BrowserStore, prefixes: readonly string[]): Ke
     guardsOf.set(store, guards)
     const isGuarded = (key: unknown): boolean => [...guards.values()].some(guard => guard.has(key))
     repeatAbortedReads(store, isGuarded, () => { guardConnection(store) })
+    pipelineBatches(store, key => [...guards.values()].some(guard => guard.lock && guard.has(key)))
   }
   const guard = guards.get(String(prefixes)) ?? new KeyGuard(store, prefixes)
   guards.set(String(prefixes), guard)

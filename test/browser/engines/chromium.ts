@@ -10,7 +10,7 @@ import type { Browser, BrowserContext, LaunchOptions } from 'playwright-core'
 import type { Lifetime } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/folders.ts'
 import { INSECURE_HOST } from './driver.ts'
-import type { Driver, TabDriver } from './driver.ts'
+import type { Driver, Quota, TabDriver } from './driver.ts'
 
 // It is not to ask the network for anything.
 const args = [
@@ -46,12 +46,12 @@ export async function openWithoutDriver (lifetime: Lifetime, url: string): Promi
   })
 }
 
-export async function start (lifetime: Lifetime): Promise<Driver> {
+export async function start (lifetime: Lifetime, quota?: Quota): Promise<Driver> {
   const browser = await launch(lifetime, { ignoreDefaultArgs: ['--disable-back-forward-cache'] })
-  return { openTab: onError => openTab(browser, onError) }
+  return { openTab: onError => openTab(browser, onError, quota) }
 }
 
-async function openTab (browser: Browser, onError: (error: Error) => void): Promise<TabDriver> {
+async function openTab (browser: Browser, onError: (error: Error) => void, quota?: Quota): Promise<TabDriver> {
   const session = await browser.newBrowserCDPSession()
   const { targetId } = await session.send('Target.createTarget', { url: 'about:blank' })
   const { sessionId } = await session.send('Target.attachToTarget', { targetId, flatten: false })
@@ -77,6 +77,7 @@ async function openTab (browser: Browser, onError: (error: Error) => void): Prom
     return result
   }
   await send('Runtime.enable')
+  if (quota) await send('Storage.overrideQuotaForOrigin', { origin: quota.origin, quotaSize: quota.bytes })
   return {
     run: async expression => (await send('Runtime.evaluate', { expression, awaitPromise: true })).result.value,
     navigate: url => send('Page.navigate', { url }),

@@ -4,6 +4,12 @@ import { networkInterfaces } from 'node:os'
 /** A name for the loopback address. Unlike with that address itself, its pages are no secure context. */
 export const INSECURE_HOST = 'insecure.test'
 
+/** Limits a site's storage. Firefox applies that of a file's first test to all sites, and WebKit has no such setting. */
+export interface Quota {
+  readonly origin: string
+  readonly bytes: number
+}
+
 export interface Driver {
   /** Opens an empty tab. */
   openTab (onError: (error: Error) => void): Promise<TabDriver>

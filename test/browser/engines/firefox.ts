@@ -9,7 +9,7 @@ import test from 'tape'
 import type { Lifetime } from '../../support/cluster/cluster.ts'
 import { temporaryFolder } from '../../support/folders.ts'
 import { assertIsolated } from './driver.ts'
-import type { Driver } from './driver.ts'
+import type { Driver, Quota } from './driver.ts'
 
 /** Playwright's profile already switches off updates and health reports. */
 const firefoxUserPrefs = {
@@ -26,18 +26,19 @@ const firefoxUserPrefs = {
 /** Firefox takes ten seconds of CPU to start, so the tests of a file share one. */
 let launched: Promise<Browser> | undefined
 
-async function launch (): Promise<Browser> {
+async function launch (quota?: Quota): Promise<Browser> {
   assertIsolated('firefox')
   const executablePath = resolve('test/browser/engines/firefox.sh')
   const env = { ...process.env, HOME: temporaryFolder('firefox-') }
-  const browser = await firefox.launch({ channel: 'moz-firefox', executablePath, firefoxUserPrefs, env })
+  const prefs = { ...firefoxUserPrefs, ...quota && { 'dom.quotaManager.temporaryStorage.fixedLimit': quota.bytes / 1024 } }
+  const browser = await firefox.launch({ channel: 'moz-firefox', executablePath, firefoxUserPrefs: prefs, env })
   test.onFinish(() => browser.close())
   return browser
 }
 
 /** A context has storage of its own. All contexts are closed when the test is over. */
-export async function newContext (lifetime: Lifetime): Promise<BrowserContext> {
-  const browser = await (launched ??= launch())
+export async function newContext (lifetime: Lifetime, quota?: Quota): Promise<BrowserContext> {
+  const browser = await (launched ??= launch(quota))
   lifetime.teardown(async () => { for (const context of browser.contexts()) await context.close() })
   return await browser.newContext()
 }
@@ -64,8 +65,8 @@ async function runOnce (page: Page, expression: string): Promise<string> {
   })
 }
 
-export async function start (lifetime: Lifetime): Promise<Driver> {
-  const context = await newContext(lifetime)
+export async function start (lifetime: Lifetime, quota?: Quota): Promise<Driver> {
+  const context = await newContext(lifetime, quota)
   return {
     async openTab (onError) {
       const page = await context.newPage()
