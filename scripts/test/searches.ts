@@ -147,7 +147,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/store/flush': ['what was written before a flush survives a power'],
   'unit/store/image-layout': ALL,
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],
-  'unit/tools/command/dump': ['no write but the last leaves', 'a damaged directory is named'],
+  'unit/tools/command/dump': ['no write but the last leaves', 'a damaged directory is named', 'a damaged key costs'],
   'unit/tools/command/secret-doubts': ['a secret keeps its quotes, name or comment, and'],
   'unit/tools/command/untidy-rows': ['each answer about untidy rows is right, or has a']
 }
