@@ -107,12 +107,10 @@ class ConnectionRun {
       if (this.#role !== 'member' && (i % HEALTH_EVERY === 0 || isLast)) {
         // Whoever asks to join, and does as members do, is one: such a cluster is no more what it was.
         if (this.#victims.some(({ replicator }) => replicator.stats().members.length !== this.#rig.victims.length)) return null
-        // A node believes a peer with the secret that refuses it as a copy.
-        const isBelieved = ({ replicator }: Victim): boolean => replicator.stats().failure?.code === codes.staleIdentity
-        if (this.#role === 'insider' && this.#victims.some(isBelieved)) return null
+        if (this.#role === 'insider' && this.#victims.some(hasStoppedAsCopy)) return null
         const illness = await this.#rig.health(this.#victims)
         if (illness !== null) return illness
-      } else if (this.#role === 'member' && i % (5 * HEALTH_EVERY) === 0) return null
+      } else if (this.#role === 'member' && (i % (5 * HEALTH_EVERY) === 0 || this.#victims.some(hasStoppedAsCopy))) return null
     }
     return null
   }
@@ -344,6 +342,11 @@ class ConnectionRun {
     }
     peer.destroy()
   }
+}
+
+/** A node believes a member, or a peer with the secret, that refuses it as a copy. It then accepts no session. */
+function hasStoppedAsCopy ({ replicator }: Victim): boolean {
+  return replicator.stats().failure?.code === codes.staleIdentity
 }
 
 /** Null: neither a call nor a reply. */
