@@ -26,7 +26,7 @@ export interface JobResult {
 }
 
 /** A last resort against a hanging process, also on a busy machine: tests have time-outs of their own. */
-const TIMEOUT_MINUTES = 30
+const timeoutMinutesFor = (usualSeconds: number): number => Math.max(30, Math.round(6 * usualSeconds / 60))
 
 /** Windows has no process groups: `taskkill` finds what a process has started, as long as that process lives. */
 const hasGroups = process.platform !== 'win32'
@@ -75,7 +75,8 @@ interface Run {
   fault: string | null
 }
 
-async function runTape ({ files, tier }: Job, { seeds, timeoutMinutes = TIMEOUT_MINUTES }: JobOptions): Promise<Run> {
+async function runTape (job: Job, { seeds, timeoutMinutes = timeoutMinutesFor(job.seconds) }: JobOptions): Promise<Run> {
+  const { files, tier } = job
   const [engine] = files.map(engineOf)
   const wrapper = engine === undefined ? [] : isolation(files)
   const { args, remove } = await compileJob(files)

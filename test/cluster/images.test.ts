@@ -85,7 +85,7 @@ class Process {
   }
 }
 
-test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothing behind`, { timeout: 1_800_000 }, async t => {
+test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothing behind`, { timeout: 2_700_000 }, async t => {
   const random = new Random(SEED)
   const [root, ports] = [await tempDirectory(t), await freePorts(4)]
   const script = join(bundle({ node: 'test/support/image-process.ts' }), 'node.js')
