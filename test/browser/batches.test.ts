@@ -77,5 +77,7 @@ test('a large batch is stored whole or not at all', { timeout: 300_000 }, async 
   for (const path of paths) {
     await begin(path, engine === 'webkit' ? 'charged' : 'large')
     await ends(['QuotaExceededError', 'nothing'], 'over the quota')
+    // Firefox counts an aborted batch against the quota for two more seconds, in which no database can be created.
+    await tab.evaluate('harness.destroy()')
   }
 })

@@ -73,6 +73,7 @@ harness.begin = async (name, variant) => {
   onPut = undefined
   if (variant === 'charged') await createWithIndex(name)
   const { db, lock } = await claim(name, requestWebLock)
+  harness.destroy = () => db.close().then(() => BrowserLevel.destroy(name))
   await db.put('row old', 'row old')
   // The second operation is overwritten by one in the last piece.
   const operations = [{ type: 'del', key: bytes('row old') }, putOf(keys.at(-1), bytes('early')), ...keys.map(key => putOf(key))]
