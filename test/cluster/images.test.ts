@@ -20,6 +20,12 @@ const SEED = oneSeed(1)
 const KEYS = 7000
 const host = '127.0.0.1'
 
+/**
+ * At the first rate, the logs hold one second of writes. A transfer in chunks restarts whenever its receiver falls
+ * further behind, and on a busy machine one chunk takes longer than that. So the writes slow down after ten seconds.
+ */
+const writeIntervalMs = (elapsedMs: number): number => 20 + Math.max(0, elapsedMs - 10_000) / 20
+
 class Process {
   deaths = 0
   readonly config: Omit<ImageNodeConfig, 'fault'>
@@ -85,7 +91,7 @@ class Process {
   }
 }
 
-test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothing behind`, { timeout: 2_700_000 }, async t => {
+test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothing behind`, { timeout: 1_800_000 }, async t => {
   const random = new Random(SEED)
   const [root, ports] = [await tempDirectory(t), await freePorts(4)]
   const script = join(bundle({ node: 'test/support/image-process.ts' }), 'node.js')
@@ -133,9 +139,10 @@ test(`images, seed ${SEED}: a fault at any step loses nothing, and leaves nothin
     for (const node of all) node.deaths = 0
 
     const load = new AbortController()
+    const started = performance.now()
     const writing = (async () => {
       // A write may fail while a source is dead, and is not acknowledged then.
-      while (!load.signal.aborted) await Promise.allSettled([write(5), delay(20)])
+      while (!load.signal.aborted) await Promise.allSettled([write(5), delay(writeIntervalMs(performance.now() - started))])
     })()
     receiver.start(side === 'receiver' ? fault : null)
     const id = await receiver.ready().finally(() => { load.abort() })
