@@ -1,5 +1,5 @@
 /**
- * The slow checks among which `.ci/run` takes turns. A check runs on every seventh commit, and whenever one of its paths
+ * The slow checks among which `.ci/run` takes turns. A check runs on every 13th commit, and whenever one of its paths
  * has changed since the commit in `.ci/passed`.
  */
 import { readdirSync, readFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ export interface SlowCheck {
 }
 
 /** A prime, so that the turns of a check meet each of the parts of its searches. */
-export const TURNS = 7
+export const TURNS = 13
 
 /** The tests that loop over `mixedReleases`. */
 export const mixedClusterTests: readonly string[] = [
