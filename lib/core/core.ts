@@ -3,7 +3,7 @@ import type { Agreement } from './views/agreement.ts'
 import type { CoreAutopilot } from './views/autopilot.ts'
 import type { Parts } from './assembly.ts'
 import { assemble } from './assembly.ts'
-import type { Progress } from './catch-up/catch-up.ts'
+import type { Progress, Transfer } from './catch-up/catch-up.ts'
 import type { CoreConfig, Recovered } from './model/config.ts'
 import { Delivery } from './delivery.ts'
 import type { Effect, Input, Persist } from './model/effects.ts'
@@ -484,6 +484,7 @@ export class Core implements Host {
     return this.isLearner && catchUp.caughtUp ? null : catchUp.progress
   }
 
+  get transfer (): Transfer | null { return this.#parts.catchUp.transfer }
   get stable (): boolean { return this.#parts.role.stable }
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.standing.testimony }
   isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }

@@ -29,6 +29,12 @@ export interface Progress {
   readonly source: MemberId
 }
 
+/** The beginning of a copy, and why this node has asked for it. */
+export interface Transfer {
+  readonly source: MemberId
+  readonly cause: 'joins' | 'behind' | 'differs'
+}
+
 type CatchUpParts = Readonly<{
   ownViews: OwnViews
   peers: Peers
@@ -66,6 +72,8 @@ interface Verification {
  * `spec/protocol.md`, "Catching up".
  */
 export class CatchUp {
+  /** The last copy that has begun in this run; a new object for each. */
+  transfer: Transfer | null = null
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
@@ -89,6 +97,8 @@ export class CatchUp {
   #imageless: MemberId | null = null
   /** The data of this copy are an image. */
   #isImage = false
+  /** Why this node last asked to replace its data, other than to join. */
+  #cause: Transfer['cause'] = 'behind'
   #source: MemberId | null = null
   #waiting: 'fetch' | 'copy' | 'verify' | 'digest' | 'disk' | null = null
   #askedAt = 0
@@ -237,6 +247,7 @@ export class CatchUp {
       // Keep the log: others may count on it since our promise.
       if (this.#ownViews.isCountedOn) return
       if (this.#passOverUnconfirmed(from)) return
+      this.#cause = truncated ? 'behind' : 'differs'
       // A copy that is under way fell too far behind, or is of other data: restart it, and drop the comparison.
       this.#verifying = null
       this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#application.applied })
@@ -286,6 +297,7 @@ export class CatchUp {
     const { applied } = this.#application
     // Applied entries are never undone.
     if (snapshot.base.position < applied || !this.#copying.atRest || this.#ownViews.isCountedOn) return
+    this.transfer = { source: from, cause: this.#ownViews.mustCopy ? 'joins' : this.#cause }
     this.#copied = 0
     this.#imageless = null
     this.#isImage = false
@@ -472,6 +484,7 @@ export class CatchUp {
     } else if (decision.is === 'verify' && this.#waiting === null) {
       this.#ask(this.#source = decision.peer, 'verify', { type: 'verify', applied })
     } else if (decision.is === 'recopy' && this.#waiting === null && !this.#ownViews.isCountedOn) {
+      this.#cause = 'differs'
       this.#ask(this.#source = decision.peer, 'copy', { type: 'copy', after: null, applied })
     }
   }
