@@ -21,6 +21,8 @@ export interface NodeEvents extends Omit<
   /** This node has learned of a newer view. */
   onView(view: View): void
   onSync(progress: Progress): void
+  /** A snapshot transfer keeps starting again. */
+  onTransferRestart(warning: string): void
   onAutopilot(effect: AutopilotEffect): void
   /** This node has stopped taking part. */
   onFailed(error: ReplicatorError): void

@@ -44,6 +44,7 @@ import { Steps } from './steps.ts'
 import { Ticker } from './ticker.ts'
 import type { DiskPace } from './tracer.ts'
 import { Tracer } from './tracer.ts'
+import { TransferRestarts } from './transfer-restarts.ts'
 import { Verdicts } from './verdicts.ts'
 
 const debug = createDebug('quorum-level:node')
@@ -86,6 +87,7 @@ export class Node {
   readonly #readiness: Readiness
   readonly #tracer: Tracer
   readonly #seeding: Seeding
+  readonly #restarts = new TransferRestarts()
 
   #starting: Promise<void> = Promise.resolve()
   /** Set when nothing is decided here any more. Resolves when the store is not used any more. */
@@ -510,6 +512,8 @@ export class Node {
     const before = this.#progress
     this.#progress = progress
     if (progress !== null && JSON.stringify(progress) !== JSON.stringify(before)) this.#events.onSync(progress)
+    const warning = this.#restarts.observe(core, this.#links)
+    if (warning !== null) this.#events.onTransferRestart(warning)
     this.#tracer.observe(core, this.ready)
     this.#readiness.update(core, this.stopping || core.isDamaged)
     this.#settling.check()

@@ -63,6 +63,7 @@ export class Reporter {
         lifecycle.onChange()
         this.emit('notready')
       },
+      onTransferRestart: warning => { notices.log(warning, 'warn', { event: 'transfer-restart' }) },
       onAutopilot: effect => { this.#host.autopilot()?.onEffect(lifecycle.run.node, effect) },
       onView: (view) => {
         this.#host.autopilot()?.remember(lifecycle.run.node)

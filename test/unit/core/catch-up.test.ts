@@ -447,6 +447,34 @@ function verifying (): { host: FakeHost, catchUp: CatchUp } {
   return set
 }
 
+tape('each copy that begins has its cause', { timeout }, async (t) => {
+  const causeOf = ({ catchUp }: { catchUp: CatchUp }): string | undefined => {
+    for (const from of ['b', 'c']) {
+      catchUp.onSnapshot(from, { type: 'snapshot', base: { position: 9, epoch: 2 }, seeded: true, rows: [], keys: [], lineage: noLineage })
+    }
+    return catchUp.transfer?.cause
+  }
+  t.equal(causeOf(setUp({ mustCopy: true })), 'joins')
+
+  const other = copying('k', 2)
+  other.catchUp.onFetched('b', { ...fetched(other.host, 2, 9, group(7, 3)), commonEpoch: 7 })
+  t.equal(causeOf(other), 'differs')
+  other.catchUp.onRestored()
+  other.catchUp.onFetched('b', truncated)
+  t.equal(causeOf(other), 'behind')
+
+  const { host, catchUp } = verifying()
+  for (const peer of ['b', 'c']) {
+    host.applied = 4
+    catchUp.onVerifying(peer, 4)
+    catchUp.onApplied()
+    catchUp.onFetched(peer, fetched(host, 2, 2))
+    catchUp.onDigested(4, '11')
+    catchUp.onDigest(peer, { type: 'digest', position: 4, digest: '22' })
+  }
+  t.equal(causeOf({ catchUp }), 'differs', 'two members refute it')
+})
+
 tape('a copy is verified at one position', { timeout }, async (t) => {
   const { host, catchUp } = verifying()
   t.deepEqual(host.take(), ['b: fetch 2, '])

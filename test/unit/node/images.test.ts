@@ -263,6 +263,21 @@ test('a transfer resumes after a lost connection, and the source keeps its log f
   t.equal(new Set(opened).size, opened.length, 'no table came twice')
 })
 
+test('a receiver whose images outlast the log of their source says so', { timeout }, async t => {
+  const { a, nodes, start } = await filled(t)
+  const warnings: string[] = []
+  let stalls = 0
+  before(t, 'open', async (_, [, flags]) => {
+    const begun = d.replicator.trace().filter(({ event }) => event === 'reset').length
+    if (flags !== 'a+' || begun === stalls || begun > 2) return
+    stalls = begun
+    await fillBeyondLogs(a, nodes.filter(node => node !== d))
+  })
+  const d = start('d', { ...observer, logger: { ...logger, warn (text: string) { warnings.push(text) } } })
+  t.ok(await isEqual(d, a), 'the data are equal in the end')
+  t.match(warnings.join('\n'), /started again 2 times: this node has fallen behind the log of/)
+})
+
 test('a source gives up its image when its disk fills, while its receiver is stalled', { timeout }, async t => {
   const { a, nodes, start } = await filled(t)
   const installs = countInstalls(t)

@@ -1,0 +1,34 @@
+import type { Transfer } from '../core/catch-up/catch-up.ts'
+import type { Core } from '../core/core.ts'
+import type { Others } from './describe.ts'
+
+/** One restart is ordinary, as after a lost connection or a burst of writes. */
+const RESTARTS_MIN = 2
+const REPEAT_MS = 60_000
+
+/**
+ * Counts the snapshot transfers since this node was last ready. One that was complete counts too, because the node can
+ * fall behind again before it is admitted.
+ */
+export class TransferRestarts {
+  #last: Transfer | null = null
+  #begun = 0
+  #warnedAt = -Infinity
+
+  /** Called after each turn of inputs. Returns the warning that is due, or null. */
+  observe ({ ready, transfer, now }: Pick<Core, 'ready' | 'transfer' | 'now'>, others: Others): string | null {
+    if (ready) this.#begun = 0
+    if (transfer === null || transfer === this.#last) return null
+    this.#last = transfer
+    // A node that joins an empty cluster begins a copy with each view that it hears of.
+    if (transfer.cause === 'joins') this.#begun = 0
+    const restarts = this.#begun++
+    if (restarts < RESTARTS_MIN || now - this.#warnedAt < REPEAT_MS) return null
+    this.#warnedAt = now
+    const cause = transfer.cause === 'behind' ? 'this node has fallen behind the log' : 'the copy differs from the data'
+    return (
+      `The snapshot transfer has started again ${restarts} times: ${cause} of ${others.labelOf(transfer.source)}. ` +
+      'See docs/guarantees.md#when-it-comes-back'
+    )
+  }
+}
