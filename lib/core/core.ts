@@ -498,6 +498,12 @@ export class Core implements Host {
     )
   }
 
+  /** The measured round trips that keep this node from holding a lease, in milliseconds. */
+  get longRoundTrips (): Array<[MemberId, number]> {
+    if (this.lease(this.now, this.wall) !== 'expired') return []
+    return [...this.#parts.heartbeats.lateGrants].map(([id, delays]) => [id, Math.min(...delays)])
+  }
+
   lease (now: number, wall: number): LeaseState { return this.#parts.heartbeats.lease(now, wall) }
 
   /** Whether reads may be answered now: this node's data are a prefix of the cluster's log, without gaps. */

@@ -55,7 +55,10 @@ function describeObstacle (core: Core | null, minConsensus: number | null, other
   const silent = others.silent.filter(id => core?.knownView?.members.includes(id) !== false)
   if (silent.length > 0) return `no answer from ${silent.map(id => others.labelOf(id)).join(', ')}`
   if (core?.ready === true) return ''
-  return missing.length === 0 ? 'the members are agreeing on who takes part' : `not connected: ${missing.join(', ')}`
+  const trips = core?.longRoundTrips.map(([id, ms]) => `${Math.round(ms)} ms to ${others.labelOf(id)}`) ?? []
+  const reasons = missing.length === 0 ? [] : [`not connected: ${missing.join(', ')}`]
+  if (trips.length > 0) reasons.push(`the round trip is too long for a lease: ${trips.join(', ')}`)
+  return reasons.join('; ') || 'the members are agreeing on who takes part'
 }
 
 /** What a delayed write waits for, for people. */

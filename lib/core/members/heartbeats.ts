@@ -2,7 +2,7 @@ import type { Durability } from './durability.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Health } from './health.ts'
 import type { Host } from '../model/host.ts'
-import { Leases } from './leases.ts'
+import { LEASE_HELD_MS, Leases } from './leases.ts'
 import type { LogClock } from './log-clock.ts'
 import type { Message } from '../model/messages.ts'
 import type { OwnViews } from './own-views.ts'
@@ -22,6 +22,8 @@ const SLACK_MS = 25
  * others, and the shortest is their distance, however slow the first ones were.
  */
 const MEASURE_MS = 1000
+/** This many grants span more than `MEASURE_MS`, so one of them was sent at once. */
+const LATE_GRANTS_MAX = 10
 
 type HeartbeatParts = Readonly<{
   ownViews: OwnViews
@@ -39,6 +41,11 @@ export type LeaseState = 'free' | 'valid' | 'expired' | 'none'
  */
 export class Heartbeats {
   readonly leases: Leases
+  /**
+   * The members whose grants in this view arrive too late to be used, with the delays of the latest ones. The shortest
+   * is the round trip, because the others may have waited for a heartbeat. No decision depends on this.
+   */
+  readonly lateGrants = new Map<MemberId, readonly number[]>()
   readonly #host: Host
   readonly #ownViews: OwnViews
   readonly #peers: Peers
@@ -77,6 +84,7 @@ export class Heartbeats {
   /** Another view is installed: leases of the last one are void. */
   onEntered (): void {
     this.leases.drop()
+    this.lateGrants.clear()
     this.#beat()
   }
 
@@ -88,6 +96,7 @@ export class Heartbeats {
   /** Drops the grant that is owed to this peer. Its next start has another clock, and could mistake it for its own. */
   onDown (peer: MemberId): void {
     this.#owed.delete(peer)
+    this.lateGrants.delete(peer)
   }
 
   /** It is no member. */
@@ -129,6 +138,9 @@ export class Heartbeats {
       this.leases.hold(from, sent, majority(view.members) - 1)
       this.#health.onRoundTrip(from, this.#host.now - sent)
       this.#timeLink(from, sent)
+      const ms = this.#host.now - sent
+      if (ms < LEASE_HELD_MS) this.lateGrants.delete(from)
+      else this.lateGrants.set(from, [ms, ...this.lateGrants.get(from) ?? []].slice(0, LATE_GRANTS_MAX))
     }
   }
 

@@ -10,6 +10,9 @@ export function longer (ms: number): number {
 /** No lease can have more than this left. */
 export const LEASE_LEFT_MAX_MS = Math.ceil(longer(LEASE_MS))
 
+/** How long its holder uses a lease, from the moment at which it asked. */
+export const LEASE_HELD_MS = LEASE_MS * (1 - CLOCK_RATE_BOUND)
+
 interface Instant {
   readonly now: number
   readonly wall: number
@@ -98,7 +101,7 @@ export class Leases {
   valid (now: number, wall: number, others: number): boolean {
     if (others === 0) return true
     if (this.#asked === null) return false
-    const length = LEASE_MS * (1 - CLOCK_RATE_BOUND)
+    const length = LEASE_HELD_MS
     // A wall clock that was put back would let a lease live on while the other clock stands still.
     return now < this.#asked.now + length && wall >= this.#asked.latest && wall < this.#asked.earliest + length
   }

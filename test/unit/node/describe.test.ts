@@ -16,7 +16,7 @@ function agreementOf (waitingFor = '', beginning: Beginning | null = null, reach
 function coreOf (different: Partial<Record<keyof Core, unknown>>): Core {
   const view = viewOf()
   const views = { installedView: view, knownView: view, joining: null, founding: null, agreement: agreementOf() }
-  const log = { end: 10, heldBy: () => 10, slowness: { causeOf: () => null } }
+  const log = { end: 10, heldBy: () => 10, slowness: { causeOf: () => null }, longRoundTrips: [] }
   const core = { self: 'a', observes: false, connected: ['b', 'c'], ready: true, leads: true, memberAhead: null, ...views, ...log }
   return { ...core, ...different } as unknown as Core
 }
