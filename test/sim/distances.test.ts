@@ -62,6 +62,9 @@ tape('one distant member of three is the only one that is not ready', { timeout 
   }
   await cluster.start().run(() => false, 20_000)
   t.match(reasonsOf(cluster).join('|'), /^\|\|the round trip is too long/)
+  await cluster.until(cluster.machine('a').db.put('key', 'value'))
+  t.ok(await cluster.run(() => cluster.ready, 10_000), 'once it delays a write, it becomes a learner')
+  t.equal(await cluster.until(cluster.machine('c').db.get('key')), 'value')
 })
 
 tape('members that all need each other have no leases, and work at 600 ms', { timeout }, async t => {

@@ -262,3 +262,72 @@ tape('any member may crash at any step of the calls of a learner, or of its prom
     t.same(problems, [], `${name}: ${length} steps`)
   }
 })
+
+/** The disk of a hangs, and its proposal of a view without itself is about to arrive. */
+function steppingDown (): CoreCluster {
+  const cluster = started('abc')
+  cluster.node('a').stalled = true
+  cluster.write('b', 'x', 'that waits')
+  cluster.run()
+  for (let ticks = 0; ticks < 20 && cluster.steps().length === 0; ticks++) {
+    cluster.tick(50)
+    cluster.run(({ label }) => label.includes('propose'))
+  }
+  return cluster
+}
+
+tape('a coordinator steps down without its own disk', { timeout }, async (t) => {
+  const cluster = steppingDown()
+  const write = cluster.write('c', 'x', 'new')
+  cluster.run()
+  t.same([liveOf(cluster, 'b'), write.settlement?.outcome], ['bc', 'committed'])
+})
+
+tape('the lease of a coordinator that steps down is waited out', { timeout }, async (t) => {
+  const cluster = steppingDown()
+  cluster.run(({ label }) => label.includes('lead'))
+  for (const line of ['b>a', 'c>a']) cluster.frozen.add(line)
+  const write = cluster.write('c', 'x', 'new')
+  cluster.run()
+  t.same([liveOf(cluster, 'b'), coreOf(cluster, 'a').isCurrent, write.settlement], ['bc', true, null], 'a still reads')
+  passUntil(cluster, () => write.settlement !== null, 800)
+  t.notOk(coreOf(cluster, 'a').isCurrent)
+})
+
+tape('any member may crash and return at any step of a coordinator that steps down', { timeout }, async (t) => {
+  const { length } = stepsOf(steppingDown())
+  const problems: string[] = []
+  for (let step = 0; step < length; step += Math.ceil(10 / scaled(10))) {
+    for (const victim of 'abc') {
+      const cluster = steppingDown()
+      runSteps(cluster, step)
+      cluster.crash(victim)
+      cluster.node('a').stalled = false
+      // The coordinator has stored nothing of its proposal, so its next start may propose the same epoch.
+      cluster.start(victim)
+      problems.push(...cluster.settle().map(problem => `${victim} at step ${step}: ${problem}`))
+    }
+  }
+  t.ok(length > 20)
+  t.same(problems, [], `${length} steps`)
+})
+
+tape('writes go on while a learner stores its promise', { timeout }, async (t) => {
+  const cluster = withLearner('abc', 'c')
+  for (let ticks = 0; ticks < 100 && cluster.steps().length === 0; ticks++) {
+    cluster.tick(50)
+    cluster.run(({ label }) => label.includes('propose'))
+  }
+  cluster.node('c').stalled = true
+  cluster.run()
+  t.ok(coreOf(cluster, 'c').vow.epoch > coreOf(cluster, 'a').vow.epoch, 'it has been asked')
+  for (let ms = 0; ms < 3000; ms += 500) {
+    cluster.pass(500)
+    const write = cluster.write('b', 'x', `after ${ms} ms`)
+    cluster.run()
+    t.equal(write.settlement?.outcome, 'committed')
+  }
+  cluster.node('c').stalled = false
+  cluster.run()
+  t.equal(liveOf(cluster), 'abc')
+})

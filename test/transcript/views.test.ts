@@ -243,7 +243,7 @@ tape('a member that stops in order is excluded without waiting for its silence',
 
 tape('a disk that does not get on leads to exclusion, and to admission when it does', { timeout }, async (t) => {
   for (const [stalled, others] of [['c', 'ab'], ['a', 'bc']] as const) {
-    const cluster = ready('abc', { minConsensus: 1 })
+    const cluster = ready('abc', { minConsensus: 1, demotes: false })
     cluster.node(stalled).stalled = true
     const write = cluster.write('b', 'x', '1')
     cluster.pass(900)

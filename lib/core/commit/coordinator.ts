@@ -148,9 +148,7 @@ export class Coordinator {
 
   /** The participants that do not follow yet, or have not voted for all that is durable here. */
   get awaited (): MemberId[] {
-    return [...this.#followers]
-      .filter(([, { state, installed, vote }]) => state !== 'streaming' || !installed || vote < this.#ownVote)
-      .map(([id]) => id)
+    return this.#behind(this.#ownVote)
   }
 
   /** Stops counting votes, because this node has promised a later epoch. */
@@ -174,10 +172,15 @@ export class Coordinator {
     if (follower !== undefined) follower.state = 'away'
   }
 
-  /** Commits what has waited for leases to expire, and schedules a COMMIT for participants that lack one. */
+  /**
+   * Commits what has waited for leases to expire, tells the failure detector whose votes are missing, and schedules a
+   * COMMIT for participants that lack one.
+   */
   onTick (): void {
     this.intake.onTick()
     this.#countVotes()
+    const { end } = this.#log
+    this.#health.slowness.meter.onMissing(end, [...this.#behind(end), ...this.#ownVote < end ? [this.#host.self] : []])
     for (const follower of this.#followers.values()) this.#announcesCommit ||= this.#needsCommit(follower, true)
   }
 
@@ -299,6 +302,13 @@ export class Coordinator {
   #needsCommit ({ state, sentCommit, lastSubmitted }: Follower, last: boolean): boolean {
     if (state !== 'streaming' || sentCommit >= this.#committed) return false
     return last || this.#announcesCommit || lastSubmitted > sentCommit || this.#application.atRest
+  }
+
+  /** The participants that do not follow yet, or have not voted up to this position. */
+  #behind (position: number): MemberId[] {
+    return [...this.#followers]
+      .filter(([, { state, installed, vote }]) => state !== 'streaming' || !installed || vote < position)
+      .map(([id]) => id)
   }
 
   /** Phase 1: appends a group to the local log, and sends PREPARE while that is being fsynced. */

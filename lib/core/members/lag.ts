@@ -12,17 +12,25 @@ const DELAY_MAX_MS = 200
 const ROUND_MAX_MS = 400
 /** A member is blamed only if another node has written within this time. */
 const WRITES_MS = 2000
+/** A member gets this much longer if it may be fetching the rest of the log, or sending a large message. */
+const GRACE_MS = 400
+/** A tick that is this late has missed its turn: the process was paused. */
+const PAUSE_MS = 50
 
-/** One group on its way to the live members. Times are those of `Pace.running`. */
-interface Round {
+/** The wait for the votes of all live members up to a position. Times are those of `Pace.running`. */
+interface Wait {
   readonly end: number
   readonly began: number
-  /** For how long this process was paused just before. */
-  readonly pausedMs: number
   /** The members that have not voted yet. */
   readonly missing: MemberId[]
   /** When enough members had voted. */
   enoughAt: number | null
+}
+
+/** One group on its way to the live members. */
+interface Round extends Wait {
+  /** For how long this process was paused just before. */
+  readonly pausedMs: number
 }
 
 /**
@@ -40,10 +48,17 @@ export class LagMeter {
   /** How many members have to stay live. A promoted learner's vote would lag if it came after theirs. */
   #needed = 0
   #round: Round | null = null
+  /**
+   * The wait for the whole log, as the ticks see it. No round shows a member that has yet to follow the view, or lacks
+   * groups that were appended while another was timed.
+   */
+  #wait: Wait | null = null
   #roundMs = 0
   /** The moving average of the time until `#needed` members have voted, in this view. */
   #neededRoundMs = 0
   #pausedMs = 0
+  /** The sum of this process's recent pauses, less `LAG_MS` for each tick, and the longest of them. */
+  #pauses = { ms: 0, longestMs: 0 }
   #tickedAt = 0
   /** The node that wrote last, when it did, and when any other did. */
   #writer: MemberId = ''
@@ -80,7 +95,7 @@ export class LagMeter {
     const index = round === null || end < round.end ? -1 : round.missing.indexOf(id)
     if (round === null || index === -1) return
     const tookMs = this.#clock.running - round.began
-    this.#add(id, this.#currentLag(id))
+    this.#add(id, this.#lagIn(round, id))
     round.missing.splice(index, 1)
     const votes = this.#live.length - round.missing.length
     if (votes === this.#needed) this.#neededRoundMs += (Math.min(tookMs, ROUND_MAX_MS) - this.#neededRoundMs) / 8
@@ -96,11 +111,20 @@ export class LagMeter {
     }
   }
 
+  /** Called at each tick. `missing`: the live members that do not follow, or have not voted for the log's `end`. */
+  onMissing (end: number, missing: MemberId[]): void {
+    const { running } = this.#clock
+    const { began, enoughAt } = this.#wait?.end === end ? this.#wait : { began: running, enoughAt: null }
+    const areEnough = this.#enough > 0 && this.#live.length - missing.length >= this.#enough
+    this.#wait = missing.length === 0 ? null : { end, began, missing, enoughAt: areEnough ? enoughAt ?? running : null }
+  }
+
   /** Scores belong to one view. */
   onView (): void {
     this.#scores.clear()
-    this.#round = null
+    this.#round = this.#wait = null
     this.#enough = this.#pausedMs = this.#neededRoundMs = 0
+    this.#pauses = { ms: 0, longestMs: 0 }
   }
 
   /** Called while this node coordinates. `enough`: fewer than are live. `lateMs`: of this tick. */
@@ -113,10 +137,24 @@ export class LagMeter {
     this.#enough = enough
     for (const [id, score] of this.#scores) this.#scores.set(id, score * decay)
     if (lateMs > this.#lagMinMs && this.#delaysOthers(this.#self)) this.#pausedMs = lateMs
+    const ms = Math.max(0, this.#pauses.ms * decay + (lateMs >= PAUSE_MS ? lateMs : 0) - LAG_MS)
+    this.#pauses = { ms, longestMs: ms === 0 ? 0 : Math.max(lateMs, this.#pauses.longestMs * decay) }
   }
 
-  /** Includes the delay of a vote that is still missing. */
-  scoreOf (id: MemberId): number { return (this.#scores.get(id) ?? 0) + this.#currentLag(id) }
+  /**
+   * For how long this process has kept pausing while others write. It has no quick round then, after which a pause
+   * would add to its score. The longest pause is left out, so that a single one demotes nobody.
+   */
+  get starvedMs (): number {
+    return this.#delaysOthers(this.#self, this.#wait?.began) ? this.#pauses.ms - this.#pauses.longestMs : 0
+  }
+
+  /** Includes the delay of a vote that is still missing. Of a member that `isSending`, only that delay counts. */
+  scoreOf (id: MemberId, isSending = false): number {
+    const inRound = this.#lagIn(this.#round, id)
+    const overdue = Math.max(0, inRound - GRACE_MS, this.#lagIn(this.#wait, id) - GRACE_MS)
+    return isSending ? overdue : (this.#scores.get(id) ?? 0) + Math.max(inRound, overdue)
+  }
 
   get #lagMinMs (): number { return Math.max(LAG_MS, LAG_ROUNDS * this.#roundMs) }
 
@@ -124,15 +162,15 @@ export class LagMeter {
     if (ms > 0) this.#scores.set(id, (this.#scores.get(id) ?? 0) + Math.min(DELAY_MAX_MS, ms))
   }
 
-  /** For how long the round has waited for this member beyond the others. Its distance does not count. */
-  #currentLag (id: MemberId): number {
-    const round = this.#round
-    if (round === null || round.enoughAt === null || !round.missing.includes(id)) return 0
-    const ms = this.#clock.running - round.enoughAt - this.#roundTripOf(id)
-    return ms > Math.max(this.#lagMinMs, round.enoughAt - round.began) && this.#delaysOthers(id) ? ms : 0
+  /** For how long this member has been waited for beyond the others. Its distance does not count. */
+  #lagIn (wait: Wait | null, id: MemberId): number {
+    if (wait === null || wait.enoughAt === null || !wait.missing.includes(id)) return 0
+    const ms = this.#clock.running - wait.enoughAt - this.#roundTripOf(id)
+    return ms > Math.max(this.#lagMinMs, wait.enoughAt - wait.began) && this.#delaysOthers(id, wait.began) ? ms : 0
   }
 
-  #delaysOthers (id: MemberId): boolean {
-    return this.#clock.running - (id === this.#writer ? this.#otherWroteAt : this.#wroteAt) < WRITES_MS
+  /** Whether another node has written since shortly before the delay `began`. */
+  #delaysOthers (id: MemberId, began = this.#clock.running): boolean {
+    return began - (id === this.#writer ? this.#otherWroteAt : this.#wroteAt) < WRITES_MS
   }
 }

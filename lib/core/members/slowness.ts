@@ -1,5 +1,6 @@
 import type { MemberId } from '../model/entry.ts'
 import { LagMeter } from './lag.ts'
+import { LEASE_HELD_MS } from './leases.ts'
 import type { PaceReport } from '../model/messages.ts'
 import { ordinaryPace } from '../model/messages.ts'
 import type { Pace } from './pace.ts'
@@ -12,6 +13,8 @@ const UNHEARD_MS = 150
 /** A member lags from this score on, if that is this many times the score of each member that would stay. */
 const SCORE_MS = 300
 const SCORE_TIMES = 3
+/** A coordinator also lags from this `starvedMs` on. Long rounds do not raise that, since its pauses cause them. */
+const STARVED_MS = 600
 /** A view change stops writes for about this many rounds, so a member is waited for that much longer. */
 const CHANGE_ROUNDS = 5
 /** A round takes about this many turns of an event loop. */
@@ -24,7 +27,7 @@ const PAUSE_SHOWN_MS = 300
 const HOLD_MS = 3000
 const HOLD_TIMES = 4
 const HOLD_MAX_MS = 64_000
-/** A member that has sent a part of a large message within this time does not lag: it would have to send that again. */
+/** A member is sending if a part of a large message has come within this time. Demoted, it would send that again. */
 const BUSY_MS = 1000
 /** A demotion is remembered for this long. */
 const MEMORY_MS = 60_000
@@ -83,7 +86,7 @@ export class Slowness {
     this.#self = self
     this.#pace = pace
     this.#roundTripOf = roundTripOf
-    this.meter = new LagMeter(self, pace, id => roundTripOf(id) ?? 0)
+    this.meter = new LagMeter(self, pace, id => this.#distanceOf(id))
   }
 
   // Observations.
@@ -104,7 +107,10 @@ export class Slowness {
     const record = this.#records.get(id)
     if (record === undefined) return
     record.heard = this.#pace.running
-    if (isBusy) record.busyAt = record.heard
+    if (!isBusy) return
+    record.busyAt = record.heard
+    // A large write is delayed before it has arrived, too.
+    if (this.#quorum.leads) this.meter.onWrites(id)
   }
 
   /** `isUnheard`: its STATUS marks this node as silent. */
@@ -126,6 +132,9 @@ export class Slowness {
     const { probes } = this.#of(id)
     if (probes.push(ms) > PROBES) probes.shift()
   }
+
+  /** The coordinator has proposed a view without itself. If it is too slow to finish that, another member does. */
+  onStepDown (id: MemberId): void { this.#of(id).lags = true }
 
   /** `demoted`: the members that the view excludes although they can be reached. */
   onView (demoted: readonly MemberId[]): void {
@@ -155,12 +164,14 @@ export class Slowness {
     this.meter.onTick(live, needed, enough, lateMs)
     const ranked = live.map(id => ({ id, score: this.meter.scoreOf(id) })).sort((a, b) => a.score - b.score)
     const least = SCORE_TIMES * (ranked[enough - 1]?.score ?? 0)
-    for (const [rank, { id, score }] of ranked.entries()) {
+    for (const [rank, { id }] of ranked.entries()) {
       const record = this.#of(id)
       // A verdict that flickered at its threshold would restart the proposal that acts on it.
-      const threshold = Math.max(least, this.#patience(id, SCORE_MS)) / (record.lags ? 2 : 1)
-      record.lags = rank >= enough && score >= threshold && !this.#areOthersSlow(id) &&
-        running - record.busyAt > BUSY_MS
+      const share = record.lags ? 0.5 : 1
+      const score = this.meter.scoreOf(id, running - record.busyAt <= BUSY_MS)
+      const isLate = rank >= enough && score >= share * Math.max(least, this.#patience(id, SCORE_MS))
+      const isStarved = id === this.#self && enough > 0 && this.meter.starvedMs >= share * this.#doubled(id, STARVED_MS)
+      record.lags = (isLate || isStarved) && !this.#areOthersSlow(id)
     }
   }
 
@@ -221,9 +232,15 @@ export class Slowness {
 
   #reportOf (id: MemberId): PaceReport | null { return this.#records.get(id)?.report ?? null }
 
+  /** The delay that is excused, so that the member keeps its local reads. Too far away for a lease, it has none. */
+  #distanceOf (id: MemberId): number {
+    const ms = this.#roundTripOf(id) ?? 0
+    return ms < LEASE_HELD_MS ? ms : 0
+  }
+
   /** Its votes would lag. As for those, its distance does not count, nor does the load on this node. */
   #hasSlowLink (id: MemberId): boolean {
-    const limitMs = (this.#roundTripOf(id) ?? 0) + Math.max(this.meter.toleratedMs, ROUND_TURNS * this.#pace.lateMs)
+    const limitMs = this.#distanceOf(id) + Math.max(this.meter.toleratedMs, ROUND_TURNS * this.#pace.lateMs)
     return this.#of(id).probes.filter(ms => ms > limitMs).length >= LATE_PROBES
   }
 
@@ -248,14 +265,15 @@ export class Slowness {
     return pauses.sort((a, b) => a - b)[Math.min(needed, pauses.length) - 1] ?? 0
   }
 
-  /**
-   * `ms`, plus what a view change would cost, which is much on loaded machines or far apart. Where one member after the
-   * other is slow, the load is to blame: each recent demotion of another member doubles the result.
-   */
+  /** `ms`, plus what a view change would cost, which is much on loaded machines or far apart. */
   #patience (id: MemberId, ms: number): number {
-    const transitMs = id === this.#self ? 0 : Math.max(ROUND_TURNS * this.#pace.lateMs, this.#roundTripOf(id) ?? 0)
-    const others = this.#recent.filter(demotion => demotion.id !== id).length
-    return (ms + CHANGE_ROUNDS * Math.max(this.meter.roundMs, transitMs)) * 2 ** others
+    const transitMs = id === this.#self ? 0 : Math.max(ROUND_TURNS * this.#pace.lateMs, this.#distanceOf(id))
+    return this.#doubled(id, ms + CHANGE_ROUNDS * Math.max(this.meter.roundMs, transitMs))
+  }
+
+  /** Where one member after the other is slow, the load is to blame: each recent demotion of another doubles `ms`. */
+  #doubled (id: MemberId, ms: number): number {
+    return ms * 2 ** this.#recent.filter(demotion => demotion.id !== id).length
   }
 
   #of (id: MemberId): SlownessRecord {

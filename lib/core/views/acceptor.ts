@@ -61,7 +61,8 @@ export class Acceptor {
       return
     }
 
-    const { epoch } = message
+    const { epoch, without } = message
+    if (from === knownView?.coordinator && without.includes(from)) this.#health.slowness.onStepDown(from)
     // Bound to a cluster of survivors, it stays so until a view is chosen: that may go on from one that they accepted.
     const isBound = knownView === null || this.#ownViews.cluster === ''
     const cluster = isBound && !message.recover ? vow.cluster : message.cluster
@@ -126,7 +127,8 @@ export class Acceptor {
     // The coordinator knows who keeps up.
     if (accused === self || from === self || from === knownView.coordinator) return true
     if (!this.#health.isReachable(accused) || this.#health.verdict(accused) === 'stalled') return true
-    if (this.#health.slowness.isDemotable(accused) && this.#health.slowness.isQuiet(accused)) return true
+    const { slowness } = this.#health
+    if (slowness.isDemotable(accused) && (slowness.isQuiet(accused) || slowness.lags(accused))) return true
     const live = knownView.live.map(({ id }) => id)
     const difference = this.#peers.reach(from, live, self) - this.#peers.reach(accused, live, self)
     return difference > 0 || (difference === 0 && accused !== knownView.coordinator && from < accused)

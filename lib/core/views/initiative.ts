@@ -243,11 +243,15 @@ export class Initiative {
     const slow = change === null ? [...this.#slow(knownView), ...demoted] : []
     const isLeftOut = (id: MemberId): boolean => !reachable.includes(id) || slow.includes(id) || lost.includes(id)
     const without = knownView.leaseFree ? lost : knownView.live.map(({ id }) => id).filter(isLeftOut)
-    // A member that is not to be live can still promise; ask it only where its promise is needed.
-    const others = reachable.filter(id => id === self || (!without.includes(id) && !barred.includes(id)))
+    // A member that is not to be live can still promise; ask it only where its promise is needed. That includes a
+    // coordinator that demotes itself: while it waited for its own disk, another member would propose, and keep it.
+    const others = reachable.filter(id => !without.includes(id) && !barred.includes(id))
     const asked = knownView.leaseFree || !this.#isQuorum(knownView, others) ? reachable : others
     const added = change?.add.map(({ id }) => id) ?? []
     const members = (this.#proposer.accepted ?? knownView).members.filter(id => change?.remove.includes(id) !== true)
+    const promisers = [...new Set([...asked, ...added])].sort()
+    const { liveNeeded } = this.#demotion
+    const isCommitting = this.#role.leads && without.length === 0 && knownView.live.length >= liveNeeded
     this.#proposer.propose({
       without: without.filter(id => members.includes(id)),
       members: [...new Set([...members, ...added])].sort(),
@@ -255,8 +259,9 @@ export class Initiative {
       founding: null,
       change,
       recovery: false,
-      liveMin: demoted.length === 0 ? 0 : this.#demotion.liveNeeded
-    }, [...new Set([...asked, ...added])].sort())
+      liveMin: demoted.length === 0 ? 0 : liveNeeded,
+      askedFirst: isCommitting ? promisers.filter(id => !isLive(knownView, id)) : []
+    }, promisers)
   }
 
   /** Whether the promises of these can lead to a view, as far as is known. */
@@ -385,7 +390,7 @@ export class Initiative {
     const { self, start } = this.#host
     const { leads } = this.#role
     const { epoch, coordinator, coordinatorStart } = knownView
-    if (promised > epoch) return true
+    if (promised > epoch && !this.#isLeftToCoordinator(knownView)) return true
     if (coordinator === self) {
       if (coordinatorStart !== start) return true
       return leads && this.#wantsChange(knownView)
@@ -400,6 +405,19 @@ export class Initiative {
       (this.#areWritesWaiting && this.#toDemote(knownView).includes(coordinator) &&
         // A learner leaves that to the live members while one of them hears the coordinator.
         (isLive(knownView, self) || !knownView.live.some(({ id }) => this.#peers.areConnected(id, coordinator, self))))
+  }
+
+  /**
+   * Only nodes that are not live have promised a later epoch, and the coordinator can see that. It may be waiting for
+   * their slow disks or links, and a proposal of this node would make the writes wait, too.
+   */
+  #isLeftToCoordinator (knownView: View): boolean {
+    const { self } = this.#host
+    const { coordinator, epoch, members } = knownView
+    return coordinator !== self && [...members, ...this.#peers.newHolders(knownView)].every(id => {
+      const promised = id === self ? this.#ownViews.vow.epoch : this.#peers.status(id)?.promised ?? 0
+      return promised <= epoch || (!isLive(knownView, id) && this.#peers.haveSession(id, coordinator, self))
+    })
   }
 
   /** The coordinator has lacked a session with a live member for too long, and this node reaches all. */

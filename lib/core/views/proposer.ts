@@ -29,12 +29,16 @@ export interface Plan {
   readonly without: readonly MemberId[]
   /** Of a demotion: there is no view unless this many members are live in it. */
   readonly liveMin?: number
+  /** The nodes whose promises stop no write. The others are asked once these have promised. */
+  readonly askedFirst?: readonly MemberId[]
 }
 
 interface Proposal extends Plan {
   readonly epoch: number
-  /** The nodes that are asked, this one included, with the start of each. */
+  /** The nodes that are asked, with the start of each. This one is among them, unless it demotes itself. */
   readonly starts: ReadonlyMap<MemberId, number>
+  /** The groups in which they are asked, one after the other. The first one has been asked. */
+  readonly stages: Array<readonly MemberId[]>
   readonly promises: Map<MemberId, PromiseMessage>
   readonly accepted: Set<MemberId>
   /** Set when all that were asked have promised. */
@@ -121,10 +125,13 @@ export class Proposer {
 
     const epoch = promised + 1
     this.#lastEpoch = epoch
+    // Its own promise comes last: as a founder, it binds itself only to nodes that are bound to it.
+    const stageOf = (id: MemberId): number => id === self ? 2 : plan.askedFirst?.includes(id) === true ? 0 : 1
     const made: Proposal = {
       ...plan,
       epoch,
       starts,
+      stages: [0, 1, 2].map(stage => asked.filter(id => stageOf(id) === stage)).filter(ids => ids.length > 0),
       promises: new Map(),
       accepted: new Set(),
       view: null,
@@ -134,8 +141,7 @@ export class Proposer {
       at: awake
     }
     this.#proposal = made
-    const others = asked.filter(id => id !== self)
-    for (const id of others.length > 0 ? others : asked) this.#ask(id, made)
+    this.#ask(made)
   }
 
   giveUp (): void { this.#proposal = null }
@@ -165,10 +171,9 @@ export class Proposer {
     // A member that has forgotten what it had applied runs on an old copy of its disk.
     const intact = message.intact && message.end.position >= this.#heartbeats.appliedBy([from])
     proposal.promises.set(from, { ...message, intact })
-    const missing = proposal.starts.size - proposal.promises.size
-    // Its own promise comes last: as a founder, it binds itself only to nodes that are bound to it.
-    if (missing === 1 && !proposal.promises.has(this.#host.self)) this.#ask(this.#host.self, proposal)
-    if (missing > 0) return
+    if (proposal.stages[0]?.every(id => proposal.promises.has(id)) !== true) return
+    proposal.stages.shift()
+    if (proposal.stages.length > 0) return this.#ask(proposal)
 
     const succession = succeed({
       epoch: proposal.epoch,
@@ -237,15 +242,10 @@ export class Proposer {
       : null
   }
 
-  #ask (to: MemberId, { epoch, cluster, members, without, recovery }: Proposal): void {
-    this.#host.send(to, {
-      type: 'propose',
-      epoch,
-      known: this.#ownViews.knownView?.epoch ?? 0,
-      cluster,
-      members,
-      without,
-      recover: recovery
-    })
+  #ask ({ stages: [ids = []], epoch, cluster, members, without, recovery }: Proposal): void {
+    const known = this.#ownViews.knownView?.epoch ?? 0
+    for (const id of ids) {
+      this.#host.send(id, { type: 'propose', epoch, known, cluster, members, without, recover: recovery })
+    }
   }
 }

@@ -173,9 +173,10 @@ tape('a coordinator takes in who joins, and asks it as well', { timeout }, async
   const host = leading({ b: {}, c: {}, d: joins })
   host.agreement.evaluate()
   t.same(host.proposals()[0]?.members, ['a', 'b', 'c', 'd'])
-  t.same(host.sent(), ['b propose 5', 'c propose 5', 'd propose 5'])
-  for (const id of 'bc') host.agreement.proposer.onPromise(id, host.promiseOf(5))
+  t.same(host.sent(), ['d propose 5'])
   host.agreement.proposer.onPromise('d', host.promiseOf(5, { accepted: null, installed: 0, caughtUp: true }))
+  t.same(host.sent(), ['b propose 5', 'c propose 5'], 'the live members are asked after it')
+  for (const id of 'bc') host.agreement.proposer.onPromise(id, host.promiseOf(5))
   host.agreement.proposer.onPromise('a', host.promiseOf(5))
   const [next] = host.views()
   t.same([next?.members, next?.before, next?.live.map(({ id }) => id)], [['a', 'b', 'c', 'd'], members, ['a', 'b', 'c', 'd']])
@@ -196,8 +197,8 @@ tape('a view whose members change is chosen by a majority of those before, too',
   const host = leading({ b: {}, c: {}, d: joins, e: joins, f: joins })
   // The first has asked before the others did.
   const epoch = host.proposals().slice(-1)[0]?.epoch ?? 0
-  for (const id of 'bc') host.agreement.proposer.onPromise(id, host.promiseOf(epoch))
   for (const id of 'def') host.agreement.proposer.onPromise(id, host.promiseOf(epoch, { accepted: null, installed: 0, caughtUp: true }))
+  for (const id of 'bc') host.agreement.proposer.onPromise(id, host.promiseOf(epoch))
   host.agreement.proposer.onPromise('a', host.promiseOf(epoch))
   t.same(host.views()[0]?.members, ['a', 'b', 'c', 'd', 'e', 'f'])
   t.same(host.sent().slice(-3), ['d', 'e', 'f'].map(id => `${id} accept ${epoch}`))
