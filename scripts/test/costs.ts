@@ -309,6 +309,7 @@ export const costs: Readonly<Record<'quick' | 'all', Readonly<Record<string, num
     'sim/seeds': 169,
     'sim/slow-lines': 61,
     'sim/slow-link-seeds': 17,
+    'sim/slow-member-seeds': 40,
     'sim/slow-members': 16,
     'sim/table-bulk': 15,
     'sim/table-restore': 1,

@@ -64,6 +64,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/scrub',
   'sim/scrub-restarts',
   'sim/slow-link-seeds',
+  'sim/slow-member-seeds',
   'sim/slow-members',
   'sim/transaction-endings',
   'sim/transfer-restarts',

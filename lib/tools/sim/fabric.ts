@@ -75,6 +75,11 @@ export class Fabric {
     }
   }
 
+  /** Bytes a millisecond, by which a receiver sees how much of a frame has arrived. A test may override it by link. */
+  bandwidth (_from: string, _to: string): number {
+    return this.behaviour.bandwidth
+  }
+
   delay (from: string, to: string, bytes: number): number {
     const { delayMinMs, delayMaxMs, bandwidth } = this.behaviour
     return this.random.skewed(delayMinMs, delayMaxMs) * (this.#slow.get(`${from}>${to}`) ?? 1) + bytes / bandwidth

@@ -13,7 +13,7 @@ import type { Random } from './random.ts'
 export interface Wires {
   readonly now: number
   readonly random: Random
-  readonly behaviour: { readonly bandwidth: number }
+  bandwidth (from: string, to: string): number
   delay (from: string, to: string, bytes: number): number
   isCut (from: string, to: string): boolean
   tellEnd (session: SimSession): void
@@ -64,7 +64,7 @@ export class SimChannel {
   get partial (): number {
     const next = this.#queue[0]
     if (next === undefined || next.body === null || this.#fabric.isCut(this.#from, this.#to.name)) return 0
-    const left = (next.at - this.#fabric.now) * this.#fabric.behaviour.bandwidth
+    const left = (next.at - this.#fabric.now) * this.#fabric.bandwidth(this.#from, this.#to.name)
     return Math.max(0, Math.floor(next.body.length - left))
   }
 

@@ -4,12 +4,56 @@ import { slowMembers } from './focuses.ts'
 const learner = 'lib/core/catch-up/learner.ts'
 const role = 'lib/core/views/role.ts'
 const demotion = 'lib/core/views/demotion.ts'
+const initiative = 'lib/core/views/initiative.ts'
+const progress = 'test/sim/slow-member-seeds.test.ts'
 const moments = 'test/transcript/learners.test.ts'
 const rules = 'test/unit/core/demotion.test.ts'
 const slowLinks = 'test/sim/slow-link-seeds.test.ts'
 
 /** Of demotions and learners. */
 export const learnerMutants: readonly Mutant[] = [
+  {
+    name: 'slow member: one that was promoted far behind is waited for',
+    file: 'lib/core/members/lag.ts',
+    find: ', this.#lagIn(this.#wait, id) - GRACE_MS',
+    replace: '',
+    test: progress
+  },
+  {
+    name: 'slow member: a coordinator that steps down waits for its own disk',
+    file: initiative,
+    find: 'id => !without.includes(id) && !barred.includes(id)',
+    replace: 'id => id === self || (!without.includes(id) && !barred.includes(id))',
+    test: moments
+  },
+  {
+    name: 'slow member: the lease of a coordinator that steps down is not waited out',
+    file: 'lib/core/views/proposer.ts',
+    find: 'proposal.waitMs = succession.waitMs',
+    replace: 'proposal.waitMs = proposal.starts.has(this.#host.self) ? succession.waitMs : 0',
+    test: moments
+  },
+  {
+    name: 'slow member: the next proposer keeps a coordinator that has stepped down',
+    file: 'lib/core/views/acceptor.ts',
+    find: 'without.includes(from)',
+    replace: 'false',
+    test: progress
+  },
+  {
+    name: 'slow member: writes wait for the promise of a learner',
+    file: initiative,
+    find: 'askedFirst: isCommitting ?',
+    replace: 'askedFirst: false ?',
+    test: moments
+  },
+  {
+    name: 'slow member: one that sends large values is waited for',
+    file: 'lib/core/members/lag.ts',
+    find: 'isSending ? overdue',
+    replace: 'isSending ? 0',
+    test: progress
+  },
   {
     name: 'learners: a demotion leaves no majority live',
     file: demotion,
