@@ -1,5 +1,6 @@
 import type { Entry, Group } from '../model/entry.ts'
 import { groupBytes, lastPosition } from '../model/entry.ts'
+import { HashTable } from '../model/hash-table.ts'
 import { hashKey, Operations, touches } from '../model/operations.ts'
 
 /**
@@ -15,7 +16,7 @@ const FRESH_BYTES_MAX = 4 * 1024 * 1024
  * such a key waits until that position is applied (CRAQ, Hermes): the entry may have been acknowledged elsewhere.
  */
 export class PendingKeys {
-  readonly #last = new Map<number, number>()
+  readonly #last = new HashTable()
   /** Writes with many operations, by position. */
   readonly #large = new Map<number, KeyBits>()
   /** The newest groups with writes, by their first positions. Their keys are indexed only when a caller reads. */
@@ -31,7 +32,7 @@ export class PendingKeys {
     if (this.empty) return 0
     if (this.#fresh.size > 0) this.#index()
     const hash = hashKey(key)
-    let last = this.#last.get(hash) ?? 0
+    let last = this.#last.get(hash)
     for (const [position, keys] of this.#large) if (position > last && keys.mayHave(hash)) last = position
     return last
   }
