@@ -43,8 +43,6 @@ export type DiskEffect = Effect & { type: 'persist' | 'apply' | 'restore' | 'loa
 
 /** Carries out the core's disk effects for one run of a node: log appends, applies, and reads for peers. */
 export class Disk {
-  /** The state that was recovered at the start. */
-  readonly found: RecoveredDisk
   /** This node's id, and the number and the nonces of this start. */
   readonly identity: { readonly id: string, readonly start: number, readonly history: readonly string[] }
   readonly #store: Store
@@ -67,7 +65,7 @@ export class Disk {
 
   /**
    * Recovers the stored state, and records this start. Rejects without changing anything if that state is invalid.
-   * Resolves with null if `isStopping` becomes true first.
+   * Resolves with null if `isStopping` becomes true first. `found` is large, so the caller must not keep it.
    */
   static async open (
     store: Store,
@@ -76,7 +74,7 @@ export class Disk {
     env: Environment,
     host: DiskHost,
     isStopping: () => boolean
-  ): Promise<Disk | null> {
+  ): Promise<{ disk: Disk, found: RecoveredDisk } | null> {
     const { logBytesMax, part } = settings
     let doing = 'The log and the state of this node could not be read'
     let files: FileLog | null = null
@@ -111,7 +109,9 @@ export class Disk {
       doing = 'The log could not be prepared, or moved to where it is to be'
       const isWanted = sync && settings.log === 'files' && settings.role !== 'witness'
       const log = await openLog(store, { log: files, isThere: inFiles, isWanted, base: recovered.base }, env)
-      if (!isStopping()) return new Disk(store, guard, files, log, found, { id, start, history }, going, settings, host)
+      if (!isStopping()) {
+        return { disk: new Disk(store, guard, files, log, found, { id, start, history }, going, settings, host), found }
+      }
       await files?.close()
       return null
     } catch (error) {
@@ -133,7 +133,6 @@ export class Disk {
   ) {
     const { applied, recovered } = found
     const unsyncedMax = Math.min(UNSYNCED_BYTES, settings.logBytesMax / 4)
-    this.found = found
     this.identity = identity
     this.#store = store
     this.#guard = guard

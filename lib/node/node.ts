@@ -207,7 +207,7 @@ export class Node {
   }
 
   async #open (): Promise<void> {
-    const disk = (this.standing.disk = await Disk.open(
+    const opened = await Disk.open(
       this.#store,
       this.#directory,
       this.#settings,
@@ -224,12 +224,11 @@ export class Node {
         }
       },
       () => this.stopping
-    ))
-    if (disk === null) return
-    const {
-      found,
-      identity: { id, start }
-    } = disk
+    )
+    if (opened === null) return
+    const { disk, found } = opened
+    const { id, start } = disk.identity
+    this.standing.disk = disk
     const freshCluster = toHex(this.#env.randomBytes(16))
     const defers = disk.logPlace === 'files' && this.#store.isShared !== true
     const config = coreConfig(this.#settings, { id, start, freshCluster, compares: this.#store.snapshots, defers })

@@ -54,7 +54,7 @@ tape('a node ends at once, also while it reads more data than it can in that tim
 
   const vow = encodeVow({ epoch: 1, to: '', members: [], cluster: '1c'.repeat(16) })
   await store.batch([{ type: 'put', key: vowKey, value: vow }], { sync: true })
-  const disk = await Disk.open(store, null, readOptions(), realEnvironment, host, () => false)
+  const disk = (await Disk.open(store, null, readOptions(), realEnvironment, host, () => false))?.disk
   disk?.begin()
   disk?.execute({ type: 'digest', position: 0 })
   await nextTurn()
@@ -65,7 +65,7 @@ tape('a node ends at once, also while it reads more data than it can in that tim
 tape('a database that another process has opened since is not stale', { timeout: 10_000 }, async (t) => {
   const store = await recordingStore()
   const host = { input: unexpected, fail: unexpected, neglect: unexpected, isClosing: () => false }
-  const begin = async (): Promise<Disk> => await Disk.open(store, null, readOptions(), realEnvironment, host, () => false) as Disk
+  const begin = async (): Promise<Disk> => (await Disk.open(store, null, readOptions(), realEnvironment, host, () => false))?.disk as Disk
   const [first, second] = [await begin(), await begin()]
   first.markStale()
   await first.end(false)
