@@ -1,37 +1,26 @@
 import type { Effect } from '../core/model/effects.ts'
 import type { Group, LogName, Stamp } from '../core/model/entry.ts'
 import { entryBytes, lastPosition } from '../core/model/entry.ts'
+import { HashTable } from '../core/model/hash-table.ts'
 import { keyRowOf } from '../core/model/idempotency.ts'
 import { noLineage, noStamp } from '../core/model/lineage.ts'
 import { Operations } from '../core/model/operations.ts'
 import type { OriginRow } from '../core/model/origins.ts'
 import type { Part } from '../core/model/part.ts'
 import { isInPart } from '../core/model/part.ts'
-import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
 import { operationAt } from '../wire/operations.ts'
-import type { Ends } from './going.ts'
 import { GoingKeys } from './going.ts'
 import type { AppliedState } from './layout.ts'
 import {
-  appliedKey,
-  decodeGoing,
-  encodeApplied,
-  encodeKeyRow,
-  encodeLineage,
-  encodeRow,
-  isGoing,
-  keyedKey,
-  lineageKey,
-  originKey,
-  soonKey,
-  userKeyOf
+  appliedKey, encodeApplied, encodeKeyRow, encodeLineage, encodeRow, keyedKey, lineageKey, originKey
 } from './layout.ts'
 import type { LogMedium } from './log-medium.ts'
+import { PackedGroups } from './packed-groups.ts'
 import type { Store } from './store.ts'
 
-/** The size of a batch when entries are applied again, and of a read of the log for it. */
-const REAPPLIED_BYTES = 1024 * 1024
+/** The size of a read of the log, when entries are applied again at shutdown. */
+const REAPPLIED_BYTES = 128 * 1024
 /** At shutdown, up to this many bytes are applied again with a sync, rather than flushed into a tiny table. */
 const FLUSHED_BYTES = 64 * 1024
 
@@ -112,13 +101,11 @@ export class Applier {
 
     const operations: Operation[] = []
     for (const [id, { row }] of this.#rows) operations.push(rowOperation(id, row))
-    // If a power cut undoes the deletion of an idempotency key, the next start deletes it again.
-    for (const position of gone) operations.push({ type: 'del', key: keyedKey(position) })
     if (groups.some(({ entries }) => entries[0]?.kind === 'line')) {
       operations.push({ type: 'put', key: lineageKey, value: encodeLineage(lineage) })
     }
     operations.push({ type: 'put', key: appliedKey, value: encodeApplied(stateWith(durable)) })
-    await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced), { sync })
+    await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced, gone), { sync })
     this.#going.onStored(lineage.stamp.age)
 
     this.#storedDurable = durable
@@ -173,10 +160,11 @@ export class Applier {
     // To flush is faster than to apply much again. A store that is closing cannot be flushed any more.
     if (this.#sync && this.#store.flushes && this.#bytes > FLUSHED_BYTES) await this.#flush()
     if (this.#storedDurable === this.#state.position) return
-    const groups: Group[] = []
+    const groups = new PackedGroups()
     for (let at = this.#state.durable; at < this.#state.position;) {
-      groups.push(...(await log.read(at + 1, REAPPLIED_BYTES)))
-      at = lastPosition(groups[groups.length - 1] as Group)
+      const read = await log.read(at + 1, REAPPLIED_BYTES)
+      for (const group of read) groups.push(group)
+      at = lastPosition(read[read.length - 1] as Group)
     }
     // The filter has forgotten the records that these groups deleted, but those deletions may not be durable.
     if (this.#going.some) this.#going.forget()
@@ -208,64 +196,46 @@ export class Applier {
 }
 
 /**
- * Applies groups again, those after what is durable, up to the position of `state`, which becomes durable: of each key,
- * only its last change, so that no reader sees it go back. `lineage`: with these groups. `rows`: those of the table of
- * origins that may not be durable either; at a start, what the store found when it was opened is. Each batch is synced.
- * Interrupted, it can begin anew.
+ * Applies groups again, those after what is durable, up to the position of `state`, which becomes durable. It writes
+ * one synced batch, so that neither a reader nor a crash finds a key that has gone back. `lineage`: with these groups.
+ * `rows`: those of the table of origins that may not be durable either; at a start, what the store found when it was
+ * opened is.
  */
 export async function reapply (
   store: Store,
-  groups: readonly Group[],
+  groups: Iterable<Group>,
   state: AppliedState,
   lineage = noLineage,
   part: Part | null = null,
   going = new GoingKeys(),
   rows: Iterable<readonly [number, OriginRow | null]> = []
 ): Promise<void> {
-  const last = new Map<string, Operation>()
-  for (const group of groups) {
-    if (group.first > state.durable && lastPosition(group) <= state.position) {
-      for (const op of changesOf([group], part, going)) {
-        const key = toHex(op.key)
-        const before = isGoing(op.key) ? last.get(key) : undefined
-        // Remove the record of an intermediate expiry, so that the key does not expire by it.
-        if (before?.type === 'put') {
-          const end = soonKey(decodeGoing(before.value), userKeyOf(op.key))
-          last.set(toHex(end), { type: 'del', key: end })
-        }
-        last.set(key, op)
-      }
-    }
-  }
-  let operations: Operation[] = []
-  let bytes = 0
-  for (const op of last.values()) {
-    operations.push(op)
-    bytes += op.key.length + (op.type === 'put' ? op.value.length : 0)
-    if (bytes < REAPPLIED_BYTES) continue
-    await store.batch(operations, { sync: true })
-    operations = []
-    bytes = 0
-  }
+  const operations: Operation[] = []
   for (const [id, row] of rows) operations.push(rowOperation(id, row))
   if (lineage.lines.length > 0) operations.push({ type: 'put', key: lineageKey, value: encodeLineage(lineage) })
   operations.push({ type: 'put', key: appliedKey, value: encodeApplied({ ...state, durable: state.position }) })
-  await store.batch(operations, { sync: true })
+  await store.batch(changesOf(notDurable(groups, state), part, going, operations), { sync: true })
+}
+
+function * notDurable (groups: Iterable<Group>, { durable, position }: AppliedState): Generator<Group> {
+  for (const group of groups) if (group.first > durable && lastPosition(group) <= position) yield group
 }
 
 /**
  * The changes that entries make to this part of the data, to the records of expiring keys, and to the table of keys;
- * after `before`, and then `others`. Made lazily: there may be a million.
+ * after `before`, and then `others`. `gone` has the positions of the rows that leave that table. Made lazily: there may
+ * be a million.
  */
 function * changesOf (
-  groups: readonly Group[],
+  groups: Iterable<Group>,
   part: Part | null,
   going: GoingKeys,
   others: readonly Operation[] = [],
-  before: readonly Operation[] = []
+  before: readonly Operation[] = [],
+  gone: readonly number[] = []
 ): Generator<Operation> {
   if (before.length > 0) yield * before
-  const ends: Ends = new Map()
+  const ends = new HashTable()
   for (const group of groups) {
     let position = group.first
     for (const entry of group.entries) {
@@ -283,6 +253,8 @@ function * changesOf (
       position++
     }
   }
+  // If a power cut undoes the deletion of an idempotency key, the next start deletes it again.
+  for (const position of gone) yield { type: 'del', key: keyedKey(position) }
   for (const op of others) yield op
 }
 

@@ -1,4 +1,5 @@
 import type { Group } from '../core/model/entry.ts'
+import type { HashTable } from '../core/model/hash-table.ts'
 import { hashKey, Operations } from '../core/model/operations.ts'
 import { WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
@@ -27,9 +28,6 @@ const WORN_MIN = 2 ** 17
 const FOUND_BYTES_MAX = 2 ** 23
 /** One apply looks up the former ends of so many keys. Those of others stay until their time has come. */
 const REPLACED_MAX = 1000
-
-/** When keys go, by their hex digits. */
-export type Ends = Map<string, Going>
 
 /**
  * A filter of the keys that expire, or end with their owner. A write to such a key deletes its record; others need not.
@@ -154,19 +152,24 @@ export class GoingKeys {
     }
   }
 
-  /** The operations to write with this one, which is of a log of this age. `ends`: those given in the same apply. */
-  follow (operation: Operation, origin: number, age: number, ends: Ends): Operation[] {
+  /**
+   * The operations to write with this one, which is of a log of this age. `ends` has the ends given in the same batch.
+   * If two keys share a hash, an index entry may stay until it is due. None that counts is lost, since this operation
+   * replaces whatever end its key had.
+   */
+  follow (operation: Operation, origin: number, age: number, ends: HashTable): Operation[] {
     const { key } = operation
-    const before = ends.size > 0 && this.#has(key) ? ends.get(toHex(key)) : undefined
-    const replaced: Operation[] = before === undefined ? [] : [{ type: 'del', key: soonKey(before, key) }]
+    const hash = hashKey(key)
+    const before = ends.get(hash)
+    const replaced: Operation[] = before === 0 ? [] : [{ type: 'del', key: soonKey(unpackEnd(before), key) }]
     if (operation.type === 'put' && operation.lasts !== undefined) {
       this.#add(key)
       const going = endOf(operation.lasts, origin, age)
       if (going.by === 'time') this.#coming = Math.min(this.#coming, going.at)
-      if (before !== undefined || ends.size < REPLACED_MAX) ends.set(toHex(key), going)
+      ends.set(hash, packEnd(going))
       return [...replaced, ...goingOperations(key, going)]
     }
-    return this.#hasAllKeys && !this.#has(key) ? replaced : [...replaced, { type: 'del', key: goingKey(key) }]
+    return this.#hasAllKeys && !this.#hasHash(hash) ? replaced : [...replaced, { type: 'del', key: goingKey(key) }]
   }
 
   /**
@@ -206,10 +209,6 @@ export class GoingKeys {
     if (this.#fresh !== null) addTo(this.#fresh, key)
   }
 
-  #has (key: Uint8Array): boolean {
-    return this.#bits !== null && this.#hasHash(hashKey(key))
-  }
-
   #hasHash (hash: number): boolean {
     if (this.#bits === null) return false
     const bit = hash >>> (32 - FILTER_BITS)
@@ -220,6 +219,15 @@ export class GoingKeys {
 function addTo (bits: Int32Array, key: Uint8Array): void {
   const bit = hashKey(key) >>> (32 - FILTER_BITS)
   bits[bit >>> 5] = (bits[bit >>> 5] as number) | (1 << bit)
+}
+
+/** An end as a number other than 0: positive for a time, and negative for an owner. */
+function packEnd ({ by, at }: Going): number {
+  return by === 'time' ? at + 1 : -at - 1
+}
+
+function unpackEnd (end: number): Going {
+  return { by: end > 0 ? 'time' : 'owner', at: Math.abs(end) - 1 }
 }
 
 /** When a key expires that this origin has put at this age of the log. */

@@ -70,6 +70,7 @@ import {
   vowKey
 } from './layout.ts'
 import type { FileLog } from './file-log.ts'
+import { PackedGroups } from './packed-groups.ts'
 import type { Store } from './store.ts'
 import { storedRecords } from './store-medium.ts'
 
@@ -87,7 +88,7 @@ export interface RecoveredDisk {
   readonly recovered: Recovered
   readonly applied: AppliedState
   /** Groups that have to be applied again. */
-  readonly again: readonly Group[]
+  readonly again: Iterable<Group>
   /** The log is in files. */
   readonly inFiles: boolean
   /** The records of the scrubber, which decodes them. */
@@ -174,11 +175,8 @@ export async function recover (
       runs,
       groups,
       rows,
-      keys: withAgain(keys, again),
-      lineage: extend(
-        { ...state.lineage, stamp: applied.stamp ?? noStamp },
-        again.filter(group => group.first <= applied.position)
-      ),
+      keys: { [Symbol.iterator]: () => withAgain(keys, again) },
+      lineage: extend({ ...state.lineage, stamp: applied.stamp ?? noStamp }, again),
       seeded: applied.seeded,
       data: view === null ? await describeData(store, vow, isStopping) : ''
     }
@@ -335,10 +333,10 @@ async function * withFirst<T> (first: IteratorResult<T>, rest: AsyncGenerator<T>
 /** Checks the whole log, and keeps what is after *applied*, and what has to be applied again. */
 async function readLog (
   records: Records, base: LogName, { position: applied, durable }: AppliedState
-): Promise<{ runs: LogName[], groups: Group[], again: Group[], marks: LogMarks }> {
+): Promise<{ runs: LogName[], groups: Group[], again: PackedGroups, marks: LogMarks }> {
   const runs: LogName[] = base.position === 0 ? [] : [base]
   const groups: Group[] = []
-  const again: Group[] = []
+  const again = new PackedGroups()
   const marks = new LogMarks()
   let end = base.position
   let epoch = base.epoch
@@ -394,15 +392,20 @@ async function readLog (
   return { runs, groups, again, marks }
 }
 
-/** With the rows of what is applied again, in order. */
-function withAgain (keys: Map<number, KeyRow>, again: readonly Group[]): Array<[number, KeyRow]> {
-  for (const group of again) {
-    group.entries.forEach((entry, i) => {
+/** Merges the stored rows, which are in the order of their positions, with those of what is applied again. */
+function * withAgain (keys: ReadonlyMap<number, KeyRow>, again: Iterable<Group>): Generator<[number, KeyRow]> {
+  const stored = keys.entries()
+  let next = stored.next().value
+  for (const { first, entries } of again) {
+    for (const [i, entry] of entries.entries()) {
       const row = keyRowOf(entry)
-      if (row !== null) keys.set(group.first + i, row)
-    })
+      if (row === null) continue
+      for (; next !== undefined && next[0] <= first + i; next = stored.next().value) if (next[0] < first + i) yield next
+      yield [first + i, row]
+    }
   }
-  return [...keys].sort(([a], [b]) => a - b)
+  if (next !== undefined) yield next
+  yield * stored
 }
 
 /** Damage that nothing can come after. Anything else is passed on. */

@@ -108,6 +108,7 @@ const subjects: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/serve/memory': ['lib/add-ons/serve'],
   'unit/add-ons/compat/one-state': ['lib/add-ons/compat', 'lib/database'],
   'unit/add-ons/table/call-order': ['lib/add-ons/table', 'lib/replicator/transactions'],
+  'cluster/restart-heap': ['lib/store', 'lib/database', 'lib/node/disk.ts', 'test/support/restart-process.ts'],
   'unit/add-ons/archive/s3': ['lib/add-ons/archive', 'lib/add-ons/folders'],
   ...Object.fromEntries(engineRuns.filter(run => !/\/(servers|suspension)$/.test(run)).map(run => [run, []]))
 }

@@ -25,8 +25,8 @@ export const doubtMutants: readonly Mutant[] = [
   {
     name: 'keys are forgotten at a restart',
     file: 'lib/store/recovery.ts',
-    find: 'keys: withAgain(keys, again)',
-    replace: 'keys: withAgain(new Map(), again)',
+    find: '=> withAgain(keys, again)',
+    replace: '=> withAgain(new Map(), again)',
     focus: repeating,
     from: 29
   },

@@ -196,7 +196,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'data without their position',
     file: 'lib/store/apply.ts',
-    find: 'await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced), { sync })',
+    find: 'await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced, gone), { sync })',
     replace: 'await this.#store.batch(changesOf(groups, this.#part, this.#going, operations.slice(0, -1)), { sync })\n  await this.#store.batch(operations.slice(-1), { sync })'
   },
   {

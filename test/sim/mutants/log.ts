@@ -160,5 +160,20 @@ export const logMutants: readonly Mutant[] = [
     find: 'this.#sync && (this.copying || !this.#store.flushes)',
     replace: 'this.#sync && !this.#store.flushes',
     test: 'test/unit/store/apply.test.ts'
+  },
+  {
+    name: 'the replay holds all of its operations in the heap',
+    file: 'lib/store/apply.ts',
+    find: 'changesOf(notDurable(groups, state), part, going, operations)',
+    replace: '[...changesOf(notDurable(groups, state), part, going, operations)]',
+    test: 'test/unit/store/replay.test.ts'
+  },
+  {
+    name: 'the replay writes a batch for each group, so keys go back',
+    file: 'lib/store/apply.ts',
+    find: 'await store.batch(changesOf(notDurable(groups, state),',
+    replace: 'for (const group of notDurable(groups, state)) await store.batch(changesOf([group], part, going), { sync: true })\n  await store.batch(changesOf([],',
+    test: 'test/unit/store/replay.test.ts',
+    failure: 'became'
   }
 ]

@@ -1,4 +1,5 @@
 import tape from 'tape'
+import { HashTable } from '../../../lib/core/model/hash-table.ts'
 import { findGoing, GoingKeys } from '../../../lib/store/going.ts'
 import { encodeGoing, goingKey, soonKey } from '../../../lib/store/layout.ts'
 import type { Store } from '../../../lib/store/store.ts'
@@ -20,17 +21,17 @@ tape('keys that have gone slow down other writes for a while only', { timeout: 1
   const going = new GoingKeys()
   const expiring = (key: string): Operation => ({ type: 'put', key: Buffer.from(key), value: Buffer.from('1'), lasts: 1000 })
   /** Of a thousand writes to other keys, so many delete a record that is not there. */
-  const useless = (): number => Array.from({ length: 1000 }, (_, i) => going.follow({ type: 'del', key: Buffer.from(`other ${i}`) }, 1, 1, new Map()).length).reduce((a, b) => a + b)
-  for (let i = 0; !going.isWorn; i++) going.follow(expiring(`${i}`), 1, 1, new Map())
-  for (let i = 0; i < 1_000_000; i++) going.follow(expiring(`later ${i}`), 1, 1, new Map())
+  const useless = (): number => Array.from({ length: 1000 }, (_, i) => going.follow({ type: 'del', key: Buffer.from(`other ${i}`) }, 1, 1, new HashTable()).length).reduce((a, b) => a + b)
+  for (let i = 0; !going.isWorn; i++) going.follow(expiring(`${i}`), 1, 1, new HashTable())
+  for (let i = 0; i < 1_000_000; i++) going.follow(expiring(`later ${i}`), 1, 1, new HashTable())
   t.ok(useless() > 50, `${useless()} of 1000`)
   const store = {
     async * keys () {
       yield [goingKey(Buffer.from('stored'))]
-      going.follow(expiring('meanwhile'), 1, 1, new Map())
+      going.follow(expiring('meanwhile'), 1, 1, new HashTable())
     }
   } as unknown as Store
   await going.renew(store, () => false)
   t.ok(useless() < 10 && !going.isWorn, `${useless()} of 1000`)
-  for (const key of ['stored', 'meanwhile']) t.equal(going.follow({ type: 'del', key: Buffer.from(key) }, 1, 1, new Map()).length, 1, key)
+  for (const key of ['stored', 'meanwhile']) t.equal(going.follow({ type: 'del', key: Buffer.from(key) }, 1, 1, new HashTable()).length, 1, key)
 })
