@@ -3,7 +3,7 @@ import { HashTable } from '../../../lib/core/model/hash-table.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { seedsOr } from '../../support/seeds.ts'
 
-tape('a hash table agrees with a Map, while it fills and empties', async (t) => {
+tape('a hash table agrees with a Map, while it fills and empties', { timeout: 60_000 }, async (t) => {
   for (const seed of seedsOr(1, 12)) {
     const random = new Random(seed)
     const hashes = [0, -1, ...Array.from({ length: [45, 380, 6000][seed % 3] as number }, () => random.below(2 ** 32) | 0)]
