@@ -6,6 +6,7 @@ import {
   ORIGINS_MAX,
   REJECTED_RUNS_MAX
 } from '../core/model/constants.ts'
+import { DECODED_ENTRIES_MAX } from '../core/model/entry.ts'
 import { PORTION_BYTES_MAX, PORTIONS_EXTRA_BYTES } from '../core/catch-up/portions.ts'
 import { FETCH_GROUPS } from '../core/catch-up/source.ts'
 import { ITEMS_MAX, WRITE_ITEMS_MAX } from '../wire/bytes.ts'
@@ -206,6 +207,8 @@ export const fixedLimits = {
   portionBytes: { value: PORTION_BYTES_MAX },
   /** what such nodes together get at once beyond 1 MiB each, once for the log and once for copies | smaller portions */
   portionsExtraBytes: { value: PORTIONS_EXTRA_BYTES },
+  /** entries in one read of the log or of a copy, and one group more | the next round trip */
+  decodedEntries: { value: DECODED_ENTRIES_MAX },
   /** groups of the log that a member gets at once | the next message */
   fetchGroups: { value: FETCH_GROUPS },
   /** clients of a node, unless `clientsMax` of `serve()` says otherwise | LEVEL_QUEUE_FULL, the client tries others */

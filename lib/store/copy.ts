@@ -1,3 +1,4 @@
+import { DECODED_ENTRIES_MAX } from '../core/model/entry.ts'
 import type { Effect } from '../core/model/effects.ts'
 import type { Operation } from '../wire/operations.ts'
 import { Digest } from './digest.ts'
@@ -28,7 +29,8 @@ export interface DataChunk {
 }
 
 /**
- * Reads the user's entries after a key (empty: from the very first), until they take `bytesMax` bytes; at least one.
+ * Reads the user's entries after a key (empty: from the very first), until they take `bytesMax` bytes or reach
+ * `DECODED_ENTRIES_MAX`; at least one.
  */
 export async function readChunk (store: Store, after: Uint8Array, bytesMax: number): Promise<DataChunk> {
   const entries: DataEntry[] = []
@@ -37,7 +39,7 @@ export async function readChunk (store: Store, after: Uint8Array, bytesMax: numb
     for (const [key, value] of found) {
       const last = entries[entries.length - 1]?.[0]
       bytes += key.length + value.length + ENTRY_BYTES
-      if (last !== undefined && bytes > bytesMax) {
+      if (last !== undefined && (bytes > bytesMax || entries.length >= DECODED_ENTRIES_MAX)) {
         const through = last.length > 0 ? last : BEHIND_EMPTY
         if (compareBytes(key, through) > 0) return { entries, through, left: await store.sizeAfter(through) }
       }
@@ -52,7 +54,7 @@ export async function readChunk (store: Store, after: Uint8Array, bytesMax: numb
  * interrupted is done again, from the key that was noted before. All of it synced, for the same reason as an apply.
  */
 export async function restore (store: Store, effect: Effect & { type: 'restore' }): Promise<void> {
-  const { after, through, entries, copy } = effect
+  const { after, through, entries } = effect
   // The entries are in key order. If they are not, some are deleted here that are written below.
   let next = 0
   for await (const keys of all(copiedRanges(after, through).map(range => store.keys(range)))) {
@@ -65,10 +67,16 @@ export async function restore (store: Store, effect: Effect & { type: 'restore' 
     if (operations.length > 0) await store.batch(operations, { sync: true })
   }
 
-  const operations = entries.flatMap(([key, value]): Operation[] =>
-    isGoing(key) ? goingOperations(userKeyOf(key), decodeGoing(value)) : [{ type: 'put', key, value }])
-  operations.push({ type: 'put', key: copyKey, value: encodeCopy(copy) })
-  await store.batch(operations, { sync: true })
+  await store.batch(operationsOf(effect), { sync: true })
+}
+
+/** The operations that store a chunk. They are made lazily, because they take many times its memory. */
+function * operationsOf ({ entries, copy }: Effect & { type: 'restore' }): Generator<Operation> {
+  for (const [key, value] of entries) {
+    if (isGoing(key)) yield * goingOperations(userKeyOf(key), decodeGoing(value))
+    else yield { type: 'put', key, value }
+  }
+  yield { type: 'put', key: copyKey, value: encodeCopy(copy) }
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Group, LogName } from '../core/model/entry.ts'
-import { emptyLog, lastPosition } from '../core/model/entry.ts'
+import { DECODED_ENTRIES_MAX, emptyLog, lastPosition } from '../core/model/entry.ts'
 import { assert } from '../base/errors.ts'
 import { WireError } from '../wire/bytes.ts'
 import { decodeGroup, decodeGroupHeader, encodeGroup } from '../wire/group.ts'
@@ -185,9 +185,9 @@ export class FileLog {
   }
 
   /**
-   * Groups in order, beginning with the one that starts at or after a position, until they take `bytesMax` bytes (at
-   * least one). They follow one on another, and were in the log together at some time of the call. Throws a WireError
-   * if they are damaged.
+   * Groups in order, beginning with the one that starts at or after a position, until they take `bytesMax` bytes or
+   * reach `DECODED_ENTRIES_MAX` (at least one). They follow one on another, and were in the log together at some time
+   * of the call. Throws a WireError if they are damaged.
    */
   async read (from: number, bytesMax: number): Promise<Group[]> {
     for (;;) {
@@ -259,11 +259,11 @@ export class FileLog {
     let bytes = 0
     for (const [i, live] of segments.entries()) {
       for await (const records of live.records(from, segments[i + 1]?.segment.base.position ?? end, bytesMax)) {
-        for (const { first, record } of records) {
+        for (const { first, count, record } of records) {
           if (first < from) continue
           groups.push(decodeGroup(record))
           bytes += record.length
-          if (bytes >= bytesMax) return groups
+          if (bytes >= bytesMax || first + count - from >= DECODED_ENTRIES_MAX) return groups
         }
       }
     }

@@ -27,8 +27,8 @@ export interface LogMedium {
   tidy (): Promise<void>
   /**
    * Groups in order, beginning with the one that starts at or after position `from`, until they take `bytesMax` bytes
-   * (at least one). They follow one on another, also if a truncation comes in between. Verified: throws a WireError if
-   * damaged.
+   * or reach `DECODED_ENTRIES_MAX` (at least one). They follow one on another, also if a truncation comes in between.
+   * Verified: throws a WireError if damaged.
    */
   read (from: number, bytesMax: number): Promise<Group[]>
 }

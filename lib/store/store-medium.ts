@@ -1,5 +1,5 @@
 import type { Group, LogName } from '../core/model/entry.ts'
-import { lastPosition } from '../core/model/entry.ts'
+import { DECODED_ENTRIES_MAX, lastPosition } from '../core/model/entry.ts'
 import { WireError } from '../wire/bytes.ts'
 import { decodeGroup, encodeGroup } from '../wire/group.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -78,7 +78,7 @@ export class StoreMedium implements LogMedium {
         if (last !== undefined && group.first !== lastPosition(last) + 1) return groups
         groups.push(group)
         bytes += record.length
-        if (bytes >= bytesMax) return groups
+        if (bytes >= bytesMax || lastPosition(group) + 1 - from >= DECODED_ENTRIES_MAX) return groups
       }
     }
     return groups

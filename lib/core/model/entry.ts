@@ -103,3 +103,9 @@ export const emptyLog: LogName = { position: 0, epoch: 0 }
 export function compareNames (a: LogName, b: LogName): number {
   return a.epoch - b.epoch || a.position - b.position
 }
+
+/**
+ * A read of the log or of a chunk ends at this many entries, whatever their bytes. Each takes about 256 bytes of heap
+ * beside those, so this bounds a read of small entries to about 16 MiB.
+ */
+export const DECODED_ENTRIES_MAX = 65_536

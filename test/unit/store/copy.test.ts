@@ -1,3 +1,4 @@
+import { DECODED_ENTRIES_MAX } from '../../../lib/core/model/entry.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
 import type { CopyState, Effect } from '../../../lib/core/model/effects.ts'
@@ -175,4 +176,13 @@ tape('a store without snapshots gives no digest', timeout, async (t) => {
   t.ok(store.snapshots)
   store.snapshots = false
   t.equal(await verificationDigest(store), '')
+})
+
+tape('a chunk of small entries ends before they fill the heap', { timeout: 60_000 }, async (t) => {
+  const store = await recordingStore()
+  store.entries = async function * () {
+    for (let i = 1; i <= 2 * DECODED_ENTRIES_MAX; i++) yield [[Uint8Array.of(i >> 16, i >> 8, i), new Uint8Array(0)]]
+  }
+  const { entries, through } = await readChunk(store, new Uint8Array(0), Infinity)
+  t.deepEqual([entries.length, through], [DECODED_ENTRIES_MAX, entries.at(-1)?.[0]])
 })

@@ -1,3 +1,4 @@
+import { DECODED_ENTRIES_MAX } from '../../../lib/core/model/entry.ts'
 import tape from 'tape'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { Applier } from '../../../lib/store/apply.ts'
@@ -10,7 +11,7 @@ import { recover, startBatch } from '../../../lib/store/recovery.ts'
 import { encodeGroup } from '../../../lib/wire/group.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
 import type { RecordingStore } from './store-setup.ts'
-import { ends, group, groups, identity, logPositions, nodeA, nothingApplied, persist, recordingStore, settled, unexpected } from './store-setup.ts'
+import { ends, group, groups, identity, logPositions, nodeA, nothingApplied, persist, recordingStore, settled, unexpected, write } from './store-setup.ts'
 import { hasDefaultSeeds, seedsOr } from '../../support/seeds.ts'
 
 const timeout = { timeout: 60_000 }
@@ -185,4 +186,17 @@ tape('a log whose files are missing, damaged, or out of reach is refused, and no
   t.equal(await damage(bytes => { bytes[8] = bytes[4104] = 2 }), 'LEVEL_LOG_FORMAT', 'a later version')
   one.files.delete(name)
   t.equal(await code(recover(one.store, logOf(one, random))), 'LEVEL_LOG_CORRUPT', 'no file')
+})
+
+tape('a read of small entries ends before they fill the heap', { timeout: 60_000 }, async (t) => {
+  const half = DECODED_ENTRIES_MAX / 2
+  const random = new Random(1)
+  const disk = { store: await recordingStore(), files: new FaultyFiles(random) }
+  await write(disk.store, { groups: groups(1, 3 * half, half) })
+  for (const inFiles of [false, true]) {
+    const { medium, log } = await start(disk, random, inFiles)
+    t.deepEqual(ends(await medium.read(1, Infinity)), [half, 2 * half], inFiles ? 'in files' : 'in the store')
+    t.deepEqual(ends(await medium.read(half + 1, Infinity)), [2 * half, 3 * half])
+    await log.close()
+  }
 })
