@@ -40,6 +40,8 @@ const KEYS_PER_DELETION = 16
 const BYTES_MAX = 8 * 2 ** 20
 const KEY_BYTES = 128
 const KEYS_MAX = BYTES_MAX / KEY_BYTES
+/** The keys of an index of up to this size may be loaded into others too. */
+const SHARED_BYTES_MAX = BYTES_MAX / RANGES_MAX
 /** A range is forgotten after so many changes without a read, and may be after so many reads of others. */
 const IDLE_MAX = 2 ** 16
 /** `!`, around the name of a sublevel. */
@@ -129,7 +131,10 @@ export class KeyIndex {
     this.#ranges = this.#ranges.filter(({ unread }) => unread < IDLE_MAX)
     // A batch that is under way may have put keys that neither the scan finds nor `note()` has added.
     if (this.#batches > 0) return
-    for (const range of this.#ranges) if (range.index === null && range.deletions >= range.due) void this.#load(range)
+    for (const range of this.#ranges) {
+      if (range.index !== null || range.deletions < range.due) continue
+      if (!this.#ranges.some(other => delaysLoad(other, range))) void this.#load(range)
+    }
   }
 
   #indexed (): Indexed[] {
@@ -210,6 +215,15 @@ interface Indexed {
 
 function covers ({ from, to }: Watched, range: KeyRange): boolean {
   return compareBytes(from, range[0]) <= 0 && compareBytes(range[1], to) <= 0
+}
+
+/**
+ * Whether `range` is not loaded yet, because the other may hold many of its keys. A reader whose bounds move, like the
+ * search for expired keys, would otherwise get the same keys into memory once for each of its ranges.
+ */
+function delaysLoad ({ from, to, index }: Watched, range: Watched): boolean {
+  if (index === null || compareBytes(from, range.to) >= 0 || compareBytes(range.from, to) >= 0) return false
+  return index.deleted !== null || (index.bytes > SHARED_BYTES_MAX && !covers(range, [from, to]))
 }
 
 /** The innermost sublevel that holds the whole range; null if none does. */

@@ -200,3 +200,24 @@ test('a range with too many keys is left to iterators until it has shrunk', { ti
   stored = 0
   t.ok(await write('del', 200, large))
 })
+
+test('a reader whose bounds move gets many keys into memory only once', { timeout }, async (t) => {
+  let scans = 0
+  const index = new KeyIndex(async function * () {
+    scans++
+    yield Array.from({ length: 20 }, (_, i) => new Uint8Array(60_000).fill(100 + i))
+  }, nextTurn)
+  const deleteSome = async (): Promise<number> => {
+    const noted = index.begin()!
+    for (let i = 0; i < 1000; i++) index.note(noted, { type: 'del', key: Uint8Array.of(50, i >> 8, i) })
+    index.end(noted)
+    await nextTurn()
+    return scans
+  }
+  for (let i = 0; i < 10; i++) index.read([Uint8Array.of(i), Uint8Array.of(200 + i)], null)
+  t.deepEqual([await deleteSome(), await deleteSome()], [1, 1])
+  const all = [Uint8Array.of(0), Uint8Array.of(255)] as const
+  index.read(all, null)
+  t.equal(await deleteSome(), 2, 'a range that replaces the others is loaded')
+  t.ok(index.read(all, null))
+})
