@@ -4,7 +4,7 @@ import { CopyCheck } from './copy-check.ts'
 import type { Copying } from './copying.ts'
 import type { Input } from '../model/effects.ts'
 import type { MemberId } from '../model/entry.ts'
-import { lastPosition } from '../model/entry.ts'
+import { DECODED_ENTRIES_MAX, lastPosition } from '../model/entry.ts'
 import type { Health } from '../members/health.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
@@ -449,6 +449,8 @@ export class CatchUp {
       return
     }
     if (tail.bytes > this.#tailBytesMax && applied < committed) return
+    // Small entries fill the heap long before their bytes reach that limit.
+    if (committed - applied > DECODED_ENTRIES_MAX) return
     if (copy === null || this.#fetchNext || committed < copy.high || this.#verifying !== null) {
       this.#ask(source, 'fetch', { type: 'fetch', outline: tail.outline(committed) })
       return

@@ -91,9 +91,9 @@ class FakeHost extends PartHost {
   }
 }
 
-function setUp (change: Partial<FakeHost> = {}, compares = true): { host: FakeHost, catchUp: CatchUp } {
+function setUp (change: Partial<FakeHost> = {}, compares = true, tailBytesMax = 1000): { host: FakeHost, catchUp: CatchUp } {
   const host = Object.assign(new FakeHost(), change)
-  const catchUp = new CatchUp(host, playedBy(host), patience, { tailBytesMax: 1000, observer: false, copiedParts: null, compares }, () => { host.log.push('caught up or not') })
+  const catchUp = new CatchUp(host, playedBy(host), patience, { tailBytesMax, observer: false, copiedParts: null, compares }, () => { host.log.push('caught up or not') })
   catchUp.go()
   return { host, catchUp }
 }
@@ -380,6 +380,18 @@ tape('no more is fetched while much waits to be applied', { timeout }, async (t)
   host.tail.drop(4)
   catchUp.onApplied()
   t.deepEqual(host.take(), ['b: fetch 4, '])
+})
+
+tape('no more is fetched while many small entries wait to be applied', { timeout }, async (t) => {
+  const { host, catchUp } = setUp({}, true, Infinity)
+  host.take()
+  catchUp.onFetched('b', fetched(host, 3, 80_000, group(3, 4, 70_000)))
+  host.sync()
+  t.deepEqual(host.take(), ['cut 3', 'append 4', 'commit 70000'])
+  host.applied = 70_000
+  host.tail.drop(70_000)
+  catchUp.onApplied()
+  t.deepEqual(host.take(), ['b: fetch 70000, '])
 })
 
 tape('a copy that was interrupted goes on where it was, with whatever source', { timeout }, async (t) => {
