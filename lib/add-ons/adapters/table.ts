@@ -3,6 +3,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { checked, number, optional } from '../../base/options.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
+import { OF_ADAPTER } from '../../replicator/transactions/call.ts'
 import type { Handle } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 import { Availability, OUTAGE_READ_MS } from './availability.ts'
@@ -142,7 +143,8 @@ export class AdapterTable {
 
   /** Only for work that has its turn. */
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
-    return this.#replicator.transaction(fn, { timeoutMs: this.timeoutMs })
+    const options = { timeoutMs: this.timeoutMs, [OF_ADAPTER]: true }
+    return this.#replicator.transaction(fn, options)
   }
 
   /** Without this, an observer could miss a write on another node, such as a login or a logout. */

@@ -102,7 +102,7 @@ export class Increments {
   async #send (counter: Counter, batch: Batch): Promise<readonly number[] | null> {
     const { connector, tickets } = this.#session
     const { amounts, deadline } = batch
-    const slot = await tickets.take(deadline)
+    const slot = await tickets.slots.take(deadline)
     try {
       const { sums } = await tickets.write(slot, deadline, (connection, ticket) => {
         const timeoutMs = connector.timeLeft(deadline)
@@ -114,7 +114,7 @@ export class Increments {
       if ((error as ReplicatorError).code === codes.notANumber) return null
       throw error
     } finally {
-      tickets.free(slot)
+      tickets.slots.free(slot)
     }
   }
 

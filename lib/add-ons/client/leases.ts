@@ -12,7 +12,7 @@ import { clientClosedError } from './errors.ts'
 import type { Instant } from './term.ts'
 import { earlier, NEVER, Term } from './term.ts'
 import type { Tickets } from './tickets.ts'
-import { RENEWAL_SLOT } from './tickets.ts'
+import { RENEWAL_SLOT } from './slots.ts'
 
 /** The share of a lease that the client counts on: its clock and that of the log may run at different rates. */
 const OWNED_SHARE = 0.9
@@ -194,10 +194,10 @@ export class ClientLeases {
   /** If no slot gets free, the renewals take turns in their own. */
   async #workInBorrowedSlot (): Promise<void> {
     this.#borrowed++
-    const slot = await this.#tickets.take(this.#env.now() + RETRY_MS).catch(() => null)
+    const slot = await this.#tickets.slots.take(this.#env.now() + RETRY_MS).catch(() => null)
     if (slot !== null) {
       for (let batch; (batch = this.#queue.shift()) !== undefined;) await this.#renew(batch, slot)
-      this.#tickets.free(slot)
+      this.#tickets.slots.free(slot)
     }
     this.#borrowed--
   }

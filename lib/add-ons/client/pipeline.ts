@@ -10,7 +10,7 @@ import type { Connection } from './connection.ts'
 import { refuseLater, withOutcome } from './errors.ts'
 import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
-import { PLAIN_SLOT } from './tickets.ts'
+import { PLAIN_SLOT } from './slots.ts'
 
 const [BATCH_WRITES, BATCH_BYTES] = [1000, 256 * 1024]
 const [QUEUE_MAX, QUEUE_BYTES_MAX] = [optionLimits.queueMax.value, optionLimits.queueBytesMax.value]

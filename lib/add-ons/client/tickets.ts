@@ -1,18 +1,11 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { backoff, Conditions, retry } from '../../base/wait.ts'
+import { backoff, retry } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import type { ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
-import { SLOTS_MAX } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import type { Connector } from './connector.ts'
 import { isInDoubt, withOutcome } from './errors.ts'
-
-/** The slots of plain writes and of renewals, which must not wait for transactions. */
-export const [PLAIN_SLOT, RENEWAL_SLOT] = [0, 1]
-
-/** Why a transaction may be late while all slots are taken. */
-export const SLOTS_TAKEN = `this client runs ${SLOTS_MAX - 2} transactions at a time, and others wait for them. ` +
-  "If a transaction's function writes without its tx, that write waits for its own caller: pass tx to it"
+import { Slots } from './slots.ts'
 
 /** A ticket can be settled for most of a receipt's life, counted from its age. So that age must not be stale. */
 const FRESH_MS = fixedLimits.receiptMs.value / 10
@@ -26,45 +19,16 @@ export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: 
  * ticket, and only a void ticket is followed by another attempt. See `spec/client.md`, "Exactly once".
  */
 export class Tickets {
+  readonly slots: Slots
   readonly #connector: Connector
-  readonly #free: number[] = []
-  readonly #freed: Conditions
-  #slots = 2
-  /** When a caller has last stopped waiting for a slot. */
-  #waitedAt = -Infinity
   #number = 0
   /** The client has heard the age of the log since this time. The wall clock also counts a suspension. */
   #heardSince: { readonly at: number, readonly wall: number }
 
   constructor (connector: Connector) {
     this.#connector = connector
-    this.#freed = new Conditions(connector.env)
+    this.slots = new Slots(connector)
     this.#heardSince = { at: connector.env.now(), wall: connector.env.wall() }
-  }
-
-  /** Whether a caller has had to wait for a slot since this time. */
-  wasFullSince (time: number): boolean { return this.#freed.size > 0 || this.#waitedAt >= time }
-
-  /** Resolves with a slot that nobody else uses until `free()`. Callers get one in the order of their calls. */
-  async take (deadline: number, signal?: () => AbortSignal): Promise<number> {
-    let slot: number | undefined
-    const takes = (): boolean => {
-      slot = this.#free.pop() ?? (this.#slots < SLOTS_MAX ? this.#slots++ : undefined)
-      return slot !== undefined
-    }
-    if (!takes()) {
-      await this.#freed.until(takes, { timeoutMs: this.#connector.timeLeft(deadline), signal: signal?.() })
-        .finally(() => { this.#waitedAt = this.#connector.env.now() })
-    }
-    if (slot !== undefined) return slot
-    const message = `The transaction timed out behind ${SLOTS_MAX - 2} others of this client: run fewer at a time, ` +
-      "and in a transaction's function, write through its tx"
-    throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
-  }
-
-  free (slot: number): void {
-    this.#free.push(slot)
-    this.#freed.check(1)
   }
 
   /** Sends a write until it has committed. `isKeyed`: an attempt that is void may have committed under its key. */

@@ -17,7 +17,13 @@ import { Caller, ClientLane, DEADLINE_SHARE_MAX } from './lanes.ts'
 import type { Pipeline } from './pipeline.ts'
 import { Prefetcher } from './prefetcher.ts'
 import type { Session } from './session.ts'
-import { SLOTS_TAKEN } from './tickets.ts'
+import { SLOTS_TAKEN } from './slots.ts'
+
+/** Where calls wait for other calls: the backlog, and the lane that owns each contended key. */
+interface Queues {
+  readonly backlog: Backlog
+  readonly owners: Map<number, ClientLane>
+}
 
 /**
  * Runs the functions of transactions in this process. Each call begins in a lane of its own, and a lane runs one chain
@@ -30,15 +36,17 @@ export class RemoteTransactions implements ChainHost {
   readonly verdicts: Silence
   readonly begins: Silence
   readonly #pipeline: Pipeline
-  readonly #backlog: Backlog
-  readonly #owners = new Map<number, ClientLane>()
+  /** The adapters' calls never queue behind those of the application, whose functions may be waiting for them. */
+  readonly #queues: Readonly<Record<'application' | 'adapters', Queues>>
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.session = session
     this.verdicts = new Silence(session.env)
     this.begins = new Silence(session.env)
     this.#pipeline = pipeline
-    this.#backlog = new Backlog(session.env, fixedLimits.backlog.value, pipeline)
+    const queues = (): Queues =>
+      ({ backlog: new Backlog(session.env, fixedLimits.backlog.value, pipeline), owners: new Map() })
+    this.#queues = { application: queues(), adapters: queues() }
     // The node does not ask for a run of a call whose key is in the log.
     this.runHost = { db, env: session.env, writeBytesMax: WRITE_BYTES_LIMIT, part: null, hasKey: () => false }
   }
@@ -49,7 +57,7 @@ export class RemoteTransactions implements ChainHost {
     const unlisten = onAbort(closing, () => { call.end(clientClosedError('aborted')) })
     try {
       const earlier = this.#pipeline.settled()
-      const ending = await this.#backlog.run(call, async () => {
+      const ending = await this.#queuesOf(call).backlog.run(call, async () => {
         if (earlier !== null) await call.waitInBacklog(this.#pipeline, earlier)
         return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve)) })
       })
@@ -62,7 +70,7 @@ export class RemoteTransactions implements ChainHost {
   }
 
   start (caller: Caller): void {
-    const lane = new ClientLane(this.#owners)
+    const lane = new ClientLane(this.#queuesOf(caller.call).owners)
     lane.unshift([caller])
     this.serve(lane)
   }
@@ -78,10 +86,12 @@ export class RemoteTransactions implements ChainHost {
       connection.isOpen && connection.views === views && !this.verdicts.covers(call) && !this.begins.covers(call)
   }
 
+  #queuesOf (call: Call): Queues { return this.#queues[call.isOfAdapter ? 'adapters' : 'application'] }
+
   /** A call that waits for a slot may be one that the holders of all slots await. Nothing tells whether it is. */
   #waitingFor (call: Call): string {
     const { connector, tickets } = this.session
-    const lacksSlots = !call.hasConflicted && tickets.wasFullSince(call.calledAt)
+    const lacksSlots = !call.hasConflicted && tickets.slots.wasFullSince(call.calledAt)
     return connector.waitingFor || (lacksSlots ? SLOTS_TAKEN : '')
   }
 
@@ -104,7 +114,7 @@ export class RemoteTransactions implements ChainHost {
     const { call } = first
     let slot: number | undefined
     try {
-      slot = await tickets.take(call.deadline, () => call.signal)
+      slot = await tickets.slots.take(call.deadline, () => call.signal, call.isOfAdapter)
       const connection = connector.open ?? await connector.connected(call.deadline, call.signal)
       // A node of 0.5.0 lacks `beginOnce`.
       if (call.isOnce && connection.admission.revision === 0) throw contendedError()
@@ -114,7 +124,7 @@ export class RemoteTransactions implements ChainHost {
       lane.unshift(callers.slice(1))
       this.serve(lane)
     } finally {
-      if (slot !== undefined) tickets.free(slot)
+      if (slot !== undefined) tickets.slots.free(slot)
     }
   }
 }

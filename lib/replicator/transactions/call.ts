@@ -40,6 +40,9 @@ export const EARLIER_RUNS = Symbol.for('quorum-level.earlier-runs')
 /** An internal option: a client does not trace this transaction, because the calls that it serves are traced. */
 export const UNTRACED = Symbol.for('quorum-level.untraced')
 
+/** An internal option: the transaction is an adapter's own, and its function waits for no code of the application. */
+export const OF_ADAPTER = Symbol.for('quorum-level.of-adapter')
+
 /** A first run throws this to commit nothing, and to queue for the keys that it has read and written. */
 export class TurnRequest extends Error {
   /** How long the next run is expected to take. */
@@ -101,6 +104,8 @@ export class Call implements TimeLimit {
   deadline: number
   /** See `ONCE`. */
   readonly isOnce: boolean
+  /** See `OF_ADAPTER`. */
+  readonly isOfAdapter: boolean
   attempts: number
   /** How long its function took the last time. */
   ranMs = 0
@@ -138,6 +143,7 @@ export class Call implements TimeLimit {
     this.fn = fn
     this.idempotencyKey = idempotencyKeyOf(options)
     this.isOnce = (options as { [ONCE]?: boolean } | null)?.[ONCE] === true
+    this.isOfAdapter = (options as { [OF_ADAPTER]?: boolean } | null)?.[OF_ADAPTER] === true
     this.attempts = (options as { [EARLIER_RUNS]?: number } | null)?.[EARLIER_RUNS] ?? 0
     this.timeoutMs = timeoutMs
     this.calledAt = env.now()
