@@ -17,6 +17,8 @@ export class Availability {
   readonly #failFastAfterMs: number
   readonly #env: Environment
   readonly #readsLocally: boolean
+  /** On an observer, the position at which the log stood still for the whole wait of a read. */
+  #stalledAt: number | null = null
 
   /** Without `failFastAfterMs`, a restart that a write would wait out is no outage. `timeoutMs`: the store's own. */
   constructor (handle: Handle, failFastAfterMs: number | undefined, timeoutMs = 0) {
@@ -68,13 +70,22 @@ export class Availability {
     })
   }
 
-  /** Waits for earlier writes while the node is ready, but leaves a read half of its time. */
+  /**
+   * Waits for earlier writes while the node is ready, but leaves a read half of its time. An observer stays ready when
+   * the cluster cannot commit, so after one wait in which nothing has committed, no read waits until something does.
+   */
   whileReady (earlier: Promise<unknown>): Promise<void> {
+    const handle = this.#handle
     return new Promise(resolve => {
       let timer: Timer | undefined
-      let leftMs = this.#handle.readTimeoutMs / 2
+      let leftMs = handle.readTimeoutMs / 2
+      let before: number | null = null
       const check = (): void => {
-        if (leftMs <= 0 || this.#handle.outage(0) !== null) return resolve()
+        const position = handle.isObserver ? handle.position : null
+        before ??= position
+        if (leftMs <= 0 && position === before) this.#stalledAt = position
+        const isStalled = position !== null && position === this.#stalledAt
+        if (leftMs <= 0 || isStalled || handle.outage(0) !== null) return resolve()
         timer = this.#env.setTimer(check, Math.min(leftMs, OUTAGE_READ_MS))
         leftMs -= OUTAGE_READ_MS
       }
