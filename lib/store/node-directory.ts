@@ -2,6 +2,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { SystemDiskRoom } from './disk-room.ts'
+import { syncHandle } from './file-handles.ts'
 import type { Directory, Files } from './files.ts'
 import { DamageDetector } from './leveldb/damage-detector.ts'
 import { RestoreMarker, RESTORING_SUFFIX } from './restore-marker.ts'
@@ -82,7 +83,7 @@ export class NodeDirectory implements Directory {
   settle (): Promise<void> | null {
     const held = this.#held
     if (process.platform !== 'darwin' || held === null) return null
-    return held.handle.write(new Uint8Array(1), 0, 1, 0).then(() => held.handle.sync())
+    return held.handle.write(new Uint8Array(1), 0, 1, 0).then(() => syncHandle(held.handle))
   }
 
   async release (): Promise<void> {

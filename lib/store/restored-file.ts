@@ -7,6 +7,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { open, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { readTextChunks, syncHandle } from './file-handles.ts'
 import { syncDirectory, untilFree } from './system-files.ts'
 
 /** Follows the path of the node's own subdirectory. Earlier releases leave a file of this name alone. */
@@ -57,7 +58,7 @@ export class RestoredFileWriter {
       const file = await this.#flush()
       const trailer: Trailer = { format: FORMAT, restoredAt, sha256: this.#hash.update(`${restoredAt}`).digest('hex') }
       await file.writeFile(`${JSON.stringify(trailer)}\n`)
-      await file.sync()
+      await syncHandle(file)
       await rename(this.#partial, this.#path)
     }
     await syncDirectory(dirname(this.#path))
@@ -116,8 +117,8 @@ async function * linesOf (path: string): AsyncGenerator<string> {
   try {
     let rest = ''
     // Not `readLines()`, which also ends a line at U+2028. An idempotency key may contain that.
-    for await (const chunk of file.createReadStream({ encoding: 'utf8', autoClose: false, highWaterMark: 2 ** 20 })) {
-      const lines = (rest + (chunk as string)).split('\n')
+    for await (const chunk of readTextChunks(file, 2 ** 20)) {
+      const lines = (rest + chunk).split('\n')
       rest = lines.pop() ?? ''
       yield * lines
     }

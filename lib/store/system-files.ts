@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { isShortage } from '../base/shortage.ts'
+import { syncHandle } from './file-handles.ts'
 import type { Files, WritableFile } from './files.ts'
 
 /**
@@ -70,7 +71,7 @@ class NodeFiles implements Files {
       }
       const fills = await Promise.allSettled(Array.from({ length: ZEROS_WRITES }, fill))
       for (const result of fills) if (result.status === 'rejected') throw result.reason
-      await handle.sync()
+      await syncHandle(handle)
     } catch (error) {
       // Where it was too much for the disk, it had better not stay there.
       await this.remove(name).catch(() => {})
@@ -219,7 +220,7 @@ export async function makeDirectory (directory: string): Promise<void> {
 
 /**
  * Writes a file and syncs its content, but not its name. Deno ignores the option `flush` of `writeFile()`, so this
- * calls `sync()` itself.
+ * syncs the handle itself.
  */
 export async function writeSynced (
   file: string, chunks: Iterable<string | Uint8Array> | AsyncIterable<Uint8Array>
@@ -227,7 +228,7 @@ export async function writeSynced (
   const handle = await untilFree(() => fs.promises.open(file, 'w'))
   try {
     for await (const chunk of chunks) await handle.writeFile(chunk)
-    await handle.sync()
+    await syncHandle(handle)
   } catch (error) {
     throw named(error, file)
   } finally {
@@ -242,7 +243,7 @@ export async function syncDirectory (directory: string, change?: () => Promise<v
   try {
     await change?.()
     // Some network and FUSE file systems have no fsync for directories. Any other error may mean a loss.
-    await unless(['EINVAL', 'ENOTSUP'], handle.sync())
+    await unless(['EINVAL', 'ENOTSUP'], syncHandle(handle))
   } catch (error) {
     throw named(error, directory)
   } finally {

@@ -3,6 +3,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import createDebug from 'debug'
+import { readTextChunks } from '../../store/file-handles.ts'
 
 const debug = createDebug('quorum-level:archive')
 
@@ -49,6 +50,8 @@ export class SpillingMap {
       const partition = new SpillingMap(this.#directory, this.#bytesMax, this.#depth + 1)
       try {
         await partition.#load(file)
+        // This frees the file's space on the disk before the next partition needs its own.
+        await file.close()
         await partition.drain((key, value) => { if (!this.#changes.has(key)) visit(key, value) })
       } finally {
         await partition.close()
@@ -64,8 +67,8 @@ export class SpillingMap {
   /** Splits the lines itself, because `readLines()` costs a promise for each. It ignores a torn last line. */
   async #load (file: FileHandle): Promise<void> {
     let rest = ''
-    for await (const chunk of file.createReadStream({ start: 0, encoding: 'utf8' })) {
-      const lines = (rest + (chunk as string)).split('\n')
+    for await (const chunk of readTextChunks(file)) {
+      const lines = (rest + chunk).split('\n')
       rest = lines.pop() as string
       for (const line of lines) {
         const tab = line.indexOf('\t')

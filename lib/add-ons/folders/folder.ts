@@ -3,6 +3,7 @@ import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { syncHandle } from '../../store/file-handles.ts'
 import { untilFree } from '../../store/system-files.ts'
 import { fileSlots } from './file-slots.ts'
 import { pathOf } from './location.ts'
@@ -116,7 +117,7 @@ export class DirectoryFolder implements Folder {
       const file = await open(unfinished, 'w')
       try {
         await file.writeFile(bytes)
-        await file.sync()
+        await syncHandle(file)
       } finally {
         await file.close()
       }
@@ -179,7 +180,7 @@ async function syncDirectory (path: string): Promise<void> {
   if (process.platform === 'win32') return
   const directory = await open(path, constants.O_RDONLY)
   try {
-    await directory.sync().catch((error: NodeJS.ErrnoException) => {
+    await syncHandle(directory).catch((error: NodeJS.ErrnoException) => {
       // Some network file systems have no fsync for directories.
       if (!['EINVAL', 'ENOTSUP', 'EPERM'].includes(error.code ?? '')) throw error
     })

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { AbstractLevel } from 'abstract-level'
 import { compareBytes } from '../../wire/bytes.ts'
 import { Digest } from '../digest.ts'
+import { syncHandle } from '../file-handles.ts'
 import type { ByteRange } from '../keys.ts'
 import { HIDDEN, HIDDEN_END, RESERVED } from '../keys.ts'
 import { appliedKey, copyKey, decodeApplied, encodeCopy, goingStart, partKey, repairKey, soonRange } from '../layout.ts'
@@ -67,7 +68,7 @@ export class StagedImage {
       await file.appendFile(bytes)
       if (!isLast) return
       const { size } = this.#layout.tables[index] as ImageTable
-      const [isChecked] = await Promise.all([checkTable(file, size, () => {}), file.sync()])
+      const [isChecked] = await Promise.all([checkTable(file, size, () => {}), syncHandle(file)])
       if (!isChecked) throw new Error('a table has an unknown compression')
     } finally {
       await file.close()

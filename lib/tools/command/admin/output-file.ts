@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { open, realpath, rename, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { syncHandle } from '../../../store/file-handles.ts'
 import { syncDirectory, unless } from '../../../store/system-files.ts'
 import { size } from '../../../add-ons/monitor/format.ts'
 import { UsageError } from '../command.ts'
@@ -32,7 +33,7 @@ export async function intoFile<Result> (
     let result: Result
     try {
       result = await exportTo(async data => { await file.writeFile(data) })
-      await file.sync()
+      await syncHandle(file)
     } catch (error) {
       (error as Error).message = `${path} was not written: ${(error as Error).message}`
       throw error
