@@ -33,7 +33,7 @@ export class TransactedKeys {
 
   /** Rejects with LEVEL_CONDITION_FAILED for the first condition that does not hold. */
   async check (view: TransactionView, conditions: ReadonlyArray<readonly [Uint8Array, Condition]>): Promise<void> {
-    view.isWrite ||= conditions.length > 0
+    for (const [, { matches }] of conditions) view[matches === null ? 'isEnsuring' : 'isWrite'] = true
     const written = conditions.map(([key]) => isReserved(key) ? null : view.written(key))
     const stored = await this.#read(view, conditions.filter((_, i) => written[i] === undefined).map(([key]) => key))
     let at = 0

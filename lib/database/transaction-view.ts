@@ -43,6 +43,11 @@ export class TransactionView {
   readonly bytesMax: number
   /** The run has called a write that depends on what it reads, and so may have written nothing. */
   isWrite = false
+  /**
+   * Like `isWrite`, for the calls with which a program ensures at its start that something exists: `schedule()` and
+   * `ifAbsent`. An observer that starts offline answers from its own data that these have nothing to do.
+   */
+  isEnsuring = false
   readonly #part: Part | null
   /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
   #told: Map<string, Ttl> | null = null

@@ -81,7 +81,7 @@ export class Node {
   readonly #notes: NoteWriter
   readonly #effects: Effects
   readonly #steps: Steps
-  /** Those who wait until nothing is left to do. */
+  /** Those who wait until nothing is left to do, or for the first attempts to connect. */
   readonly #settling: Conditions
   readonly #ticker: Ticker
   readonly #readiness: Readiness
@@ -142,6 +142,10 @@ export class Node {
       this.standing,
       {
         ...events,
+        onError: error => {
+          this.#settling.check()
+          events.onError(error)
+        },
         onRefused: code => {
           if (code === codes.staleIdentity) this.onStale()
         },
@@ -295,6 +299,15 @@ export class Node {
     const isDone = (): boolean =>
       this.stopped || (isMember() ? core.autopilot?.awaitsLeaving !== true : this.changes.isOut)
     await this.#settling.until(isDone, { timeoutMs: this.#settings.drainTimeoutMs })
+  }
+
+  /**
+   * Resolves with false once this node has had a connection, or has stopped. Resolves with true if an attempt at each
+   * address has failed before that, or the time is over.
+   */
+  async startsOffline (timeoutMs: number): Promise<boolean> {
+    await this.#settling.until(() => this.stopped || this.#links.hasReachedPeer !== null, { timeoutMs })
+    return !this.stopped && this.#links.hasReachedPeer !== true
   }
 
   /** This node cannot go on. */

@@ -172,7 +172,7 @@ export class Queue<Payload = any, Input = Payload> {
       const definition = { cron, timeZone, coalesce, payload: text === undefined ? undefined : JSON.parse(text) }
       const limits = { ...replace && { replace }, ...catchUpMs !== Infinity && { catchUpMs } }
       return putSchedule(this.#storage, tx, name, { ...definition, ...limits })
-    })
+    }, true)
   }
 
   /** Deletes a schedule, and resolves with whether it existed. The jobs that it has added stay. */
@@ -341,16 +341,17 @@ export class Queue<Payload = any, Input = Payload> {
     tx: Transaction | undefined,
     name: string,
     encoding: Encoded,
-    fn: (tx: Transaction, text: string | undefined, turn?: Turn) => Promise<Result>
+    fn: (tx: Transaction, text: string | undefined, turn?: Turn) => Promise<Result>,
+    isEnsuring = false
   ): Promise<Result> {
     if (tx === undefined) {
       const text = encoding instanceof Promise ? await encoding : encoding
       return await this.#storage.transaction(tx => {
-        declareWrite(tx)
+        declareWrite(tx, isEnsuring)
         return fn(tx, text)
       })
     }
-    declareWrite(tx)
+    declareWrite(tx, isEnsuring)
     // The call gets the error when it has its turn.
     if (encoding instanceof Promise) encoding.catch(() => {})
     return await orderByQueue.get(tx, this.name).write(name, async turn => fn(tx, await turn.suspend(encoding), turn))

@@ -49,6 +49,8 @@ export class Addresses {
   /** By address, as long as a source names it. */
   readonly #results = new Map<string, Result>()
   #failures = 0
+  #hasConnected = false
+  #awaitsDns: boolean
   /** What the network dials; null before start() and after stop(). */
   #dialled: readonly Address[] | null = null
   /** What is stored, as text. */
@@ -72,11 +74,13 @@ export class Addresses {
     this.#events = events
     this.#isObserver = role === 'observer'
     this.#requiresDns = autopilot != null && discovery.length > 0
+    this.#awaitsDns = discovery.length > 0
     // No node need dial an observer.
     this.#own = this.#isObserver ? null : address
     this.#discovery = new Discovery(env, resolver, discovery, {
       onFound: addresses => {
         this.#dns = addresses
+        this.#awaitsDns = false
         this.update()
         if (this.#requiresDns) this.#tellPeers()
       },
@@ -121,6 +125,12 @@ export class Addresses {
       return error === '' ? hostAndPort(address) : `${hostAndPort(address)} (${error})`
     })
     return [...missing, ...this.#discovery.missing]
+  }
+
+  /** Whether there has been a connection since the start; null while an address or a name has yet to be tried. */
+  get hasReachedPeer (): boolean | null {
+    if (this.#hasConnected) return true
+    return !this.#awaitsDns && this.#dialled?.every(address => this.#resultOf(address).error !== '') ? false : null
   }
 
   /** A member does not wait for nodes that have left. `id` is null if nobody has answered at an address. */
@@ -171,6 +181,7 @@ export class Addresses {
   /** There is a connection. Of the peer's places, only those remain that it confirms. */
   onConnected (link: Link): void {
     const { session, session: { peer } } = link
+    this.#hasConnected = true
     this.#remembered = this.#remembered.filter(({ address, id }) => (id ?? this.#resultOf(address).id) !== peer.id)
     for (const address of this.#dialled ?? []) if (isAt(session, address)) this.#remember(address, peer.id)
     for (const address of this.#answeredAt(peer.id)) this.#note(address, { failedAt: 0, error: '' })

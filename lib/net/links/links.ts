@@ -122,6 +122,8 @@ export class Links implements NetworkHandler {
     return name !== '' && at !== '' ? `${name} (${at})` : name || at || id
   }
 
+  get hasReachedPeer (): boolean | null { return this.#addresses.hasReachedPeer }
+
   /** The addresses and names without a connected peer, each with its last error. */
   get missing (): string[] { return this.#addresses.missing }
 

@@ -67,7 +67,8 @@ function toEntries (
 
 /** Whether the run is a write that may have missed what was acknowledged before its call. */
 function isStaleWrite ({ isObserver }: TransactionsHost, { view, call }: TransactionRun): boolean {
-  return isObserver === true && view.isWrite && call.idempotencyKey === '' && !call.hasLoggedConflict
+  const isWrite = view.isWrite || view.isEnsuring
+  return isObserver === true && isWrite && call.idempotencyKey === '' && !call.hasLoggedConflict
 }
 
 function isNear (leftMs: number, otherMs: number): boolean {

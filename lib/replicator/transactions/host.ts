@@ -115,6 +115,7 @@ export function transactionsOf (
       return core !== null && (core.digestOf(key) !== undefined ||
         core.unapplied.some(({ entries }) => entries.some(entry => entry.kind === 'write' && entry.key === key)))
     },
+    startsOffline: timeoutMs => nodeOf().startsOffline(timeoutMs),
     waitingFor: () => nodeOf().waitingFor,
     healthCheck () {
       const epoch = epochOf()

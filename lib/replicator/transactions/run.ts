@@ -47,6 +47,8 @@ export interface TransactionsHost {
    */
   sync (isKeyed: boolean): Promise<void> | null
   moment (): Moment
+  /** Only an observer needs this: see `Node.startsOffline()`. */
+  startsOffline? (timeoutMs: number): Promise<boolean>
   /** The log has a write with this key already. */
   hasKey (idempotencyKey: string): boolean
   /** What keeps this node from being ready, for people; empty if nothing does. */

@@ -100,8 +100,8 @@ export class Transaction<KDefault = any, VDefault = any> {
   }
 
   /** @internal See `TransactionView.isWrite`. A user's proxy of a transaction has no view. */
-  static declareWrite (tx: Transaction): void {
-    if (#view in tx) tx.#view.isWrite = true
+  static declareWrite (tx: Transaction, isEnsuring = false): void {
+    if (#view in tx) tx.#view[isEnsuring ? 'isEnsuring' : 'isWrite'] = true
   }
 
   /** Makes this run reject, as a wrong write does. */

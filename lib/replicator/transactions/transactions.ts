@@ -68,6 +68,7 @@ export class Transactions implements LaneHost {
     const run = call.context(() => new TransactionRun(call, this.host, moment, moment.overlay))
     try {
       await run.done
+      if (this.host.isObserver === true && run.view.isEnsuring && !run.writes) await this.#allowOfflineStart(run)
       if (isFirst && this.#mustQueue(run)) {
         call.onConflict(this.host.healthCheck())
         return run.discard() ?? run
@@ -79,6 +80,18 @@ export class Transactions implements LaneHost {
     } finally {
       const releasing = moment.release()
       if (releasing !== null) await releasing
+    }
+  }
+
+  /** Lets the run stand without the cluster, if the observer has reached no peer within half of the call's time. */
+  async #allowOfflineStart ({ call, view }: TransactionRun): Promise<void> {
+    const { host } = this
+    const isOffline = host.startsOffline?.(Math.min(host.timeoutMs, (call.deadline - host.env.now()) / 2))
+    try {
+      if (isOffline !== undefined && await call.within(isOffline)) view.isEnsuring = false
+    } catch (error) {
+      view.settle({ error })
+      throw error
     }
   }
 

@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { KeyvStore } from '../../../lib/add-ons/adapters/keyv.ts'
 import * as queues from '../../../lib/add-ons/queue/index.ts'
 import { table } from '../../../lib/add-ons/table/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
@@ -16,9 +17,10 @@ export const TREE = 'tree'
 /** The first release with tables and queues. */
 const OLDEST = '0.6.0'
 
-const current = { ...queues, table, SimCluster, ClientSockets }
+const current = { ...queues, table, KeyvStore, SimCluster, ClientSockets }
 const files = [
-  'lib/add-ons/queue/index.ts', 'lib/add-ons/table/index.ts', 'lib/tools/sim/index.ts', 'test/sim/harness/client-sockets.ts'
+  'lib/add-ons/queue/index.ts', 'lib/add-ons/table/index.ts', 'lib/tools/sim/index.ts', 'test/sim/harness/client-sockets.ts',
+  'lib/add-ons/adapters/keyv.ts'
 ]
 
 export interface Version {

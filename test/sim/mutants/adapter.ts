@@ -4,6 +4,20 @@ const test = 'test/unit/add-ons/adapters/order.test.ts'
 
 export const adapterMutants: readonly Mutant[] = [
   {
+    name: 'adapters: the application may hold all slots of a client',
+    file: 'lib/add-ons/client/slots.ts',
+    find: 'SHARED_SLOTS - 1',
+    replace: 'SHARED_SLOTS',
+    test: 'test/sim/adapter-slots.test.ts'
+  },
+  {
+    name: 'adapters: after an outage, the reads of an observer never follow its writes again',
+    file: 'lib/add-ons/adapters/availability.ts',
+    find: 'position === this.#stalledAt',
+    replace: 'this.#stalledAt !== null',
+    test: 'test/sim/observer-outages.test.ts'
+  },
+  {
     name: "a store's call does not wait for an earlier call on all keys",
     file: 'lib/add-ons/adapters/key-order.ts',
     find: 'if (overlaps(scope, prefix)) turns.push(turn)',

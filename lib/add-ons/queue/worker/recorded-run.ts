@@ -83,7 +83,7 @@ export class RecordedRun {
   get isRecorded (): boolean { return this.#observed !== null }
 
   /** It has called a write that depends on what it has read. */
-  get isWrite (): boolean { return this.#view.isWrite }
+  get isWrite (): boolean { return this.#view.isWrite || this.#view.isEnsuring }
 
   /** What it adds to the reads and writes of a transaction. */
   get bytes (): number { return this.#view.bytes + this.#observedBytes }
