@@ -20,9 +20,15 @@ const rarePlans: Record<string, SlowMemberPlan> = {
   'a node joins with a slow disk': { ...plain, who: 'joiner', trouble: slowDisk, burst: values(100, 500) },
   'a node joins on a busy link': { ...plain, who: 'joiner', trouble: thinLink, burst: values(1e4, 90) },
   'a node joins from too far away for a lease': { ...plain, who: 'joiner', trouble: { ...thinLink, extraMs: 900 }, burst: values(100, 500) },
-  'a starved coordinator cannot finish its proposal': {
+  'the process of a distant coordinator is starved': {
     ...plain, roundTripMs: 150, who: 'coordinator', trouble: { of: 'process', pauseMs: 700, runMs: 30 }, burst: values(1e5, 500)
   }
+}
+
+for (const [name, plan] of Object.entries(rarePlans)) {
+  tape(`writes go on when ${name}`, { timeout }, async (t) => {
+    t.same((await new SlowMemberRun(plan).play()).slice(0, 3), [])
+  })
 }
 
 tape('one slow member fails no write on the others, and is live again when it has healed', { timeout }, async (t) => {
@@ -33,9 +39,3 @@ tape('one slow member fails no write on the others, and is live again when it ha
     t.same((await run.play()).slice(0, 3), [], JSON.stringify(plan))
   }
 })
-
-for (const [name, plan] of Object.entries(rarePlans)) {
-  tape(`writes go on when ${name}`, { timeout }, async (t) => {
-    t.same((await new SlowMemberRun(plan).play()).slice(0, 3), [])
-  })
-}

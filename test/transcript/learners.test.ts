@@ -294,6 +294,14 @@ tape('the lease of a coordinator that steps down is waited out', { timeout }, as
   t.notOk(coreOf(cluster, 'a').isCurrent)
 })
 
+tape('another member finishes for a coordinator that has stepped down', { timeout }, async (t) => {
+  const cluster = steppingDown()
+  for (const line of ['b>a', 'c>a']) cluster.frozen.add(line)
+  const { length } = cluster.transcript
+  passUntil(cluster, () => liveOf(cluster, 'b') === 'bc')
+  t.same(cluster.transcript.slice(length).filter(line => line.startsWith('b>c propose')), ['b>c propose(3)'], 'in one attempt')
+})
+
 tape('any member may crash and return at any step of a coordinator that steps down', { timeout }, async (t) => {
   const { length } = stepsOf(steppingDown())
   const problems: string[] = []
@@ -330,4 +338,21 @@ tape('writes go on while a learner stores its promise', { timeout }, async (t) =
   cluster.node('c').stalled = false
   cluster.run()
   t.equal(liveOf(cluster), 'abc')
+})
+
+tape('a failover does not wait for the disk of a member that is catching up', { timeout }, async (t) => {
+  for (const victim of 'ab') {
+    const cluster = started('abcde')
+    cluster.stop('e')
+    passUntil(cluster, () => liveOf(cluster) === 'abcd')
+    cluster.end('e')
+    cluster.start('e')
+    cluster.node('e').stalled = true
+    for (const name of 'abcd') cluster.connect(name, 'e')
+    cluster.pass(700)
+    cutOff(cluster, victim)
+    const write = cluster.write('c', 'x', 'new')
+    cluster.pass(2000)
+    t.equal(write.settlement?.outcome, 'committed', `without ${victim}`)
+  }
 })

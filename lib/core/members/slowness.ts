@@ -199,6 +199,9 @@ export class Slowness {
 
   isDemotable (id: MemberId): boolean { return this.#reportOf(id)?.isDemotable === true }
 
+  /** It reports pauses, or a slow disk. */
+  hasSymptom (id: MemberId): boolean { return symptomOf(this.#reportOf(id) ?? ordinaryPace) !== null }
+
   isLearner (id: MemberId): boolean { return this.#reportOf(id)?.isLearner === true }
 
   /**

@@ -246,11 +246,16 @@ export class Initiative {
     // A member that is not to be live can still promise; ask it only where its promise is needed. That includes a
     // coordinator that demotes itself: while it waited for its own disk, another member would propose, and keep it.
     const others = reachable.filter(id => !without.includes(id) && !barred.includes(id))
-    const asked = knownView.leaseFree || !this.#isQuorum(knownView, others) ? reachable : others
+    const { liveNeeded } = this.#demotion
+    // Writes wait for an exclusion, so it does without the promises of nodes that would not be live, or are slow.
+    const staying = others.filter(id => isLive(knownView, id) || id === self ||
+      (this.#peers.status(id)?.caughtUp === true && !this.#health.slowness.hasSymptom(id)))
+    const isExclusion = without.length > 0 && change === null && !this.#asksAll
+    const wanted = isExclusion && staying.length >= liveNeeded && this.#isQuorum(knownView, staying) ? staying : others
+    const asked = knownView.leaseFree || !this.#isQuorum(knownView, wanted) ? reachable : wanted
     const added = change?.add.map(({ id }) => id) ?? []
     const members = (this.#proposer.accepted ?? knownView).members.filter(id => change?.remove.includes(id) !== true)
     const promisers = [...new Set([...asked, ...added])].sort()
-    const { liveNeeded } = this.#demotion
     const isCommitting = this.#role.leads && without.length === 0 && knownView.live.length >= liveNeeded
     this.#proposer.propose({
       without: without.filter(id => members.includes(id)),

@@ -38,13 +38,20 @@ export const learnerMutants: readonly Mutant[] = [
     file: 'lib/core/views/acceptor.ts',
     find: 'without.includes(from)',
     replace: 'false',
-    test: progress
+    test: moments
   },
   {
     name: 'slow member: writes wait for the promise of a learner',
     file: initiative,
     find: 'askedFirst: isCommitting ?',
     replace: 'askedFirst: false ?',
+    test: moments
+  },
+  {
+    name: 'slow member: a failover waits for one that returns',
+    file: initiative,
+    find: '? staying : others',
+    replace: '? others : others',
     test: moments
   },
   {
