@@ -21,3 +21,17 @@ test('no file write relies on the option flush, which Deno ignores', { timeout }
   t.ok(calls > 0, 'there are writes')
   t.deepEqual(found, [], 'use writeSynced() of lib/store/system-files.ts')
 })
+
+test("no file handle is used in a way that fails under Yarn's Plug'n'Play", { timeout }, async t => {
+  const methods = /^(sync|datasync|readv|utimes|readLines|readableWebStream|createReadStream|createWriteStream)$/
+  const found: string[] = []
+  for (const path of [...listFiles('lib'), ...listFiles('bin')].filter(path => path.endsWith('.ts'))) {
+    // This has no types, so in a file that uses `node:fs`, it takes any object but that module for a handle.
+    if (!readFileSync(path, 'utf8').includes("'node:fs")) continue
+    walk(readSource(path).tree, node => {
+      if (!ts.isPropertyAccessExpression(node) || !methods.test(node.name.text)) return
+      if (!/^fs(\.promises)?$/.test(node.expression.getText())) found.push(`${path}: ${node.getText()}`)
+    })
+  }
+  t.deepEqual(found, ['lib/store/file-handles.ts: handle.sync'], 'use the functions of lib/store/file-handles.ts')
+})
