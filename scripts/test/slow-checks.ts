@@ -8,7 +8,7 @@ import { releases, releasesSince } from '../../test/support/releases.ts'
 import { engineRuns, sourceOf } from './engines.ts'
 
 export interface SlowCheck {
-  /** Its name in `TEST_LEAVE_OUT`: a release, its pairs, or a test file as `nameOf()` gives it. */
+  /** Its name in `TEST_LEAVE_OUT`: a release, its pairs, a step of `.ci/run`, or a test file as `nameOf()` gives it. */
   readonly name: string
   /** The files and folders of its tests and of its subject. */
   readonly paths: readonly string[]
@@ -119,7 +119,8 @@ export const slowFiles: readonly string[] = Object.keys(subjects).map(testFile)
 export const slowChecks: readonly SlowCheck[] = [
   ...releases.slice(0, -1).map(({ name }) => ({ name, paths: [...mixedClusterTests, 'lib/wire', 'lib/core/model'] })),
   ...releasesSince('0.5.0').slice(0, -1).map(release => ({ name: pairsCheckOf(release), paths: [...pairTests, ...pairSubject] })),
-  ...Object.entries(subjects).map(([name, paths]) => ({ name, paths: [sourceOf(testFile(name)), ...paths] }))
+  ...Object.entries(subjects).map(([name, paths]) => ({ name, paths: [sourceOf(testFile(name)), ...paths] })),
+  { name: 'managers', paths: ['scripts/check-package-managers.ts', 'package.json', 'lib/store', 'lib/add-ons/folders', 'lib/add-ons/archive'] }
 ]
 
 function testFile (name: string): string {

@@ -92,6 +92,8 @@ if (process.platform === 'linux') {
     t.equal(status, 0)
     t.match(calls, /^node-20: .*scripts\/test\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
     t.match(calls, /^node-24: .*eslint/m)
+    t.match(calls, /check-package-managers/)
+    t.doesNotMatch(runScript([], 'echo managers').calls, /check-package-managers/)
     t.match(calls, /model -- --ci \[[^]*mutants -- --ci \[/)
     t.doesNotMatch(calls, /kubernetes\.js|wine|windows|silent power|--git|inherited/)
     t.match(stdout, /\n {2}tests +\d+ s\n[^]*\nTotal: .*\nLeft out .*: 0\.1\.0 cluster\/kubernetes\n\d+ passed, 0 failed\n$/)
