@@ -8,8 +8,9 @@ export async function loadClassicLevel (): Promise<typeof ClassicLevel> {
   return loaded.ClassicLevel
 }
 
-function explain ({ code, message }: NodeJS.ErrnoException): string {
-  if (code === 'ERR_MODULE_NOT_FOUND') return 'This needs classic-level: npm install classic-level'
+function explain ({ code, pnpCode, message }: NodeJS.ErrnoException & { pnpCode?: string }): string {
+  const isMissing = code === 'ERR_MODULE_NOT_FOUND' || pnpCode === 'MISSING_PEER_DEPENDENCY'
+  if (isMissing) return 'This needs classic-level: npm install classic-level'
   const [reason] = message.split(/\r?\n/)
   // The second is the error of node-gyp-build, which has no code.
   if (code === 'ERR_DLOPEN_FAILED' || message.startsWith('No native build was found')) {
