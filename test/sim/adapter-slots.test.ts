@@ -62,3 +62,13 @@ tape('a burst of the adapters does not starve the application, nor the other way
     await cluster.until(burst)
   }
 })
+
+tape('on a node, a call of an adapter does not wait in the backlog of its callers', { timeout }, async (t) => {
+  const { cluster } = await readyCluster({ seed: 1, names: ['a'], replicator: { writeTimeoutMs: 300 } })
+  const { replicator } = cluster.machine('a')
+  const cache = new KeyvStore(replicator)
+  const orders = times(3000, i => errorCode(replicator.transaction(async tx => {
+    if (!await tx.has(`order ${i}`)) await cache.get('vat')
+  })))
+  t.same([...new Set(await cluster.until(Promise.all([...orders, errorCode(cache.delete('vat'))])))], ['resolved'])
+})

@@ -49,8 +49,12 @@ tape('at an offline start, only an unchanged schedule and a present key are answ
     schedule(observer, '0 4 * * *'),
     seed(observer, 'other'),
     replicator.put('theme', 'dark', { ifValue: 'blue' }),
-    queue(replicator, 'q').unschedule('absent')
-  ), [LATE, LATE, LATE, LATE])
+    queue(replicator, 'q').unschedule('absent'),
+    replicator.transaction(async tx => {
+      await tx.put('order', '', { ifAbsent: true })
+      if (!await tx.has('stock')) throw new Error('sold out')
+    })
+  ), [LATE, LATE, LATE, LATE, LATE])
 })
 
 tape('dials that hang take at most half of the time of such a call, and a signal or a close ends it', { timeout }, async (t) => {
@@ -116,3 +120,33 @@ for (const outage of ['no majority', 'a silent line']) {
     t.same(await cluster.until(Promise.all([cache.delete('price'), cache.get('price')])), [true, undefined])
   })
 }
+
+tape('a read that has waited in vain leaves the order of other keys alone', { timeout }, async (t) => {
+  const { cluster, members, observer } = await start()
+  const cache = new KeyvStore(observer.replicator)
+  await cluster.until(cache.set('b', '{"value":1}'))
+  for (const member of members) if (!member.replicator.stats().isCoordinator) member.kill()
+  void errorCode(cache.set('a', '{"value":1}'))
+  await cluster.until(cache.get('a'))
+  const calls = Promise.all([cache.delete('b'), cache.get('b')])
+  t.same(await cluster.start().until(calls), [true, undefined])
+})
+
+tape('a slow DNS answer is no offline start', { timeout }, async (t) => {
+  const { cluster, members, observer, codesOf } = await start()
+  observer.kill()
+  await cluster.until(members[0]!.db.del('theme'))
+  // The members move, so the addresses that the observer remembers fail at once.
+  const addresses = members.map(({ name }) => `new-${name}`)
+  for (const [i, member] of members.entries()) {
+    member.kill()
+    Object.assign(member, { address: addresses[i], peers: addresses })
+    member.start()
+  }
+  await cluster.run(() => false, 3000)
+  cluster.dns.records.set('members', addresses)
+  cluster.dns.delayMs = 2500
+  Object.assign(observer, { peers: [], discovery: [{ dns: 'members', port: 1 }] })
+  observer.start()
+  t.same(await codesOf(seed(observer)), ['resolved'])
+})

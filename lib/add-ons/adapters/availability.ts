@@ -8,6 +8,9 @@ export const FAIL_FAST_AFTER_MS = 2000
 /** In an outage, a read waits this long at most for a write of its key that cannot be decided. */
 export const OUTAGE_READ_MS = 1000
 
+/** Beyond this many keys with a write that cannot commit, the reads of each may wait again. */
+const STALLED_KEYS_MAX = 10_000
+
 /**
  * Keeps the requests of an application from waiting for a cluster that is known to be away. Only an outage that has
  * lasted `failFastAfterMs` counts here.
@@ -17,8 +20,8 @@ export class Availability {
   readonly #failFastAfterMs: number
   readonly #env: Environment
   readonly #readsLocally: boolean
-  /** On an observer, the position at which the log stood still for the whole wait of a read. */
-  #stalledAt: number | null = null
+  /** On an observer, the keys whose reads have waited in vain while the log stood still at this position. */
+  #stalled = { position: -1, keys: new Set<string>() }
 
   /** Without `failFastAfterMs`, a restart that a write would wait out is no outage. `timeoutMs`: the store's own. */
   constructor (handle: Handle, failFastAfterMs: number | undefined, timeoutMs = 0) {
@@ -72,9 +75,9 @@ export class Availability {
 
   /**
    * Waits for earlier writes while the node is ready, but leaves a read half of its time. An observer stays ready when
-   * the cluster cannot commit, so after one wait in which nothing has committed, no read waits until something does.
+   * the cluster cannot commit, so it waits for the writes of these `keys` only once until something has committed.
    */
-  whileReady (earlier: Promise<unknown>): Promise<void> {
+  whileReady (earlier: Promise<unknown>, keys: readonly string[]): Promise<void> {
     const handle = this.#handle
     return new Promise(resolve => {
       let timer: Timer | undefined
@@ -83,8 +86,8 @@ export class Availability {
       const check = (): void => {
         const position = handle.isObserver ? handle.position : null
         before ??= position
-        if (leftMs <= 0 && position === before) this.#stalledAt = position
-        const isStalled = position !== null && position === this.#stalledAt
+        if (leftMs <= 0 && position !== null && position === before) this.#onStalled(position, keys)
+        const isStalled = position === this.#stalled.position && keys.every(key => this.#stalled.keys.has(key))
         if (leftMs <= 0 || isStalled || handle.outage(0) !== null) return resolve()
         timer = this.#env.setTimer(check, Math.min(leftMs, OUTAGE_READ_MS))
         leftMs -= OUTAGE_READ_MS
@@ -95,6 +98,13 @@ export class Availability {
         resolve()
       })
     })
+  }
+
+  #onStalled (position: number, keys: readonly string[]): void {
+    if (position !== this.#stalled.position || this.#stalled.keys.size > STALLED_KEYS_MAX) {
+      this.#stalled = { position, keys: new Set() }
+    }
+    for (const key of keys) this.#stalled.keys.add(key)
   }
 
   #outage (): Outage | null { return this.#handle.outage(this.#failFastAfterMs) }

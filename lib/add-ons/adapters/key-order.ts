@@ -47,6 +47,12 @@ export class KeyOrder {
     return earlier.length === 0 ? null : Promise.all(earlier.map(({ done }) => done))
   }
 
+  /** The keys and prefixes whose turns `after()` waits for. */
+  busyIn (scope: Scope): string[] {
+    const keys = 'prefix' in scope ? this.#keysWith(scope.prefix) : scope.filter(key => this.#lastOfKey.has(key))
+    return [...keys, ...[...this.#lastOfPrefix.keys()].filter(prefix => overlaps(scope, prefix))]
+  }
+
   /** Calls `work` in its turn, which may be at once. `work` resolves with whether it succeeded, and never rejects. */
   add (scope: Scope, kind: TurnKind, work: () => Promise<boolean>, batch?: Batch): Turn {
     const addedAt = this.#env.now()

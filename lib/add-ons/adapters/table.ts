@@ -129,7 +129,7 @@ export class AdapterTable {
     if (earlier === null) return work()
     // Local reads may be stale so that they work offline, and a write that cannot commit must not fail them.
     const isLocal = this.handle.isObserver ? !isFresh : this.handle.readsLocally
-    const turn = isLocal ? this.availability.whileReady(earlier) : earlier
+    const turn = isLocal ? this.availability.whileReady(earlier, order.busyIn(scope)) : earlier
     const call = this.#call<Result>(scope, false, this.handle.readTimeoutMs)
     call.waitBehind(order.progress)
     void turn.then(() => call.run(work))

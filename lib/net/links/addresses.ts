@@ -78,9 +78,9 @@ export class Addresses {
     // No node need dial an observer.
     this.#own = this.#isObserver ? null : address
     this.#discovery = new Discovery(env, resolver, discovery, {
-      onFound: addresses => {
+      onFound: (addresses, isResolving) => {
         this.#dns = addresses
-        this.#awaitsDns = false
+        this.#awaitsDns &&= isResolving
         this.update()
         if (this.#requiresDns) this.#tellPeers()
       },

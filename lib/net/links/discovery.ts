@@ -15,7 +15,7 @@ export interface DiscoveryEvents {
    * All addresses that the names lead to now, some of them more than once; for a name that cannot be resolved, or takes
    * its time, those of the last time.
    */
-  onFound (addresses: readonly Address[]): void
+  onFound (addresses: readonly Address[], isResolving: boolean): void
   onError (error: Error): void
 }
 
@@ -130,7 +130,7 @@ export class Discovery {
   }
 
   #tell (): void {
-    this.#events.onFound(this.#sources.flatMap(({ addresses }) => addresses))
+    this.#events.onFound(this.#sources.flatMap(({ addresses }) => addresses), this.#resolving)
   }
 
   async #lookUp (source: Source): Promise<boolean> {

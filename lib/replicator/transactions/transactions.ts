@@ -23,6 +23,8 @@ export class Transactions implements LaneHost {
   readonly host: TransactionsHost
   tripMs = 0
   readonly #backlog: Backlog
+  /** The functions of the other backlog may be waiting for these calls. */
+  readonly #adapterBacklog: Backlog
   /** Under way. */
   readonly #calls = new Set<Call>()
   /** The oldest first. */
@@ -32,13 +34,14 @@ export class Transactions implements LaneHost {
   constructor (host: TransactionsHost) {
     this.host = host
     this.#backlog = new Backlog(host.env, host.backlogMax)
+    this.#adapterBacklog = new Backlog(host.env, host.backlogMax)
   }
 
   async run (fn: (tx: Transaction) => unknown, options: TransactionOptions): Promise<unknown> {
     const call = new Call(this.host.env, fn, options, this.host.timeoutMs, this.host.waitingFor)
     this.#calls.add(call)
     try {
-      const ending = await this.#backlog.run(call, () => this.#start(call))
+      const ending = await (call.isOfAdapter ? this.#adapterBacklog : this.#backlog).run(call, () => this.#start(call))
       if ('error' in ending) throw ending.error
       return ending.value
     } finally {
@@ -68,7 +71,8 @@ export class Transactions implements LaneHost {
     const run = call.context(() => new TransactionRun(call, this.host, moment, moment.overlay))
     try {
       await run.done
-      if (this.host.isObserver === true && run.view.isEnsuring && !run.writes) await this.#allowOfflineStart(run)
+      const { isEnsuring, writes } = run.view
+      if (this.host.isObserver === true && isEnsuring && writes.size === 0) await this.#allowOfflineStart(run)
       if (isFirst && this.#mustQueue(run)) {
         call.onConflict(this.host.healthCheck())
         return run.discard() ?? run

@@ -13,8 +13,8 @@ export const adapterMutants: readonly Mutant[] = [
   {
     name: 'adapters: after an outage, the reads of an observer never follow its writes again',
     file: 'lib/add-ons/adapters/availability.ts',
-    find: 'position === this.#stalledAt',
-    replace: 'this.#stalledAt !== null',
+    find: 'position === this.#stalled.position && ',
+    replace: '',
     test: 'test/sim/observer-outages.test.ts'
   },
   {
