@@ -5,6 +5,7 @@ import type { ArchiveStats } from './archive-options.ts'
 import type { History } from './catalog.ts'
 import { dropOldCheckpoints } from './checkpoint.ts'
 import type { Folder } from '../folders/folder.ts'
+import { NOT_PRUNED } from '../handle/not-pruned.ts'
 import { GapAlarm } from './gap-alarm.ts'
 import { Inventory } from './inventory.ts'
 import type { ArchiveUploader } from './uploader.ts'
@@ -94,7 +95,7 @@ export class Rounds {
     const { number, time } = this.#safe
     const since = this.#writer.reach.since(logStart)
     const behindEntries = Math.max(0, applied - number)
-    const pruneError = this.#pruneFailure && `Old files are not pruned: ${this.#pruneFailure.error.message}`
+    const pruneError = this.#pruneFailure && `${NOT_PRUNED}: ${this.#pruneFailure.error.message}`
     return {
       position: this.#inventory.place?.last.end.number ?? 0,
       behindMs: behindEntries === 0 ? 0 : Math.max(1, this.#now - time),

@@ -1,4 +1,5 @@
 import type { PeerStats, ReplicatorStats } from '../../../index.ts'
+import { NOT_PRUNED } from '../handle/not-pruned.ts'
 import type { Absence } from './absence.ts'
 import { absenceOf, missingMembers } from './absence.ts'
 import { remarksOnTls } from './certificates.ts'
@@ -9,7 +10,7 @@ import type { FailureTolerance } from './failure-tolerance.ts'
 import { describeTolerance, remarksOnTolerance } from './failure-tolerance.ts'
 import { counted, duration, size } from './format.ts'
 import type { Health, Remark } from './health.ts'
-import { worstOf } from './health.ts'
+import { advisory, worstOf } from './health.ts'
 import type { History, Moment } from './history.ts'
 import type { ObserverLag } from './observers.ts'
 import { lagsOf } from './observers.ts'
@@ -151,6 +152,7 @@ export function report (
     ...remarksOnDamage(stats.scrub.damage, selves.flatMap(({ id, status }) => status === 'failed' ? id : []), at),
     ...remarksOnScrubs(nodes),
     ...remarksOnArchive(selves, holders.every(id => asked.has(id))),
+    ...remarksOnPruning(selves),
     ...remarksOnSharedArchive(selves),
     ...remarksOnExchanges(exchanges),
     ...remarksOnQueues(counts),
@@ -296,6 +298,7 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
   const rank = ({ error, behindMs, running }: Self['archive']): number =>
     4 * Number(error !== '') + 2 * Number(behindMs > ARCHIVE_BEHIND_MAX_MS) + Number(running)
   const all = selves.map(({ archive }) => archive).filter(({ folder }) => folder !== '')
+    .map(archive => archive.error.startsWith(NOT_PRUNED) ? { ...archive, error: '' } : archive)
   const archives = new Map(all.sort((a, b) => rank(a) - rank(b)).map(archive => [archive.folder, archive]))
   return [...archives.values()].map(({ folder, behindMs, behindEntries, error }) => {
     const running = all.some(other => other.folder === folder && other.running)
@@ -310,6 +313,13 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
     if (!running) return { health: 'good', text: `A node that was not asked may write the archive ${folder}` }
     return { health: 'good', text: `The archive ${folder} ${state}` }
   })
+}
+
+/** An archive that is not pruned lacks nothing, so it must not hold up a roll-out that waits for good health. */
+function remarksOnPruning (selves: readonly Self[]): Remark[] {
+  const failing = selves.map(({ archive }) => archive).filter(({ error }) => error.startsWith(NOT_PRUNED))
+  return [...new Map(failing.map(({ folder, error }) => [folder, error]))]
+    .map(([folder, error]) => advisory(`The archive ${folder} has an error: ${error}`))
 }
 
 /** A plain restore fails while two clusters share a folder. */

@@ -145,7 +145,9 @@ test('a pruning that fails stays an error until one succeeds, and fails no call 
   }
   t.deepEqual([kept.stats().error, codes, prunings], ['Old files are not pruned: AccessDenied', ['AccessDenied'], before])
   t.match(await (await get('metrics')).text(), /^quorum_level_archive_failing 1$/m)
-  t.match(await (await get('status.json')).text(), /has an error: Old files are not pruned/)
+  const { health, remarks } = await (await get('status.json')).json() as any
+  t.equal(remarks.find(({ text }: any) => /has an error: Old files are not pruned/.test(text)).health, 'fair')
+  t.equal(health, 'good', 'so the command `status` exits with 0')
   t.deepEqual([(await get('readyz')).status, (await get('livez')).status], [200, 200])
 
   folder.read = read
