@@ -11,6 +11,8 @@ import { clients, secrets } from './served.ts'
 
 export interface Metered {
   readonly owner: any
+  /** Ends the client's present connection. */
+  disconnect (): void
   /**
    * Runs `work`, and asserts that at most so many characters come at once: parsed without a pause, decoded by the
    * client without a pause, or given by overlapping gets of the node's store. `decodedMax` replaces the client's limit.
@@ -27,7 +29,8 @@ export async function metered (t: Test, kind: 'node' | 'client'): Promise<Metere
   if (kind === 'node') meterGets(root, chars => { peak = Math.max(peak, chars) })
   const node = Replicator(root, { secret: secrets.members, durability: 'memory', writeTimeoutMs: timeoutMs, readTimeoutMs: timeoutMs })
   serve(node, { clients })
-  const client = connect({ secret: secrets.all, transport: () => node.createServer(), timeoutMs, failureTimeoutMs: timeoutMs })
+  let stream: ReturnType<typeof node.createServer>
+  const client = connect({ secret: secrets.all, transport: () => (stream = node.createServer()), timeoutMs, failureTimeoutMs: timeoutMs })
   t.teardown(async () => {
     await client.close()
     await root.close()
@@ -51,7 +54,7 @@ export async function metered (t: Test, kind: 'node' | 'client'): Promise<Metere
       TextDecoder.prototype.decode = decode
     }
   }
-  return { owner: kind === 'node' ? node : client, within }
+  return { owner: kind === 'node' ? node : client, within, disconnect: () => { stream.destroy() } }
 }
 
 function burstMeter (report: (chars: number) => void): (text: string) => string {

@@ -1,3 +1,4 @@
+import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
@@ -108,6 +109,11 @@ export class ClientHandle implements Handle {
 
   /** The place of a dead client expires, whatever the options of the members are. */
   assertLocksPass (): void {}
+
+  async consistentSnapshot (): Promise<AbstractSnapshot | undefined> {
+    const admission = this.#parts.current()?.session.connector.connection?.admission
+    return admission?.hasSnapshots === false ? undefined : this.db.snapshot()
+  }
 
   /** Like `Kernel.follow()`, for the places of locks. On another node, it begins again with the state. */
   follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {

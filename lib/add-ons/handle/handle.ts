@@ -1,3 +1,4 @@
+import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
@@ -59,6 +60,8 @@ export interface Handle {
     /** Only on a client, which owns the place of each lock apart from its other keys. */
     leaseOf? (key: Uint8Array): Owner
   }
+  /** A snapshot that is as fresh as a read. Undefined if the store has none, or the node is not ready. */
+  consistentSnapshot (): Promise<AbstractSnapshot | undefined>
   follow (range: Parameters<Kernel['follow']>[0], signal: AbortSignal): ReturnType<Kernel['follow']>
   /** Only on a client: a feed of text keys whose values the node leaves out, unless it is older. */
   followKeys? (

@@ -1,3 +1,4 @@
+import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { realEnvironment } from '../../base/env.ts'
@@ -28,6 +29,11 @@ export class ReplicatorHandle implements Handle {
 
   get isObserver (): boolean {
     return (kernelOf(this.#replicator)?.settings ?? this.#replicator.stats()).role === 'observer'
+  }
+
+  async consistentSnapshot (): Promise<AbstractSnapshot | undefined> {
+    const isAvailable = this.db.supports.explicitSnapshots && this.#replicator.status === 'ready'
+    return isAvailable ? await this.#replicator.consistentSnapshot?.() : undefined
   }
 
   follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {

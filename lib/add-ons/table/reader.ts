@@ -10,13 +10,15 @@ import { entryPrefix, isRowKey, parseRow, rangeOf } from './keys.ts'
 import type { QueryRange } from './query.ts'
 import { ReadBatcher } from './read-batcher.ts'
 import { EntryMatcher, someEntry } from './row-entries.ts'
+import type { StateReads } from './state-reads.ts'
+import { readsOf } from './state-reads.ts'
 import type { Address, KeyRange, RowTexts, TableStorage } from './storage.ts'
 import { DEFINITIONS, rowAt } from './storage.ts'
 
 /** The least number of entries that is read after stale ones have left a page short. */
 const REFILL_ENTRIES = 64
-/** How often a list of keys begins again, because a client has lost the node that held its iterator. */
-const RELISTS_MAX = 8
+/** How often a read begins again, because a client has lost the node that held its iterator or snapshot. */
+const LOSSES_MAX = 8
 
 export interface Match {
   /** The key of its entry, without the index's prefix. */
@@ -60,7 +62,7 @@ export class RowReader {
    * place between them, it may have moved to another place in the page, so the page is read again from one state.
    * `isPage`: the caller has asked for all of these rows, so the read has no limit of bytes.
    */
-  async find (tx: Transaction | undefined, range: QueryRange, limit: number, isPage: boolean): Promise<Found> {
+  async find (tx: StateReads | undefined, range: QueryRange, limit: number, isPage: boolean): Promise<Found> {
     if (tx === undefined) {
       const piece = await this.#piece(undefined, range, range, limit, isPage)
       return piece.isExact ? piece : await this.#storage.transaction(tx => this.find(tx, range, limit, isPage))
@@ -74,6 +76,21 @@ export class RowReader {
       if (!isPage && matches.length > 0 && (isCut || sizeOf(matches) >= READ_BYTES)) return { matches, isCut: true }
       if (range.reverse) rest.lt = last
       else rest.gte = `${last}\0`
+    }
+  }
+
+  /** Runs `read` on a snapshot, and again if that is lost. Resolves with undefined if no snapshot can be taken. */
+  async inSnapshot<Result> (read: (state: StateReads) => Promise<Result>): Promise<Result | undefined> {
+    for (let losses = 0; ;) {
+      const snapshot = await this.#storage.handle.consistentSnapshot()
+      if (snapshot === undefined) return undefined
+      try {
+        return await read(readsOf(snapshot))
+      } catch (error) {
+        if ((error as { code?: unknown }).code !== codes.snapshotLost || ++losses > LOSSES_MAX) throw error
+      } finally {
+        await snapshot.close()
+      }
     }
   }
 
@@ -130,7 +147,7 @@ export class RowReader {
         for (let keys: string[]; (keys = await values.nextv(size)).length > 0;) yield keys
         if (indexNamed(await storage.readDefinitions(), range.name)?.id === index.id) return
       } catch (error) {
-        if ((error as { code?: unknown }).code !== codes.snapshotLost || ++losses > RELISTS_MAX) throw error
+        if ((error as { code?: unknown }).code !== codes.snapshotLost || ++losses > LOSSES_MAX) throw error
       } finally {
         await values.close()
       }
@@ -138,7 +155,7 @@ export class RowReader {
   }
 
   async #piece (
-    tx: Transaction | undefined, range: QueryRange, bounds: Bounds, limit: number, isPage: boolean
+    tx: StateReads | undefined, range: QueryRange, bounds: Bounds, limit: number, isPage: boolean
   ): Promise<Piece> {
     const storage = this.#storage
     const { name, reverse } = range
@@ -184,7 +201,7 @@ export class RowReader {
   }
 
   /** The texts of the definitions and of these rows: all from one state for a page, and else the first ones. */
-  #readRows (tx: Transaction | undefined, keys: string[], isPage: boolean): Promise<Array<string | undefined>> {
+  #readRows (tx: StateReads | undefined, keys: string[], isPage: boolean): Promise<Array<string | undefined>> {
     const storage = this.#storage
     const isBatched = tx === undefined && !storage.handle.isClient
     if (!isPage) return storage.readRows(tx, keys, isBatched ? rows => this.#stepBatcher.read(rows) : undefined)
@@ -192,7 +209,7 @@ export class RowReader {
   }
 
   /** Without a transaction, the last known definitions will do: the read of the rows confirms them. */
-  async #index (tx: Transaction | undefined, name: string): Promise<Index> {
+  async #index (tx: StateReads | undefined, name: string): Promise<Index> {
     const known = tx === undefined ? indexNamed(this.#committedDefinitions, name) : undefined
     return known?.ready === true ? known : this.#ready(await this.#storage.readDefinitions(tx), name)
   }

@@ -2,7 +2,8 @@ import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Row } from './keys.ts'
 import { parseRow } from './keys.ts'
 import type { QueryRange } from './query.ts'
-import type { Match, RowReader } from './reader.ts'
+import type { Found, Match, RowReader } from './reader.ts'
+import type { StateReads } from './state-reads.ts'
 
 /** The least and the most rows that a query with a filter reads at once. The most still take one round trip. */
 const SCAN_ROWS_MIN = 100
@@ -39,14 +40,15 @@ export class Selection {
     this.#steps = steps
   }
 
-  /**
-   * Up to `limit` matches among at most `scanned` rows, from one read. It does not advance the range. `isPage`: see
-   * `RowReader.find()`.
-   */
-  async piece (tx: Transaction | undefined, limit: number, scanned: number, isPage = false): Promise<SelectedPiece> {
-    const { complete, filter } = this.#steps
-    const size = filter === undefined ? limit : scanned
-    const { matches: found, isCut } = await this.#reader.find(tx, this.range, size + 1, isPage)
+  /** Up to `limit` matches among at most `scanned` rows, from one read. It does not advance the range. */
+  async piece (tx: Transaction | undefined, limit: number, scanned: number): Promise<SelectedPiece> {
+    const size = this.#steps.filter === undefined ? limit : scanned
+    return await this.#select(await this.#reader.find(tx, this.range, size + 1, false), limit, size)
+  }
+
+  /** Up to `limit` matches among the first `size` rows of a read. */
+  async #select ({ matches: found, isCut }: Found, limit: number, size: number): Promise<SelectedPiece> {
+    const { complete } = this.#steps
     if (complete !== undefined) await Promise.all(found.map(({ row }) => complete(row)))
     const matches: Match[] = []
     const rejected: string[] = []
@@ -59,12 +61,23 @@ export class Selection {
     return { matches, rejected, last: isCut ? found.at(-1)?.position : undefined, isCut }
   }
 
-  /** Reads until it has `limit` matches, or the filter has seen `scanLimit` rows. */
-  async page (tx: Transaction | undefined, limit: number, scanLimit: number): Promise<Selected> {
+  /**
+   * Reads until it has `limit` matches, or the filter has seen `scanLimit` rows. The rows that the first read asks for
+   * are of one state, whatever their size: if they do not fit into that read, the page is read from a snapshot.
+   */
+  async page (tx: StateReads | undefined, limit: number, scanLimit: number): Promise<Selected> {
+    if (this.#steps.filter === undefined) {
+      return await this.#select(await this.#reader.find(tx, this.range, limit + 1, true), limit, limit)
+    }
     const matches: Match[] = []
     for (let scanned = 0; ;) {
       const size = Math.min(Math.max(SCAN_ROWS_MIN, limit, scanned), SCAN_ROWS_MAX, scanLimit - scanned)
-      const piece = await this.piece(tx, limit - matches.length, size, this.#steps.filter === undefined)
+      const found = await this.#reader.find(tx, this.range, size + 1, false)
+      if (found.isCut && scanned === 0 && tx === undefined) {
+        const page = await this.#pageInSnapshot(limit, scanLimit)
+        if (page !== undefined) return page
+      }
+      const piece = await this.#select(found, limit - matches.length, size)
       const { last } = piece
       matches.push(...piece.matches)
       scanned += piece.matches.length + piece.rejected.length
@@ -75,6 +88,12 @@ export class Selection {
       const next = await this.#reader.find(tx, this.range, 1, false)
       return { matches, last: next.matches.length === 0 ? undefined : last }
     }
+  }
+
+  #pageInSnapshot (limit: number, scanLimit: number): Promise<Selected | undefined> {
+    const { gte, lt } = this.range
+    return this.#reader.inSnapshot(state =>
+      this.page(state, limit, scanLimit).finally(() => Object.assign(this.range, { gte, lt })))
   }
 
   /**

@@ -148,3 +148,39 @@ test('a client whose node refuses an answer as too large asks for fewer rows', {
   const inTx = (): Promise<number> => owner.transaction((tx: any) => open().count('byRank', { filter, tx }))
   t.equal(await within(CHARS_MAX, 'a count with tx', inTx), 1)
 })
+
+for (const kind of ['node', 'client'] as const) {
+  test(`a filter gets up to 100 large rows from one state, beside writes, on a ${kind}`, { timeout }, async (t) => {
+    const { owner } = await metered(t, kind)
+    const docs = table(owner, 'docs', { key: ['id'], indexes }) as Table
+    const all = Array.from({ length: 80 }, (_, id) => ({ id, rank: id, text: 'x'.repeat(250_000) }))
+    await docs.putMany(all)
+    const stamps = (rows: readonly Doc[]): string[] => rows.map(({ id, rank }) => `${id} at ${rank}`)
+    for (const index of ['primary', 'byRank']) {
+      let [swap, calls] = [undefined as unknown, 0]
+      const filter = (): boolean => {
+        swap ??= docs.putMany([{ id: 0, rank: 79, text: '' }, { id: 79, rank: 0, text: '' }])
+        return ++calls > 0
+      }
+      t.deepEqual([stamps((await docs.find(index, { filter, limit: 100 })).rows as Doc[]), calls], [stamps(all), all.length], index)
+      await swap
+      await docs.putMany([all[0]!, all[79]!])
+    }
+  })
+}
+
+test('a client that loses its connection within a page of large rows reads the page again', { timeout }, async (t) => {
+  const { owner, disconnect } = await metered(t, 'client')
+  const docs = table(owner, 'docs', { key: ['id'], indexes }) as Table
+  const all = Array.from({ length: 50 }, (_, id) => ({ id, rank: id, text: 'x'.repeat(250_000) }))
+  await docs.putMany(all)
+  for (const index of ['primary', 'byRank']) {
+    let calls = 0
+    const filter = (): boolean => {
+      if (++calls === 20) disconnect()
+      return true
+    }
+    t.deepEqual(ids(await docs.find(index, { filter, limit: 100 })), idsOf(all), index)
+    t.ok(calls > all.length, 'the snapshot was lost')
+  }
+})
