@@ -1,6 +1,6 @@
 import { declareWrite } from '../handle/declare-write.ts'
 import type { RecordDraft } from './record.ts'
-import type { AdapterTable } from './table.ts'
+import type { AdapterStorage } from './storage.ts'
 
 export interface Count {
   readonly hits: number
@@ -17,28 +17,28 @@ export interface Window {
 
 /** The counters of a rate limiter. They change in transactions, so no two hits in a window get the same count. */
 export class HitCounters {
-  readonly #table: AdapterTable
+  readonly #storage: AdapterStorage
 
-  constructor (table: AdapterTable) {
-    table.assertStrong('a limit would not hold across nodes')
-    table.noteKind('rate limits')
-    this.#table = table
+  constructor (storage: AdapterStorage) {
+    storage.assertStrong('a limit would not hold across nodes')
+    storage.noteKind('rate limits')
+    this.#storage = storage
   }
 
   /** `windowMs` is for a count that has lost its TTL. */
   async get (key: string, windowMs: number | undefined): Promise<Count | undefined> {
-    const { availability } = this.#table
+    const { availability } = this.#storage
     availability.assertTransacts()
     const assertReady = availability.laterAssertReady()
-    return await this.#table.onKey(key, 'read', async record => {
+    return await this.#storage.onKey(key, 'read', async record => {
       if ((await record.read())?.leftMs === Infinity) assertReady()
       return await countOf(record, windowMs)
     })
   }
 
   async increment (key: string, window: Window): Promise<Count> {
-    this.#table.availability.assertReady()
-    return await this.#table.onKey(key, 'write', async record => {
+    this.#storage.availability.assertReady()
+    return await this.#storage.onKey(key, 'write', async record => {
       const count = await countOf(record, window.windowMs)
       const hits = (count?.hits ?? 0) + 1
       const restartMs = window.restartMs?.(hits)
@@ -50,8 +50,8 @@ export class HitCounters {
 
   /** Never goes below 0, and creates no count. `windowMs` is for a count that has lost its TTL. */
   async decrement (key: string, windowMs: number | undefined): Promise<Count | undefined> {
-    this.#table.availability.assertReady()
-    return await this.#table.onKey(key, 'write', async (record, tx) => {
+    this.#storage.availability.assertReady()
+    return await this.#storage.onKey(key, 'write', async (record, tx) => {
       declareWrite(tx)
       const count = await countOf(record, windowMs)
       if (count === undefined || count.hits <= 0) return count
@@ -61,8 +61,8 @@ export class HitCounters {
   }
 
   async reset (key: string): Promise<void> {
-    this.#table.availability.assertReady()
-    await this.#table.onKey(key, 'write', async record => { record.del() })
+    this.#storage.availability.assertReady()
+    await this.#storage.onKey(key, 'write', async record => { record.del() })
   }
 }
 

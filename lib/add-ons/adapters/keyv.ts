@@ -4,8 +4,8 @@ import { AS_BYTES, textOf } from '../../base/bounded-reads.ts'
 import { optional, optionsOf } from '../../base/options.ts'
 import { Namespace } from './keyv-namespace.ts'
 import { toTtl } from './record.ts'
-import type { Backend, StoreOptions } from './table.ts'
-import { failFastAfterMs, AdapterTable, tableName } from './table.ts'
+import type { Backend, StoreOptions } from './storage.ts'
+import { failFastAfterMs, AdapterStorage, sublevelName } from './storage.ts'
 
 /** So much of each end of a value is enough to find its time of expiry. */
 const END_LENGTH = 40
@@ -15,18 +15,18 @@ export interface KeyvStoreOptions extends StoreOptions {
   name?: string | undefined
 }
 
-const readOptions = optionsOf<KeyvStoreOptions>()({ name: optional(tableName, 'keyv'), failFastAfterMs })
+const readOptions = optionsOf<KeyvStoreOptions>()({ name: optional(sublevelName, 'keyv'), failFastAfterMs })
 
 /** A storage adapter for Keyv 5 and 6. Give each Keyv its own, since Keyv sets its `namespace`. */
 export class KeyvStore extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for the dialects on its list. */
   readonly opts: Record<string, unknown> = { dialect: 'etcd' }
-  readonly #table: AdapterTable
+  readonly #storage: AdapterStorage
   readonly #namespace = new Namespace()
 
   constructor (replicator: Backend, options: KeyvStoreOptions = {}) {
     super()
-    this.#table = new AdapterTable(replicator, readOptions(options))
+    this.#storage = new AdapterStorage(replicator, readOptions(options))
   }
 
   get namespace (): string | undefined { return this.#namespace.name }
@@ -44,13 +44,13 @@ export class KeyvStore extends EventEmitter {
 
   async get (key: string): Promise<any> {
     const stored = this.#namespace.keyOf(key)
-    return await this.#read([stored], async () => this.#unexpired(stored, await this.#table.db.get(stored)))
+    return await this.#read([stored], async () => this.#unexpired(stored, await this.#storage.db.get(stored)))
   }
 
   async getMany (keys: string[]): Promise<any[]> {
     const stored = this.#stored(keys)
     return await this.#read(stored, async () => {
-      const values = await this.#table.db.getMany(stored)
+      const values = await this.#storage.db.getMany(stored)
       return await Promise.all(stored.map((key, i) => this.#unexpired(key, values[i])))
     })
   }
@@ -63,7 +63,7 @@ export class KeyvStore extends EventEmitter {
   async hasMany (keys: string[]): Promise<boolean[]> {
     const stored = this.#stored(keys)
     return await this.#read(stored, async () => {
-      const values = await this.#table.db.getMany<string, Uint8Array>(stored, AS_BYTES)
+      const values = await this.#storage.db.getMany<string, Uint8Array>(stored, AS_BYTES)
       const unexpired = await Promise.all(stored.map((key, i) => this.#unexpired(key, endsOf(values[i]))))
       return unexpired.map(ends => ends !== undefined)
     })
@@ -76,7 +76,7 @@ export class KeyvStore extends EventEmitter {
 
   /** One write. Resolves with a `true` for each entry, which Keyv 5 passes on although its types say `void`. */
   async setMany (entries: Array<{ key: string, value: unknown, ttl?: number | undefined }>): Promise<any> {
-    const table = this.#table
+    const storage = this.#storage
     const puts = entries.map(({ key, value, ttl }) => {
       if (typeof value !== 'string') throw new TypeError("A value must be a string: keep Keyv's serialization on")
       // Keyv 5 passes NaN on, and never expires such a value.
@@ -84,11 +84,11 @@ export class KeyvStore extends EventEmitter {
       return { type: 'put' as const, key: this.#namespace.keyOf(key), value, ttlMs }
     })
     const only = puts.length === 1 ? puts[0] : undefined
-    if (only !== undefined && table.hasOpenBatch(only.key)) {
+    if (only !== undefined && storage.hasOpenBatch(only.key)) {
       // Sets and deletes that alternate would otherwise need a commit each, and reads would wait for all of those.
-      table.availability.assertReady()
-      await table.onKey(only.key, 'write', async record => { record.put(only.value, only.ttlMs ?? Infinity) })
-    } else await table.write(puts.map(({ key }) => key), 'put', () => table.db.batch(puts))
+      storage.availability.assertReady()
+      await storage.onKey(only.key, 'write', async record => { record.put(only.value, only.ttlMs ?? Infinity) })
+    } else await storage.write(puts.map(({ key }) => key), 'put', () => storage.db.batch(puts))
     return entries.map(() => true)
   }
 
@@ -103,7 +103,7 @@ export class KeyvStore extends EventEmitter {
   }
 
   async clear (): Promise<void> {
-    await this.#table.clear(this.#namespace.rangeFor())
+    await this.#storage.clear(this.#namespace.rangeFor())
   }
 
   async * iterator (): AsyncGenerator<[key: string, value: any], void> {
@@ -112,9 +112,9 @@ export class KeyvStore extends EventEmitter {
 
   async * #iterate (caller?: { name: string | undefined }): AsyncGenerator<[key: string, value: any], void> {
     const range = this.#namespace.rangeFor(caller)
-    this.#table.availability.assertReadable()
+    this.#storage.availability.assertReadable()
     const entries = this.#entries(range)
-    const first = await this.#table.read({ prefix: range.gte }, () => entries.next()).catch(error => {
+    const first = await this.#storage.read({ prefix: range.gte }, () => entries.next()).catch(error => {
       // After a timeout, the first read may still be under way. The caller has its error already.
       void Promise.allSettled([entries.return()])
       throw error
@@ -128,28 +128,28 @@ export class KeyvStore extends EventEmitter {
   }
 
   async * #entries (range: { gte: string, lt: string }): AsyncGenerator<[key: string, value: any], void> {
-    for await (const [key, value] of this.#table.db.iterator(range)) {
+    for await (const [key, value] of this.#storage.db.iterator(range)) {
       if (await this.#unexpired(key, value) !== undefined) yield [key.slice(range.gte.length), value]
     }
   }
 
   #read<Result> (stored: string[], read: () => Promise<Result>): Promise<Result> {
-    return this.#table.availability.read(() => this.#table.read(stored, read))
+    return this.#storage.availability.read(() => this.#storage.read(stored, read))
   }
 
   async #delete (keys: string[]): Promise<boolean[]> {
-    const [table, stored] = [this.#table, this.#stored(keys)]
+    const [storage, stored] = [this.#storage, this.#stored(keys)]
     if (stored.length === 1) {
-      table.availability.assertReady()
-      return await table.onKey(stored[0] as string, 'write', async record => {
+      storage.availability.assertReady()
+      return await storage.onKey(stored[0] as string, 'write', async record => {
         const found = await record.has()
         record.del()
         return [found]
       })
     }
-    return await table.write(stored, 'write', () => table.transaction(async tx => {
-      const found = await tx.hasMany(stored, { db: table.db })
-      for (const key of stored) void tx.del(key, { db: table.db })
+    return await storage.write(stored, 'write', () => storage.transaction(async tx => {
+      const found = await tx.hasMany(stored, { db: storage.db })
+      for (const key of stored) void tx.del(key, { db: storage.db })
       return found
     }))
   }
@@ -161,7 +161,7 @@ export class KeyvStore extends EventEmitter {
    */
   async #unexpired (key: string, value: string | undefined): Promise<string | undefined> {
     if (value === undefined) return undefined
-    if (!/^\{("value":|"expires":|\})/.test(value)) return await this.#table.timeLeft(key) === 0 ? undefined : value
+    if (!/^\{("value":|"expires":|\})/.test(value)) return await this.#storage.timeLeft(key) === 0 ? undefined : value
     const [, expires] = /[{,]"expires":([-+.\de]+)\}$/.exec(value.slice(-END_LENGTH)) ?? []
     return Number(expires) <= Date.now() ? undefined : value
   }

@@ -4,8 +4,8 @@ import type { Count } from './counters.ts'
 import { HitCounters } from './counters.ts'
 import type { FastifyStoreClass } from './fastify-rate-limit.ts'
 import { fastifyStoreOf } from './fastify-rate-limit.ts'
-import type { Backend, StoreOptions } from './table.ts'
-import { duration, failFastAfterMs, AdapterTable, tableName } from './table.ts'
+import type { Backend, StoreOptions } from './storage.ts'
+import { duration, failFastAfterMs, AdapterStorage, sublevelName } from './storage.ts'
 
 export type { FastifyStoreClass }
 
@@ -26,7 +26,7 @@ export interface Hits {
 }
 
 const readOptions = optionsOf<RateLimitStoreOptions>()({
-  name: optional(tableName, 'rate-limit'),
+  name: optional(sublevelName, 'rate-limit'),
   timeoutMs: duration,
   failFastAfterMs: optional(failFastAfterMs, FAIL_FAST_AFTER_MS)
 })
@@ -37,7 +37,7 @@ const readOptions = optionsOf<RateLimitStoreOptions>()({
  * @example await fastify.register(rateLimit, { max: 100, store: fastifyStore(replicator) })
  */
 export function fastifyStore (replicator: Backend, options: RateLimitStoreOptions = {}): FastifyStoreClass {
-  return fastifyStoreOf(new HitCounters(new AdapterTable(replicator, readOptions(options))))
+  return fastifyStoreOf(new HitCounters(new AdapterStorage(replicator, readOptions(options))))
 }
 
 /**
@@ -48,14 +48,14 @@ export class RateLimitStore {
   readonly localKeys = false
   /** Tells express-rate-limit which stores share their counts. */
   readonly prefix: string
-  readonly #table: AdapterTable
+  readonly #storage: AdapterStorage
   readonly #counters: HitCounters
   #windowMs: number | undefined
 
   constructor (replicator: Backend, options: RateLimitStoreOptions = {}) {
     const settings = readOptions(options)
-    this.#table = new AdapterTable(replicator, settings)
-    this.#counters = new HitCounters(this.#table)
+    this.#storage = new AdapterStorage(replicator, settings)
+    this.#counters = new HitCounters(this.#storage)
     this.prefix = `!${settings.name}!`
   }
 
@@ -84,7 +84,7 @@ export class RateLimitStore {
   }
 
   async resetAll (): Promise<void> {
-    await this.#table.clear()
+    await this.#storage.clear()
   }
 }
 

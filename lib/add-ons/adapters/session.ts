@@ -4,8 +4,8 @@ import { IN_PIECES } from '../../base/bounded-reads.ts'
 import { number, optional, optionsOf, unchecked } from '../../base/options.ts'
 import { declareWrite } from '../handle/declare-write.ts'
 import type { RecordDraft, StoredRecord } from './record.ts'
-import type { Backend, StoreOptions } from './table.ts'
-import { ALL_KEYS, duration, failFastAfterMs, AdapterTable, tableName } from './table.ts'
+import type { Backend, StoreOptions } from './storage.ts'
+import { ALL_KEYS, duration, failFastAfterMs, AdapterStorage, sublevelName } from './storage.ts'
 
 export interface SessionStoreOptions extends StoreOptions {
   /**
@@ -55,7 +55,7 @@ const CURRENT_MS = 1000
 
 const readOptions = optionsOf<SessionStoreOptions>()({
   session: unchecked,
-  name: optional(tableName, 'sessions'),
+  name: optional(sublevelName, 'sessions'),
   ttlMs: optional(number({ min: 1 }), DAY_MS),
   touchAfterMs: optional(number({ min: 0 }), 60_000),
   timeoutMs: duration,
@@ -64,7 +64,7 @@ const readOptions = optionsOf<SessionStoreOptions>()({
 
 /** A store for express-session and @fastify/session. Without a callback, its methods return a promise. */
 export class SessionStore extends EventEmitter {
-  readonly #table: AdapterTable
+  readonly #storage: AdapterStorage
   readonly #express: ExpressMethods | undefined
   readonly #ttlMs: number
   readonly #touchAfterMs: number
@@ -77,13 +77,13 @@ export class SessionStore extends EventEmitter {
   constructor (replicator: Backend, options: SessionStoreOptions = {}) {
     super()
     const { session, ttlMs, touchAfterMs, ...settings } = readOptions(options)
-    this.#table = new AdapterTable(replicator, settings)
-    this.#table.assertStrong('a logout would not hold on the others')
-    this.#table.noteKind('sessions')
+    this.#storage = new AdapterStorage(replicator, settings)
+    this.#storage.assertStrong('a logout would not hold on the others')
+    this.#storage.noteKind('sessions')
     this.#express = session?.Store?.prototype
     this.#ttlMs = ttlMs
     this.#touchAfterMs = touchAfterMs
-    this.#isObserver = this.#table.handle.isObserver
+    this.#isObserver = this.#storage.handle.isObserver
     // express-session assigns this when it is set up: a missing option throws then, not at some later request.
     Object.defineProperty(this, 'generate', {
       configurable: true,
@@ -97,7 +97,7 @@ export class SessionStore extends EventEmitter {
 
   /** The sessions as JSON text, by their ids. A key is deleted when its session ends. */
   get db (): AnyLevel<string, string> {
-    return this.#table.db
+    return this.#storage.db
   }
 
   get (id: string): Promise<any>
@@ -168,14 +168,14 @@ export class SessionStore extends EventEmitter {
 
   async #get (id: string): Promise<Stored | null> {
     this.#assertTransacts()
-    const stored = sessionOf(await this.#table.onKey(id, 'read', record => record.read(), true)) ?? null
+    const stored = sessionOf(await this.#storage.onKey(id, 'read', record => record.read(), true)) ?? null
     // A key outlasts its cookie by the time of a write. @fastify/session would regenerate such a session, and fail the
     // request if the key expires meanwhile.
     return stored?.__fastifySessionMetadata !== undefined && hasExpired(stored) ? null : stored
   }
 
   async #save (id: string, session: object, call: 'set' | 'touch' | 'compareAndSet', expected?: string): Promise<void> {
-    const table = this.#table
+    const storage = this.#storage
     const given = jsonOf(session)
     // @fastify/session has no touch: it sets on each request, with data that others may have changed since.
     const { sessionId, sessionStoreId = sessionId, isModified } = session as Record<string, unknown>
@@ -190,15 +190,15 @@ export class SessionStore extends EventEmitter {
     // A request that only renews its session has synced when it loaded that.
     const isRenewal = isUnmodified || (call === 'touch' && loaded !== undefined)
     this.#assertTransacts()
-    const assertReady = table.availability.laterAssertReady()
-    await table.onKey(id, 'write', async (record, tx) => {
+    const assertReady = storage.availability.laterAssertReady()
+    await storage.onKey(id, 'write', async (record, tx) => {
       if (!isRenewal && call !== 'compareAndSet') declareWrite(tx)
       const found = await record.read()
       const stored = sessionOf(found)
       if (call === 'compareAndSet' && (stored === undefined || generationOf(stored, id) !== expected)) {
         throw Object.assign(new Error('The session has ended, or was regenerated'), { code: 'ENOENT' })
       }
-      if (stored === undefined && (call === 'touch' || await tx.has(id, { db: table.beside('destroyed') }))) return
+      if (stored === undefined && (call === 'touch' || await tx.has(id, { db: storage.beside('destroyed') }))) return
       const data = stored !== undefined && (call === 'touch' || isUnmodified) ? stored : given
       // Another request has changed or renewed the cookie since this one got it.
       const isOutdated = stored !== undefined &&
@@ -230,20 +230,20 @@ export class SessionStore extends EventEmitter {
   }
 
   async #destroy (id: string): Promise<void> {
-    this.#table.availability.assertReady()
-    await this.#table.onKey(id, 'write', async (record, tx) => { this.#end(record, tx, id) })
+    this.#storage.availability.assertReady()
+    await this.#storage.onKey(id, 'write', async (record, tx) => { this.#end(record, tx, id) })
   }
 
   async #clear (): Promise<void> {
-    const table = this.#table
-    await table.write(ALL_KEYS, 'write', async () => {
+    const storage = this.#storage
+    await storage.write(ALL_KEYS, 'write', async () => {
       // One iterator lists one state, so a session that begins meanwhile stays.
-      const keys = table.db.keys({ keyEncoding: 'utf8', ...IN_PIECES })
+      const keys = storage.db.keys({ keyEncoding: 'utf8', ...IN_PIECES })
       try {
         for (let ids: string[]; (ids = await keys.nextv(CLEARED_IDS)).length > 0;) {
-          await table.transaction(async tx => {
+          await storage.transaction(async tx => {
             for (const id of ids) {
-              void tx.del(id, { db: table.db })
+              void tx.del(id, { db: storage.db })
               this.#putTombstone(tx, id)
             }
           })
@@ -261,18 +261,18 @@ export class SessionStore extends EventEmitter {
 
   /** A tombstone lasts for a day, so that a request in flight cannot save the session again. */
   #putTombstone (tx: Transaction, id: string): void {
-    void tx.put(id, '', { db: this.#table.beside('destroyed'), ttlMs: DAY_MS })
+    void tx.put(id, '', { db: this.#storage.beside('destroyed'), ttlMs: DAY_MS })
   }
 
   /** Keeps only what `pick` returns for each session that has not expired. */
   async #collect<Item> (pick: (id: string, session: Stored) => Item): Promise<Item[]> {
-    const table = this.#table
-    if (this.#isObserver) table.availability.assertReady()
-    table.availability.assertReadable()
-    return await table.read(ALL_KEYS, async () => {
-      await table.sync()
+    const storage = this.#storage
+    if (this.#isObserver) storage.availability.assertReady()
+    storage.availability.assertReadable()
+    return await storage.read(ALL_KEYS, async () => {
+      await storage.sync()
       const items: Item[] = []
-      for await (const [id, value] of table.db.iterator()) {
+      for await (const [id, value] of storage.db.iterator()) {
         const session = JSON.parse(value) as Stored
         if (!hasExpired(session)) items.push(pick(id, session))
       }
@@ -282,8 +282,8 @@ export class SessionStore extends EventEmitter {
 
   /** An observer needs the cluster even to read a session. */
   #assertTransacts (): void {
-    if (this.#isObserver) this.#table.availability.assertReady()
-    else this.#table.availability.assertTransacts()
+    if (this.#isObserver) this.#storage.availability.assertReady()
+    else this.#storage.availability.assertTransacts()
   }
 }
 

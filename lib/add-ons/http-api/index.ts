@@ -1,3 +1,4 @@
+/** The HTTP API that a monitor serves under `/admin/`, to commands and other languages. See `spec/admin.md`. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Replicator } from '../../../index.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import type * as Cache from '../../../lib/add-ons/adapters/keyv.ts'
 import type * as Limits from '../../../lib/add-ons/adapters/rate-limit.ts'
 import type * as Sessions from '../../../lib/add-ons/adapters/session.ts'
-import type { Backend } from '../../../lib/add-ons/adapters/table.ts'
+import type { Backend } from '../../../lib/add-ons/adapters/storage.ts'
 import { runCount } from './shop-load.ts'
 
 export interface AdapterMethods {

@@ -4,7 +4,7 @@ import type { Replicator } from '../../../../index.ts'
 import { KeyvStore } from '../../../../lib/add-ons/adapters/keyv.ts'
 import { fastifyStore, RateLimitStore } from '../../../../lib/add-ons/adapters/rate-limit.ts'
 import { SessionStore } from '../../../../lib/add-ons/adapters/session.ts'
-import type { StoreOptions } from '../../../../lib/add-ons/adapters/table.ts'
+import type { StoreOptions } from '../../../../lib/add-ons/adapters/storage.ts'
 import { simulatedTrio } from '../../../support/simulated-trio.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 

@@ -1,4 +1,4 @@
-import type { Backend } from '../../../../lib/add-ons/adapters/table.ts'
+import type { Backend } from '../../../../lib/add-ons/adapters/storage.ts'
 import type { SimClusterOptions } from '../../../../lib/tools/sim/cluster.ts'
 import { simulatedClients } from '../handle/support.ts'
 

@@ -37,7 +37,7 @@ export interface StoreOptions {
   failFastAfterMs?: number | undefined
 }
 
-interface TableSettings {
+interface StorageSettings {
   readonly name: string
   /** Undefined: as long as a write waits. */
   readonly failFastAfterMs?: number | undefined
@@ -45,7 +45,7 @@ interface TableSettings {
 }
 
 export const failFastAfterMs = optional(number({ min: 0, infinity: true }))
-export const tableName = checked(
+export const sublevelName = checked(
   'a string of ASCII letters, digits and _ . : -', name => typeof name === 'string' && /^[\w.:-]+$/.test(name)
 )
 export const duration = optional(number({ min: 1 }))
@@ -54,14 +54,14 @@ export const duration = optional(number({ min: 1 }))
  * The sublevel in which an adapter keeps its strings. Each call of a store passes through `onKey()`, `write()` or
  * `read()` before it awaits anything, and so takes effect after the earlier writes of this process to its keys.
  */
-export class AdapterTable {
+export class AdapterStorage {
   readonly availability: Availability
   readonly handle: Handle
   readonly timeoutMs: number | undefined
   readonly #replicator: Backend
   readonly #name: string
 
-  constructor (replicator: Backend, { name, failFastAfterMs, timeoutMs }: TableSettings) {
+  constructor (replicator: Backend, { name, failFastAfterMs, timeoutMs }: StorageSettings) {
     if (typeof replicator?.transaction !== 'function') {
       throw new TypeError("The first argument 'replicator' must be what Replicator() or connect() returns")
     }
