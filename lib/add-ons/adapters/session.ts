@@ -237,21 +237,33 @@ export class SessionStore extends EventEmitter {
   async #clear (): Promise<void> {
     const storage = this.#storage
     await storage.write(ALL_KEYS, 'write', async () => {
-      // One iterator lists one state, so a session that begins meanwhile stays.
-      const keys = storage.db.keys({ keyEncoding: 'utf8', ...IN_PIECES })
-      try {
-        for (let ids: string[]; (ids = await keys.nextv(CLEARED_IDS)).length > 0;) {
-          await storage.transaction(async tx => {
-            for (const id of ids) {
-              void tx.del(id, { db: storage.db })
-              this.#putTombstone(tx, id)
-            }
-          })
-        }
-      } finally {
-        await keys.close()
+      for (const piece of await this.#listIds()) {
+        const ids: string[] = JSON.parse(new TextDecoder().decode(piece))
+        await storage.transaction(async tx => {
+          for (const id of ids) {
+            void tx.del(id, { db: storage.db })
+            this.#putTombstone(tx, id)
+          }
+        })
       }
     })
+  }
+
+  /**
+   * The ids of one state, as JSON arrays outside the heap. They are read at once, because a client's iterator ends with
+   * its connection, while its transactions go on.
+   */
+  async #listIds (): Promise<Uint8Array[]> {
+    const pieces: Uint8Array[] = []
+    const keys = this.#storage.db.keys({ keyEncoding: 'utf8', ...IN_PIECES })
+    try {
+      for (let ids: string[]; (ids = await keys.nextv(CLEARED_IDS)).length > 0;) {
+        pieces.push(new TextEncoder().encode(JSON.stringify(ids)))
+      }
+      return pieces
+    } finally {
+      await keys.close()
+    }
   }
 
   #end (record: RecordDraft, tx: Transaction, id: string): void {

@@ -4,6 +4,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { SessionStore } from '../../../../lib/add-ons/adapters/session.ts'
+import { readyCluster } from '../../../sim/harness/client-sockets.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { simulatedTrio } from '../../../support/simulated-trio.ts'
 import { errorCode } from '../../../support/toolkit.ts'
@@ -161,6 +162,22 @@ test('clear() leaves a session that another process begins meanwhile', { timeout
   }) as typeof transaction
   await store.clear()
   t.deepEqual(Object.keys(await store.all()), ['id9999'])
+})
+
+test('clear() goes on if a client loses its connection between two transactions', { timeout }, async (t) => {
+  const { cluster, sockets } = await readyCluster({ seed: 1, names: ['a'] })
+  const client = sockets.connect('app')
+  const { db } = client
+  const [store, value] = [new SessionStore(db), JSON.stringify(lasting({}))]
+  await cluster.until(db.batch(Array.from({ length: 1500 }, (_, i) => ({ type: 'put', key: `!sessions!${i}`, value }))))
+  const { transaction } = db
+  db.transaction = (async (...args: Parameters<typeof transaction>) => {
+    db.transaction = transaction
+    await db.transaction(...args)
+    client.connections.at(-1)?.answers.send(null)
+  }) as typeof transaction
+  t.equal(await cluster.until(errorCode(store.clear())), 'resolved')
+  t.equal(await cluster.until(store.length()), 0)
 })
 
 test('an observer sees a logout at once, or fails', { timeout }, async (t) => {
