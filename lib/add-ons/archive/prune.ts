@@ -79,14 +79,21 @@ export async function pruneBeside (
     if (!valid.includes(list)) {
       await place.delete(list.file.name)
     } else if (list.file.time <= now - GRACE_MS) {
+      const left = list.names.filter(name => listed.has(name)).length
+      // A bucket may lock the list for longer than its files. Until that ends, each call tries only the list.
+      if (left === 0 && !await tryDelete(place, list.file)) continue
       // A listing may lack a file that is there, so each one is deleted.
       for (const name of list.names) await place.delete(name)
-      deleted += list.names.filter(name => listed.has(name)).length
-      // A bucket may lock the list for longer than its files. It does no harm now, and a later call deletes it.
-      await Promise.allSettled([place.delete(list.file.name)])
+      deleted += left
+      if (left > 0) await tryDelete(place, list.file)
     }
   }
   return { marked: files.length, deleted }
+}
+
+async function tryDelete (folder: Folder, { name }: ArchiveFile): Promise<boolean> {
+  const [{ status }] = await Promise.allSettled([folder.delete(name)])
+  return status === 'fulfilled'
 }
 
 /** Reads the oldest states that stay, one file at a time: the threads of libuv are those of the database, too. */

@@ -62,9 +62,11 @@ test('what is kept can be restored as before; the rest goes a day later', { time
 test('a bucket that locks its files for a week is pruned on time, and without an error', { timeout }, async (t) => {
   const [free, locked] = [new MemoryFolder(), new MemoryFolder()]
   const born = new Map<string, number>()
+  const deletions = new Map<string, number>()
   let day = 0
   locked.delete = async name => {
     if (day - (born.get(name) ?? day) < 7) throw new Error('locked')
+    deletions.set(name, (deletions.get(name) ?? 0) + 1)
     locked.files.delete(name)
   }
   for (; day < 20; day++) {
@@ -77,6 +79,7 @@ test('a bucket that locks its files for a week is pruned on time, and without an
     for (const name of locked.files.keys()) born.set(name, born.get(name) ?? day)
   }
   t.deepEqual([locked.names('log').length, locked.names('gone').length], [free.names('log').length, 7])
+  t.equal(Math.max(...deletions.values()), 2, 'a file is deleted when it is due, and with its list, but not in between')
   t.ok((await verify(locked)).whole)
   locked.delete = () => Promise.reject(new Error('AccessDenied'))
   await fill(locked, lineA, 480, 504)
