@@ -99,6 +99,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/eventual/simulated',
   'unit/add-ons/exchange/api',
   'unit/add-ons/exchange/folder',
+  'unit/add-ons/exchange/folder-writers',
   'unit/add-ons/exchange/handover',
   'unit/add-ons/exchange/rules',
   'unit/add-ons/exchange/stream-flow',

@@ -7,6 +7,7 @@ import type { EncryptedFolder } from './encrypted-folder.ts'
 import { blamesDelta, Entry, faultOf, StoredDelta } from './entry.ts'
 import type { Head, Part } from './files.ts'
 import { decodeHead, encodeHead, isIdOf, nameOf, parseName, TornFileError } from './files.ts'
+import { HeaderPacker } from './packed-vector.ts'
 import type { Patience } from './patience.ts'
 import { reachOf } from './plan.ts'
 
@@ -43,6 +44,7 @@ export class DeltaCatalog {
   readonly #folder: EncryptedFolder
   readonly #replica: Replica
   readonly #patience: Patience
+  readonly #packer = new HeaderPacker()
   readonly #entries = new Map<string, Entry>()
   /** Deltas of this site that have vanished, until the folder has their data again. */
   readonly #vanished = new Set<StoredDelta>()
@@ -258,7 +260,8 @@ export class DeltaCatalog {
   }
 
   /** `isWrittenHere`: this node has just written it, so it is later than all listed deltas. */
-  #add (entry: Entry, { header, body }: Head, headBytes: number, isWrittenHere: boolean): StoredDelta {
+  #add (entry: Entry, head: Head, headBytes: number, isWrittenHere: boolean): StoredDelta {
+    const [header, { body }] = [this.#packer.pack(head.header), head]
     const { pieces, bytes } = body instanceof Uint8Array ? { pieces: 0, bytes: 0 } : body
     const [listing, seenAt] = [this.listings, this.#replica.env.now()]
     const delta = new StoredDelta(entry, { header, pieces, bytes: headBytes + bytes, listing, seenAt })

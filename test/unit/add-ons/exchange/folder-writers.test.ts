@@ -1,0 +1,60 @@
+/** Folders whose sites have started thousands of times, so that their vectors are long. */
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import test from 'tape'
+import type { Replica } from '../../../../lib/add-ons/exchange/courier.ts'
+import { DeltaCatalog } from '../../../../lib/add-ons/exchange/folder/catalog.ts'
+import type { EncryptedFolder } from '../../../../lib/add-ons/exchange/folder/encrypted-folder.ts'
+import { HeaderPacker } from '../../../../lib/add-ons/exchange/folder/packed-vector.ts'
+import type { Patience } from '../../../../lib/add-ons/exchange/folder/patience.ts'
+import type { Header } from '../../../../lib/add-ons/exchange/model/delta.ts'
+import type { Vector } from '../../../../lib/add-ons/exchange/model/vector.ts'
+import { EMPTY } from '../../../../lib/add-ons/exchange/model/vector.ts'
+import { realEnvironment } from '../../../../lib/base/env.ts'
+
+const timeout = 120_000
+const NOTHING = new Uint8Array(0)
+
+const hexOf = (number: number): string => number.toString(16).padStart(16, '0')
+
+/** The writers from `first` on. Only the last one still writes. */
+function vectorOf (first: number, writers: number, counter: number): Vector {
+  return new Map(Array.from({ length: writers }, (_, i) => [hexOf(first + i), i === writers - 1 ? counter : 1]))
+}
+
+function headerOf (id: number, since: Vector, vector: Vector): Header {
+  return { id: hexOf(id), name: 'test', range: [NOTHING, NOTHING], schema: 1, site: 'shop', since, vector, horizon: since }
+}
+
+test('a packed header has the same vectors, also after others have added writers', { timeout }, async (t) => {
+  const packer = new HeaderPacker()
+  const headers = [
+    headerOf(1, EMPTY, vectorOf(1, 3, 2 ** 47)),
+    headerOf(2, vectorOf(3, 2, 1), vectorOf(1, 6, 7)),
+    headerOf(3, vectorOf(1, 1, 1), vectorOf(1, 2, 5)),
+    headerOf(4, vectorOf(5, 1, 1), vectorOf(4, 4, 9))
+  ]
+  const writers = [...vectorOf(0, 9, 1).keys()]
+  const factsOf = ({ since, vector, horizon, ...rest }: Header): unknown => [rest, [since, vector, horizon].map(each => [
+    each.size, [...each], [...each.entries()], [...each.keys()], [...each.values()],
+    writers.map(writer => [each.has(writer), each.get(writer)])
+  ])]
+  t.deepEqual(headers.map(header => packer.pack(header)).map(factsOf), headers.map(factsOf))
+})
+
+test('the heap of a catalog does not grow with deltas times writers', { timeout }, async (t) => {
+  setFlagsFromString('--expose-gc')
+  const heapBytes = (): number => {
+    runInNewContext('gc()')
+    return process.memoryUsage().heapUsed
+  }
+  const folder = { seal: async () => NOTHING, create: async () => {} } as unknown as EncryptedFolder
+  const catalog = new DeltaCatalog(folder, { env: realEnvironment, cluster: '' } as Replica, {} as Patience)
+  const before = heapBytes()
+  for (let i = 1; i <= 100; i++) {
+    await catalog.createHead({ header: headerOf(i, vectorOf(1, 2000, i), vectorOf(1, 2000, i + 1)), body: NOTHING })
+  }
+  const bytes = heapBytes() - before
+  t.ok(bytes < 5e6, `${bytes} bytes`)
+  t.is(catalog.view.deltas.length, 100)
+})
