@@ -1,8 +1,8 @@
 /** Takes the deltas of a folder to the replica. */
 import type { Replica } from '../courier.ts'
 import { damagedError } from '../model/delta.ts'
-import type { Vector } from '../model/vector.ts'
-import { union } from '../model/vector.ts'
+import type { Dot, Vector } from '../model/vector.ts'
+import { covers, hasDot, union } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
 import type { StoredDelta } from './entry.ts'
 import { blamesDelta } from './entry.ts'
@@ -27,8 +27,11 @@ export class Importer {
   /** Tries each delta that is of use once. Returns what the site has then, at least. */
   async run (vector: Vector): Promise<Vector> {
     const tried = new Set<StoredDelta>()
+    const isUseful = usefulnessFilter()
     for (;;) {
-      const due = this.#candidates(vector, this.#catalog.view.deltas)
+      const { deltas } = this.#catalog.view
+      // The first pass gives the list itself, so that an idle round compares no vectors.
+      const due = this.#candidates(vector, tried.size === 0 ? deltas : deltas.filter(delta => isUseful(delta, vector)))
         .filter(delta => !tried.has(delta) && this.#isWorthTrying(delta))
       if (due[0] === undefined) return vector
       const { delta, stored } = await this.#choose(due[0], due)
@@ -75,4 +78,26 @@ export class Importer {
       }
     }
   }
+}
+
+/**
+ * Tells whether a site can apply a delta and gains from it. The site's vector must only grow between calls: a delta is
+ * compared again only when the site has the dot that it lacked for it.
+ */
+function usefulnessFilter (): (delta: StoredDelta, vector: Vector) => boolean {
+  const obstacles = new Map<StoredDelta, Dot | 'covered' | undefined>()
+  return (delta, vector) => {
+    const last = obstacles.get(delta)
+    if (last === 'covered' || (last !== undefined && !hasDot(vector, last))) return false
+    const obstacle = covers(vector, delta.vector) ? 'covered' : missingDot(vector, delta.since)
+    obstacles.set(delta, obstacle)
+    return obstacle === undefined
+  }
+}
+
+/** The last dot of `needed` that `vector` lacks, which is likely to arrive last. */
+function missingDot (vector: Vector, needed: Vector): Dot | undefined {
+  let missing: Dot | undefined
+  for (const [writer, counter] of needed) if (!hasDot(vector, { writer, counter })) missing = { writer, counter }
+  return missing
 }

@@ -5,6 +5,7 @@ import test from 'tape'
 import type { Replica } from '../../../../lib/add-ons/exchange/courier.ts'
 import { DeltaCatalog } from '../../../../lib/add-ons/exchange/folder/catalog.ts'
 import type { EncryptedFolder } from '../../../../lib/add-ons/exchange/folder/encrypted-folder.ts'
+import { Importer } from '../../../../lib/add-ons/exchange/folder/importer.ts'
 import { HeaderPacker } from '../../../../lib/add-ons/exchange/folder/packed-vector.ts'
 import type { Patience } from '../../../../lib/add-ons/exchange/folder/patience.ts'
 import type { Header } from '../../../../lib/add-ons/exchange/model/delta.ts'
@@ -57,4 +58,22 @@ test('the heap of a catalog does not grow with deltas times writers', { timeout 
   const bytes = heapBytes() - before
   t.ok(bytes < 5e6, `${bytes} bytes`)
   t.is(catalog.view.deltas.length, 100)
+})
+
+test('an import of many deltas compares each of them only a few times', { timeout }, async (t) => {
+  let comparisons = 0
+  const counted = (vector: Vector): Vector => Object.assign(new Map(vector), {
+    [Symbol.iterator] () {
+      comparisons++
+      return vector.entries()
+    }
+  })
+  const deltas = Array.from({ length: 200 }, (_, i) => {
+    const header = headerOf(i, counted(i === 0 ? EMPTY : vectorOf(1, 5, i)), counted(vectorOf(1, 5, i + 1)))
+    return { ...header, header, entry: { failure: null }, isComplete: true, pieces: 0, bytes: 1 }
+  })
+  const catalog = { view: { deltas }, readPiece: async () => NOTHING, onRecovered () {} } as unknown as DeltaCatalog
+  const replica = { receive: async () => 'applied' } as unknown as Replica
+  t.deepEqual(await new Importer(catalog, replica, new AbortController().signal).run(EMPTY), vectorOf(1, 5, 200))
+  t.ok(comparisons < 20 * deltas.length, `${comparisons} comparisons`)
 })
