@@ -61,7 +61,7 @@ export class Exporter {
     // Only new data pay for a compaction, so a folder in which nobody writes stays as it is.
     const allowance = allowanceFor(news.bytes, this.#patience.chance())
     const deltas = catalog.view.deltas.filter(({ isUsable, isReplaced }) => isUsable && !isReplaced)
-    const since = nextCompaction({ vector: news.vector, bytes, deltas }, allowance)
+    const since = nextCompaction({ vector: news.vector, bytes, deltas, writers: catalog.published.size }, allowance)
     if (since !== null) await this.#write(since, false)
   }
 

@@ -62,6 +62,8 @@ export interface Situation {
   readonly bytes: number
   /** The usable deltas that no other replaces. */
   readonly deltas: readonly Delta[]
+  /** How many writers the folder has, if the site's vector lacks some: a site that only pushes has only its own. */
+  readonly writers?: number
 }
 
 /**
@@ -74,11 +76,12 @@ export function allowanceFor (bytes: number, chance: number): number {
 }
 
 /** The `since` of the widest compaction that is due and costs at most `allowance` bytes; null if there is none. */
-export function nextCompaction ({ vector, bytes, deltas }: Situation, allowance: number): Vector | null {
+export function nextCompaction (situation: Situation, allowance: number): Vector | null {
+  const { vector, bytes, deltas, writers = vector.size } = situation
   const known = deltas.filter(delta => covers(vector, delta.vector))
   const stateBytes = bytes + BYTES_PER_WRITER * vector.size
   if (bytesOf(known) > WASTE_FACTOR * stateBytes + WASTE_BYTES && stateBytes <= allowance) return EMPTY
-  const limit = Math.max(DELTAS_MIN, Math.min(DELTAS_MAX, Math.floor(CACHED_WRITERS_MAX / vector.size)))
+  const limit = Math.max(DELTAS_MIN, Math.min(DELTAS_MAX, Math.floor(CACHED_WRITERS_MAX / writers)))
   if (known.length < limit) return null
   const sorted = sortedBy(known, ({ vector }) => dotsOf(vector))
   // The second choice keeps small files from piling up while small writes cannot afford to merge large deltas.

@@ -5,13 +5,16 @@ import test from 'tape'
 import type { Replica } from '../../../../lib/add-ons/exchange/courier.ts'
 import { DeltaCatalog } from '../../../../lib/add-ons/exchange/folder/catalog.ts'
 import type { EncryptedFolder } from '../../../../lib/add-ons/exchange/folder/encrypted-folder.ts'
+import { contentOf, decodeHead, encodeHead, nameOf } from '../../../../lib/add-ons/exchange/folder/files.ts'
 import { Importer } from '../../../../lib/add-ons/exchange/folder/importer.ts'
 import { HeaderPacker } from '../../../../lib/add-ons/exchange/folder/packed-vector.ts'
 import type { Patience } from '../../../../lib/add-ons/exchange/folder/patience.ts'
 import type { Header } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import type { Vector } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import { EMPTY } from '../../../../lib/add-ons/exchange/model/vector.ts'
+import { seal } from '../../../../lib/add-ons/folders/seal.ts'
 import { realEnvironment } from '../../../../lib/base/env.ts'
+import { SimSites } from './folder-sites.ts'
 
 const timeout = 120_000
 const NOTHING = new Uint8Array(0)
@@ -76,4 +79,25 @@ test('an import of many deltas compares each of them only a few times', { timeou
   const replica = { receive: async () => 'applied' } as unknown as Replica
   t.deepEqual(await new Importer(catalog, replica, new AbortController().signal).run(EMPTY), vectorOf(1, 5, 200))
   t.ok(comparisons < 20 * deltas.length, `${comparisons} comparisons`)
+})
+
+test('a site that only pushes compacts sooner if the other sites have many writers', { timeout }, async (t) => {
+  const sites = new SimSites()
+  const { files } = sites.folder
+  const site = await sites.start('a', { direction: 'push' })
+  await site.put('first')
+  await site.flush()
+  const [first, bytes] = [...files][0] as [string, Uint8Array]
+  const { header, body } = decodeHead(await contentOf(first, bytes, null))
+  for (let i = 1; i <= 40; i++) {
+    const other = { ...header, id: hexOf(i), site: `shop ${i}`, vector: vectorOf(1000 * i, 365, 1) }
+    const name = nameOf(other.id, 'head')
+    files.set(name, await seal(name, encodeHead({ header: other, body }), null))
+  }
+  for (let i = 0; i < 120 && sites.folder.namesOf('delete').length === 0; i++) {
+    await site.put(`key ${i}`)
+    await site.flush()
+  }
+  t.ok(sites.folder.namesOf('delete').length > 0, 'it has replaced some of its files')
+  t.deepEqual(site.errors, [])
 })
