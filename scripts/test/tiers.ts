@@ -70,6 +70,7 @@ export const fullTierOnly: readonly string[] = [
   'sim/slow-member-seeds',
   'sim/slow-members',
   'sim/transaction-endings',
+  'sim/thin-clients',
   'sim/transfer-restarts',
   'sim/unconfirmed',
   'sim/volume-snapshots',

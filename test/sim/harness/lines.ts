@@ -1,4 +1,7 @@
 import { Duplex } from 'node:stream'
+import type { Client, ConnectOptions } from '../../../lib/add-ons/client/index.ts'
+import { connect } from '../../../lib/add-ons/client/index.ts'
+import type { Transport } from '../../../lib/net/transport.ts'
 import { StreamNetwork } from '../../../lib/net/stream-network.ts'
 import type { ReplicatorOptions } from '../../../lib/config/options.ts'
 import { DatabaseReplicator } from '../../../lib/replicator/replicator.ts'
@@ -139,22 +142,32 @@ export class Lines {
     const { world } = this
     const process = new SimProcess(world, name, 1)
     const db = new SimLevel(disk, process, world.random.fork(), goodDisk)
-    const transport = async (_port: number, host: string): Promise<Duplex> => {
-      await new Promise<void>(resolve => { process.setTimer(resolve, DIAL_MS) })
-      const [near, far] = connection(world, this.#transport, () => name === 'far' || host === 'far' ? this.line : lan)
-      const server = (this.nodes.get(host) as LineNode).replicator.createServer()
-      server.pipe(far).pipe(server)
-      return near
-    }
+    const transport = this.#transportOf(process)
     const replicator = new DatabaseReplicator(
       db,
       { ...options, name, host: name, port: 1, peers: peers.map(host => ({ host, port: 1 })) },
-      { env: process, network: ({ failureTimeoutMs }, env) => new StreamNetwork({ env, transport, failureTimeoutMs }) }
+      { env: process, network: ({ failureTimeoutMs, secrets }, env) => new StreamNetwork({ env, transport, failureTimeoutMs, secrets }) }
     )
     replicator.on('disconnect', () => { this.disconnects++ })
     const node = { db, replicator, disk, process }
     this.nodes.set(name, node)
     return node
+  }
+
+  /** A client behind `line`. */
+  connect (options: ConnectOptions): Client {
+    const process = new SimProcess(this.world, 'far', 1)
+    return connect({ ...options, transport: this.#transportOf(process) }, { env: process })
+  }
+
+  #transportOf (process: SimProcess): Transport {
+    return async (_port: number, host: string): Promise<Duplex> => {
+      await new Promise<void>(resolve => { process.setTimer(resolve, DIAL_MS) })
+      const [near, far] = connection(this.world, this.#transport, () => process.name === 'far' || host === 'far' ? this.line : lan)
+      const server = (this.nodes.get(host) as LineNode).replicator.createServer()
+      server.pipe(far).pipe(server)
+      return near
+    }
   }
 
   /** Runs the world until `done()`, for at most `limitMs`. Returns whether it is done. */

@@ -1,0 +1,33 @@
+import tape from 'tape'
+import { serve } from '../../lib/add-ons/serve/index.ts'
+import { times } from './harness/distant-client.ts'
+import { Lines } from './harness/lines.ts'
+
+// A client with the default options is behind a thin line. All times are virtual.
+
+const timeout = 300_000
+const secret = 'the secret of the clients'
+
+async function thinClient (kBPerSecond: number) {
+  const lines = new Lines('tcp', { bandwidth: kBPerSecond, delayMs: 20 })
+  const node = lines.start('a', [], { secret: 'the secret of the members' })
+  serve(node.replicator, { clients: [{ secret }] })
+  await lines.until(node.replicator.ready())
+  const db = lines.connect({ peers: ['a:1'], secret })
+  await lines.until(db.ready())
+  const sleep = (ms: number) => new Promise<void>(resolve => { lines.world.schedule(ms, 'wakes', resolve) })
+  const codeOf = (call: Promise<unknown>) => lines.until(call.then(() => 'ok', error => error.code))
+  return { lines, node, db, sleep, codeOf }
+}
+
+tape('writes that take longer than the failure timeout to upload commit', { timeout }, async t => {
+  const { db, codeOf } = await thinClient(125)
+  t.equal(await codeOf(db.put('large', 'v'.repeat(800_000))), 'ok')
+  t.equal(await codeOf(Promise.all(times(500, i => db.put(`key ${i}`, 'v'.repeat(1000))))), 'ok')
+})
+
+tape('an upload that has timed out does not keep the line', { timeout }, async t => {
+  const { db, codeOf } = await thinClient(20)
+  t.equal(await codeOf(db.put('large', 'v'.repeat(1_000_000))), 'LEVEL_TIMEOUT')
+  t.equal(await codeOf(db.get('other')), 'ok')
+})
