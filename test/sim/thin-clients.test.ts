@@ -31,3 +31,10 @@ tape('an upload that has timed out does not keep the line', { timeout }, async t
   t.equal(await codeOf(db.put('large', 'v'.repeat(1_000_000))), 'LEVEL_TIMEOUT')
   t.equal(await codeOf(db.get('other')), 'ok')
 })
+
+tape('calls that time out before they are sent do not delay later ones', { timeout }, async t => {
+  const { lines, node, db, codeOf } = await thinClient(100)
+  await lines.until(node.db.put('key', 'v'.repeat(1000)))
+  await lines.until(Promise.allSettled(times(4000, () => db.getMany(['key']))))
+  t.equal(await codeOf(db.get('key')), 'ok')
+})

@@ -234,7 +234,10 @@ export class Connection implements LinkHandler {
    * tells more, and a process that was paused beyond a deadline has read the answers that had arrived meanwhile.
    */
   #expire (due: number): void {
-    for (const call of [...this.#sent.values(), ...this.#queue]) {
+    const waiting = [...this.#sent.values(), ...this.#queue]
+    // Calls that nobody awaits would pile up behind a full window, and make all later ones late too.
+    if (this.#sent.size > 0) this.#queue = this.#queue.filter(({ deadline }) => deadline > due)
+    for (const call of waiting) {
       if (call.deadline > due) continue
       call.deadline = Infinity
       if (call.message.length > TURN_BYTES && this.#sent.has(call.id)) this.#overdueId = call.id
