@@ -1,4 +1,5 @@
 import tape from 'tape'
+import { queue } from '../../lib/add-ons/queue/index.ts'
 import { serve } from '../../lib/add-ons/serve/index.ts'
 import { times } from './harness/distant-client.ts'
 import { Lines } from './harness/lines.ts'
@@ -38,3 +39,18 @@ tape('calls that time out before they are sent do not delay later ones', { timeo
   await lines.until(Promise.allSettled(times(4000, () => db.getMany(['key']))))
   t.equal(await codeOf(db.get('key')), 'ok')
 })
+
+for (const [kBPerSecond, bytes, count] of [[16, 10_000, 20], [125, 300_000, 20]] as const) {
+  tape(`a worker runs all jobs of ${bytes} bytes at ${kBPerSecond} kB/s`, { timeout }, async t => {
+    const { lines, node, db, sleep } = await thinClient(kBPerSecond)
+    const jobs = queue(node.replicator, 'jobs')
+    await lines.until(Promise.all(times(count, () => jobs.add('v'.repeat(bytes)))))
+    let runs = 0
+    const worker = queue(db, 'jobs').work(async () => {
+      await sleep(200)
+      runs++
+    }, { concurrency: 16, onError () {} })
+    t.ok(await lines.run(() => runs === count, 400_000), `${runs} jobs have run`)
+    await lines.until(worker.close())
+  })
+}

@@ -83,6 +83,8 @@ interface NextSuspect {
 }
 
 const BATCH_MAX = 256
+const MOVES_MAX = 2 * BATCH_MAX
+const MOVES_GROWTH = 1.25
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 1000
 /** When the database closes, running jobs get this share of the time for which it waits. The rest gives them back. */
@@ -127,6 +129,8 @@ export class Worker {
   #events = 0
   /** After a refused batch, so many transactions take one job each, which finds the job that is to blame. */
   #singles = 0
+  /** The most endings and claims of a transaction. It halves when one runs out of time, and grows with each commit. */
+  #movesMax = MOVES_MAX
   #mayBeRestored = false
   /** A transaction that claims jobs has begun, and they have not started. */
   #isClaiming = false
@@ -310,7 +314,7 @@ export class Worker {
       }
       if (neighbours.claimStop === 'alone') neighbours.setClaimStop(undefined)
     }
-    const room = this.#singles > 0 ? 1 - endings.length : BATCH_MAX
+    const room = Math.min(BATCH_MAX, (this.#singles > 0 ? 1 : this.#movesMax) - endings.length)
     // A job that is claimed now would overtake those that go back.
     if (neighbours.makesWay() || slots <= 0 || room === 0 || endings.some(([, { to }]) => to === 'returned')) {
       neighbours.setClaimStop(undefined)
@@ -398,7 +402,7 @@ export class Worker {
       read += entry[0].claim.text.length
       if (entry[1].to !== 'deleted') written += entry[0].claim.text.length
       const isFull = batch.length === BATCH_MAX || read > READ_BYTES || written > BATCH_CHARS
-      if (batch.length > 0 && (this.#singles > 0 || isFull)) break
+      if (batch.length > 0 && (this.#singles > 0 || batch.length === this.#movesMax || isFull)) break
       batch.push(entry)
     }
     return batch
@@ -443,6 +447,10 @@ export class Worker {
         if (error?.outcome !== 'aborted') attempt.mayHaveEnded = true
         resolve('apart')
       }
+      // On a thin link, the same batch would be late again, or conflict with each renewal of this worker's lease.
+      if (error?.code === codes.timeout || error?.code === codes.conflict) {
+        this.#movesMax = Math.ceil((runs.length + endings.length + places.length) / 2)
+      }
       if (isTransient(error)) throw error
       if (runs.length > 0) this.#singles = endings.length + places.length
       else this.#onRefused(endings, places, error)
@@ -450,6 +458,7 @@ export class Worker {
     if (result === undefined) return await nextTurnOf(this.#env)
     const { verdicts, ended, claims } = result
     if (this.#singles > 0) this.#singles--
+    this.#movesMax = Math.min(MOVES_MAX, Math.ceil(MOVES_GROWTH * this.#movesMax))
     if (endings.length > 0) onJobsEnded(this.#env.now() - began)
     this.#bands.onCommitted(result, this.#env.now() - began)
     endings.slice(0, ended.length).forEach(([attempt], i) => { this.#onEnded(attempt, ended[i] === true) })
