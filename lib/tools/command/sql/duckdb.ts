@@ -27,6 +27,8 @@ export interface Result extends AsyncIterable<Chunk> {
 }
 
 interface Chunk {
+  /** The native chunk, whose data are outside the heap. */
+  readonly chunk: unknown
   readonly rowCount: number
   getRowValues (row: number): unknown[]
 }
@@ -42,6 +44,7 @@ export interface DuckDb {
   readonly DuckDBInstance: {
     create (path: string, options: object): Promise<{ connect (): Promise<Connection>, closeSync (): void }>
   }
+  readonly DuckDBDataChunk: new (chunk: unknown) => Chunk
   readonly DuckDBResult: { readonly prototype: object }
   readonly DuckDBTypeId: Readonly<Record<number, string>>
   readonly JsonDuckDBValueConverter: Converter

@@ -1,4 +1,5 @@
 import { inexactNumberOf, quoteNumbers } from '../../../add-ons/http-api/json-numbers.ts'
+import { READ_BYTES } from '../../../base/bounded-reads.ts'
 import { UsageError } from '../command.ts'
 import type { Row, RowFormat } from '../rows-output.ts'
 import type { Converter, DuckDb, Result } from './duckdb.ts'
@@ -9,7 +10,7 @@ const PAGE_LENGTH = 2 ** 16
 const FAILED = 0
 const NUMERIC_TYPE = /(?:INT|INTEGER|BIGNUM|DECIMAL|FLOAT|DOUBLE)$/
 
-/** The rows of a result, with the values of JSON. Only one page at a time is on the heap. */
+/** The rows of a result, with the values of JSON. About `READ_BYTES` of them are on the heap at a time. */
 export async function * rowsOf (duckDb: DuckDb, result: Result, format: RowFormat): AsyncGenerator<Row[]> {
   const columns = result.deduplicatedColumnNames()
   // The types of a chunk do not tell JSON from text.
@@ -22,7 +23,8 @@ export async function * rowsOf (duckDb: DuckDb, result: Result, format: RowForma
   }
   // As text, a decimal keeps the zeros at its end.
   const isText = types.map(({ typeId }) => format !== 'json' && duckDb.DuckDBTypeId[typeId] === 'DECIMAL')
-  for await (const chunk of result) {
+  for await (let chunk of result) {
+    let cachedLength = 0
     for (let i = 0, count = chunk.rowCount; i < count; i++) {
       const values = chunk.getRowValues(i)
       rows.push(Object.fromEntries(types.map((type, at) => {
@@ -31,8 +33,13 @@ export async function * rowsOf (duckDb: DuckDb, result: Result, format: RowForma
       })))
       if (length < PAGE_LENGTH) continue
       yield rows
+      cachedLength += length
       rows = []
       length = 0
+      if (cachedLength < READ_BYTES) continue
+      // A chunk has 2,048 rows of any size, and its wrapper caches each value that it has given.
+      chunk = new duckDb.DuckDBDataChunk(chunk.chunk)
+      cachedLength = 0
     }
   }
   // Older versions of DuckDB end the stream without an error.

@@ -339,6 +339,15 @@ test('sql: 100 MB pass through a heap of 48 MB, and the copy is removed, also af
   t.deepEqual(await readdir(folder), ['all.csv', 'token'])
 })
 
+test('sql: one chunk of large values passes through a small heap', { timeout }, async (t) => {
+  const { node, folder } = await shop(t)
+  const file = join(folder, 'large.csv')
+  const query = "select range id, repeat('x', 200000) || range as text, [text] list from range(300)"
+  t.deepEqual(await start(folder, [node, query, '--output', file]).ended, { code: 0, stdout: `${file} has 300 rows\n`, stderr: '' })
+  const lines = (await readFile(file, 'latin1')).replace(/x{1000,}/g, ({ length }) => `${length}x`).split('\r\n').slice(1, -1)
+  t.deepEqual(lines, Array.from({ length: 300 }, (_, i) => `${i},200000x${i},"[""200000x${i}""]"`))
+})
+
 test('sql: without DuckDB, or with an old one, it says what to install', { timeout }, async (t) => {
   const { folder, node } = await shop(t)
   await cp(builtPackage(), join(folder, 'dist'), { recursive: true })
