@@ -17,8 +17,6 @@ import { isSocket } from './transport.ts'
 export interface LinkHandler {
   /** Must call `reply` at most once, and not after it has returned. An error that it throws ends the link. */
   onCall (method: Method, payload: Uint8Array, reply: (payload: Uint8Array) => void): void
-  /** More of a frame has arrived, but not its end. */
-  onPartial? (): void
   /** `send` has returned false, and may be used again. */
   onDrain (): void
   /** The last call. */
@@ -212,7 +210,6 @@ export class RpcLink {
         if (bytes === null) break
         this.#onFrame(decodeRpcFrame(this.#seals === null ? bytes : this.#seals.receiving.open(bytes)))
       }
-      if (this.#error === null && this.partial > 0) this.handler.onPartial?.()
     } catch (err) {
       const stranger = this.received === 1 ? refuseStranger(chunk, this.#stream, err) : null
       this.#isHttpCheck = stranger !== null && isHttpCheck(chunk as Uint8Array)

@@ -72,8 +72,6 @@ export class Connection implements LinkHandler {
   #timer: Timer | null = null
   #idleTimer: Timer | null = null
   #silentTurns = 0
-  /** The last large call that has timed out. It may still fill the link, so only answers end a silence beside it. */
-  #overdueId = 0
 
   constructor (env: ClientEnvironment, link: RpcLink, stream: Duplex, admission: Admission, failureTimeoutMs: number) {
     this.admission = admission
@@ -131,7 +129,6 @@ export class Connection implements LinkHandler {
   onCall (method: Method, payload: Uint8Array): void {
     if (method === 'ping') return
     if (method !== 'frame') throw new WireError(`"${method}" after the handshake`)
-    this.#silentTurns = 0
     const reader = new ByteReader(payload)
     this.progress = progress.read(reader)
     while (reader.remaining > 0) this.#onAnswer(reader)
@@ -218,8 +215,7 @@ export class Connection implements LinkHandler {
     const [{ received }, turnBegan] = [this.#link, this.#env.now()]
     return setTimerAfterIo(this.#env, () => {
       const isIdle = this.#queue.length + this.#sent.size === 0
-      const isHeard = this.#link.received !== received && !this.#sent.has(this.#overdueId)
-      this.#silentTurns = isIdle || isHeard ? 0 : this.#silentTurns + 1
+      this.#silentTurns = isIdle || this.#link.received !== received ? 0 : this.#silentTurns + 1
       this.#timer = isIdle ? null : this.#watch()
       if (this.#silentTurns >= TURNS + Math.floor(this.#window.bytes / TURN_BYTES)) {
         return this.close(`no answer for ${secondsOf(this.#silentTurns * this.#failureTimeoutMs / TURNS)}`)
@@ -240,7 +236,6 @@ export class Connection implements LinkHandler {
     for (const call of waiting) {
       if (call.deadline > due) continue
       call.deadline = Infinity
-      if (call.message.length > TURN_BYTES && this.#sent.has(call.id)) this.#overdueId = call.id
       call.reject(new ReplicatorError(codes.timeout, 'The node did not answer in time: try again, or raise timeoutMs'))
     }
   }

@@ -23,8 +23,6 @@ const BYTES_MAX = fixedLimits.clientBytes.value
 const [CALL_BYTES, KEY_BYTES] = [4096, 256]
 /** A frame of answers is sent as soon as it is larger than this. */
 const FRAME_BYTES = 256 * 1024
-/** While a frame arrives, its client gets a ping this often. */
-const PARTIAL_PING_MS = 50
 
 const noBytes = new Uint8Array(0)
 /** Each answer is encoded here, and at once copied into its frame. Growing a new buffer costs more than filling it. */
@@ -111,11 +109,6 @@ export class ClientSession implements LinkHandler {
       const args: unknown = calls[name].args.read(reader)
       this.#run(id, name, args, reader.offset - start)
     }
-  }
-
-  /** A part counts as a ping. The client's own waits behind the frame, so on a thin link it would leave this node. */
-  onPartial (): void {
-    if (this.#owner.host.kernel.env.now() - this.#heardAt >= PARTIAL_PING_MS) this.onCall('ping', noBytes)
   }
 
   onDrain (): void {
