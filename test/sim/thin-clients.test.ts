@@ -12,13 +12,13 @@ const secret = 'the secret of the clients'
 async function thinClient (kBPerSecond: number, options: { failureTimeoutMs?: number } = {}) {
   const lines = new Lines('tcp', { bandwidth: kBPerSecond, delayMs: 20 })
   const node = lines.start('a', [], { secret: 'the secret of the members' })
-  serve(node.replicator, { clients: [{ secret }] })
+  const server = serve(node.replicator, { clients: [{ secret }] })
   await lines.until(node.replicator.ready())
   const db = lines.connect({ peers: ['a:1'], secret, ...options })
   await lines.until(db.ready())
   const sleep = (ms: number) => new Promise<void>(resolve => { lines.world.schedule(ms, 'wakes', resolve) })
   const codeOf = (call: Promise<unknown>) => lines.until(call.then(() => 'ok', error => error.code))
-  return { lines, node, db, sleep, codeOf }
+  return { lines, node, server, db, sleep, codeOf }
 }
 
 tape('slow uploads commit with a longer failure timeout', { timeout }, async t => {
@@ -48,6 +48,19 @@ tape('calls that time out before they are sent do not delay later ones', { timeo
   await lines.until(node.db.put('key', 'v'.repeat(1000)))
   await lines.until(Promise.allSettled(times(4000, () => db.getMany(['key']))))
   t.equal(await codeOf(db.get('key')), 'ok')
+})
+
+tape('a transaction whose end is never sent leaves no handle on the node', { timeout }, async t => {
+  const { lines, node, server, db, sleep } = await thinClient(100)
+  await lines.until(node.db.put('key', 'v'.repeat(1000)))
+  const reading = db.transaction(async tx => {
+    await tx.get('key')
+    await sleep(1000)
+  })
+  await lines.until(sleep(900))
+  await lines.until(Promise.all([reading, Promise.allSettled(times(2000, () => db.getMany(['key'])))]))
+  await lines.until(sleep(10_000))
+  t.equal(server.stats().handles, 0)
 })
 
 for (const [kBPerSecond, bytes, count] of [[16, 10_000, 20], [125, 300_000, 20]] as const) {

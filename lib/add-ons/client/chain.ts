@@ -269,7 +269,7 @@ export class Chain implements CacheSource {
       void this.#host.verdicts.watch(ended, this.deadline)
       return (await this.#await(ended).catch(error => { throw withOutcome(error, 'aborted') })).is
     }
-    ended.catch(() => {})
+    this.#releaseOnFailure(ended)
     return 'done'
   }
 
@@ -288,7 +288,7 @@ export class Chain implements CacheSource {
     this.#callers = []
     // This costs the node less than `close`, but without snapshots it would take a commit.
     this.#isOver = this.connection.admission.hasSnapshots
-    if (this.#isOver) this.#end(undefined).catch(() => {})
+    if (this.#isOver) this.#releaseOnFailure(this.#end(undefined))
     return true
   }
 
@@ -329,6 +329,11 @@ export class Chain implements CacheSource {
     const hasThrown = [...this.#runs.values()].every(({ result }) => 'error' in result)
     this.#renewCache()
     return this.connection.call('end', { handle: this.handle, hasThrown, write }, this.deadline)
+  }
+
+  /** For an `end` that nobody awaits. If it times out before it is sent, the node still has the handle. */
+  #releaseOnFailure (ended: Promise<RunVerdict>): void {
+    ended.catch(() => { this.connection.release(this.handle) })
   }
 
   /** The node's run is ending, and the next one reads another state. */
