@@ -39,7 +39,10 @@ export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: numb
   return next !== null && next > after && (ticksOf(schedule)(after) ?? next) < next
 }
 
-/** Returns a function that gives the first tick after a time, or null. Throws a TypeError that names the mistake. */
+/**
+ * Returns a function that gives the first tick after a time, or null. Throws a TypeError that names the mistake. That
+ * function holds about 80 KB, so concurrent calls must not keep it while they wait.
+ */
 export function ticksOf ({ cron, timeZone }: Pick<Definition, 'cron' | 'timeZone'>): (after: number) => number | null {
   // Croner would read a text with a colon as a single date.
   if (typeof cron !== 'string' || cron.includes(':')) throw new TypeError("A cron expression looks like '0 3 * * *'")
@@ -61,13 +64,12 @@ export async function putSchedule (
 ): Promise<void> {
   const key = storage.scheduleKey(name)
   const now = storage.env.wall()
-  const tickAfter = ticksOf(definition)
   const [text] = await storage.get(tx, [key])
   const old = text === undefined ? undefined : parseSchedule(text)
   const isSameTime = old?.cron === definition.cron && old.timeZone === definition.timeZone
   // A tick that is due keeps its job, and a clock that is behind repeats none.
   const keepsNext = old !== undefined && (isSameTime || (old.next ?? Infinity) <= now)
-  const next = keepsNext ? old.next : tickAfter(Math.max(now, old?.last ?? 0))
+  const next = keepsNext ? old.next : ticksOf(definition)(Math.max(now, old?.last ?? 0))
   if (next === null && !keepsNext) throw new TypeError(`The schedule ${quoted(definition.cron)} has no future tick`)
   const value = encodeSchedule({ ...definition, next, last: old?.last })
   if (value === text) return
