@@ -22,7 +22,7 @@ const USAGE = 'Usage: npm run heap -- [--release VERSION] [--percent N] [--ci | 
 
 /** Plain CI takes so much of the data, which is still more than the heap holds of the large values. */
 const CI_PERCENT = '35'
-/** Even then, these take more than about 90 s on two idle CPUs, so they get no turn. */
+/** Even then, these take several minutes, so they get no turn. */
 const LONG: readonly string[] = ['tables:tiny', 'exchanges:tiny', 'exchanges:large']
 
 interface Part {

@@ -7,8 +7,8 @@ import type { Feature, Setup, Step } from './part.ts'
 import { NODE_INDEXES, NODES } from './part.ts'
 import { Processes } from './processes.ts'
 
-/** Ends a step that hangs. On two idle CPUs, the longest takes a tenth of this. */
-const STEP_MS = 1_200_000
+/** Ends a step that hangs. On two busy CPUs, the longest takes half of this. */
+const STEP_MS = 1_800_000
 const LAST = NODES - 1
 
 /** The databases that earlier parts have begun with, by their shape and first key. */

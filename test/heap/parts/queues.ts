@@ -1,5 +1,6 @@
 /** Waiting jobs, schedules and dead jobs, with their counts and metrics. */
 import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { PermanentError, queue } from 'quorum-level/queue'
 import type { Model } from '../model.ts'
 import { all, keyOf, numberOf, partOf, sizeOf, Tally, valueOf, without } from '../model.ts'
@@ -74,10 +75,13 @@ export const schedules: Feature = {
       name: 'schedule',
       async run (scene) {
         const jobs = open(scene)
-        // Each is due within seconds, and its first job deletes it.
-        await inGroups(shape, model, group => scene.owner.transaction(async tx => {
-          await Promise.all(group.map(i => jobs.schedule(keyOf(i), '*/5 * * * * *', valueOf(shape, i, 1), { tx, coalesce: true })))
+        const scheduleAll = (cron: string, payloadOf: (i: number) => string) => inGroups(shape, model, group => scene.owner.transaction(async tx => {
+          await Promise.all(group.map(i => jobs.schedule(keyOf(i), cron, payloadOf(i), { tx, coalesce: true })))
         }, inTime))
+        // A replaced schedule keeps its missed tick. So all are due at once, and the work does not grow on a slow machine.
+        await scheduleAll('* * * * * *', () => '')
+        await sleep(2000)
+        await scheduleAll('0 0 1 1 *', i => valueOf(shape, i, 1))
       },
       async compare (scene) {
         await scrape(scene, 'queue="jobs"')
