@@ -30,7 +30,7 @@ export function levelTickets (owner: TableOwner, library?: string): OpenTickets 
         return count
       },
       deleteClosed: agent => tickets.delMany('byAgent', { eq: [agent, 'closed'] }),
-      ...tickets.delMany !== undefined && { deleteAll: () => tickets.delMany('primary', {}) },
+      ...tickets.delMany !== undefined && { deleteAll: () => tickets.delMany('byAgent', {}) },
       page: async (agent, limit) => (await tickets.find('byAgent', { eq: [agent, 'open'], reverse: true, limit })).rows as Ticket[],
       async counts () {
         const counts = [await tickets.count('primary')]

@@ -18,7 +18,7 @@ export const tableBulk: Scenario = {
   title: 'Bulk writes of tables',
   about: 'One client imports the rows of the scenario "tables", with both indexes, and then updates and deletes a twentieth of them by a query. ' +
     'Our update is a loop over pages of 500 rows, each in a transaction. PostgreSQL has two synchronous standbys, and its COPY reads a file. ' +
-    'Then the coordinator imports a new table, and deletes all of it with one delMany(). Each commit of --against imports a quarter ' +
+    'Then the coordinator imports a new table, and deletes all of it with one delMany() over an index. Each commit of --against imports a quarter ' +
     'of the rows with concurrent calls of insert(), and then does the same as this tree if it has those calls. The systems run one after the other, ' +
     "and all counts are verified. Each figure is the median of --repeats, after a warm-up. Memory is the peak of the client's anonymous memory.",
   columns: [
