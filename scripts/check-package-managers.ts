@@ -134,6 +134,9 @@ async function use (project: string, manager: string): Promise<Record<string, It
     restore: trace('quorum-level', 'restore', 'backup', 'restored'),
     dump: trace('quorum-level', 'dump', 'original', 'dump.ndjson', '--ttl')
   }
+  for (const command of ['dump', 'scan']) {
+    assert.match(exec('quorum-level', command, './original', '--prefix', 'expiring'), /expiring/, `${command} into a pipe`)
+  }
   exec('node', 'restored.mjs')
   return syncs
 }

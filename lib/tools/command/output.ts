@@ -38,7 +38,10 @@ export class Output {
   get isTerminal (): boolean { return this.#out.isTTY === true }
 
   /** They go to a file, and so no other command of a pipeline uses the terminal. */
-  get isFile (): boolean { return (this.#isFile ??= this.#out.fd !== undefined && fstatSync(this.#out.fd).isFile()) }
+  get isFile (): boolean {
+    // After a plain stat of a pipe, Node.js resolves no link in the next import, and pnpm's packages are links.
+    return (this.#isFile ??= this.#out.fd !== undefined && fstatSync(this.#out.fd, { bigint: true }).isFile())
+  }
 
   /** Standard input. A process opens it when this is first read. */
   get input (): AsyncIterable<string | Uint8Array> | readonly never[] { return this.#streams.stdin ?? [] }
