@@ -13,7 +13,6 @@ import type { FileTime } from './read-tap.ts'
 import { readTap, skippedIn } from './read-tap.ts'
 import { withSourcePositions } from './source-positions.ts'
 import { takeTurn } from './take-turn.ts'
-import { downloads } from './tiers.ts'
 
 export interface JobResult {
   passed: number
@@ -83,7 +82,9 @@ async function runTape (job: Job, { seeds, timeoutMinutes = timeoutMinutesFor(jo
   const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun, TEST_ENGINE: engine }
   if (seeds !== undefined) env.SEEDS = seeds
   // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
-  if (!files.some(downloads)) delete env.NODE_EXTRA_CA_CERTS
+  // Only npm gets it back, through `npmEnvironment()`.
+  env.TEST_EXTRA_CA_CERTS ??= env.NODE_EXTRA_CA_CERTS
+  delete env.NODE_EXTRA_CA_CERTS
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
   const report = join(folder, 'tap')

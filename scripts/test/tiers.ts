@@ -223,15 +223,6 @@ export function exceedsQuickTier (file: string): boolean {
   return !isInQuickTier(file) || isScaled(file)
 }
 
-/** Whether the file may install packages with npm. */
-export function downloads (file: string): boolean {
-  return [
-    'cluster/nextjs', 'cluster/reload', 'cluster/rocksdb', 'cluster/workers', 'level/rocksdb', 'unit/add-ons/adapters',
-    'unit/add-ons/compat', 'unit/add-ons/table/csv-imports', 'unit/add-ons/table/manual',
-    'unit/tools/command/untidy-rows'
-  ].some(name => isNamedBy(file, name))
-}
-
 /** Whether the quick tier runs only a part of the file. */
 export function isScaled (file: string): boolean {
   return readFileSync(sourceOf(file), 'utf8').includes("/support/tier.ts'")

@@ -59,7 +59,8 @@ async function add (page: Page, title: string): Promise<void> {
 
 for (const [name, issues] of Object.entries(queries)) {
   test(`${name}: two tabs edit, start offline, and show a rejection`, { timeout }, async (t) => {
-    const [{ url, startServer }, browser] = await Promise.all([startProject(t, issues), launch(t)])
+    const { url, startServer } = await startProject(t, issues)
+    const browser = await launch(t)
     const complaints: string[] = []
     const visit = async (context: BrowserContext): Promise<Page> => {
       const page = await context.newPage()

@@ -12,6 +12,7 @@ import type { ClientServer } from '../../lib/add-ons/serve/index.ts'
 import { serve } from '../../lib/add-ons/serve/index.ts'
 import { bundle } from './cluster/compile.ts'
 import { entryPoints } from './entry-points.ts'
+import { npmEnvironment } from './from-npm.ts'
 import { defer } from './toolkit.ts'
 
 const PM2_VERSION = '7.0.4'
@@ -25,7 +26,7 @@ export async function installOnce (name: string, packages: readonly string[]): P
     await mkdir(folder, { recursive: true })
     await writeFile(join(folder, 'package.json'), '{ "private": true }\n')
     const flags = ['--ignore-scripts', '--no-audit', '--no-fund', '--no-update-notifier', '--loglevel=error']
-    await run('npm', ['install', '--prefix', folder, ...flags, ...packages], { cwd: folder })
+    await run('npm', ['install', '--prefix', folder, ...flags, ...packages], { cwd: folder, env: npmEnvironment() })
     await writeFile(done, '')
   }
   return folder
