@@ -29,6 +29,8 @@ export class ModelSteps {
   readonly counts: Record<string, number> = {}
   /** Called after each step. */
   onStep: ((step: Step<LeaseModel>) => void) | null = null
+  /** Called with the names of two machines, before the first sends LEAD to the second. */
+  onLead: ((proposer: string, coordinator: string) => void) | null = null
   readonly #nameOf: (member: MemberId) => string
   readonly #members: MemberId[] = []
   /** By cluster and epoch. `entries` has the logs that end in this epoch, by their ends. */
@@ -112,6 +114,7 @@ export class ModelSteps {
     } else if (message.type === 'lead') {
       const { view } = message
       this.#require('open-chosen', model.of(this.#view(core, view)).isChosen, core, `sends LEAD for view ${view.epoch}`)
+      if (view.coordinator !== core.self) this.onLead?.(this.#nameOf(core.self), this.#nameOf(view.coordinator))
     } else if (message.type === 'ack') {
       const view = this.#view(core, { cluster: core.cluster, epoch: message.epoch })
       if (message.installed) this.#take(['vote', id, view, message.end])

@@ -18,7 +18,8 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
   const changesMembers = seed % 2 === 0
   const isLeaseFree = seed % 5 === 0
   const hasLateMessages = seed % 5 === 4
-  const failureTimeoutMs = random.pick([150, 300, 1000])
+  const hasLateLeads = seed % 10 === 7
+  const failureTimeoutMs = hasLateLeads ? 3000 : random.pick([150, 300, 1000])
   const delayMaxMs = random.pick([2, 20])
   const cluster = new SimCluster({
     seed,
@@ -70,6 +71,12 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
     }
   }
 
+  /** Holds LEAD back until the next view is proposed, but not for so long that the connection ends. */
+  function delayLead (proposer: string, coordinator: string): void {
+    cluster.cut(proposer, coordinator)
+    world.schedule(0.8 * failureTimeoutMs, 'a fault ends', () => { cluster.heal() })
+  }
+
   function changeMembers (machine: SimMachine): void {
     const { length } = cluster.machines
     if (length - gone.size > 3) {
@@ -99,11 +106,13 @@ export async function runViewStorm (seed: number): Promise<ModelCheck> {
     const chances: Record<string, number> = { promise: 0.03, propose: 0.25, accept: 0.08, open: 0.15, cut: 0.3, prepare: 0.01 }
     check.steps.onStep = ([kind]) => {
       if (hasLateMessages && kind === 'promise') slowRing()
+      if (hasLateLeads && kind === 'propose') cluster.heal()
       if (kind in chances && random.chance(chances[kind] as number)) {
         do world.schedule(5 * random.next(), 'a fault', () => { onAnyMachine(strike) })
         while (random.chance(0.3))
       }
     }
+    if (hasLateLeads) check.steps.onLead = delayLead
     repeat(60, ({ db }) => { call(db.put('key', 'value')) })
     repeat(changesMembers ? 2000 : 700, strike)
     if (changesMembers) repeat(500, changeMembers)

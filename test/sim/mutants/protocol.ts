@@ -108,7 +108,7 @@ const coreBugs: Record<BugName, Omit<Mutant, 'name'> | string> = {
   'leave-lease-free': breaks('leave-lease-free', 10,
     succession('previous?.leaseFree === true && mayBeOpen', 'false'),
     initiative('if (!knownView.leaseFree) return this.#isQuorum(', 'return this.#isQuorum(')),
-  'open-unpromised': breaks('open-unpromised', 64,
+  'open-unpromised': breaks('open-unpromised', 47,
     acceptor('if (vow.epoch !== view.epoch || vow.to !== from) return\n    if (view.coordinator', 'if (view.coordinator')),
   'change-stops-readers': breaks('change-stops-readers', 2,
     succession('previous.live.map(({ id }) => id),\n          forced', '[],\n          forced'),
