@@ -26,6 +26,8 @@ for (const kind of ['node', 'client'] as const) {
     const db = owner.db ?? owner
     const key = '!reports!!control!schedule/last'
     await db.put(key, JSON.stringify({ ...JSON.parse(await db.get(key)), next: Date.now() - 60_000 }))
+    // With this record of when the schedule was stored, a worker could take the earlier tick for that of a wrong clock.
+    await db.del('!reports!!control!stopwatch/last')
     const { oldestDueMs } = await within(CHARS_MAX, 'counts()', () => reports.counts())
     t.ok(oldestDueMs >= 60_000, 'the last schedule is late')
 
