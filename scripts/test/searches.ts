@@ -125,6 +125,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/live/new-url': ['after any changes of URL, user and mutators'],
   'unit/add-ons/live/proxy': ALL,
   'unit/add-ons/lock/two-members': ['the dead holder is removed'],
+  'unit/add-ons/queue/missed-ticks': ALL,
   'unit/add-ons/queue/repeats': ['each call agrees with a model of the deaths of', 'after two kills, jobs with an attempt to spare'],
   'unit/add-ons/queue/revival-order': ['each job comes once, and each group in order', 'the command revives all dead jobs in the order'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],

@@ -124,6 +124,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/http-api/typed-values',
   'unit/add-ons/queue/deaths',
   'unit/add-ons/queue/group-places',
+  'unit/add-ons/queue/missed-ticks',
   'unit/add-ons/queue/operator',
   'unit/add-ons/queue/order',
   'unit/add-ons/queue/pairs',

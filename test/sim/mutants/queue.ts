@@ -55,5 +55,9 @@ export const queueMutants: readonly Mutant[] = [
   inResults('large runs go on being shared', 'worker/shared-results', 'if (!run.isSmall) this.#pauseFor(PAUSE_AFTER_LARGE)', ''),
   inResults('a failed batch repeats its functions', 'worker/worker', "true\n        resolve('apart')", "true\n        resolve('conflict')"),
   inResults('claims do not see the results', 'worker/claims', 'if (runs.length > 0) draft.forgetWritten()', ''),
-  inResults('a job that has left the batch loses its slot', 'worker/claims', ' && hasSlots', '')
+  inResults('a job that has left the batch loses its slot', 'worker/claims', ' && hasSlots', ''),
+  {
+    ...inQueue('the time when a schedule was stored is taken as exact', 'schedules', 'storedAt - SKEW_MS_MAX', 'storedAt'),
+    test: 'test/unit/add-ons/queue/missed-ticks.test.ts'
+  }
 ]

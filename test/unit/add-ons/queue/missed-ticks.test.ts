@@ -1,0 +1,32 @@
+/** The first worker of a schedule estimates when that was stored. An error of that estimate must cost no tick. */
+import test from 'tape'
+import { queue } from '../../../../lib/add-ons/queue/index.ts'
+import { Random } from '../../../../lib/tools/sim/random.ts'
+import { searchSeeds } from '../../../support/tier.ts'
+import { simulatedClients } from '../handle/support.ts'
+import { quiet } from './support.ts'
+
+const timeout = 120_000
+const PERIOD_MS = 30_000
+
+test('a first worker that comes late, over a link that stalls, adds every tick since schedule()', { timeout }, async (t) => {
+  for (const seed of searchSeeds(12, 3)) {
+    const random = new Random(seed)
+    const { cluster, sockets, a, connect, until, pass } = await simulatedClients({ seed, skipIdleTime: true })
+    const first = (Math.floor(a.process.wall() / PERIOD_MS) + 2) * PERIOD_MS
+    // The first tick is due at about the moment when the schedule commits.
+    await pass(first - a.process.wall() - random.skewed(1, 100))
+    await until(queue(a.replicator, 'jobs').schedule('s', '*/30 * * * * *', 0))
+    await pass(random.pick([55_000, 115_000]) + random.below(10_000))
+
+    sockets.faults = { stall: 0.3, stallsMs: [200, 2000], reset: 0 }
+    const ticks: number[] = []
+    queue(connect('worker').db, 'jobs').work(({ tick }) => ticks.push(tick!), quiet)
+    await pass(30_000)
+    sockets.heal()
+    const count = Math.ceil((a.process.wall() - first) / PERIOD_MS)
+    const wanted = Array.from({ length: count }, (_, i) => first + i * PERIOD_MS)
+    await cluster.run(() => wanted.every(tick => ticks.includes(tick)), 60_000)
+    t.deepEqual(wanted.filter(tick => !ticks.includes(tick)), [], `seed ${seed}: none of ${count} ticks is missing`)
+  }
+})
