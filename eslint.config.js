@@ -9,5 +9,14 @@ export default [
       // `void promise` says that nobody waits for it, on purpose.
       'no-void': ['error', { allowAsStatement: true }]
     }
+  },
+  {
+    files: ['lib/**/*.ts', 'bin/**/*.ts'],
+    rules: {
+      'no-restricted-syntax': ['error', {
+        selector: 'MemberExpression[object.callee.name=/^set(Timeout|Interval)$/]',
+        message: 'A timer can be a number, as in Electron. Use unrefTimer() of lib/base/env.ts.'
+      }]
+    }
   }
 ]

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
 /** The command `quorum-level`: see `docs/command.md`. */
+import { unrefTimer } from '../lib/base/env.ts'
 import { nameIn, run } from '../lib/tools/command/run.ts'
 import { commands } from './commands.ts'
 
@@ -25,4 +26,4 @@ process.stderr.on('error', () => {})
 
 process.exitCode = await run(commands, process.argv.slice(2))
 // An upload that it has given up must not keep its supervisor from seeing the exit code.
-if (goesOn) setTimeout(() => { process.exit() }, 1000).unref()
+if (goesOn) unrefTimer(setTimeout(() => { process.exit() }, 1000))

@@ -30,6 +30,12 @@ const nextTurn: (fn: () => void) => void = typeof setImmediate === 'function'
 /** With a longer time, `setTimeout` fires at once. */
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1
 
+/** Lets the process exit while `timer` is pending. In browsers and Electron's renderers, a timer is only a number. */
+export function unrefTimer<T> (timer: T): T {
+  (timer as { unref?: () => void }).unref?.()
+  return timer
+}
+
 export const realEnvironment: Environment = {
   now: () => performance.now(),
   wall: () => Date.now(),
@@ -38,8 +44,7 @@ export const realEnvironment: Environment = {
     const wait = (leftMs: number): void => {
       timer =
         leftMs > TIMEOUT_MAX_MS ? setTimeout(wait, TIMEOUT_MAX_MS, leftMs - TIMEOUT_MAX_MS) : setTimeout(fn, leftMs)
-      // In a browser, it is a number, and nothing is kept alive.
-      if (!keepsAlive) (timer as Partial<NodeJS.Timeout>).unref?.()
+      if (!keepsAlive) unrefTimer(timer)
     }
     // Node.js 24 prints a warning for a negative delay.
     wait(Math.max(0, delayMs))

@@ -31,6 +31,7 @@ export const fullTierOnly: readonly string[] = [
   'interop/client-process',
   'interop/global-websocket',
   'interop/message-port',
+  'interop/process-kinds',
   'interop/readme',
   'interop/readme-embedded',
   'interop/slow-line',

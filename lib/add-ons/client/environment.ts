@@ -1,5 +1,5 @@
 import type { Environment, Timer } from '../../base/env.ts'
-import { realEnvironment, TIMEOUT_MAX_MS } from '../../base/env.ts'
+import { realEnvironment, TIMEOUT_MAX_MS, unrefTimer } from '../../base/env.ts'
 
 export interface ClientEnvironment extends Environment {
   /** Whether nothing but open streams seems to keep this process alive. Absent where there is no such process. */
@@ -51,7 +51,7 @@ export const clientEnvironment: ClientEnvironment = {
     const wait = (leftMs: number): void => {
       const next = leftMs > TIMEOUT_MAX_MS ? () => { wait(leftMs - TIMEOUT_MAX_MS) } : fn
       timer = setTimeout(next, Math.min(leftMs, TIMEOUT_MAX_MS))
-      if (!keepsAlive) (timer as Partial<NodeJS.Timeout>).unref?.()
+      if (!keepsAlive) unrefTimer(timer)
     }
     // Node.js 24 prints a warning for a negative delay.
     wait(Math.max(0, delayMs))

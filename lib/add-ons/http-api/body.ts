@@ -1,5 +1,6 @@
 import { isAscii, isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
+import { unrefTimer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { assertHeapRoom } from '../../replicator/transactions/heap-budget.ts'
 import type { Job } from './job.ts'
@@ -30,7 +31,7 @@ export async function readBody (
   }
   const chunks: Buffer[] = []
   let bytes = 0
-  const stalled = setTimeout(() => { request.destroy() }, adminLimits.stallMs).unref()
+  const stalled = unrefTimer(setTimeout(() => { request.destroy() }, adminLimits.stallMs))
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       assertFits(bytes += chunk.length)

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
+import { unrefTimer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { replyEarly } from '../monitor/early-reply.ts'
 import type { Collection } from './job.ts'
@@ -135,7 +136,7 @@ function encodeLast (last: object, memory: RequestMemory): Buffer {
 function finish (response: ServerResponse, pieces: Buffer[]): void {
   for (const piece of pieces.slice(0, -1)) response.write(piece)
   response.end(pieces.at(-1))
-  const stalled = setTimeout(() => { response.destroy() }, adminLimits.stallMs).unref()
+  const stalled = unrefTimer(setTimeout(() => { response.destroy() }, adminLimits.stallMs))
   response.once('close', () => { clearTimeout(stalled) })
 }
 
@@ -155,9 +156,9 @@ export class Reply implements Sink {
     response.socket?.setKeepAlive(true, adminLimits.heartbeatMs)
     response.once('close', () => { this.#gone.abort() })
     if (response.destroyed) this.#gone.abort()
-    this.#heartbeat = setInterval(() => {
+    this.#heartbeat = unrefTimer(setInterval(() => {
       if (this.#isOpen && !this.#isWithinLine && !response.writableNeedDrain) response.write('\n')
-    }, adminLimits.heartbeatMs).unref()
+    }, adminLimits.heartbeatMs))
   }
 
   get signal (): AbortSignal { return this.#gone.signal }
@@ -173,7 +174,7 @@ export class Reply implements Sink {
       if (this.#response.write(piece)) continue
       const unsent = typeof piece === 'string' ? sizeOf(piece) : 0
       this.#memory.hold(unsent)
-      const stalled = setTimeout(() => { this.#response.destroy() }, adminLimits.stallMs).unref()
+      const stalled = unrefTimer(setTimeout(() => { this.#response.destroy() }, adminLimits.stallMs))
       await once(this.#response, 'drain', { signal }).finally(() => { clearTimeout(stalled) })
       this.#memory.release(unsent)
     }

@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http'
+import { unrefTimer } from '../../base/env.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
@@ -205,7 +206,7 @@ class LiveStreams {
     if (shape.user !== '' && others.size >= streamsPerUserMax) return stream.end(429)
 
     this.#byUser.set(shape.user, others.add(stream))
-    if (++this.#size === 1) this.#timer = setInterval(() => { void this.#beat() }, heartbeatMs).unref()
+    if (++this.#size === 1) this.#timer = unrefTimer(setInterval(() => { void this.#beat() }, heartbeatMs))
     const unlisten = signals.map(signal => signal && onAbort(signal, stream.abort))
     let status = 503
     try {

@@ -1,4 +1,5 @@
 import type { ServerResponse } from 'node:http'
+import { unrefTimer } from '../../base/env.ts'
 
 /** One HTTP response. */
 export interface Sink {
@@ -56,7 +57,7 @@ export function nodeSink (response: ServerResponse, onGone: () => void): Sink {
     },
     end () {
       response.end()
-      setTimeout(() => { if (!response.writableFinished) response.destroy() }, LINGER_MS).unref()
+      unrefTimer(setTimeout(() => { if (!response.writableFinished) response.destroy() }, LINGER_MS))
     },
     onDrain () {}
   }

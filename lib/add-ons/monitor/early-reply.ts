@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { finished } from 'node:stream'
+import { unrefTimer } from '../../base/env.ts'
 import { adminLimits } from '../http-api/protocol.ts'
 
 /**
@@ -10,9 +11,12 @@ import { adminLimits } from '../http-api/protocol.ts'
 export function replyEarly (response: ServerResponse, status: number, headers: object, body: string): void {
   response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body), connection: 'close' })
   response.write(body)
-  const silent = setTimeout(end, adminLimits.lingerMs).unref()
-  const overdue = setTimeout(end, adminLimits.stallMs).unref()
-  const discard = (): void => { silent.refresh() }
+  let silent = unrefTimer(setTimeout(end, adminLimits.lingerMs))
+  const overdue = unrefTimer(setTimeout(end, adminLimits.stallMs))
+  const discard = (): void => {
+    clearTimeout(silent)
+    silent = unrefTimer(setTimeout(end, adminLimits.lingerMs))
+  }
   const unlisten = finished(response.req.on('data', discard).resume(), end)
 
   function end (): void {

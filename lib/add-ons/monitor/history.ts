@@ -1,3 +1,4 @@
+import { unrefTimer } from '../../base/env.ts'
 import type { Latency, ReplicatorStats } from '../../../index.ts'
 import { missingMembers } from './absence.ts'
 import type { MergedWrites } from './merged-writes.ts'
@@ -47,7 +48,7 @@ export class History {
   watch (): void {
     if (this.#timer !== null || this.#stats().status === 'closed') return
     this.#sample()
-    this.#timer = setInterval(() => { this.#sample() }, SAMPLE_MS).unref()
+    this.#timer = unrefTimer(setInterval(() => { this.#sample() }, SAMPLE_MS))
   }
 
   stop (): void {

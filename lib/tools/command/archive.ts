@@ -1,3 +1,4 @@
+import { unrefTimer } from '../../base/env.ts'
 import type { Address } from '../../../index.ts'
 import { Replicator } from '../../../index.ts'
 import type { ArchiveOptions, Folder } from '../../add-ons/archive/index.ts'
@@ -128,11 +129,11 @@ async function follow (
         .tell(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
         .catch(() => {})
     }
-    const waits = setTimeout(() => {
+    const waits = unrefTimer(setTimeout(() => {
       const { running, error } = kept.stats()
       if (running || error !== null || isThere !== true) return
       output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
-    }, PATIENCE_MS).unref()
+    }, PATIENCE_MS))
     await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
     // An observer lags: what was acknowledged before the signal belongs into the archive.
     const doubt = replicator.status === 'ready'
@@ -155,7 +156,7 @@ function refusalOf (replicator: Replicator<any>, isAccepted: () => boolean): Pro
   return new Promise(resolve => {
     replicator.on('error', ({ code }) => {
       if (code !== codes.unauthorized || isAccepted()) return
-      setTimeout(() => { if (!isAccepted()) resolve('refused') }, REFUSAL_MS).unref()
+      unrefTimer(setTimeout(() => { if (!isAccepted()) resolve('refused') }, REFUSAL_MS))
     })
   })
 }

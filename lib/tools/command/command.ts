@@ -1,3 +1,4 @@
+import { unrefTimer } from '../../base/env.ts'
 import { parseDuration } from '../../base/duration.ts'
 import { quoted } from '../../base/quoted.ts'
 import type { Output } from './output.ts'
@@ -94,7 +95,7 @@ export function interruption (): AbortSignal {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     const onSignal = (): void => {
       controller.abort()
-      setTimeout(() => { process.off(signal, onSignal) }, ONE_SIGNAL_MS).unref()
+      unrefTimer(setTimeout(() => { process.off(signal, onSignal) }, ONE_SIGNAL_MS))
     }
     process.on(signal, onSignal)
   }

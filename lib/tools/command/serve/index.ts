@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import type { Server } from 'node:http'
 import { join } from 'node:path'
+import { unrefTimer } from '../../../base/env.ts'
 import { Replicator } from '../../../../index.ts'
 import type { ArchiveOptions, Folder } from '../../../add-ons/archive/index.ts'
 import { archive } from '../../../add-ons/archive/index.ts'
@@ -120,7 +121,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
   const db = plan.createDatabase()
   const replicator = Replicator(db, { ...plan.replicator, secret: plan.secret, logger })
   logger.stats = () => replicator.stats()
-  const ticker = setInterval(() => { logger.tick() }, LOG_TICK_MS).unref()
+  const ticker = unrefTimer(setInterval(() => { logger.tick() }, LOG_TICK_MS))
   const backup = plan.backup === null
     ? undefined
     : archive(replicator, plan.backup.folder, {
