@@ -5,12 +5,14 @@ import test from 'tape'
 import { compileText } from '../support/cluster/compile.ts'
 import { tempDirectory } from '../support/toolkit.ts'
 
+const timeout = 120_000
+
 async function resultOf<Result> (program: string, ...args: string[]): Promise<Result> {
-  const { stdout } = await promisify(execFile)(process.execPath, [compileText(program), ...args], { timeout: 120_000 })
+  const { stdout } = await promisify(execFile)(process.execPath, [compileText(program), ...args], { timeout })
   return JSON.parse(stdout)
 }
 
-test('a node, its monitor and a client work where timers are numbers', async t => {
+test('a node, its monitor and a client work where timers are numbers', { timeout }, async t => {
   const result = await resultOf(`
     import { once } from 'node:events'
     import http from 'node:http'
@@ -57,7 +59,7 @@ test('a node, its monitor and a client work where timers are numbers', async t =
   t.deepEqual(result, { values: ['0', '1', '2', '3'], status: 'ready', statusCode: 413 })
 })
 
-test('workers of node:cluster that listen on port 0 get a port each', async t => {
+test('workers of node:cluster that listen on port 0 get a port each', { timeout }, async t => {
   const [first, second] = await resultOf<[number[], number[]]>(`
     import cluster from 'node:cluster'
     import { once } from 'node:events'
