@@ -170,6 +170,34 @@ test('what peers would refuse is a warning at the start, and replaces only what 
   }
 })
 
+test('a renewal that drops the trusted authority is adopted, with one warning', { timeout }, async (t) => {
+  const [sibling, other] = [root.intermediate('sibling'), authority('other')]
+  function from (issuer: typeof root, ...trusted: Array<typeof root>): TlsOptions {
+    const { cert, key } = issuer.issue('node', { days: [-1, 50] })
+    return { cert: cert + issuer.cert, key, ca: trusted.map(({ cert }) => cert).join('') }
+  }
+  const partial = { allowPartialTrustChain: true }
+  const cases: Array<[name: string, warnings: number, steps: TlsOptions[]]> = [
+    ['another intermediate', 1, [from(middle, middle), from(sibling, sibling), from(sibling, sibling)]],
+    ['another root', 1, [from(root, root), from(other, other)]],
+    ['a root beside an intermediate', 1, [from(middle, middle), from(other, middle, other)]],
+    ['the same with partial chains', 0, [from(middle, middle), { ...from(other, middle, other), ...partial }]],
+    ['the same intermediate', 0, [from(middle, middle), from(middle, middle)]],
+    ['another intermediate of the trusted root', 0, [from(middle, root), from(sibling, root)]],
+    ['the root in place of an intermediate', 0, [from(middle, middle), from(sibling, root)]],
+    ["the manual's steps", 0, [from(root, root), from(root, root, other), from(other, root, other), from(other, other)]]
+  ]
+  for (const [name, count, steps] of cases) {
+    let tls = steps[0]!
+    const { source, warnings, reread } = sourceOf(() => ({ ...tls, requestCert: true }))
+    await source.serve()
+    for (tls of steps.slice(1)) await reread()
+    await reread()
+    t.deepEqual(warnings.map(text => /no longer trust the authority/.test(text) || text), Array(count).fill(true), name)
+    t.equal((await source.current()).contextOptions.cert, tls.cert, 'the last certificate is in use')
+  }
+})
+
 test('a revoked renewal is refused, but a revocation is never held back', { timeout }, async (t) => {
   const present = root.issue('node', { days: [-1, 50] })
   const next = root.issue('node', { days: [-1, 90] })
