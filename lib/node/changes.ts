@@ -302,8 +302,8 @@ const tooFew =
 
 const reasons: Readonly<Record<Denial, string>> = {
   name:
-    'Another member has the name of this node. Choose another name; or, if that member is gone for good, ' +
-    "take its place with the option 'replaces'",
+    'Another member has the name of this node. If that member has lost its data or is gone for good, ' +
+    "take its place with the option 'replaces'. Otherwise choose another name",
   alive: "The member that the option 'replaces' names is alive: let it leave(), or leave the option out",
   unknown: "The option 'replaces' names no member: correct it, or leave it out to join beside the others",
   full: 'The cluster has as many members as it can have: remove one first',

@@ -429,6 +429,8 @@ export class Node {
 
   get traffic (): Links['traffic'] { return this.#links.traffic }
 
+  displacedBy (id: string): string[] | null { return this.#links.displacedBy(id) }
+
   get disk (): DiskPace { return this.#tracer.disk(this.#env.now()) }
 
   get latency (): Tracer['latency'] { return this.#tracer.latency }

@@ -4,6 +4,7 @@ import type { Environment } from '../base/env.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import { hostAndPort } from '../base/host-and-port.ts'
 import { quoted } from '../base/quoted.ts'
+import type { MemberId } from '../core/model/entry.ts'
 import type { View } from '../core/model/view.ts'
 import type { NodeEvents } from '../node/node-events.ts'
 import type { Node } from '../node/node.ts'
@@ -40,6 +41,8 @@ export class Reporter {
   lastError: Error | null = null
   readonly #program: Program
   readonly #host: ReporterHost
+  /** The new members whose address has yet to be compared with those of the absent ones. */
+  #newMembers: MemberId[] = []
 
   constructor (program: Program, host: ReporterHost) {
     this.#program = program
@@ -69,7 +72,10 @@ export class Reporter {
         this.#host.autopilot()?.remember(lifecycle.run.node)
         // A node may report a view twice: when it hears of it, and when it installs it.
         if (view.cluster === lastView?.cluster && view.epoch <= lastView.epoch) return
+        const before = (lastView ?? view).members
         lastView = view
+        this.#newMembers = view.members.filter(id => !before.includes(id) || this.#newMembers.includes(id))
+        this.#warnOfDisplacedMembers()
         this.emit('view', viewInfo(view))
       },
       onApplied: () => { if (this.#program.listenerCount('change') > 0) this.emit('change') },
@@ -92,6 +98,7 @@ export class Reporter {
     return {
       onConnect: ({ host, port }) => {
         this.#host.notices.reached(hostAndPort({ host, port }))
+        this.#warnOfDisplacedMembers()
         this.emit('connect', host, port)
       },
       onDisconnect: ({ host, port }) => { this.emit('disconnect', host, port) },
@@ -124,6 +131,22 @@ export class Reporter {
       this.#host.context(() => { this.#program.emit(event, ...args) })
     } catch (error) {
       this.#host.env.nextTurn(() => { throw error })
+    }
+  }
+
+  /** A node that restarts with an empty database joins under a new id. Only autopilot removes its old one. */
+  #warnOfDisplacedMembers (): void {
+    for (const id of this.#newMembers.splice(0)) {
+      const node = this.#host.node()
+      if (this.#host.autopilot() !== null || node.standing.isObserver) return
+      const displaced = node.displacedBy(id)
+      if (displaced === null) this.#newMembers.push(id)
+      for (const absent of displaced ?? []) {
+        this.#host.notices.warn(
+          'A new member has the address of an absent one, which still counts towards the majority. ' +
+            `If that one has lost its data or is gone for good, call removePeer('${absent}')`
+        )
+      }
     }
   }
 

@@ -163,6 +163,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/replicator/autopilot/stores',
   'unit/replicator/close',
   'unit/replicator/drain',
+  'unit/replicator/emptied-node',
   'unit/replicator/erasure/erase',
   'unit/replicator/exit',
   'unit/replicator/feeds/cost',

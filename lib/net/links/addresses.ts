@@ -19,6 +19,8 @@ import type { LinkEvents, LinkOwner } from './owner.ts'
 interface Result {
   /** The node that answered there last. */
   readonly id: MemberId | null
+  /** The node that answered there before that one. */
+  readonly formerId?: MemberId | null
   /** As in `Situation`. */
   readonly failedAt: number
   /** The last error since the last success. */
@@ -161,6 +163,12 @@ export class Addresses {
     return bestOf([...this.#answeredAt(id), this.#claims.get(id) ?? null])
   }
 
+  /** Whether this is the last known address of a peer, even if another node answers there now. */
+  wasLastAt (id: MemberId, address: Address): boolean {
+    const known = this.addressOf(id)
+    return known === null ? this.#resultOf(address).formerId === id : sameAddress(known, address)
+  }
+
   isConfigured (address: Address): boolean { return this.#configured.some(other => sameAddress(other, address)) }
 
   /** Whether there is a connection to the node there. */
@@ -197,6 +205,7 @@ export class Addresses {
   /** A node has answered there. */
   onResolve (address: Address, id: MemberId): void {
     const isNew = this.#resultOf(address).id !== id
+    if (isNew) this.#note(address, { formerId: this.#resultOf(address).id })
     this.#note(address, { ...untried, id })
     if (!isNew) return
     const link = this.#links.get(id)

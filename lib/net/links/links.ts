@@ -122,6 +122,14 @@ export class Links implements NetworkHandler {
     return name !== '' && at !== '' ? `${name} (${at})` : name || at || id
   }
 
+  /** The absent members that were last seen at the address of the peer `id`; null while that address is unknown. */
+  displacedBy (id: MemberId): MemberId[] | null {
+    const address = this.#addresses.addressOf(id)
+    return address && (this.#owner.knownView?.members ?? []).filter(other =>
+      other !== id && other !== this.#owner.id && this.#addresses.wasLastAt(other, address) &&
+      (!this.#links.has(other) || this.silent.includes(other)))
+  }
+
   get hasReachedPeer (): boolean | null { return this.#addresses.hasReachedPeer }
 
   /** The addresses and names without a connected peer, each with its last error. */
