@@ -8,6 +8,7 @@ import { Replicator } from '../../../../index.ts'
 import { dump } from '../../../../lib/add-ons/archive/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { deskOf, serve, TOKEN } from '../../../support/admin.ts'
+import { servedCluster } from '../../../support/served.ts'
 import { cluster, tempDirectory } from '../../../support/toolkit.ts'
 import { alone } from './one-node.ts'
 
@@ -75,4 +76,14 @@ test('an observer of one sublevel warns of a dump or a deletion beyond that', { 
   }
   const reply = await fetch(`http://${partial}/admin/clear?reply=json`, { method: 'POST', headers: { 'quorum-level-token': TOKEN }, body: '{"all":true}' })
   t.match(await reply.text(), /"deleted":0,"warning":".*holds only one sublevel/)
+})
+
+test("dump() does not warn of the TTL of a client's receipt", { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  await client().put('colour', 'red')
+  await a.replicator.sync()
+  const ranges = [{}, { gte: 'a' }, { lt: Buffer.alloc(9, 0xff), keyEncoding: 'buffer' }]
+  for (const range of ranges) t.deepEqual(await warningsOf(a.db, range), [])
+  await a.replicator.release()
+  for (const range of ranges) t.deepEqual(await warningsOf(a.db, range), [], 'the database of a stopped node')
 })
