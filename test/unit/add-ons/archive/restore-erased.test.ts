@@ -6,6 +6,7 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, restore } from '../../../../lib/add-ons/archive/index.ts'
+import { table } from '../../../../lib/add-ons/table/index.ts'
 import { hiddenKey } from '../../../../lib/replicator/kernel/hidden.ts'
 import { kernelOf } from '../../../../lib/replicator/kernel/kernel.ts'
 import { runCommand } from '../../../support/run-command.ts'
@@ -61,5 +62,36 @@ test('the files of a restored node have only the last values', { timeout }, asyn
     t.deepEqual(await db.iterator().all(), [['b', value('last')]], way)
     await db.close()
     t.deepEqual(await valuesIn(directory), ['last'], way)
+  }
+})
+
+test('the files of a restored node have no index key of a deleted or replaced value', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const folder = join(root, 'backup')
+  const { replicator } = alone(t)
+  const users = table(replicator, 'users', { key: ['id'], indexes: { byEmail: { fields: ['email'] } } })
+  await users.ready()
+  const emails = Array.from({ length: 5 }, () => randomBytes(24).toString('base64url'))
+  await users.put({ id: 0, email: emails[0] })
+  const backup = archive(replicator, folder)
+  await backup.flush()
+  for (const id of [1, 2, 3]) await users.put({ id, email: emails[id] }, id === 1 ? { ttlMs: 600_000 } : {})
+  await backup.flush()
+  for (const id of [0, 1, 2]) await users.del(id)
+  await users.put({ id: 3, email: emails[4] })
+  await backup.close()
+
+  for (const way of ['command', 'plain', 'replicator']) {
+    const directory = join(root, way)
+    if (way === 'command') await runCommand(['restore', folder, directory])
+    const db = new ClassicLevel(directory, { compression: false })
+    defer(t, () => db.close())
+    if (way === 'command') await Replicator(db).ready()
+    else await restore({ folder, into: way === 'plain' ? db : Replicator(db) })
+    await db.close()
+    const files = (await readdir(directory, { recursive: true, withFileTypes: true })).filter(entry => entry.isFile())
+    const bytes = Buffer.concat(await Promise.all(files.map(file => readFile(join(file.parentPath, file.name)))))
+    // LevelDB omits the prefix that a key shares with the one before it.
+    t.deepEqual(emails.map(email => bytes.includes(email.slice(4))), [false, false, false, false, true], way)
   }
 })

@@ -260,3 +260,18 @@ test('a witness and an observer of a part are done too', { timeout }, async t =>
   t.deepEqual(nodes.map(({ role, why }: any) => role + why), ['member', 'member', 'observer', 'observer', 'witness'])
   t.deepEqual(filesWith(scene.directory, secret), [])
 })
+
+test('the report lists an observer that only another member knows', { timeout }, async t => {
+  const { a, b, c, board, start } = await cluster(t)
+  for (const { port } of [a, c]) {
+    board.refuse(4, port)
+    board.refuse(port, 4)
+  }
+  const observer = start('o', { role: 'observer' })
+  await observer.replicator.ready()
+  const remaining = [{ kind: 'observer', where: '', node: 'b' }]
+  t.deepEqual((await a.replicator.erase(range)).remaining, remaining, 'while it is connected to that member')
+  t.deepEqual((await b.replicator.erase(range)).remaining, [], 'not if the erasure reaches it')
+  await observer.db.close()
+  for (const { replicator } of [c, b]) t.deepEqual((await replicator.erase(range)).remaining, remaining, 'once gone')
+})
