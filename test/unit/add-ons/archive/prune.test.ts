@@ -246,3 +246,42 @@ test('the history of the writer that prunes stays, however slow its clock is', {
   await pruneBeside(new Map([[lineA, Infinity]]), folder, { keepMs: DAY })
   t.deepEqual((await branches(folder)).map(({ branch }) => branch), [lineA, lineB])
 })
+
+test('verify() beside a pruning gives no false alarm, and hides no loss', { timeout }, async (t) => {
+  const source = new MemoryFolder()
+  const at = (number: number): Point => ({ line: lineA, number })
+  const deletions: string[] = []
+  // Two prunings mark files within one day, so that the third deletes two lists.
+  for (const [i, day] of [0, 0.5, 1, 1.5, 2, 4].entries()) {
+    const time = start + day * DAY
+    await add(source, { kind: 'state', time, after: nowhere, end: at(i * 100 + 50) })
+    await add(source, { kind: 'log', time: time + HOUR, after: at(i * 100), end: at(i * 100 + 100) })
+    if (day === 4) source.delete = async name => { deletions.push(name) }
+    if (day >= 1.5) await prune(source, { keepMs: DAY })
+  }
+  t.equal(deletions.filter(name => name.includes('.gone.')).length, 2)
+  const logs = source.names('log')
+
+  for (const loss of ['none', 'a log vanishes', 'the newest log is unavailable', 'a list is unavailable']) {
+    const verdicts = new Set<boolean>()
+    const unavailable = loss.includes('list') ? source.names('gone').filter(name => !deletions.includes(name)) : []
+    if (loss.includes('newest')) unavailable.push(logs.at(-1) as string)
+    for (const deletionsPerRead of [0.3, 0.5, 1, 100]) {
+      for (let firstRead = 0; firstRead < 10; firstRead++) {
+        const folder = new MemoryFolder()
+        for (const [name, bytes] of source.files) folder.files.set(name, bytes)
+        const read = folder.read.bind(folder)
+        let reads = 0
+        folder.read = async name => {
+          const count = Math.max(0, ++reads - firstRead) * deletionsPerRead
+          for (const deleted of deletions.slice(0, count)) folder.files.delete(deleted)
+          if (loss === 'a log vanishes') folder.files.delete(logs.at(-2) as string)
+          if (unavailable.includes(name)) throw new Error('in cold storage')
+          return await read(name)
+        }
+        verdicts.add((await verify(folder, { concurrency: 1 })).whole)
+      }
+    }
+    t.deepEqual([...verdicts], [loss === 'none'], `loss: ${loss}`)
+  }
+})
