@@ -82,7 +82,7 @@ export interface LiveOptions {
   streamsPerUserMax?: number | undefined
   /**
    * Gets the errors of mutators, and what has ended a stream, other than a shutdown or a cluster that is away. Pages
-   * never see them.
+   * never see them. What this function throws, or rejects with, goes to `console.error`.
    * @defaultValue `console.error`
    */
   onError?: ((error: Error) => void) | undefined
@@ -139,7 +139,8 @@ class LiveStreams {
     if (typeof source?.changes !== 'function') {
       throw new TypeError('The first argument must be a replicator or a client')
     }
-    this.#settings = readOptions(options ?? {})
+    const settings = readOptions(options ?? {})
+    this.#settings = { ...settings, onError: (error: Error) => { void callOnError(settings.onError, error) } }
     this.#source = source
     this.#positions = new Positions(this.#settings.secret)
     this.#fanOut = new FanOut(source, this.#positions)
@@ -306,6 +307,15 @@ class LiveStreams {
     const handle = handleOf(this.#source)
     const isClosed = handle.isClosed || (error as { code?: unknown }).code === codes.closed
     if (!isClosed && !handle.isAway(error)) this.#settings.onError(error as Error)
+  }
+}
+
+/** A failure of `onError` is only logged. If it ended the request or the process, a page would retry for ever. */
+async function callOnError (onError: (error: Error) => unknown, error: Error): Promise<void> {
+  try {
+    await onError(error)
+  } catch (thrown) {
+    console.error("quorum-level/live: 'onError' has thrown", thrown, 'while it handled', error)
   }
 }
 
