@@ -3,10 +3,11 @@ import type { Test } from 'tape'
 import test from 'tape'
 import type { ReplicatorOptions } from '../../../../index.ts'
 import { Replicator } from '../../../../index.ts'
+import { queue } from '../../../../lib/add-ons/queue/index.ts'
 import type { Environment } from '../../../../lib/base/env.ts'
 import { isFullDisk } from '../../../../lib/base/shortage.ts'
 import { RoomWatcher } from '../../../../lib/replicator/life/room-watcher.ts'
-import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
+import { defer, errorCode, eventually, manual, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 const MIB = 2 ** 20
@@ -141,4 +142,50 @@ test('a full disk is told by the reason of an error, and never by an fsync', t =
   t.ok(isFullDisk(Object.assign(new Error(), { code: 'EDQUOT', syscall: 'write' })))
   t.notOk(isFullDisk(Object.assign(new Error(), { code: 'ENOSPC', syscall: 'fdatasync' })))
   t.end()
+})
+
+/** A failed node with a sublevel, a worker and the recipe "When a disk fails", whose disk has just got room again. */
+async function failedWithRecipe (t: Test, storeOptions = {}) {
+  const { db, disk, replicator } = await node(t, { writeTimeoutMs: 3000 }, storeOptions)
+  const pauses: Array<() => void> = []
+  const setTimeout = (resume: () => void): void => { pauses.push(resume) }
+  await manual('docs/recovery.md').run('reopen', { r: replicator, db, setTimeout })
+  const [users, mails] = [db.sublevel('users'), queue(replicator, 'mails')]
+  const workers: string[] = []
+  const work = (name: string): unknown => mails.work(async () => { workers.push(name) }, { onError () {} })
+  work('first')
+  await users.put('ann', '1')
+  disk.isFull = true
+  await errorCode(db.put('refused', 'value'))
+  await eventually(() => pauses.length > 0)
+  disk.isFull = false
+
+  async function endPause (): Promise<void> {
+    for (const resume of pauses) resume()
+    await new Promise(setImmediate)
+    await eventually(() => replicator.status === 'ready')
+  }
+  async function workerOfNewJob (): Promise<string> {
+    await mails.add({})
+    return await eventually(() => workers[0])
+  }
+  return { replicator, users, work, endPause, workerOfNewJob }
+}
+
+test('the recipe for a failed disk leaves a healed node alone', { timeout }, async t => {
+  const { replicator, users, endPause, workerOfNewJob } = await failedWithRecipe(t)
+  await eventually(() => replicator.status === 'ready')
+  await endPause()
+  t.equal(await workerOfNewJob(), 'first')
+  t.equal(await users.get('ann'), '1')
+})
+
+test('after that recipe has reopened a node, sublevels and workers need a new start', { timeout }, async t => {
+  const { users, work, endPause, workerOfNewJob } = await failedWithRecipe(t, { multithreading: true })
+  await endPause()
+  t.equal(await errorCode(users.get('ann')), 'LEVEL_DATABASE_NOT_OPEN')
+  await users.open()
+  t.equal(await users.get('ann'), '1')
+  work('second')
+  t.equal(await workerOfNewJob(), 'second')
 })
