@@ -156,17 +156,17 @@ export function intercept (
       store.isShared ||= options.multithreading === true
       openOptions = options
       let opening: Promise<void> | undefined
+      let hasOpened = false
       try {
         isDetached = !await openStorage(async () => {
           await (opening ??= gate.onStoreOpening())
           if (makeRoom !== undefined) await makeRoom()
           await original._open.call(level, options)
+          hasOpened = true
         })
-        if (isOrphan()) {
-          await original._close.call(level)
-          throw new Error('The database that contains it was closed')
-        }
+        if (isOrphan()) throw new Error('The database that contains it was closed')
       } catch (error) {
+        if (hasOpened) await Promise.allSettled([original._close.call(level)])
         await gate.onStoreUnopened(error)
         throw error
       }

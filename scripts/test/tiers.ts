@@ -170,6 +170,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/replicator/founding-data',
   'unit/replicator/join',
   'unit/replicator/leave',
+  'unit/replicator/life/file-faults',
   'unit/replicator/life/full-disk-exit',
   'unit/replicator/limits',
   'unit/replicator/logger',

@@ -3,6 +3,7 @@ import vm from 'node:vm'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { OwnProperties } from '../../database/own-properties.ts'
 import { privateApi } from '../../database/private-api.ts'
+import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
 import { withoutGuard } from '../split-keys/split-key-guard.ts'
 
 /** Garbage collections to try, each with a turn of the event loop for the finalizers. */
@@ -27,7 +28,10 @@ export class CacheOwner {
       // A subclass or a patch may have work to do before LevelDB opens.
       const isPlain = withoutGuard(open()) === Reflect.get(Store.prototype as object, '_open')
       const needsOwner = options.multithreading === true && isPlain
-      if (needsOwner) this.#owner ??= await openCollectable(new Store(location), options)
+      if (needsOwner) {
+        await assertReadableLogs(location)
+        this.#owner ??= await openCollectable(new Store(location), options)
+      }
       try {
         await open().call(db, options)
       } catch (error) {

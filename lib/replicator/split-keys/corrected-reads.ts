@@ -115,10 +115,14 @@ export class CorrectedReads {
     try {
       const iterator = native.call._iterator(options.snapshot == null ? extended(options, { snapshot }) : options)
       if (iterator.cached === undefined) return holdUntilClosed(iterator, view)
-      watch.lookIfNeeded()
+      try {
+        watch.lookIfNeeded()
+      } catch (error) {
+        this.#discard(iterator)
+        throw error
+      }
       if (!this.#mayShowDeleted(watch, view, options)) return iterator
-      native.root.detachResource(iterator)
-      void iterator._close()
+      this.#discard(iterator)
       view.retain()
       const answers = watch.healer.heal().then(() => native.sharesKeys ? view.answers : null)
         .finally(() => { view.release() })
@@ -126,6 +130,12 @@ export class CorrectedReads {
     } finally {
       view.release()
     }
+  }
+
+  /** Closes an iterator that no caller gets. classic-level aborts the process if one is open when it closes. */
+  #discard (iterator: NativeIterator): void {
+    this.#native.root.detachResource(iterator)
+    void iterator._close()
   }
 
   /** Gives LevelDB's result for one key or many, unless one of them was found to be split meanwhile. */

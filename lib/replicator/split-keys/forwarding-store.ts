@@ -2,6 +2,7 @@ import { AbstractLevel } from 'abstract-level'
 import { OwnProperties } from '../../database/own-properties.ts'
 import type { PrivateLevel } from '../../database/private-api.ts'
 import { ManifestTail } from '../../store/leveldb/manifest-tail.ts'
+import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
 import { BYTES, NativeStore, ownsLevelDb, withMethod } from './native-store.ts'
 import { SplitKeyGuard } from './split-key-guard.ts'
 import type { CheckedPart } from './store-check.ts'
@@ -18,7 +19,7 @@ export class ForwardingStore {
   /** Null before `add()`, and after `stop()`. */
   #part: CheckedPart | null = null
   #hasSeenOpening = false
-  #attached: { readonly guard: SplitKeyGuard, readonly part: CheckedPart } | null = null
+  #attached: { readonly guard: SplitKeyGuard, readonly part: CheckedPart, readonly inner: PrivateLevel } | null = null
 
   constructor (root: PrivateLevel, location: string) {
     this.#root = root
@@ -48,6 +49,7 @@ export class ForwardingStore {
 
   async #open (options: object): Promise<void> {
     this.#hasSeenOpening = true
+    await assertReadableLogs(this.#location)
     const previous = ManifestTail.open(this.#location)
     try {
       await this.#native.call._open(options)
@@ -59,7 +61,13 @@ export class ForwardingStore {
 
   async #close (): Promise<void> {
     await this.#attached?.guard.stop(this.#attached.part)
-    await this.#native.call._close()
+    try {
+      await this.#native.call._close()
+    } catch (error) {
+      // After a rejection, the database counts as open, and a node starts on it.
+      if (this.#attached?.inner.status !== 'closed') throw error
+      this.#attached.part.warn(`The store reported an error while closing: ${String(error)}`)
+    }
     this.#detach()
   }
 
@@ -71,7 +79,7 @@ export class ForwardingStore {
       const inner = this.#findInner(part)
       if (inner === undefined) return
       const guard = SplitKeyGuard.behind(this.#root, inner, this.#location)
-      this.#attached = { guard, part }
+      this.#attached = { guard, part, inner }
       guard.add(part)
       guard.beginAfter(previous)
     } catch (error) {

@@ -111,7 +111,11 @@ export class ManifestTail {
   close (): void {
     if (!this.#isOpen) return
     this.#isOpen = this.isReadable = false
-    fs.closeSync(this.#fd)
+    try {
+      fs.closeSync(this.#fd)
+    } catch {
+      // The system releases the descriptor even then, and nothing was written through it.
+    }
   }
 
   * #edits (): Generator<Edit> {

@@ -2,6 +2,7 @@ import { resolve, sep } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
 import type { Folder } from '../../add-ons/archive/index.ts'
 import { assertNotOutdated } from '../../base/outdated-store.ts'
+import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
 import { UsageError } from './command.ts'
 import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
 import { loadClassicLevel } from './load-classic-level.ts'
@@ -30,6 +31,7 @@ export async function openDatabase (
 ): Promise<Database> {
   const directory = directoryOf(text)
   const create = await prepareDatabase(directory, folder)
+  await assertReadableLogs(directory)
   await beforeOpening?.()
   const db = create()
   await db.open().catch(({ message, cause }: Error) => {
