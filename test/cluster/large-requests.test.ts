@@ -3,6 +3,7 @@ import { fork } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { Test } from 'tape'
 import test from 'tape'
 import { connect } from '../../lib/add-ons/client/index.ts'
@@ -116,6 +117,35 @@ test('a stored row of any shape and size is read or refused', { timeout }, async
         t.deepEqual(unexpected, [], `seed ${seed}: ${length} characters of ${name}`)
       }
     }
+  }
+})
+
+test('an index over an array needs memory for its values, and not for the rest of the row', { timeout }, async (t) => {
+  const { db, post } = await start(t, SMALL_HEAP_MIB)
+  const indexes = { byTag: { fields: ['tags'], each: 'tags' }, byStop: { fields: ['stops.city'], each: 'stops' } }
+  const tours = table(db, 'tours', { key: ['id'], indexes })
+  await tours.ready()
+  const small = { id: 1, tags: ['bike'], stops: [{ city: 'Bern' }] }
+  const outcomes = async (): Promise<unknown[]> => [
+    await post('find', { table: 'tours', index: 'byTag', eq: ['bike'] }),
+    await post('find', { table: 'tours', index: 'byStop', eq: ['Bern'] }),
+    await post('write', { dryRun: true, operations: [{ type: 'del', table: 'tours', key: 1 }] }),
+    await post('write', { operations: [{ type: 'put', table: 'tours', row: small }] })
+  ].map(({ error, rows }) => error?.code ?? rows?.length ?? 'done')
+  for (const seed of searchSeeds(1, 1)) {
+    const random = new Random(seed)
+    const track = Array.from({ length: 60_000 + random.below(10_000) }, (_, i) => [i + 0.5, i + 0.25])
+    const rows = { 'beside the arrays': { track }, 'in an element': { stops: [{ city: 'Bern', track }] } }
+    for (const [name, fields] of Object.entries(rows)) {
+      await tours.put({ ...small, ...fields })
+      t.deepEqual(await outcomes(), [1, 1, 'done', 'done'], `seed ${seed}: a large value ${name}`)
+      t.ok(isDeepStrictEqual(await tours.get(1), small), 'the row is replaced')
+    }
+    const tags = ['bike', ...Array.from({ length: 250_000 + random.below(50_000) }, (_, i) => i.toString(36))]
+    await tours.rows.put(tours.keyOf(1), { ...small, tags })
+    const refused = 'LEVEL_TOO_LARGE'
+    t.deepEqual(await outcomes(), [refused, 1, refused, refused], `seed ${seed}: too many indexed values`)
+    await tours.rows.put(tours.keyOf(1), small)
   }
 })
 

@@ -1,5 +1,8 @@
 /** Refuses to parse JSON that would exhaust the heap. The three characters `{},` take 64 bytes once they are parsed. */
 import { assertHeapRoom, hasHeapRoom } from '../../replicator/transactions/heap-budget.ts'
+import type { IndexShape } from '../table/keys.ts'
+import { parseRow } from '../table/keys.ts'
+import { indexedTerms } from '../table/row-entries.ts'
 import { sizeOf } from './json-pieces.ts'
 
 /** Shorter texts are not measured: they fit into the margin of the heap. */
@@ -15,6 +18,10 @@ const [SHAPES_MAX, NAMES_MAX] = [1024, 127]
 const DEPTH_MAX = 64
 /** A key is escaped, prefixed, encoded, and noted in a transaction, where each byte takes 32 for a moment. */
 const KEY_COPIES = 64
+/** An indexed value is in an entry's key and in several maps: the bytes for the value, and for each character. */
+const [TERM, TERM_CHARACTER] = [512, 16]
+/** Repeated values share one entry, so no more than this many parsed copies of a row are reserved for its terms. */
+const TERM_COPIES_MAX = 8
 const [QUOTE, BACKSLASH, COLON, COMMA, MINUS, POINT] = [0x22, 0x5c, 0x3a, 0x2c, 0x2d, 0x2e]
 const [BRACKET, BRACE, BRACE_END, SPACE, LETTER_E] = [0x5b, 0x7b, 0x7d, 0x20, 0x65]
 const WIDE = /[\u0100-\uffff]|\\u/
@@ -47,6 +54,33 @@ export function assertAllParsable (
 export function assertKeysFit (fields: unknown): void {
   const bytes = sizeOf(fields, 0)
   if (bytes >= MEASURED_LENGTH) assertHeapRoom(KEY_COPIES * bytes, 'A key of the request')
+}
+
+/** Like `assertParsable()`, for a row whose entries in these indexes are built too. */
+export function assertIndexable (
+  text: string | undefined, what: () => string, copies: number, indexes: readonly IndexShape[]
+): void {
+  if (text === undefined || text.length < MEASURED_LENGTH) return
+  const overArrays = indexes.filter(({ each }) => each !== undefined)
+  if (overArrays.length === 0) return assertParsable(text, what, copies)
+  if (hasHeapRoom((copies + TERM_COPIES_MAX) * CHARACTER_BYTES_MAX * text.length)) return
+  const bytes = parsedBytesOf(text, WIDE.test(text) ? 2 : 1)
+  if (hasHeapRoom((copies + TERM_COPIES_MAX) * bytes)) return
+  // The terms are measured in the parsed row, so that must fit first.
+  assertHeapRoom(copies * bytes, what())
+  assertHeapRoom(copies * bytes + termBytesOf(text, overArrays, TERM_COPIES_MAX * bytes), what())
+}
+
+function termBytesOf (text: string, indexes: readonly IndexShape[], bytesMax: number): number {
+  const row = parseRow(text) ?? {}
+  let bytes = 0
+  for (const index of indexes) {
+    for (const term of indexedTerms(index, row)) {
+      bytes += TERM + (typeof term === 'string' ? TERM_CHARACTER * term.length : 0)
+      if (bytes >= bytesMax) return bytesMax
+    }
+  }
+  return bytes
 }
 
 /** About the most heap that the result of `JSON.parse()` takes. The text need not be valid. `width`: of a character. */

@@ -9,7 +9,7 @@ import { rowKeyOf } from '../table/stored-table.ts'
 import { indexedField } from './described-fields.ts'
 import { timeFormWarnings } from './field-samples.ts'
 import { anyJson, count, flag, list, object, optional, text, values, wrong } from './fields.ts'
-import { assertRowParsable, TERM_COPIES } from './guarded-snapshot.ts'
+import { assertRowParsable } from './guarded-snapshot.ts'
 import { assertKeysFit } from './json-memory.ts'
 import { inexactNumberOf } from './json-numbers.ts'
 import { JsonText } from './json-pieces.ts'
@@ -134,8 +134,7 @@ async function readIf (
   context: WriteContext, table: StoredTable, key: string, use: keyof typeof oldRowCopies, version?: string | null
 ): Promise<string | undefined> {
   const json = await context.get(table.prefix + key)
-  const hasTerms = table.indexes.some(({ each }) => each !== undefined)
-  assertRowParsable(table, key, json, oldRowCopies[use] + (hasTerms ? TERM_COPIES : 0))
+  assertRowParsable(table, key, json, oldRowCopies[use], table.indexes)
   if (version === undefined || version === (json === undefined ? null : versionOf(json))) return json
   if (version === null) throw conditionFailed('The table already has a row with this key')
   throw conditionFailed(`The row was ${json === undefined ? 'deleted' : 'changed'} after it was read`)

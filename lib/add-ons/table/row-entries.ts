@@ -65,6 +65,17 @@ function tuplesOf (index: IndexShape, row: Row): Iterable<readonly [element: str
   return tuples
 }
 
+/** The terms that the row gives an index, with repetitions. It keeps none, so it can measure a row of any size. */
+export function * indexedTerms (index: IndexShape, row: Row): Generator<Term> {
+  if (!covers(index, row)) return
+  const paths = elementPaths(index)
+  for (const element of index.each === undefined ? [row] : elementsOf(row, index.each)) {
+    const values = paths.map((path, i) =>
+      path === null ? fieldOf(row, index.fields[i] as string) : valueIn(element, path))
+    if (values.every(isTerm)) yield * values
+  }
+}
+
 function isExclusive (index: Index, terms: readonly Term[]): boolean {
   return index.unique && !terms.includes(null)
 }
