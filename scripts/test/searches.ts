@@ -21,7 +21,9 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'cluster/images': ALL,
   'cluster/jobs': ALL,
   'cluster/kills': ALL,
-  'cluster/large-requests': ['a write of any size is stored whole', 'a stored row of any shape and size'],
+  'cluster/large-requests': [
+    'a write of any size is stored whole', 'a stored row of any shape and size', 'an index over an array needs memory'
+  ],
   'cluster/membership': [
     'membership: three grow to five, and shrink to',
     'membership: a rolling restart, minConsensus',
@@ -145,6 +147,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/paths/database': ALL,
   'unit/paths/lagging-observer': ALL,
   'unit/paths/late-observer': ALL,
+  'unit/paths/one-state': ['each read of a random table'],
   'unit/paths/transactions': ALL,
   'unit/replicator/feeds/cost': ['a stretch gives the same writes whether it is', 'the range index finds exactly the ranges that'],
   'unit/replicator/split-keys/seeds': ALL,

@@ -1,0 +1,176 @@
+/**
+ * Checks docs/reference/database.md#which-reads-show-one-state. A transaction moves a mark between the first and the
+ * last item of a collection, so a read that mixes states finds no mark, or two.
+ */
+import { ClassicLevel } from 'classic-level'
+import test from 'tape'
+import type { Test } from 'tape'
+import { Replicator } from '../../../index.ts'
+import { connect } from '../../../lib/add-ons/client/index.ts'
+import { monitor } from '../../../lib/add-ons/monitor/index.ts'
+import { serve } from '../../../lib/add-ons/serve/index.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
+import { serve as listen, TOKEN } from '../../support/admin.ts'
+import type { Read } from '../../support/marked-reads.ts'
+import { collections, marksIn } from '../../support/marked-reads.ts'
+import { clients, secrets, Wire } from '../../support/served.ts'
+import { sampler, searchSeeds } from '../../support/tier.ts'
+import { defer, tempDirectory } from '../../support/toolkit.ts'
+
+interface Case {
+  readonly kind: keyof typeof collections
+  readonly count: number
+  readonly itemBytes: number
+  readonly hasSnapshots: boolean
+}
+
+const timeout = 600_000
+/** The mark moves after each of the first database calls of a read, up to this many. */
+const CALLS_MAX = 3
+
+async function startNodes (t: Test, hasSnapshots: boolean) {
+  async function newStore (): Promise<ClassicLevel> {
+    const db = new ClassicLevel(await tempDirectory(t))
+    Object.assign(db.supports, { explicitSnapshots: hasSnapshots })
+    defer(t, () => db.close())
+    return db
+  }
+  const patient = { failureTimeoutMs: 60_000, readTimeoutMs: 60_000, writeTimeoutMs: 60_000 }
+  const options = { secret: secrets.members, durability: 'memory', ...patient } as const
+  const address = { host: '127.0.0.1', port: 1 }
+  const member = Replicator(await newStore(), { ...options, ...address })
+  await member.ready()
+  const links: Wire[] = []
+  const observer = Replicator(await newStore(), {
+    ...options,
+    role: 'observer',
+    peers: [address],
+    transport: () => {
+      links.push(new Wire(address.port, member.createServer()))
+      return links.at(-1)!.client
+    }
+  })
+  await observer.ready()
+  serve(member, { clients })
+  const client = connect({
+    secret: secrets.all, transport: () => member.createServer(), timeoutMs: 60_000, failureTimeoutMs: 30_000
+  })
+  defer(t, () => client.close())
+  const host = await listen(t, monitor(member, { adminToken: TOKEN }))
+  async function post (route: string, body: object): Promise<string> {
+    const request = { method: 'POST', headers: { 'quorum-level-token': TOKEN }, body: JSON.stringify(body) }
+    const reply = await fetch(`http://${host}/admin/${route}`, request)
+    if (!reply.ok) throw new Error(await reply.text())
+    return await reply.text()
+  }
+  return { member, observer, client, links, post }
+}
+
+async function startCase (t: Test, { kind, count, itemBytes, hasSnapshots }: Case) {
+  const nodes = await startNodes(t, hasSnapshots)
+  const { member, observer, post } = nodes
+  const ids = Array.from({ length: count }, (_, i) => String(i).padStart(4, '0'))
+  const collection = collections[kind]({ ids, padding: 'x'.repeat(itemBytes), post })
+  const writer = collection.open(member)
+  await writer.ready?.()
+  const ends = [ids[0]!, ids.at(-1)!]
+  for (let i = 0; i < count; i += 100) await collection.write(writer, member, ids.slice(i, i + 100), ends[0]!)
+  await observer.sync()
+  let moves = 0
+  async function move (): Promise<void> {
+    await collection.write(writer, member, ends, ends[++moves % 2]!)
+    await observer.sync()
+  }
+  return { ...nodes, collection, move }
+}
+
+/** Delays the result of each read by key, and the closing of each iterator, until `pause` has resolved. */
+function pauseAfterReads (db: any, pause: () => Promise<void>): void {
+  function delay (object: any, method: string): object {
+    const original = object[method].bind(object)
+    return Object.assign(object, { [method]: (...args: unknown[]) => original(...args).finally(pause) })
+  }
+  for (const method of ['get', 'getMany', 'has', 'hasMany']) delay(db, method)
+  for (const method of ['iterator', 'keys', 'values']) {
+    const original = db[method].bind(db)
+    db[method] = (options: object) => delay(original(options), 'close')
+  }
+}
+
+function isPromised (read: Read, { count, itemBytes, hasSnapshots }: Case): boolean {
+  const limit = count * itemBytes >= 4 * 2 ** 20 ? read.ifLarge : undefined
+  const needsSnapshots = read.needsSnapshots === true || limit === 'needs snapshots'
+  return count <= (read.itemsMax ?? Infinity) && limit !== 'mixes states' && (hasSnapshots || !needsSnapshots)
+}
+
+async function checkReads (t: Test, given: Case): Promise<void> {
+  const { member, observer, client, collection, move } = await startCase(t, given)
+  let callsLeft = 0
+  for (const db of [member.db, observer.db, client]) {
+    pauseAfterReads(db, async () => { if (--callsLeft === 0) await move() })
+  }
+  const mixed = new Set<string>()
+  const checks = Object.entries({ member, observer, client }).flatMap(([place, owner]) => {
+    const kept = collection.open(owner)
+    return collection.reads
+      .filter(read => isPromised(read, given) && (owner === member || !read.name.startsWith('HTTP')))
+      .flatMap(read => ['new', 'kept'].map(age => async () => {
+        const marks = marksIn(await read.run(age === 'new' ? collection.open(owner) : kept, owner))
+        if (marks !== 1) mixed.add(`${read.name}, ${place}, ${age} object`)
+      }))
+  })
+
+  for (const check of checks) {
+    for (let calls = 1; calls <= CALLS_MAX; calls++) {
+      callsLeft = calls
+      await check()
+      if (callsLeft >= 0) break
+    }
+  }
+  callsLeft = 0
+  t.deepEqual([...mixed], [], 'with a transaction between two database calls of the read')
+
+  // Only a concurrent writer reaches the steps within one database call.
+  mixed.clear()
+  for (const check of checks) await Promise.all([move().then(move), check()])
+  t.deepEqual([...mixed], [], 'beside concurrent transactions')
+}
+
+function nameOf ({ kind, count, itemBytes, hasSnapshots }: Case): string {
+  return `${count} ${kind} padded by ${itemBytes} bytes, ${hasSnapshots ? 'with' : 'without'} snapshots`
+}
+
+// Reads take steps of 16, 64, 100, 128, 1,000 and 1,024 items, and of 4 MiB.
+const kinds = Object.keys(collections) as Array<Case['kind']>
+const large = { kind: 'rows', count: 20, itemBytes: 230_000, hasSnapshots: true } as const
+const small = (kind: Case['kind'], count: number, hasSnapshots: boolean): Case =>
+  ({ kind, count, itemBytes: 0, hasSnapshots })
+const cases = [
+  ...kinds.flatMap(kind => [small(kind, 129, false), small(kind, kind === 'jobs' ? 1000 : 1025, true)]),
+  small('rows', 17, true),
+  small('rows', 100, false),
+  small('rows', 1000, true),
+  { ...large, count: 18, hasSnapshots: false },
+  large
+]
+
+for (const given of cases.filter(sampler(12))) {
+  test(`each read shows one state: ${nameOf(given)}`, { timeout }, t => checkReads(t, given))
+}
+
+for (const seed of searchSeeds(1, 1)) {
+  const random = new Random(seed)
+  const given: Case =
+    { kind: 'rows', count: 17 + random.below(200), itemBytes: random.below(2000), hasSnapshots: random.chance(0.5) }
+  test(`each read of a random table shows one state: seed ${seed}`, { timeout }, t => checkReads(t, given))
+}
+
+test('an observer whose link is silent filters large rows from its own data', { timeout }, async (t) => {
+  const { observer, links, collection } = await startCase(t, large)
+  for (const link of links) link.hold('answers')
+  defer(t, () => { for (const link of links) link.release('answers') })
+  for (const read of collection.reads.filter(({ name }) => name.startsWith('filtered'))) {
+    t.equal(marksIn(await read.run(collection.open(observer), observer)), 1, read.name)
+  }
+  t.equal(links.length, 1, 'it has not waited for a new connection')
+})
