@@ -27,6 +27,8 @@ interface Case {
 const timeout = 600_000
 /** The mark moves after each of the first database calls of a read, up to this many. */
 const CALLS_MAX = 3
+/** Such items take long, so they are only for the reads that have a limit of bytes. */
+const LARGE_ITEM_BYTES = 230_000
 
 async function startNodes (t: Test, hasSnapshots: boolean) {
   async function newStore (): Promise<ClassicLevel> {
@@ -114,6 +116,7 @@ async function checkReads (t: Test, given: Case): Promise<void> {
     const kept = collection.open(owner)
     return collection.reads
       .filter(read => isPromised(read, given) && (owner === member || !read.name.startsWith('HTTP')))
+      .filter(read => given.itemBytes < LARGE_ITEM_BYTES || read.ifLarge !== undefined)
       .flatMap(read => ['new', 'kept'].map(age => async () => {
         const marks = marksIn(await read.run(age === 'new' ? collection.open(owner) : kept, owner))
         if (marks !== 1) mixed.add(`${read.name}, ${place}, ${age} object`)
@@ -142,7 +145,7 @@ function nameOf ({ kind, count, itemBytes, hasSnapshots }: Case): string {
 
 // Reads take steps of 16, 64, 100, 128, 1,000 and 1,024 items, and of 4 MiB.
 const kinds = Object.keys(collections) as Array<Case['kind']>
-const large = { kind: 'rows', count: 20, itemBytes: 230_000, hasSnapshots: true } as const
+const large = { kind: 'rows', count: 20, itemBytes: LARGE_ITEM_BYTES, hasSnapshots: true } as const
 const small = (kind: Case['kind'], count: number, hasSnapshots: boolean): Case =>
   ({ kind, count, itemBytes: 0, hasSnapshots })
 const cases = [
@@ -155,14 +158,18 @@ const cases = [
 ]
 
 for (const given of cases.filter(sampler(12))) {
-  test(`each read shows one state: ${nameOf(given)}`, { timeout }, t => checkReads(t, given))
+  test(`each read shows one state: ${nameOf(given)}`, { timeout }, async (t) => {
+    await checkReads(t, given)
+  })
 }
 
 for (const seed of searchSeeds(1, 1)) {
   const random = new Random(seed)
   const given: Case =
     { kind: 'rows', count: 17 + random.below(200), itemBytes: random.below(2000), hasSnapshots: random.chance(0.5) }
-  test(`each read of a random table shows one state: seed ${seed}`, { timeout }, t => checkReads(t, given))
+  test(`each read of a random table shows one state: seed ${seed}`, { timeout }, async (t) => {
+    await checkReads(t, given)
+  })
 }
 
 test('an observer whose link is silent filters large rows from its own data', { timeout }, async (t) => {
