@@ -37,7 +37,13 @@ export function directoryOf (text: string): string {
  */
 export async function checkDatabaseDirectory (directory: string, forMember = false): Promise<void> {
   const all = await namesIn(directory)
-  const hasAutopilot = forMember && all.includes('autopilot') && await isOfAutopilot(join(directory, 'autopilot'))
+  const hasAutopilot = all.includes('autopilot') && await isOfAutopilot(join(directory, 'autopilot'))
+  if (hasAutopilot && !forMember) {
+    throw new UsageError(
+      `${directory} belongs to a node with autopilot, which may be running. Nothing was changed: choose a new or ` +
+        'empty directory'
+    )
+  }
   const names = all.filter(name => !hasAutopilot || name !== 'autopilot')
   if (names.some(name => readName(name) !== null)) {
     throw new UsageError(`${directory} is an archive: that comes first, and the database needs a directory of its own`)

@@ -1,4 +1,5 @@
 /** No command opens a directory with foreign files, or leaves anything behind when its input is wrong. */
+import { existsSync } from 'node:fs'
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -10,6 +11,7 @@ import { Replicator } from '../../../../index.ts'
 import { archive } from '../../../../lib/add-ons/archive/index.ts'
 import { checkDatabaseDirectory } from '../../../../lib/tools/command/database-directory.ts'
 import { runCommand } from '../../../support/run-command.ts'
+import { eventually } from '../../../support/toolkit.ts'
 import { listen } from '../../add-ons/archive/s3-server.ts'
 
 const timeout = 60_000
@@ -64,6 +66,22 @@ test('foreign files are refused and kept, alone or beside a database', { timeout
       await rm(top, { recursive: true })
     }
   }
+})
+
+test('the directory of a node with autopilot is refused as such, and kept', { timeout }, async (t) => {
+  const { root, backup } = await scene(t)
+  const directory = join(root, 'node')
+  const db = new ClassicLevel(directory)
+  Replicator(db, { name: 'db1', autopilot: { members: 3 } })
+  await eventually(() => ['CURRENT', 'autopilot/lock'].every(name => existsSync(join(directory, name))))
+  const whileRunning = await runCommand(['restore', backup, directory])
+  await db.close()
+  const before = await treeOf(root)
+  for (const { code, stderr } of [whileRunning, await runCommand(['restore', backup, directory])]) {
+    t.equal(code, 2)
+    t.match(stderr, /belongs to a node with autopilot/)
+  }
+  t.deepEqual(await treeOf(root), before)
 })
 
 test('a database, a new volume, and a database whose creation crashed are accepted', { timeout }, async (t) => {
