@@ -45,6 +45,7 @@ const subjects: Readonly<Record<string, readonly string[]>> = {
   'cluster/readme': [
     'examples/one-process.js', ...['command', 'migrations', 'observers', 'recovery', 'without-autopilot'].map(name => `docs/${name}.md`)
   ],
+  'cluster/typescript': ['index.ts', 'README.md', 'docs/install.md', 'docs/guarantees.md'],
   'cluster/on-call': ['lib/tools/command/admin'],
   'cluster/images': ['lib/node/images', 'lib/store/leveldb'],
   'cluster/membership': ['lib/core/members'],
