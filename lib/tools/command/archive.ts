@@ -23,18 +23,18 @@ const REFUSAL_MS = 2000
 const PEER = /^\[?([^[\]/\\]+)\]?:(\d{1,5})$/
 
 export const archive = command({
-  summary: 'Follows a cluster as an observer, and keeps putting what is written into a folder, until it is stopped.',
+  summary: 'Follows a cluster as an observer, and continuously backs up its writes to a folder until stopped.',
   notes: `${environmentHelp} The secret of the cluster is in --secret-file, or in QUORUM_LEVEL_SECRET.`,
   words: 'FOLDER HOST:PORT…',
   options: {
-    data: { value: 'DIR', what: 'where the observer has its copy of the data (default: ./archived)' },
-    keep: { value: 'AGE', what: 'delete older moments: 90m, 36h, 30d, 8w; a number alone is days (default: keep all)' },
-    'secret-file': { value: 'FILE', what: 'the secret of the cluster; tried as it is saved, and then trimmed' },
+    data: { value: 'DIR', what: 'where the observer keeps its copy of the data (default: ./archived)' },
+    keep: { value: 'AGE', what: 'the retention period: 90m, 36h, 30d, 8w; a bare number is days (default: keep all)' },
+    'secret-file': { value: 'FILE', what: "the cluster's secret; tried first exactly as saved, then trimmed" },
     ...tlsOptions
   },
   examples: [
-    ['archive /mnt/disk/backup/shop db1:3000 db2:3000', 'beside a cluster whose program knows nothing of archives'],
-    ['archive s3://shop-backup/ db1:3000 --keep 30d', 'into a bucket, for a month']
+    ['archive /mnt/disk/backup/shop db1:3000 db2:3000', 'for a cluster whose program does not call archive()'],
+    ['archive s3://shop-backup/ db1:3000 --keep 30d', 'into a bucket, with a month of retention']
   ],
   async run ([text = '', ...nodes], { data = './archived', keep: age, 'secret-file': secretFile, ...flags }, output) {
     if (PEER.test(text)) {

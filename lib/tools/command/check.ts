@@ -16,12 +16,12 @@ const ATTEMPTS = 50
 const PATIENCE_MS = 3_600_000
 
 export const check = command({
-  summary: 'Whether all nodes hold the same data. Each reads all that it has.',
+  summary: 'Checks whether all nodes hold the same data. Each node reads all of its data.',
   words: 'URL…',
   options: tlsOptions,
   examples: [
     ['check http://db1:9000 http://db2:9000 http://db3:9000', 'these nodes'],
-    ['check http://db1:9000', 'all of which the monitor knows the others']
+    ['check http://db1:9000', 'this node, and the others that its monitor knows']
   ],
   async run (words, options, output) {
     const source = tlsOf(options)

@@ -7,15 +7,15 @@ import { printableInLine } from './printable.ts'
 const OPERATIONS_SHOWN = 5
 
 export const log = command({
-  summary: 'What a node has in its log: who wrote what, and when. It only reads, and the node may be running.',
+  summary: "Prints a node's log: who wrote what, and when. It only reads, so the node may be running.",
   words: 'DIR',
   options: {
-    from: { value: 'POSITION', what: 'begin there' },
-    first: { value: 'N', what: 'only so many entries' },
-    last: { value: 'N', what: 'only the last ones' }
+    from: { value: 'POSITION', what: 'start at this position' },
+    first: { value: 'N', what: 'only the first N entries' },
+    last: { value: 'N', what: 'only the last N entries' }
   },
   examples: [
-    ['log ./db1 --last 20', 'what was written last'],
+    ['log ./db1 --last 20', 'the latest writes'],
     ['log ./db1 --from 1200 --first 10', 'ten entries, from a position that stats() or an error has named'],
     ['log ./db1 --json | grep users/ann', 'who has changed this key']
   ],

@@ -23,8 +23,8 @@ const CHECKPOINTS_SHOWN = 10
 
 export const restore = command({
   summary:
-    'What a database had at some moment, from an archive into an empty directory. Interrupted, ' +
-    'it goes on when it is called again.',
+    'Restores a database to a point in time, from an archive into an empty directory. If it is interrupted, ' +
+    'run it again to resume.',
   notes: environmentHelp,
   words: 'FOLDER DIR',
   options: {
@@ -32,13 +32,13 @@ export const restore = command({
       value: 'MOMENT',
       what: 'a checkpoint, a time (local, if it has no zone), or a position of the log (default: the newest)'
     },
-    branch: { value: 'NAME', what: 'which history, if there are several' },
-    'allow-unencrypted': { what: 'use files without encryption although there is a key' }
+    branch: { value: 'NAME', what: 'the history to restore, if the archive has several' },
+    'allow-unencrypted': { what: 'use unencrypted files even if an encryption key is set' }
   },
   examples: [
-    ['restore /mnt/disk/backup/shop ./shop --to 2026-12-22T14:29:59+01:00', 'before somebody has deleted it'],
-    ["restore /mnt/disk/backup/shop ./shop --to '10 minutes ago'", 'it prints how it has read the time'],
-    ['restore s3://shop-backup/ ./shop', 'the newest, from a bucket']
+    ['restore /mnt/disk/backup/shop ./shop --to 2026-12-22T14:29:59+01:00', 'to just before an accidental deletion'],
+    ["restore /mnt/disk/backup/shop ./shop --to '10 minutes ago'", 'prints how it interpreted the time'],
+    ['restore s3://shop-backup/ ./shop', 'the latest state, from a bucket']
   ],
   async run ([text = '', typed = ''], { to, branch, 'allow-unencrypted': isAllowed }, output) {
     const directory = directoryOf(typed)

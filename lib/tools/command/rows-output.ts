@@ -27,9 +27,9 @@ const SEPARATORS = new Map<string, CsvOptions['separator']>([[',', ','], [';', '
 
 export const csvOption = {
   csv: { what: 'CSV, for a spreadsheet' },
-  separator: { value: 'CHAR', what: "between the fields of CSV: ',' (default), ';' or tab" },
-  'decimal-mark': { value: 'CHAR', what: "in the numbers of CSV: '.' (default) or ','" },
-  verbatim: { what: 'CSV for an import: text that looks like a formula stays as it is' }
+  separator: { value: 'CHAR', what: "the CSV field separator: ',' (default), ';' or tab" },
+  'decimal-mark': { value: 'CHAR', what: "the decimal mark in CSV: '.' (default) or ','" },
+  verbatim: { what: 'CSV for an import: do not escape text that looks like a formula' }
 } as const
 
 /** `isCsvFile`: the rows go to a CSV file, and `--json` is for the report about it. */

@@ -7,7 +7,7 @@ import type { Streams } from './output.ts'
 import { Output } from './output.ts'
 
 const common: Options = {
-  json: { what: 'JSON, one value a line' },
+  json: { what: 'print JSON, one value per line' },
   help: { what: 'this text' }
 }
 
@@ -150,8 +150,8 @@ async function overview (commands: Commands): Promise<string> {
 
 ${columns(all)}
 
-Each has --help, with examples, and --json. The exit code is 0 if all is well, 1 if not, and 2 if that
-could not be found out.`
+Each command has --help, with examples, and --json. The exit code is 0 if all is well, 1 if not, and 2 if the result
+could not be determined.`
 }
 
 function describe (name: string, { summary, notes, words, options, examples }: Command): string {

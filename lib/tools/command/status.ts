@@ -16,7 +16,7 @@ import { fitTable, wrap } from './table.ts'
 const PIPE_COLUMNS = 120
 
 export const status = command({
-  summary: 'How a cluster is, as one of its monitors sees it.',
+  summary: 'Shows the health of a cluster, as seen by one of its monitors.',
   words: 'URL',
   options: tlsOptions,
   examples: [

@@ -8,22 +8,22 @@ import type { Given } from './command.ts'
 import { durationOf, UsageError } from './command.ts'
 
 const shared = {
-  'tls-ca': { value: 'FILE', what: 'the authorities to trust (default: QUORUM_LEVEL_TLS_CA, else the public ones)' },
-  'tls-cert': { value: 'FILE', what: 'the own certificate, with its intermediates (default: QUORUM_LEVEL_TLS_CERT)' },
+  'tls-ca': { value: 'FILE', what: 'the CA certificates to trust (default: QUORUM_LEVEL_TLS_CA, else public CAs)' },
+  'tls-cert': { value: 'FILE', what: 'the certificate to send, with intermediates (default: QUORUM_LEVEL_TLS_CERT)' },
   'tls-key': { value: 'FILE', what: 'its private key (default: QUORUM_LEVEL_TLS_KEY)' },
-  'tls-servername': { value: 'NAME', what: 'to verify in place of the host (default: QUORUM_LEVEL_TLS_SERVERNAME)' }
+  'tls-servername': { value: 'NAME', what: 'verify NAME instead of the host (default: QUORUM_LEVEL_TLS_SERVERNAME)' }
 } as const
 
 /** For a command that only connects. */
 export const tlsOptions = {
-  tls: { what: 'use TLS, as each of the next four does (default: QUORUM_LEVEL_TLS)' },
+  tls: { what: 'use TLS; implied by the other --tls-* flags (default: QUORUM_LEVEL_TLS)' },
   ...shared
 } as const
 
 /** For `serve`. */
 export const serverTlsOptions = {
   ...shared,
-  'tls-request-cert': { what: 'admit only certificates of --tls-ca (default: QUORUM_LEVEL_TLS_REQUEST_CERT)' },
+  'tls-request-cert': { what: 'require a certificate from --tls-ca (default: QUORUM_LEVEL_TLS_REQUEST_CERT)' },
   'tls-mode': { value: 'MODE', what: 'allow, prefer or require (default: QUORUM_LEVEL_TLS_MODE, else require)' },
   'tls-expiry-warning': { value: 'AGE', what: 'how early to warn (default: QUORUM_LEVEL_TLS_EXPIRY_WARNING, else 14d)' }
 } as const

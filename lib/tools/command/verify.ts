@@ -10,15 +10,15 @@ import { printableInLine } from './printable.ts'
 const SHARED = 'Nothing is missing, but the folder is shared'
 
 export const verify = command({
-  summary: 'Which moments and checkpoints an archive has, and whether it is whole.',
+  summary: "Lists an archive's restorable times and checkpoints, and checks that it is intact.",
   notes: environmentHelp,
   words: 'FOLDER',
   options: {
-    quick: { what: 'by the names of the files: finds missing ones, but not damaged or unencrypted ones' },
-    'allow-unencrypted': { what: 'accept files without encryption although there is a key' }
+    quick: { what: 'check only file names: finds missing files, but not damaged or unencrypted ones' },
+    'allow-unencrypted': { what: 'accept unencrypted files even if an encryption key is set' }
   },
   examples: [
-    ['verify /mnt/disk/backup/shop', 'reads all of it'],
+    ['verify /mnt/disk/backup/shop', 'reads every file'],
     ['verify s3://shop-backup/ --quick', 'costs next to nothing']
   ],
   async run ([text = ''], { quick, 'allow-unencrypted': allowUnencrypted }, output) {

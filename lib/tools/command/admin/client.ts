@@ -22,7 +22,7 @@ const LINE_LENGTH_MAX = 160 * 2 ** 20
 
 /** No option takes the token itself, since a list of processes shows the command line. */
 export const nodeOptions = {
-  'token-file': { value: 'FILE', what: `has the token (default: the variable ${TOKEN_VARIABLE})` },
+  'token-file': { value: 'FILE', what: `the file with the token (default: the variable ${TOKEN_VARIABLE})` },
   ...tlsOptions
 } as const
 

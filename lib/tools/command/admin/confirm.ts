@@ -1,7 +1,7 @@
 import { AdminError, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 
-export const yesOption = { yes: { what: 'do not ask (also -y)' } } as const
+export const yesOption = { yes: { what: 'do not ask for confirmation (also -y)' } } as const
 
 /** Says what a command will do, and resolves with whether it may. Without a terminal, only `--yes` allows it. */
 export async function confirm (output: Output, plan: string, yes: boolean): Promise<boolean> {

@@ -23,13 +23,13 @@ const delOptions = {
 type Options = Given<typeof delOptions>
 
 export const del = command({
-  summary: 'Deletes a key or a range, after it has asked.',
+  summary: 'Deletes a key or a range, after confirmation.',
   notes: `${nodeHelp} The exit code is 1 if there is nothing to delete. A range is deleted in several writes.`,
   words: 'NODE [KEY]',
   options: delOptions,
   examples: [
     ['del db1:9000 ann --sublevel users', 'one key'],
-    ['del db1:9000 --prefix cache/ --yes', 'a range, without a question']
+    ['del db1:9000 --prefix cache/ --yes', 'a range, without confirmation']
   ],
   async run ([node = '', key], options, output) {
     const keys = new Keys(options)

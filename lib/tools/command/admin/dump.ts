@@ -18,7 +18,7 @@ import { sourceHelp, sourceOptions, withData } from './source.ts'
 const dumpOptions = {
   ...boundOptions,
   ...keyOptions,
-  ttl: { what: 'add the time left to each entry that expires, for load --ttl' },
+  ttl: { what: 'include the remaining TTL of each expiring entry, for load --ttl' },
   ...yesOption,
   ...sourceOptions
 } as const
@@ -30,8 +30,8 @@ interface Dumped {
 
 export const dump = command({
   summary: 'Exports a range from one snapshot, as one line of JSON per entry.',
-  notes: `${sourceHelp} FILE appears only when it is complete. Without it, the lines go to standard output. ` +
-    'From a damaged directory, it writes what it can, and fails.',
+  notes: `${sourceHelp} FILE appears only when it is complete. Without FILE, the lines go to standard output. ` +
+    'If the directory is damaged, the command writes the readable entries and then fails.',
   words: 'NODE [FILE]',
   options: dumpOptions,
   examples: [

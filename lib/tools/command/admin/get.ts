@@ -6,7 +6,7 @@ import { Encoding, keyOptions, Keys, valueOption } from './keys.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
 export const get = command({
-  summary: 'The value of a key.',
+  summary: 'Prints the value of a key.',
   notes: `${sourceHelp} The exit code is 1 if there is no such key.`,
   words: 'NODE KEY',
   options: {

@@ -9,7 +9,7 @@ import { printable, printableInLine } from '../printable.ts'
 import { base64 } from './client.ts'
 
 export const sublevelOption = {
-  sublevel: { value: 'NAME', many: true, what: 'keys are those of this sublevel; repeat it for a nested one' }
+  sublevel: { value: 'NAME', many: true, what: 'use the keys of this sublevel; repeat for a nested sublevel' }
 } as const
 
 export const keyOptions = {
@@ -18,15 +18,15 @@ export const keyOptions = {
 } as const
 
 export const valueOption = {
-  'value-encoding': { value: 'NAME', what: 'the same for values' }
+  'value-encoding': { value: 'NAME', what: 'like --key-encoding, for values' }
 } as const
 
 export const boundOptions = {
-  prefix: { value: 'KEY', once: true, what: 'only keys that begin with this' },
-  gt: { value: 'KEY', once: true, what: 'only keys after this one' },
-  gte: { value: 'KEY', once: true, what: 'only from this key on' },
-  lt: { value: 'KEY', once: true, what: 'only keys before this one' },
-  lte: { value: 'KEY', once: true, what: 'only up to this key' }
+  prefix: { value: 'KEY', once: true, what: 'only keys with this prefix' },
+  gt: { value: 'KEY', once: true, what: 'only keys greater than KEY' },
+  gte: { value: 'KEY', once: true, what: 'only keys greater than or equal to KEY' },
+  lt: { value: 'KEY', once: true, what: 'only keys less than KEY' },
+  lte: { value: 'KEY', once: true, what: 'only keys less than or equal to KEY' }
 } as const
 
 type Bounds = Given<typeof boundOptions>

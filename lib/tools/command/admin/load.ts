@@ -16,18 +16,18 @@ import { warnOfTables } from './table-warning.ts'
 
 export const load = command({
   summary: 'Imports a dump into the running cluster.',
-  notes: `${nodeHelp} FILE is checked whole before the first write; - is standard input, which cannot be. ` +
+  notes: `${nodeHelp} All of FILE is validated before the first write, unless FILE is - (standard input). ` +
     'A load is not atomic: repeat it if it is interrupted. It does not update the indexes of tables.',
   words: 'NODE FILE',
   options: {
     ...sublevelOption,
-    'if-absent': { what: 'keep the keys that exist' },
+    'if-absent': { what: 'do not overwrite existing keys' },
     ttl: { what: 'give the keys the TTLs that dump --ttl has written' },
     ...yesOption,
     ...nodeOptions
   },
   examples: [
-    ['load db1:9000 users.ndjson --sublevel users --ttl --if-absent', 'only what is missing'],
+    ['load db1:9000 users.ndjson --sublevel users --ttl --if-absent', 'only the missing keys'],
     ['load db1:9000 - --ttl --yes < shop.ndjson', 'from standard input']
   ],
   async run ([node = '', file = ''], options, output) {

@@ -5,8 +5,8 @@ import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { labelOf } from './members.ts'
 
 export const locks = command({
-  summary: 'Which node or client holds each lock, and how many callers wait for it.',
-  notes: `${nodeHelp} A lock passes on when its holder releases it or shuts down, and some seconds after a crash.`,
+  summary: 'Shows which node or client holds each lock, and how many callers wait for it.',
+  notes: `${nodeHelp} A lock is freed when its holder releases it or shuts down, or some seconds after a crash.`,
   words: 'NODE',
   options: nodeOptions,
   examples: [['locks db1:9000', 'where the nightly job runs']],

@@ -5,11 +5,11 @@ import { formatTable } from '../table.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 
 export const members = command({
-  summary: 'The members of the cluster with their ids, as one node knows them.',
+  summary: 'Lists the members of the cluster and their ids, as seen by one node.',
   notes: `${nodeHelp} The exit code is 1 unless that node is ready, and all members are live and connected to it.`,
   words: 'NODE',
   options: nodeOptions,
-  examples: [['members db1:9000', 'who is there, and who is not']],
+  examples: [['members db1:9000', 'which members are connected']],
   async run ([node = ''], options, output) {
     const cluster = await (await AdminClient.of(node, options)).call('members', {})
     const rows = cluster.nodes.map(member => {

@@ -12,14 +12,14 @@ import { PassedQueues } from './queue-warning.ts'
 import { warnOfTables } from './table-warning.ts'
 
 export const put = command({
-  summary: 'Writes a key. It asks before it replaces a value.',
-  notes: `${nodeHelp} The VALUE - is standard input, to its last byte.`,
+  summary: 'Writes a key. Asks for confirmation before replacing a value.',
+  notes: `${nodeHelp} If VALUE is -, it is read from standard input, byte for byte.`,
   words: 'NODE KEY VALUE',
   options: {
     ...keyOptions,
     ...valueOption,
-    ttl: { value: 'TIME', what: 'the key expires after this: 90s, 15m, 12h, 30d, 8w' },
-    'if-absent': { what: 'only if there is no such key; else the exit code is 1' },
+    ttl: { value: 'TIME', what: 'the key expires after this time: 90s, 15m, 12h, 30d, 8w' },
+    'if-absent': { what: 'write only if the key does not exist; otherwise exit with 1' },
     ...yesOption,
     ...nodeOptions
   },

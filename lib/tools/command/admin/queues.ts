@@ -20,11 +20,11 @@ export const queues = command({
     '--run-now, it is not waiting.',
   words: 'NODE [QUEUE] [ID…]',
   options: {
-    revive: { what: 'give these dead jobs all their attempts again' },
+    revive: { what: 'retry these dead jobs, with their attempts reset' },
     delete: { what: 'delete these dead jobs' },
     'run-now': { what: 'end the delay or backoff of these waiting jobs' },
-    all: { what: 'all dead jobs of the queue, in place of ids, after it has asked' },
-    limit: { value: 'N', what: 'list at most so many dead jobs' },
+    all: { what: 'select all dead jobs of the queue instead of ids, after confirmation' },
+    limit: { value: 'N', what: 'list at most N dead jobs' },
     sublevel: { value: 'NAME', many: true, what: "the sublevel that the queue's clients are confined to" },
     ...yesOption,
     ...nodeOptions

@@ -5,11 +5,11 @@ import { confirm, yesOption } from './confirm.ts'
 import { labelOf, votersOf } from './members.ts'
 
 export const recover = command({
-  summary: 'The last resort when a majority is gone for good: the survivors go on as a new cluster.',
-  notes: `${nodeHelp} Name every survivor. Writes that only the others had are lost.`,
+  summary: 'Forms a new cluster from the surviving nodes. The last resort when a majority is permanently lost.',
+  notes: `${nodeHelp} List every surviving node. Writes that reached only the other nodes are lost.`,
   words: 'NODE…',
   options: { ...yesOption, ...nodeOptions },
-  examples: [['recover db1:9000 db2:9000', 'two are left of five']],
+  examples: [['recover db1:9000 db2:9000', 'two of five nodes survive']],
   async run (nodes, options, output) {
     const clients = await Promise.all(nodes.map(async node => await AdminClient.forChange(node, options)))
     const survivors = await Promise.all(clients.map(async client => await client.call('members', {})))

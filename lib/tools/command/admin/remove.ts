@@ -5,11 +5,11 @@ import { confirm, yesOption } from './confirm.ts'
 import { labelOf, stateOf, votersOf } from './members.ts'
 
 export const remove = command({
-  summary: 'Removes a member from the cluster for good, after it has asked.',
+  summary: 'Permanently removes a member from the cluster, after confirmation.',
   notes: `${nodeHelp} MEMBER is the name or id of another member. This needs a majority.`,
   words: 'NODE MEMBER',
   options: {
-    force: { what: 'although too few are left for minConsensus; without minConsensus, vouches that it is down' },
+    force: { what: 'even if too few members remain for minConsensus; if that is unset, asserts that MEMBER is down' },
     ...yesOption,
     ...nodeOptions
   },

@@ -27,17 +27,17 @@ const QUEUE_CAUSES = {
 } as const
 
 export const restoreRange = command({
-  summary: 'Brings deleted keys of a range, or rows of a table, back from an archive into the running cluster. ' +
+  summary: 'Restores deleted keys of a range, or rows of a table, from an archive into the running cluster. ' +
     'It deletes nothing.',
-  notes: `${environmentHelp} ${nodeHelp} The archive is read here, not by the node. With --table, it keeps the ` +
-    'indexes right, and leaves out a row whose unique value is taken: the exit code is 1 then. It also leaves ' +
-    'out a queue that has keys now, and names it.',
+  notes: `${environmentHelp} ${nodeHelp} The command reads the archive, not the node. With --table, it updates the ` +
+    'indexes, and skips any row whose unique value is taken; the exit code is then 1. It also skips ' +
+    'and reports any queue that currently has keys.',
   words: 'FOLDER NODE',
   options: {
     ...restore.options,
     ...selectionOptions,
-    overwrite: { what: 'also keys that have another value now' },
-    'dry-run': { what: 'only count' },
+    overwrite: { what: 'also restore keys whose value has changed' },
+    'dry-run': { what: 'only count the keys, and write nothing' },
     ...yesOption,
     ...nodeOptions
   },

@@ -19,8 +19,8 @@ import type { TargetTable } from './restore-target.ts'
 import { addressOf } from './tables.ts'
 
 export const selectionOptions = {
-  table: { value: 'NAME', once: true, what: 'the rows of this table; --sublevel is then the one that contains it' },
-  eq: { value: 'VALUE', many: true, what: "the value of the first field of the table's key; repeat it for the next" },
+  table: { value: 'NAME', once: true, what: 'restore the rows of this table; --sublevel then names its parent' },
+  eq: { value: 'VALUE', many: true, what: "the value of the table's first key field; repeat for later fields" },
   ...boundOptions,
   ...keyOptions
 } as const

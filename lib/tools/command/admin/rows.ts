@@ -17,17 +17,17 @@ import { addressOf, describeTable, listTables, parentOption } from './tables.ts'
 
 const queryOptions = {
   index: { value: 'NAME', once: true, what: 'the index to read (default: the key)' },
-  eq: { value: 'VALUE', many: true, what: 'the value of its first field; repeat it for the next ones' },
-  gt: { value: 'VALUE', once: true, what: 'the next field is greater' },
-  gte: { value: 'VALUE', once: true, what: 'the next field is greater or equal' },
-  lt: { value: 'VALUE', once: true, what: 'the next field is less' },
-  lte: { value: 'VALUE', once: true, what: 'the next field is less or equal; a date includes its day, in UTC' },
-  prefix: { value: 'TEXT', once: true, what: 'the next field begins with this' },
+  eq: { value: 'VALUE', many: true, what: "the value of the index's first field; repeat for later fields" },
+  gt: { value: 'VALUE', once: true, what: 'the next field is greater than VALUE' },
+  gte: { value: 'VALUE', once: true, what: 'the next field is at least VALUE' },
+  lt: { value: 'VALUE', once: true, what: 'the next field is less than VALUE' },
+  lte: { value: 'VALUE', once: true, what: 'the next field is at most VALUE; a date includes the whole UTC day' },
+  prefix: { value: 'TEXT', once: true, what: 'the next field begins with TEXT' },
   contains: { value: 'TEXT', once: true, what: 'any field has this text, ignoring case and accents; reads each row' },
   field: { value: 'FIELD', once: true, what: 'with --contains: look only in this field' },
   reverse: { what: 'in descending order' },
-  limit: { value: 'N', what: 'at most so many rows (default: 100 in a table on a terminal, else all)' },
-  after: { value: 'CURSOR', what: 'the next page' }
+  limit: { value: 'N', what: 'at most N rows (default: 100 in a table on a terminal, else all)' },
+  after: { value: 'CURSOR', what: 'continue from this cursor, for the next page' }
 } as const
 
 const rowsOptions = {
@@ -64,8 +64,8 @@ const checks = {
 }
 
 export const rows = command({
-  summary: 'Reads the rows of a table by key, index or text; or adds, changes or deletes one, after it has asked.',
-  notes: `${nodeHelp} KEY is a word for each field of the key. 17 finds the number or the string; if both exist, ` +
+  summary: 'Reads the rows of a table by key, index or text; or adds, changes or deletes one, after confirmation.',
+  notes: `${nodeHelp} KEY is one argument per key field. 17 finds the number or the string; if both exist, ` +
     'write 17::number or 17::string. The exit code is 1 if no row has the key.',
   words: 'NODE TABLE [KEY…]',
   options: rowsOptions,
@@ -73,8 +73,8 @@ export const rows = command({
   examples: [
     ['rows db1:9000 orders 17', 'one row'],
     ['rows db1:9000 orders --index byStatus --eq open --csv > open.csv', 'for a spreadsheet'],
-    ['rows db1:9000 customers --contains smith --field name', 'by a part of a text'],
-    ['rows db1:9000 orders 17 --set status=refunded', 'shows the change, and asks']
+    ['rows db1:9000 customers --contains smith --field name', 'search for a substring'],
+    ['rows db1:9000 orders 17 --set status=refunded', 'shows the change, and asks for confirmation']
   ],
   async run ([node = '', table, ...key], options, output) {
     const has = (name: string): boolean =>

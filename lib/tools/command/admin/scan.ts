@@ -6,17 +6,17 @@ import { boundOptions, Encoding, keyOptions, Keys, valueOption } from './keys.ts
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
 export const scan = command({
-  summary: 'The entries of a range, from one snapshot.',
+  summary: 'Lists the entries of a range, from one snapshot.',
   notes: `${sourceHelp} Each line has a key, a tab and a value.`,
   words: 'NODE',
   options: {
     ...boundOptions,
     ...keyOptions,
     ...valueOption,
-    limit: { value: 'N', what: 'at most so many' },
+    limit: { value: 'N', what: 'at most N entries' },
     reverse: { what: 'the last key first' },
     keys: { what: 'without the values' },
-    count: { what: 'only how many there are' },
+    count: { what: 'print only the number of entries' },
     ...sourceOptions
   },
   examples: [

@@ -12,12 +12,12 @@ import { labelOf } from './members.ts'
 type Report = Replies['scrub'][1]
 
 export const scrub = command({
-  summary: 'Checks the data of all members now, and repairs one that the others outvote.',
+  summary: 'Checks the data of all members now, and repairs a member that the others outvote.',
   notes: `${nodeHelp} The exit code is 1 if a member could not be checked, or damage is left.`,
   words: 'NODE',
   options: {
-    overwritten: { what: 'run no scrub, but show the entries that repairs have overwritten on this node' },
-    acknowledge: { what: 'run no scrub, but end the warnings about the set-asides and repairs of this node' },
+    overwritten: { what: 'instead of scrubbing, show the entries that repairs have overwritten on this node' },
+    acknowledge: { what: "instead of scrubbing, clear this node's warnings about set-aside data and repairs" },
     ...nodeOptions
   },
   examples: [

@@ -10,7 +10,7 @@ import type { Salvage } from './salvage.ts'
 import { withDirectory } from './stopped-node.ts'
 
 export const sourceOptions = {
-  local: { what: 'what this node has, which may be stale; it needs no majority' },
+  local: { what: "read this node's local data, which may be stale; needs no majority" },
   ...nodeOptions
 } as const
 

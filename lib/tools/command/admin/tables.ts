@@ -19,12 +19,12 @@ export const parentOption = {
 } as const
 
 export const tables = command({
-  summary: 'Lists the tables with their keys and indexes; or checks or repairs the indexes of one.',
+  summary: 'Lists the tables with their keys and indexes; or checks or repairs the indexes of one table.',
   notes: `${nodeHelp} The exit code is 1 if a check finds a fault, or a repair leaves one.`,
   words: 'NODE [TABLE]',
   options: {
     check: { what: 'compare the rows with the indexes, and change nothing' },
-    repair: { what: 'add missing index entries and delete stale ones, after it has asked' },
+    repair: { what: 'add missing index entries and delete stale ones, after confirmation' },
     ...parentOption,
     ...csvOption,
     ...yesOption,

@@ -14,28 +14,28 @@ const LOOPBACK = '127.0.0.1'
 const MEMBERS = 3
 
 export const options = {
-  name: { value: 'NAME', what: 'of this node, which no other member has (default: the host name)' },
-  host: { value: 'HOST', what: 'where others reach this node (default: its entry in PEER…, or as peers see it)' },
-  port: { value: 'PORT', what: 'for members and clients (default: 3000)' },
+  name: { value: 'NAME', what: 'the unique name of this node (default: the host name)' },
+  host: { value: 'HOST', what: "this node's advertised host (default: its entry in PEER…, or as peers see it)" },
+  port: { value: 'PORT', what: 'the port for members and clients (default: 3000)' },
   bind: { value: 'IP', what: `the interface to listen on (default: all; without peers, ${LOOPBACK})` },
-  members: { value: 'N', what: `how many nodes run between deployments (default: ${MEMBERS})` },
-  cluster: { value: 'ID', what: 'join only this cluster, and found none (default: QUORUM_LEVEL_CLUSTER)' },
-  schema: { value: 'N', what: "as the option 'schema', beside programs that use it (default: 1)" },
+  members: { value: 'N', what: `the number of nodes, except during a deployment (default: ${MEMBERS})` },
+  cluster: { value: 'ID', what: 'join only this cluster, and never bootstrap one (default: QUORUM_LEVEL_CLUSTER)' },
+  schema: { value: 'N', what: "the 'schema' option, to join programs that set it (default: 1)" },
   'secret-file': {
     value: 'FILE', many: true, what: "the members' secret; twice for a rotation (default: QUORUM_LEVEL_SECRET)"
   },
-  'exact-secret': { what: 'dial with all bytes of the secret, beside programs that keep its final newline' },
+  'exact-secret': { what: 'connect with the untrimmed secret, to join programs that keep its final newline' },
   'clients-file': {
-    value: 'FILE', once: true, what: 'a line for each secret of clients: SECRET [read-only] [sublevel=NAME]'
+    value: 'FILE', once: true, what: 'the client secrets, one per line: SECRET [read-only] [sublevel=NAME]'
   },
-  'token-file': { value: 'FILE', what: 'switches on the admin routes (default: QUORUM_LEVEL_ADMIN_TOKEN)' },
+  'token-file': { value: 'FILE', what: 'the token that enables admin routes (default: QUORUM_LEVEL_ADMIN_TOKEN)' },
   'data-tokens-file': {
-    value: 'FILE', once: true, what: 'a line for each token of the HTTP API: TOKEN [read-only] [sublevel=NAME]'
+    value: 'FILE', once: true, what: 'the HTTP API tokens, one per line: TOKEN [read-only] [sublevel=NAME]'
   },
-  monitor: { value: '[IP:]PORT', what: 'for the status page, probes and metrics, or off (default: 9000)' },
-  monitors: { value: 'URL,…', many: true, what: 'those of the others (default: at their hosts, with the same port)' },
+  monitor: { value: '[IP:]PORT', what: 'serves the status page, probes and metrics, or off (default: 9000)' },
+  monitors: { value: 'URL,…', many: true, what: "the other nodes' monitors (default: the same port on their hosts)" },
   archive: { value: 'FOLDER', what: 'back up every write, to a directory or s3://BUCKET/PREFIX' },
-  keep: { value: 'AGE', what: 'how far back the archive reaches: 36h, 30d, 8w (default: keep all)' },
+  keep: { value: 'AGE', what: 'the retention period of the archive: 36h, 30d, 8w (default: keep all)' },
   ...serverTlsOptions
 } as const
 
