@@ -131,7 +131,7 @@ export function withTtls (original: Uint8Array, ttlOf: ReadonlyMap<number, numbe
   const operations = new Operations(original)
   const body = new BodyWriter(original.length + 8 * ttlOf.size, operations.count)
   for (let index = 0, start = operations.end; operations.next(); index++, start = operations.end) {
-    const ttlMs = operations.ttlMs === 0 ? undefined : ttlOf.get(index)
+    const ttlMs = operations.isPut && operations.ttlMs > 0 ? ttlOf.get(index) : undefined
     if (ttlMs !== undefined && ttlMs < 1) body.del(operations.key)
     else body.raw(original.subarray(start, ttlMs === undefined ? operations.end : operations.valueEnd))
     if (ttlMs !== undefined && ttlMs >= 1) body.varint(ttlMs)

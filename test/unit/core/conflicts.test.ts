@@ -185,3 +185,8 @@ tape('a put that keeps its deadline gets the time that is left, or becomes a del
   const body = withTtls(encodeOperations(puts), new Map([[0, 2 ** 48], [1, 0], [3, 7], [9, 7]]))
   t.deepEqual(body, encodeOperations([{ ...puts[0]!, lasts: 2 ** 48 }, { type: 'del', key: bytes('k1') }, puts[2]!, puts[3]!]))
 })
+
+tape('a deadline that a peer gives to a deletion leaves the write unchanged', { timeout }, async (t) => {
+  const body = encodeOperations([{ type: 'put', key: bytes('a'), value: bytes('v'), lasts: 5 }, { type: 'del', key: bytes('b') }])
+  t.deepEqual(withTtls(body, new Map([[1, 7]])), body)
+})
