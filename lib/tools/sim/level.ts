@@ -184,7 +184,7 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
     const from =
       options.gte !== undefined ? toText(options.gte) : options.gt !== undefined ? toText(options.gt) + '\0' : null
     const to =
-      options.lt !== undefined ? toText(options.lt) : options.lte !== undefined ? toText(options.lte) + '\0' : null
+      options.lte !== undefined ? toText(options.lte) + '\0' : options.lt !== undefined ? toText(options.lt) : null
     const { snapshot } = options
     const isInRange = (key: string): boolean => (from === null || key >= from) && (to === null || key < to)
     const entries =
