@@ -3,6 +3,7 @@ import { OwnProperties } from '../../database/own-properties.ts'
 import type { PrivateLevel } from '../../database/private-api.ts'
 import { ManifestTail } from '../../store/leveldb/manifest-tail.ts'
 import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
+import { rejectOnceClosed } from './failed-close.ts'
 import { BYTES, NativeStore, ownsLevelDb, withMethod } from './native-store.ts'
 import { SplitKeyGuard } from './split-key-guard.ts'
 import type { CheckedPart } from './store-check.ts'
@@ -67,6 +68,7 @@ export class ForwardingStore {
       // After a rejection, the database counts as open, and a node starts on it.
       if (this.#attached?.inner.status !== 'closed') throw error
       this.#attached.part.warn(`The store reported an error while closing: ${String(error)}`)
+      rejectOnceClosed(this.#root, error)
     }
     this.#detach()
   }

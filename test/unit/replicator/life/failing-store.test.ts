@@ -51,24 +51,40 @@ for (const kind of ['root', 'sublevel', 'forwarding']) {
   })
 }
 
-for (const [kind, when] of [['root', 'before'], ['root', 'after'], ['forwarding', 'after'], ['root', 'never']]) {
-  test(`${kind}: close() releases a store whose own _close() fails (${when})`, { timeout }, async t => {
+const failures = ['before', 'after', 'never']
+const closings = { root: [...failures, 'after a read'], sublevel: failures, forwarding: failures }
+
+for (const [kind, when] of Object.entries(closings).flatMap(([kind, all]) => all.map(when => [kind, when] as const))) {
+  test(`${kind}: close() reports a failure of the store's own _close() (${when})`, { timeout }, async t => {
     const store = new ClassicLevel(await tempDirectory(t))
-    const db = kind === 'forwarding' ? forwarding(store) : store
-    const close = Reflect.get(db, '_close') as () => Promise<void>
-    Reflect.set(db, '_close', async () => {
-      if (when !== 'before') await close.call(db)
-      if (when !== 'never') throw new Error('EIO')
+    const root = kind === 'forwarding' ? forwarding(store) : store
+    const db = kind === 'sublevel' ? root.sublevel('part') as unknown as ClassicLevel : root
+    const [close, get] = [Reflect.get(root, '_close'), Reflect.get(root, '_get')]
+    const failure = new Error('EIO')
+    let calls = 0
+    Reflect.set(root, '_close', async () => {
+      if (++calls > 1 || when === 'never') return await close.call(root)
+      if (when === 'after') await close.call(root)
+      if (when === 'after a read') await get.call(root, 'key', { keyEncoding: 'utf8' })
+      throw failure
     })
     const warnings: string[] = []
     const warn = (...args: unknown[]): void => { warnings.push(JSON.stringify(args)) }
     const replicator = Replicator(db, { logger: { ...silent, warn } })
-    defer(t, () => db.close())
+    defer(t, () => root.close())
     await db.put('key', 'value')
-    t.equal(await errorCode(db.close()), 'resolved')
-    t.equal(replicator.status, 'closed')
-    t.deepEqual(warnings.map(text => text.includes('while closing: Error: EIO')), when === 'never' ? [] : [true])
+
+    const outcome = await root.close().then(() => [], ({ code, cause }) => [code, cause])
+    t.deepEqual(outcome, when === 'never' ? [] : ['LEVEL_DATABASE_NOT_CLOSED', failure])
+    t.equal(root.status, when === 'before' ? 'open' : 'closed')
+    if (when !== 'before') t.equal(replicator.status, 'closed')
+    t.deepEqual(warnings.map(text => text.includes('closing: Error: EIO')), when.startsWith('after') ? [true] : [])
+
+    await root.open()
     await db.open()
+    await db.put('later', 'value')
     t.equal(await db.get('key'), 'value')
+    t.equal(await errorCode(root.close()), 'resolved')
+    t.equal(calls, 2)
   })
 }
