@@ -219,7 +219,7 @@ export const fixedLimits = {
   clientCalls: { value: 2048 },
   /** bytes of these calls, and of one answer | LEVEL_QUEUE_FULL, or LEVEL_TOO_LARGE */
   clientBytes: { value: 32 * MIB },
-  /** bytes of the calls, and of the unread answers, of all clients | LEVEL_QUEUE_FULL; the worst is disconnected */
+  /** bytes each of all clients' calls, uploads and unread answers | LEVEL_QUEUE_FULL; the worst is disconnected */
   clientsBytes: { value: 256 * MIB },
   /** bytes reserved for the running reads of all clients; one client gets half | the reads wait, and take turns */
   clientsReadBytes: { value: 96 * MIB },

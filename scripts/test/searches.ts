@@ -64,6 +64,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
     'chains: on a healthy cluster, no contending call',
     'chains: under faults, transactions are strictly'
   ],
+  'sim/client-uploads': ['keep their order behind an upload', 'a write that can cross the link in time'],
   'sim/client-writes': ['client writes: in any mix of deadlines, bad'],
   'sim/clients': ['clients: under faults, reads are linearizable'],
   'sim/clones': ['a member that has met the clone first takes the'],
@@ -130,6 +131,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/queue/missed-ticks': ALL,
   'unit/add-ons/queue/repeats': ['each call agrees with a model of the deaths of', 'after two kills, jobs with an attempt to spare'],
   'unit/add-ons/queue/revival-order': ['each job comes once, and each group in order', 'the command revives all dead jobs in the order'],
+  'unit/add-ons/serve/pieces': ['pieces of any size are joined'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],
   'unit/add-ons/table/formats': ALL,
   'unit/add-ons/table/large-rows': ['rows of mixed sizes'],

@@ -25,6 +25,7 @@ import { ClientMessages, hiddenKeys, neighbours } from './client-targets.ts'
 import type { Finding } from './decoders.ts'
 import { Generator } from './generate.ts'
 import { mutate } from './mutate.ts'
+import { drawPieceBytes } from '../sim/harness/client-sockets.ts'
 import { seededStore } from '../sim/harness/seeded-store.ts'
 
 /** In the keys and values that the client must not see. It never sends this itself. */
@@ -129,6 +130,16 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     return new RpcLink(process, near, { ...ignore, onCall }, 2 ** 25)
   }
 
+  const pieceBytes = drawPieceBytes(seed)
+  const pieceId = FIRST_CALL - 1
+  names.set(pieceId, 'piece')
+  const sendInPieces = (frame: Uint8Array, size: number): void => {
+    for (let at = 0; at < frame.length; at += size) {
+      const piece = { isLast: at + size >= frame.length, bytes: frame.subarray(at, at + size) }
+      link.send('frame', concat(encode(uint, pieceId), encode(callName, 'piece'), encode(calls.piece.args, piece)))
+    }
+  }
+
   let link = connect()
   let sent = ''
   for (let id = FIRST_CALL; id < FIRST_CALL + callCount && problems.length === 0; id++) {
@@ -141,7 +152,8 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     const frame = concat(encode(uint, id), encode(callName, name), random.chance(0.05) ? mutate(random, args(), args()) : args())
     names.set(id, name)
     sent = `${name} ${toHex(frame)}`
-    link.send('frame', frame)
+    if (pieceBytes === undefined) link.send('frame', frame)
+    else sendInPieces(frame, pieceBytes)
     await cluster.run(() => false, random.pick([0, 0, 5, 20]))
     if (random.chance(0.02)) await cluster.until(writeCanaries())
   }

@@ -8,7 +8,7 @@ import { Random } from '../../lib/tools/sim/random.ts'
 import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import type { SimClient, SimConnection } from './harness/client-sockets.ts'
-import { ClientSockets, tenants } from './harness/client-sockets.ts'
+import { ClientSockets, drawPieceBytes, tenants } from './harness/client-sockets.ts'
 import { seededStore } from './harness/seeded-store.ts'
 
 const timeout = { timeout: 3_600_000 }
@@ -55,6 +55,7 @@ async function runMix (seed: number): Promise<{ calls: Call[], problems: string[
   const { cluster, sockets } = await readyCluster({ seed, disk: seededStore(seed), network, replicator: { minConsensus: 1, valueBytesMax: 1000, failureTimeoutMs: 1000 } })
   const { world } = cluster
   const plainMs = random.pick([1500, 4000])
+  sockets.pieceBytes = drawPieceBytes(seed)
   const { db, connections } = sockets.connect('client', { timeoutMs: plainMs, failureTimeoutMs: FAILURE_MS })
   await cluster.until(db.put('count', '1'))
   const [observer, applied] = [cluster.machine('a'), [] as string[]]

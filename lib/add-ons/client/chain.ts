@@ -64,6 +64,7 @@ export class Chain implements CacheSource {
   readonly deadline: number
   readonly #host: ChainHost
   readonly #slot: number
+  readonly #isRenewal: boolean
   /** Null once the lane goes on without this chain. */
   #lane: ClientLane | null
   #callers: Caller[]
@@ -84,6 +85,7 @@ export class Chain implements CacheSource {
     this.deadline = Math.max(...callers.map(({ call }) => call.deadline))
     this.#host = host
     this.#slot = slot
+    this.#isRenewal = callers.every(({ isRenewal }) => isRenewal)
     this.#lane = lane
     this.#callers = callers
     this.#cache = new ReadCache(this)
@@ -112,7 +114,7 @@ export class Chain implements CacheSource {
     const timeoutMs = this.#host.session.connector.timeLeft(this.deadline)
     const args = { handle: this.handle, timeoutMs, idempotencyKey }
     const sent = this.env.now()
-    this.#begun = this.connection.call(isOnce ? 'beginOnce' : 'begin', args, this.deadline)
+    this.#begun = this.connection.call(isOnce ? 'beginOnce' : 'begin', args, this.deadline, this.#isRenewal)
     void this.#host.begins.watch(this.#begun, this.deadline)
     // The round that awaits the answer gets its error.
     this.#begun.then(() => { this.#tripMs = this.env.now() - sent }, () => {})
@@ -311,13 +313,15 @@ export class Chain implements CacheSource {
     if (this.#callers[0]?.call.joins === true) this.#lane?.onSubmit(operations)
     // A submitted call ignores its signal, and the node keeps its deadline.
     for (const [{ call }] of writers) call.interrupts(() => {})
+    const reads = [...this.#runs.values()].map(({ view }) => view.reads)
+    leases.committing.add(reads)
     const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
       const ended = verdicts.watch(this.#end({ ticket, body, deadlines }), this.deadline)
       // A further run has its turn, and nearly always commits. A node of 0.5.0 may read in the run that ends.
       const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
       if (expectsRun) this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
       return ended
-    })
+    }).finally(() => leases.committing.delete(reads))
     if (attempt === 'void') return attempt
     const { is, yielded } = 'answer' in attempt ? attempt.answer : { is: 'done' as const, ...attempt }
     if (is === 'done') leases.onWritten([body], yielded, sending)
@@ -328,7 +332,7 @@ export class Chain implements CacheSource {
   #end (write: RunWrite | undefined): Promise<RunVerdict> {
     const hasThrown = [...this.#runs.values()].every(({ result }) => 'error' in result)
     this.#renewCache()
-    return this.connection.call('end', { handle: this.handle, hasThrown, write }, this.deadline)
+    return this.connection.call('end', { handle: this.handle, hasThrown, write }, this.deadline, this.#isRenewal)
   }
 
   /** For an `end` that nobody awaits. If it times out before it is sent, the node still has the handle. */

@@ -69,7 +69,7 @@ export class Connector {
   #awaySince: number | null = null
   #dialEndedAt = 0
 
-  constructor (settings: ClientSettings, { env, resolver }: ClientInternals, events: ClientEvents) {
+  constructor (settings: ClientSettings, { env, resolver, pieceBytes }: ClientInternals, events: ClientEvents) {
     this.env = env
     this.settings = settings
     this.#resolver = resolver
@@ -78,6 +78,7 @@ export class Connector {
     this.#dialling = {
       leaseMs: settings.leaseMs,
       env,
+      pieceBytes,
       secret: new Secret(settings.secret),
       clientId: env.randomBytes(CLIENT_ID_BYTES),
       failureTimeoutMs: settings.failureTimeoutMs
@@ -254,6 +255,7 @@ export class Connector {
   }
 
   #use (connection: Connection, address: Address): void {
+    if (this.connection !== null) connection.replaces(this.connection)
     this.connection = connection
     this.address = hostAndPort(address)
     this.#awaySince = null

@@ -15,8 +15,8 @@ import { ownVersions } from '../../wire/handshake.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Address } from '../../wire/identity.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
+import type { ConnectionSettings } from './connection.ts'
 import { Connection } from './connection.ts'
-import type { ClientEnvironment } from './environment.ts'
 import { errorOf } from './errors.ts'
 
 /** The welcome lists the members. */
@@ -24,11 +24,9 @@ const WELCOME_BYTES_MAX = 128 * 1024
 /** Any node drops a handshake that has taken `handshakeMs`, as when one side was paused. */
 const PROMPT_MS = 0.9 * fixedLimits.handshakeMs.value
 
-export interface Dialling {
-  readonly env: ClientEnvironment
+export interface Dialling extends ConnectionSettings {
   readonly secret: Secret
   readonly clientId: Uint8Array
-  readonly failureTimeoutMs: number
   readonly leaseMs: number
   /** Aborts when the connection is no longer wanted. */
   readonly signal: AbortSignal
@@ -75,7 +73,7 @@ export async function dial (
 
 /** `isPrompt`: whether the node's own timeout cannot have ended the handshake yet. */
 async function shakeHands (
-  { env, secret, clientId, failureTimeoutMs, leaseMs }: Dialling,
+  { env, secret, clientId, failureTimeoutMs, leaseMs, pieceBytes }: Dialling,
   link: RpcLink, stream: Duplex, patienceMs: number, isPrompt: () => boolean
 ): Promise<Connection> {
   /** `read` runs before the next frame is decoded, and what it throws rejects the step. */
@@ -124,7 +122,7 @@ async function shakeHands (
     if (admission?.revision === 0 && asked !== 0) {
       throw new ReplicatorError(codes.upgrade, "it ignores the option 'leaseMs': upgrade it to quorum-level 0.6.0")
     }
-    if (admission !== undefined) return new Connection(env, link, stream, admission, failureTimeoutMs)
+    if (admission !== undefined) return new Connection({ env, failureTimeoutMs, pieceBytes }, link, stream, admission)
     throw refusal === undefined ? new WireError('an empty welcome') : errorOf(refusal)
   })
 }

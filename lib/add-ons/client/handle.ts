@@ -82,6 +82,8 @@ export class ClientHandle implements Handle {
 
   get isClosed (): boolean { return this.db.status === 'closing' || this.db.status === 'closed' }
 
+  get isUploading (): boolean { return this.#parts.current()?.session.connector.open?.isUploading === true }
+
   get pipeline (): Pipeline | undefined { return this.#parts.current()?.pipeline }
 
   /** The applied position of the node as of its last answer, so not before any state that this client has read. */

@@ -141,7 +141,7 @@ function createClient (
     : readPeers(options.peers, null, transport === null, warn)
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
   const secret = readSecret(options.secret)
-  const { env = clientEnvironment, resolver = systemResolver } = internals
+  const { env = clientEnvironment, resolver = systemResolver, pieceBytes } = internals
   // A program for 0.5.0 may pass both, with a transport that does TLS.
   if (options.tls && transport !== null) warn("The option 'tls' of connect() has no effect beside a 'transport'")
   const tls = transport === null ? readTls({ tls: options.tls }, env) : null
@@ -151,5 +151,6 @@ function createClient (
   // Hooks have got these since before they were options of a client.
   const shared = Object.entries(options).filter(([name]) => name === 'logger' || name === 'tls')
   const forLevel = { ...forHooks, ...Object.fromEntries(shared), keyEncoding, valueEncoding }
-  return new Client({ ...settings, logger, readOnly: Boolean(options.readOnly) }, forLevel, { env, resolver })
+  const readOnly = Boolean(options.readOnly)
+  return new Client({ ...settings, logger, readOnly }, forLevel, { env, resolver, pieceBytes })
 }

@@ -17,6 +17,8 @@ const OWNED_KEYS_MAX = 4096
 /** A call of `transaction()` on a client, until it has its ending. */
 export class Caller {
   readonly call: Call
+  /** See `RENEWAL`. */
+  readonly isRenewal: boolean
   /** What its last run has read. */
   reads: ReadList | null = null
   /** How long its last run has taken, without the waits for reads. */
@@ -28,8 +30,9 @@ export class Caller {
   isEnded = false
   readonly #resolve: (ending: CallResult) => void
 
-  constructor (call: Call, resolve: (ending: CallResult) => void) {
+  constructor (call: Call, resolve: (ending: CallResult) => void, isRenewal: boolean) {
     this.call = call
+    this.isRenewal = isRenewal
     this.#resolve = resolve
     // A node's transaction has one idempotency key.
     call.joins = call.idempotencyKey === '' && !call.isOnce

@@ -2,7 +2,10 @@ import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { Conditions } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
+import { joinRanges, readHash } from '../../core/model/read-set.ts'
+import type { ReadTracker } from '../../database/read-tracker.ts'
 import { isOwnedBy } from '../../store/keys.ts'
+import { compareBytes } from '../../wire/bytes.ts'
 import type { Yielded } from '../../wire/client-messages.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
@@ -50,6 +53,8 @@ export interface Sending extends Instant {
 
 /** The ephemeral keys of a client. They have a TTL, which it renews on whichever node it is connected to. */
 export class ClientLeases {
+  /** The reads of each commit that is under way. A renewal that passed a reader of its key would make it conflict. */
+  readonly committing = new Set<readonly ReadTracker[]>()
   readonly #env: Environment
   readonly #connector: Connector
   readonly #tickets: Tickets
@@ -166,17 +171,21 @@ export class ClientLeases {
 
   /** Starts the renewal of the keys that are due by `time`. Returns when the next of the others is due. */
   #enqueue (time: number): number {
-    const [places, others]: [Lease[], Lease[]] = [[], []]
+    const [places, others, read]: [Lease[], Lease[], Lease[]] = [[], [], []]
+    const isUploading = this.#releaseBy === null && this.#connector.open?.isUploading === true
+    const isRead = readBy(isUploading ? [...this.committing].flat() : [])
     let next = Infinity
     for (const leases of this.#leases.values()) {
       for (const lease of leases) {
         if (lease.dueAt > time) next = Math.min(next, lease.dueAt)
+        else if (isRead(lease.key)) read.push(Object.assign(lease, { dueAt: Infinity }))
         else (isOwnedBy('locks', lease.key) ? places : others).push(Object.assign(lease, { dueAt: Infinity }))
       }
     }
     this.#queue.unshift(...batchesOf(places))
     this.#queue.push(...batchesOf(others))
     this.#work()
+    for (const batch of batchesOf(read)) void this.#renewInOrder(batch)
     return next
   }
 
@@ -202,8 +211,19 @@ export class ClientLeases {
     this.#borrowed--
   }
 
+  /** Renews a batch behind the uploads. That needs a free slot, because it must not hold up the other renewals. */
+  async #renewInOrder (batch: Lease[]): Promise<void> {
+    const slot = await this.#tickets.slots.take(this.#env.now() + RETRY_MS).catch(() => null)
+    if (slot === null) {
+      this.#queue.push(batch)
+      return this.#work()
+    }
+    await this.#renew(batch, slot, false)
+    this.#tickets.slots.free(slot)
+  }
+
   /** Renews a batch, or queues its halves if one key may be in the way. */
-  async #renew (batch: readonly Lease[], slot: number): Promise<void> {
+  async #renew (batch: readonly Lease[], slot: number, passesUploads = true): Promise<void> {
     const keys = batch.filter(lease => this.#leases.get(lease.name)?.includes(lease))
     const [sending, isRelease] = [this.begin(), this.#releaseBy !== null]
     const deadline = this.#releaseBy ?? sending.at + this.#leaseMs
@@ -212,7 +232,7 @@ export class ClientLeases {
       if (keys.length > 0) {
         const yielded = await this.#tickets.write(slot, deadline, (connection, ticket) => {
           const timeoutMs = this.#connector.timeLeft(deadline)
-          return connection.call('renew', { ticket, timeoutMs, isRelease, keys }, deadline)
+          return connection.call('renew', { ticket, timeoutMs, isRelease, keys }, deadline, passesUploads && !isRelease)
         })
         lost = new Set(yielded.lost)
         const renewed = { deadline: yielded.deadline, safeUntil: this.#safeAfter(sending) }
@@ -275,6 +295,14 @@ export class ClientLeases {
     const ownedMs = OWNED_SHARE * this.#leaseMs
     return { at: at + ownedMs, wall: wall + ownedMs }
   }
+}
+
+/** Returns a test for whether one of these trackers has read a key. */
+function readBy (trackers: readonly ReadTracker[]): (key: Uint8Array) => boolean {
+  const hashes = new Set(trackers.flatMap(({ hashes }) => [...hashes]))
+  const ranges = joinRanges(trackers.flatMap(({ ranges }) => ranges))
+  return key => (hashes.size > 0 && hashes.has(readHash(key))) ||
+    ranges.some(([gte, lt]) => compareBytes(gte, key) <= 0 && compareBytes(key, lt) < 0)
 }
 
 function safeUntilOf (leases: readonly Lease[]): Instant {

@@ -24,4 +24,6 @@ export interface ClientSettings {
 export interface ClientInternals {
   readonly env: ClientEnvironment
   readonly resolver: Resolver
+  /** Makes even small calls go in pieces, of at most this size. */
+  readonly pieceBytes?: number | undefined
 }

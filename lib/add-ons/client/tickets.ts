@@ -5,7 +5,7 @@ import type { ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import type { Connector } from './connector.ts'
 import { isInDoubt, withOutcome } from './errors.ts'
-import { Slots } from './slots.ts'
+import { RENEWAL_SLOT, Slots } from './slots.ts'
 
 /** A ticket can be settled for most of a receipt's life, counted from its age. So that age must not be stale. */
 const FRESH_MS = fixedLimits.receiptMs.value / 10
@@ -59,8 +59,9 @@ export class Tickets {
     const { env } = this.#connector
     const { at, wall } = this.#heardSince
     if (env.now() - at < FRESH_MS && env.wall() - wall < FRESH_MS) return null
-    // No handle has the number 0, so this call does nothing. Its answer has the age, like any other.
-    return this.#noting(connection.call('close', { handle: 0 }, deadline)).then(() => {}, error => {
+    // No handle has the number 0, so this call does nothing. Its answer has the age, like any other. A renewal may
+    // be waiting for it.
+    return this.#noting(connection.call('close', { handle: 0 }, deadline, true)).then(() => {}, error => {
       this.#connector.moveOn(connection, withOutcome(error, 'aborted'), deadline)
     })
   }
@@ -118,7 +119,10 @@ export class Tickets {
   /** Calls `settle`, and again while the node has no room for it: other calls must not make an outcome unknown. */
   #ask (connection: Connection, ticket: Ticket, deadline: number): Promise<ResultOf<'settle'>> {
     const connector = this.#connector
-    return retry(() => connection.call('settle', { ticket, timeoutMs: connector.timeLeft(deadline) }, deadline), {
+    const isRenewal = ticket.slot === RENEWAL_SLOT
+    const settle = (): Promise<ResultOf<'settle'>> =>
+      connection.call('settle', { ticket, timeoutMs: connector.timeLeft(deadline) }, deadline, isRenewal)
+    return retry(settle, {
       when: ({ code }) => code === codes.queueFull && connector.env.now() < deadline,
       pause: backoff(connector.env, PAUSE_MS_MIN, PAUSE_MS_MAX)
     })

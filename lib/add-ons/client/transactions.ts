@@ -5,7 +5,7 @@ import { onAbort } from '../../base/wait.ts'
 import { fixedLimits, WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
-import { Call, contendedError } from '../../replicator/transactions/call.ts'
+import { Call, contendedError, RENEWAL } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
 import { Silence } from '../../replicator/transactions/silence.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -56,10 +56,11 @@ export class RemoteTransactions implements ChainHost {
     const call: Call = new Call(env, fn, options, connector.settings.timeoutMs, () => this.#waitingFor(call))
     const unlisten = onAbort(closing, () => { call.end(clientClosedError('aborted')) })
     try {
-      const earlier = this.#pipeline.settled()
+      const isRenewal = (options as { [RENEWAL]?: boolean } | null)?.[RENEWAL] === true
+      const earlier = isRenewal ? null : this.#pipeline.settled()
       const ending = await this.#queuesOf(call).backlog.run(call, async () => {
         if (earlier !== null) await call.waitInBacklog(this.#pipeline, earlier)
-        return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve)) })
+        return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve, isRenewal)) })
       })
       if ('value' in ending) return ending.value
       throw call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error

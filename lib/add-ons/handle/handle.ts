@@ -39,6 +39,8 @@ export interface Handle {
   readonly db: AnyLevel
   readonly env: Environment
   readonly isClient: boolean
+  /** Only on a client: whether a write may have to wait behind an upload. */
+  readonly isUploading?: boolean
   /** Only on a client, whose ephemeral keys have no owner that the cluster could name. */
   readonly processName?: string | undefined
   readonly isClosed: boolean

@@ -43,6 +43,9 @@ export const UNTRACED = Symbol.for('quorum-level.untraced')
 /** An internal option: the transaction is an adapter's own, and its function waits for no code of the application. */
 export const OF_ADAPTER = Symbol.for('quorum-level.of-adapter')
 
+/** An internal option: the transaction renews a lease, so on a client it passes earlier writes and their uploads. */
+export const RENEWAL = Symbol.for('quorum-level.renewal')
+
 /** A first run throws this to commit nothing, and to queue for the keys that it has read and written. */
 export class TurnRequest extends Error {
   /** How long the next run is expected to take. */

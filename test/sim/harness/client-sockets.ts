@@ -8,7 +8,7 @@ import { Serving } from '../../../lib/replicator/kernel/serving.ts'
 import type { MachineOptions, SimClusterOptions, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { SimProcess } from '../../../lib/tools/sim/process.ts'
-import type { Random } from '../../../lib/tools/sim/random.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import { ownVersions } from '../../../lib/wire/handshake.ts'
 
 const secrets = { members: 'the secret of the members', clients: 'the secret of the clients' }
@@ -20,6 +20,12 @@ const REAP_MS = 100
 const currentCode = { serve, Serving, StreamNetwork }
 /** What serves clients. It must be of the version that the machines run. */
 export type ServingCode = typeof currentCode
+
+/** A tiny piece size for about a third of the seeds. The others use the real sizes. */
+export function drawPieceBytes (seed: number): number | undefined {
+  const random = new Random(seed ^ 0x91ece)
+  return random.chance(1 / 3) ? random.pick([13, 40, 150]) : undefined
+}
 
 /** The faults of clients' connections. They strike when a chunk is sent, so they hit calls and answers in flight. */
 export interface SocketFaults {
@@ -94,6 +100,8 @@ export interface SimClient {
  */
 export class ClientSockets {
   faults: SocketFaults = { stall: 0, stallsMs: [], reset: 0 }
+  /** If set, new clients send all calls in pieces of this size. */
+  pieceBytes: number | undefined
   readonly injected = { stall: 0, reset: 0 }
   readonly #cluster: SimCluster
   readonly #code: ServingCode
@@ -123,7 +131,8 @@ export class ClientSockets {
       return this.#open(process, machine, connections)
     }
     const peers = names.map(host => ({ host, port: 1 }))
-    const db = connectWith({ peers, secret: secrets.clients, transport, ...options }, { env: process })
+    const internals = { env: process, pieceBytes: this.pieceBytes }
+    const db = connectWith({ peers, secret: secrets.clients, transport, ...options }, internals)
     return { name, process, db, connections }
   }
 

@@ -33,8 +33,10 @@ const SEGMENT_BYTES = 1400
 /** A dial that fails is repeated by a real timer: so each waits until its peer has opened. */
 const DIAL_MS = 200
 
-/** One direction of a connection: what is sent waits for all that was sent before. */
+/** One direction of a link. Its connections share one queue, so they share its bandwidth. */
 class Wire {
+  /** The bytes that were sent. */
+  bytes = 0
   readonly #world: World
   readonly #line: () => Line
   #freeAt = 0
@@ -54,6 +56,7 @@ class Wire {
   send (bytes: number, arrive: () => void): void {
     const { bandwidth, delayMs } = this.#line()
     const { now } = this.#world
+    this.bytes += bytes
     this.#freeAt = Math.max(this.#freeAt, now) + bytes / bandwidth
     // Strictly later, whatever the rounding does.
     this.#arrivesAt = Math.max(this.#arrivesAt + 1e-6, this.#freeAt + delayMs)
@@ -103,8 +106,7 @@ class Channel extends EventTarget {
   }
 }
 
-function connection (world: World, transport: TransportName, line: () => Line): [Duplex, Duplex] {
-  const [out, back] = [new Wire(world, line), new Wire(world, line)]
+function connection (world: World, transport: TransportName, out: Wire, back: Wire): [Duplex, Duplex] {
   if (transport === 'tcp' || transport === 'tls') {
     const near: Duplex = socket(world, out, transport === 'tls', () => far)
     const far: Duplex = socket(world, back, transport === 'tls', () => near)
@@ -131,6 +133,11 @@ export class Lines {
   line: Line
   /** How many sessions have ended. */
   disconnects = 0
+  /** The nodes to which the new connections of clients avoid `line`. */
+  readonly nearby = new Set<string>()
+  /** The two directions of `line`, which all connections of clients share. */
+  readonly up = new Wire(this.world, () => this.line)
+  readonly down = new Wire(this.world, () => this.line)
   readonly #transport: TransportName
 
   constructor (transport: TransportName, line: Line) {
@@ -142,7 +149,8 @@ export class Lines {
     const { world } = this
     const process = new SimProcess(world, name, 1)
     const db = new SimLevel(disk, process, world.random.fork(), goodDisk)
-    const transport = this.#transportOf(process)
+    const transport = this.#transportOf(process, host =>
+      this.#ownWires(() => name === 'far' || host === 'far' ? this.line : lan))
     const replicator = new DatabaseReplicator(
       db,
       { ...options, name, host: name, port: 1, peers: peers.map(host => ({ host, port: 1 })) },
@@ -157,13 +165,17 @@ export class Lines {
   /** A client behind `line`. */
   connect (options: ConnectOptions): Client {
     const process = new SimProcess(this.world, 'far', 1)
-    return connect({ ...options, transport: this.#transportOf(process) }, { env: process })
+    const transport = this.#transportOf(process, host =>
+      this.nearby.has(host) ? this.#ownWires(() => lan) : [this.up, this.down])
+    return connect({ ...options, transport }, { env: process })
   }
 
-  #transportOf (process: SimProcess): Transport {
+  #ownWires (line: () => Line): [Wire, Wire] { return [new Wire(this.world, line), new Wire(this.world, line)] }
+
+  #transportOf (process: SimProcess, wiresTo: (host: string) => [out: Wire, back: Wire]): Transport {
     return async (_port: number, host: string): Promise<Duplex> => {
       await new Promise<void>(resolve => { process.setTimer(resolve, DIAL_MS) })
-      const [near, far] = connection(this.world, this.#transport, () => process.name === 'far' || host === 'far' ? this.line : lan)
+      const [near, far] = connection(this.world, this.#transport, ...wiresTo(host))
       const server = (this.nodes.get(host) as LineNode).replicator.createServer()
       server.pipe(far).pipe(server)
       return near

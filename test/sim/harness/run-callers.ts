@@ -2,7 +2,7 @@ import type { Client } from '../../../lib/add-ons/client/index.ts'
 import type { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import type { ClientSockets, SimClient } from './client-sockets.ts'
-import { readyCluster } from './client-sockets.ts'
+import { drawPieceBytes, readyCluster } from './client-sockets.ts'
 import { seededStore } from './seeded-store.ts'
 
 const MINUTE = 60_000
@@ -118,6 +118,7 @@ export async function runCallers (seed: number, caller: Caller): Promise<string[
   const random = new Random(seed ^ 0xca11)
   const network = { delayMinMs: 2, delayMaxMs: random.pick([3, 20]) }
   const { cluster, sockets } = await readyCluster({ seed, disk: seededStore(seed), network, ...caller === 'idle' && alone })
+  sockets.pieceBytes = drawPieceBytes(seed)
   const { db } = sockets.connect('loader')
   await cluster.until(db.batch(times(ENTRIES, i => ({ type: 'put', key: `data/${100 + i}`, value: 'x'.repeat(2000) }))))
   const problems: string[] = []

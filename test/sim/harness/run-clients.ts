@@ -7,7 +7,7 @@ import { NodeErrors } from '../checkers/node-errors.ts'
 import { OneOrder } from '../checkers/one-order.ts'
 import { entriesOf } from '../checkers/verdicts.ts'
 import type { SimClient, SimConnection } from './client-sockets.ts'
-import { ClientSockets } from './client-sockets.ts'
+import { ClientSockets, drawPieceBytes } from './client-sockets.ts'
 import { ClientWorkload } from './client-workload.ts'
 import { clusterOf } from './cluster-of.ts'
 import { Congestion } from './congestion.ts'
@@ -54,6 +54,7 @@ export async function runClients (
   const { world, machines } = cluster
   world.onLine = onLine
   const [order, errors, sockets] = [new OneOrder(new Groups()), new NodeErrors(), new ClientSockets(cluster)]
+  sockets.pieceBytes = drawPieceBytes(seed)
   const workload = new Workload(world, settings.thinkMs)
   workload.hasSnapshots = !settings.plainStores
   // Clients are paused in every run, so one may lose a lock although no node has a fault.

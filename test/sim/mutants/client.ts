@@ -4,11 +4,40 @@ const [test, fuzz] = ['test/sim/clients.test.ts', 'test/fuzz/client.test.ts']
 const writes = 'test/sim/client-writes.test.ts'
 const leases = 'test/sim/client-leases.test.ts'
 const chains = 'test/sim/client-chains.test.ts'
+const uploads = 'test/sim/client-uploads.test.ts'
 const contention = 'test/sim/contention.test.ts'
 const rights = 'lib/add-ons/serve/rights.ts'
 
 /** What breaks the promises to a client without a copy, or lets one exceed its rights. */
 export const clientMutants: readonly Mutant[] = [
+  {
+    name: "client: a worker's lease waits behind an upload",
+    file: 'lib/add-ons/queue/worker/claims.ts',
+    find: '[RENEWAL]: true',
+    replace: '[RENEWAL]: false',
+    test: uploads
+  },
+  {
+    name: 'client: a write passes an upload',
+    file: 'lib/add-ons/client/connection.ts',
+    find: ' || (ticket ?? write) !== undefined',
+    replace: '',
+    test: uploads
+  },
+  {
+    name: 'client: sync() passes an upload',
+    file: 'lib/add-ons/client/connection.ts',
+    find: "name === 'sync' || ",
+    replace: '',
+    test: uploads
+  },
+  {
+    name: 'client: a renewal passes an upload that has read its key',
+    file: 'lib/add-ons/client/leases.ts',
+    find: 'this.#renew(batch, slot, false)',
+    replace: 'this.#renew(batch, slot)',
+    test: uploads
+  },
   {
     name: 'client: a write with an idempotency key resolves, and is never sent',
     file: 'lib/add-ons/client/pipeline.ts',

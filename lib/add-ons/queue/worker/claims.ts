@@ -1,7 +1,7 @@
 import type { ReplicatorError } from '../../../base/errors.ts'
 import { codes } from '../../../base/errors.ts'
 import type { TransactionOptions } from '../../../replicator/transactions/call.ts'
-import { ONCE } from '../../../replicator/transactions/call.ts'
+import { OF_ADAPTER, ONCE, RENEWAL } from '../../../replicator/transactions/call.ts'
 import type { Transaction } from '../../../replicator/transactions/transaction.ts'
 import { toHex } from '../../../wire/hex.ts'
 import { deathKeysOf, setAside } from '../deaths.ts'
@@ -63,7 +63,7 @@ const PAUSED_MS = 100
 /** One in so many claims writes the fences. */
 const FENCE_CLAIMS = 4096
 
-/** The writes of one worker. Apart from `renew()` and `complete()`, one runs at a time. */
+/** The writes of one worker. Apart from renewals and `complete()`, one runs at a time. */
 export class Claims {
   readonly worker: string
   /** The lease may be stored. */
@@ -248,6 +248,15 @@ export class Claims {
     const operations = this.#putLease<Operation[]>([])
     if (isBusy) this.#storage.register(operations)
     await this.#storage.write(undefined, operations)
+    this.hasNotedNeighbours = hasNeighbours
+  }
+
+  /** Renews the lease ahead of a client's uploads. It takes an adapter's slot, because uploads may hold all others. */
+  async renewAhead (): Promise<void> {
+    const hasNeighbours = this.#lease.hasNeighbours()
+    const operations = this.#putLease<Operation[]>([])
+    const options = { [RENEWAL]: true, [OF_ADAPTER]: true } as TransactionOptions
+    await this.#storage.transaction(tx => this.#storage.write(tx, operations), options)
     this.hasNotedNeighbours = hasNeighbours
   }
 

@@ -11,6 +11,7 @@ interface RenewerHost {
   /** Checked after each transaction of the worker. */
   readonly changed: Conditions
   isBusy (): boolean
+  isUploading (): boolean
   onRenewed (): void
   onReleaseDue (): void
 }
@@ -22,6 +23,8 @@ export class LeaseRenewer {
   readonly #host: RenewerHost
   /** No job was claimed since the last renewal was due. */
   #isIdle = false
+  /** When the last successful write of the lease began. */
+  #renewedAt = -Infinity
 
   constructor (host: RenewerHost) {
     this.#host = host
@@ -37,14 +40,33 @@ export class LeaseRenewer {
     for (let began = -Infinity; ;) {
       if (!claims.hasLease) {
         await changed.until(() => claims.hasLease, { signal })
-        began = env.now()
+        began = this.#renewedAt = env.now()
       }
       await sleep(env, Math.max(0, began + leaseMs / RENEWALS - env.now()), signal)
       began = env.now()
       this.isReleaseDue = this.#isIdle && !isBusy() && !claims.isInDoubt
       this.#isIdle = true
       if (this.isReleaseDue) onReleaseDue()
-      else if (claims.hasLease) await claims.renew(isBusy()).then(onRenewed)
+      else if (claims.hasLease) {
+        await claims.renew(isBusy()).then(onRenewed)
+        this.#renewedAt = Math.max(this.#renewedAt, began)
+      }
+    }
+  }
+
+  /**
+   * On a client, the renewals of `run()` wait behind uploads. This loop passes those, but only once half of the lease
+   * is over, because it makes the worker's waiting claims conflict. Rejects like `run()`.
+   */
+  async runAhead (signal: AbortSignal): Promise<void> {
+    const { env, claims, leaseMs, changed, isBusy, isUploading } = this.#host
+    for (;;) {
+      await changed.until(() => claims.hasLease, { signal })
+      await sleep(env, Math.max(leaseMs / RENEWALS / 4, this.#renewedAt + leaseMs / 2 - env.now()), signal)
+      const began = env.now()
+      if (began < this.#renewedAt + leaseMs / 2 || !claims.hasLease || !isBusy() || !isUploading()) continue
+      await claims.renewAhead()
+      this.#renewedAt = Math.max(this.#renewedAt, began)
     }
   }
 }

@@ -1,0 +1,166 @@
+/** A client uploads over a slow link. All times are virtual. `SEEDS=1-100` runs other seeds. */
+import tape from 'tape'
+import type { Transaction } from '../../index.ts'
+import type { ConnectOptions } from '../../lib/add-ons/client/index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
+import { queue } from '../../lib/add-ons/queue/index.ts'
+import { serve } from '../../lib/add-ons/serve/index.ts'
+import { Random } from '../../lib/tools/sim/random.ts'
+import { seedsOr } from '../support/seeds.ts'
+import { times } from './harness/distant-client.ts'
+import type { LineNode, TransportName } from './harness/lines.ts'
+import { Lines, transports } from './harness/lines.ts'
+
+const timeout = 300_000
+const secret = 'the secret of the clients'
+/** 1 Mbit/s, in bytes per millisecond. */
+const MBIT = 125
+
+const text = (bytes: number): string => 'v'.repeat(bytes)
+
+async function scene (bandwidth: number, options: Partial<ConnectOptions> = {}, transport: TransportName = 'tcp') {
+  const lines = new Lines(transport, { bandwidth, delayMs: 20 })
+  const node: LineNode = lines.start('a', [], { secret: 'the secret of the members' })
+  const server = serve(node.replicator, { clients: [{ secret }] })
+  await lines.until(node.replicator.ready())
+  const db = lines.connect({ peers: ['a:1'], secret, ...options })
+  await lines.until(db.put('first', '1'))
+  const sleep = (ms: number) => new Promise<void>(resolve => { lines.world.schedule(ms, 'wakes', resolve) })
+  const codeOf = (call: Promise<unknown>) => lines.until(call.then(() => 'ok', error => error.code), 200_000)
+  const commit = (key: string, value: string) => db.transaction(tx => tx.put(key, value))
+  return { lines, node, server, db, sleep, codeOf, commit }
+}
+type Scene = Awaited<ReturnType<typeof scene>>
+
+tape('writes, commits, a release and sync() keep their order behind an upload', { timeout }, async t => {
+  for (const seed of seedsOr(1, 4)) {
+    const random = new Random(seed)
+    const { lines, db, sleep, commit } = await scene(MBIT, {}, random.pick(transports))
+    const held = await lines.until(acquire(db, 'lock'))
+    const followers = {
+      put: () => db.put('put', 'later'),
+      commit: () => commit('commit', 'later'),
+      release: () => held.release(),
+      sync: () => db.sync()
+    }
+    for (const [name, follow] of Object.entries(followers)) {
+      const value = text(400_000 + random.below(200_000))
+      const upload = commit(name, value)
+      await lines.until(sleep(60 + random.below(40)).then(follow))
+      const isStored = await lines.until(db.has(name))
+      await lines.until(upload)
+      const expected = name === 'put' || name === 'commit' ? 'later' : value
+      t.ok(isStored && await lines.until(db.get(name)) === expected, `seed ${seed}: ${name}`)
+    }
+  }
+})
+
+tape('a write does not pass an earlier read that goes in pieces', { timeout }, async t => {
+  const { lines, db } = await scene(MBIT)
+  const keys = times(1000, i => String(i).padEnd(200))
+  const [values] = await lines.until(Promise.all([db.getMany(keys), db.put(keys[0] as string, 'later')]))
+  t.equal(values[0], undefined)
+})
+
+tape('a write that can cross the link in time succeeds, and is sent once', { timeout }, async t => {
+  for (const seed of seedsOr(1, 8)) {
+    const random = new Random(seed)
+    const [transport, bandwidth] = [transports[seed % transports.length], random.pick([1, 1, 2]) * MBIT]
+    const { lines, db, codeOf, commit } = await scene(bandwidth, {}, transport)
+    for (const count of [1, random.pick([1, 3, 100])]) {
+      const [before, value] = [lines.up.bytes, text(bandwidth * (8500 + random.below(1000)) / count)]
+      const write = random.pick([commit, (key: string) => db.put(key, value)])
+      const code = await codeOf(Promise.all(times(count, i => write(`key ${i}`, value))))
+      const isSentOnce = lines.up.bytes - before < 1.03 * count * value.length
+      t.deepEqual([code, isSentOnce], ['ok', true], `seed ${seed}: ${count} x ${value.length} bytes over ${transport}`)
+    }
+  }
+})
+
+tape('an upload uses the whole bandwidth', { timeout }, async t => {
+  const { lines, db } = await scene(5 * MBIT)
+  const began = lines.world.now
+  await lines.until(db.put('key', text(5e6)))
+  t.ok(lines.world.now - began < 1.05 * 5e6 / (5 * MBIT), `${Math.round(lines.world.now - began)} ms`)
+})
+
+/** Each takes about 30 s at its bandwidth. */
+const loads: Array<[name: string, bandwidth: number, load: (scene: Scene) => Array<Promise<unknown>>]> = [
+  ['one put', MBIT, ({ db }) => [db.put('key', text(3.7e6))]],
+  ['a backlog of puts', MBIT, ({ db }) => times(370, i => db.put(`key ${i}`, text(10_000)))],
+  ['small commits in separate turns', MBIT, ({ db, sleep }) => times(245, i => db.transaction(async tx => {
+    await sleep(500 + i)
+    void tx.put(`key ${i}`, text(15_000))
+  }))],
+  ['more commits than the window holds', 6 * MBIT, ({ commit }) => times(22, i => commit(`key ${i}`, text(1e6)))]
+]
+for (const [name, bandwidth, load] of loads) {
+  tape(`locks, ephemeral keys, jobs and reads last through ${name}`, { timeout }, async t => {
+    const current = await scene(bandwidth, { timeoutMs: 60_000 })
+    const { lines, node, server, db, sleep, codeOf } = current
+    const held = await lines.until(acquire(db, 'lock'))
+    await lines.until(db.put('present', 'yes', { ephemeral: true }))
+    const [near, far] = [queue(node.replicator, 'jobs', { leaseMs: 15_000 }), queue(db, 'jobs', { leaseMs: 15_000 })]
+    const runs: unknown[] = []
+    const run = async ({ payload }: { payload: unknown }): Promise<void> => {
+      runs.push(payload)
+      if (payload === 'long') await sleep(40_000)
+    }
+    far.work(run, { concurrency: 2 })
+    await lines.until(near.add('long').then(() => sleep(2000)))
+    const uploads = Promise.all(load(current))
+    // The claim of this job reads the worker's lease, and waits behind the uploads.
+    await lines.until(sleep(1500).then(() => near.add('short')))
+    t.equal(await lines.until(db.get('present'), 2000), 'yes', 'a read passes')
+    await lines.until(sleep(3000))
+    near.work(run)
+    t.equal(await codeOf(uploads), 'ok')
+    t.equal(await lines.until(node.db.get('present')), 'yes')
+    t.deepEqual([held.signal.aborted, runs, server.stats().connections], [false, ['long', 'short'], 1])
+  })
+}
+
+const reads = {
+  key: (tx: Transaction) => tx.get('present'),
+  range: (tx: Transaction) => tx.keys({ gte: 'p', lt: 'q' }).all()
+}
+for (const [name, read] of Object.entries(reads)) {
+  tape(`a slow commit that has read its client's ephemeral ${name} does not conflict`, { timeout }, async t => {
+    const { lines, db, sleep, codeOf } = await scene(MBIT)
+    const held = await lines.until(acquire(db, 'lock'))
+    await lines.until(db.put('present', 'yes', { ephemeral: true }))
+    const upload = (bytes: number, timeoutMs: number) => codeOf(db.transaction(async tx => {
+      await read(tx)
+      void tx.put('key', text(bytes))
+    }, { timeoutMs }))
+    t.equal(await upload(1e6, 10_000), 'ok')
+    t.equal(await lines.until(sleep(16_000).then(() => db.get('present'))), 'yes')
+    t.equal(await upload(2.2e6, 60_000), 'ok', 'even if it outlasts the key')
+    t.notOk(held.signal.aborted, 'which costs no other lease')
+  })
+}
+
+tape('a client leaves a slow link before a write fails', { timeout }, async t => {
+  const cases = [[0.001, 2e6], [20, 250_000], [20, 2e6], [MBIT, 1.3e6], [MBIT, 8e6], [MBIT, 1.1e6, 240_000]] as const
+  for (const [bandwidth, ...sizes] of cases) {
+    for (const isWarm of [false, true]) {
+      const { lines, db, codeOf } = await scene(1000 * MBIT)
+      if (isWarm) await lines.until(db.put('key', text(1e6)))
+      lines.line = { bandwidth, delayMs: 20 }
+      lines.nearby.add('a')
+      const code = await codeOf(Promise.all(sizes.map(bytes => db.put('key', text(bytes)))))
+      t.equal(code, 'ok', `${sizes} bytes at ${bandwidth} kB/s, ${isWarm ? 'after a fast upload' : 'as the first'}`)
+    }
+  }
+})
+
+tape('an upload that cannot be in time does not keep restarting the one before it', { timeout }, async t => {
+  const { codeOf, commit, db, lines } = await scene(MBIT, { timeoutMs: 20_000 })
+  const late = db.transaction(async tx => {
+    await tx.get('first')
+    await tx.get('second')
+    void tx.put('late', text(1.5e6))
+  }).catch(error => error.code)
+  t.equal(await codeOf(commit('key', text(1.5e6))), 'ok')
+  t.equal(await lines.until(late), 'LEVEL_TIMEOUT')
+})
