@@ -47,7 +47,7 @@ export async function guardingBytes<Result> (
 }
 
 /** `load()` also takes databases from before abstract-level 2, which have no `hooks`. */
-function levelsWithHooks (db: AnyLevel): AnyLevel[] {
+export function levelsWithHooks (db: AnyLevel): AnyLevel[] {
   const { parent, hooks } = db as { parent?: AnyLevel | null, hooks?: { prewrite?: { noop?: boolean } } }
   return [...hooks?.prewrite?.noop === false ? [db] : [], ...parent == null ? [] : levelsWithHooks(parent)]
 }

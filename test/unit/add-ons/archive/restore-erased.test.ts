@@ -95,3 +95,26 @@ test('the files of a restored node have no index key of a deleted or replaced va
     t.deepEqual(emails.map(email => bytes.includes(email.slice(4))), [false, false, false, false, true], way)
   }
 })
+
+test('a deleted key stays deleted if a prewrite hook adds it again during the restore', { timeout }, async (t) => {
+  const folder = await tempDirectory(t)
+  const [source, target, parent] = [alone(t), alone(t), alone(t)]
+  for (const { db } of [source, target, parent]) {
+    db.hooks.prewrite.add((operation: any, batch: any) => {
+      const key = Buffer.from(operation.key).toString()
+      if (key.endsWith('order')) batch.add({ type: 'put', key: `${key} to send`, value: '' })
+    })
+  }
+  const backup = archive(source.replicator, folder)
+  await backup.flush()
+  await source.db.put('order', '1')
+  await backup.flush()
+  await source.db.del('order to send')
+  await backup.close()
+
+  await restore({ folder, into: target.replicator })
+  t.deepEqual(await target.db.keys().all(), ['order'], 'a hook of the target')
+  const sublevel = parent.db.sublevel('restored')
+  await restore({ folder, into: sublevel })
+  t.deepEqual(await sublevel.keys().all(), ['order'], 'a hook of its parent')
+})
