@@ -94,6 +94,10 @@ for (const kind of ['node', 'client']) {
     t.deepEqual(await db.get('ann', options), { age: 1 }, 'get() still works with an async up, and nothing is lost')
     t.equal(logged(/'up' of version 2 must be synchronous/).length, 1)
 
+    const encoding = { name: 'custom', format: 'utf8', encode: String, decode: async () => ({}) } as const
+    await db.get('ann', using({ 1: { encoding }, 2: sound }))
+    t.equal(logged(/'decode' of version 1 must be synchronous/).length, 1)
+
     const key = (async () => 'key') as never
     t.equal(await errorCode(table(source, 'rows', {}).putMany([{}], { key })), 'LEVEL_INVALID_KEY')
   })
