@@ -1,4 +1,4 @@
-/** Collections in which exactly one item has a mark, and every public read that returns several of their items. */
+/** Collections in which exactly one item has a mark, and the public reads that return several of their items. */
 import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
 import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 import { dump } from '../../lib/add-ons/archive/index.ts'
@@ -126,6 +126,20 @@ function jobs ({ ids, padding }: Contents): Collection {
   }
 }
 
+/** No call ends two jobs at once, so this writes their records as spec/queues.md describes them. */
+function deadJobs ({ padding }: Contents): Collection {
+  return {
+    open: owner => queue(owner, 'items'),
+    write: inTransaction((_items, tx, id, isMarked) => tx.put(
+      `!items!!dead!${id}`, JSON.stringify({ id, payload: stateOf(isMarked) + padding, attempts: 1, diedAt: 1 })
+    )),
+    reads: [
+      { name: 'dead', run: items => items.dead({ limit: 1000 }), itemsMax: 1000 },
+      { name: 'list', run: items => items.list('dead', { limit: 1000 }), itemsMax: 1000 }
+    ]
+  }
+}
+
 function schedules ({ padding }: Contents): Collection {
   return {
     open: owner => queue(owner, 'items'),
@@ -162,4 +176,4 @@ function cachedValues ({ ids, padding }: Contents): Collection {
   }
 }
 
-export const collections = { keys, rows, jobs, schedules, sessions, cachedValues }
+export const collections = { keys, rows, jobs, deadJobs, schedules, sessions, cachedValues }

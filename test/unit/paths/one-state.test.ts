@@ -2,6 +2,7 @@
  * Checks docs/reference/database.md#which-reads-show-one-state. A transaction moves a mark between the first and the
  * last item of a collection, so a read that mixes states finds no mark, or two.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -22,11 +23,18 @@ interface Case {
   readonly count: number
   readonly itemBytes: number
   readonly hasSnapshots: boolean
+  /** Runs only the reads that have a limit of items, because a slightly larger case runs the others. */
+  readonly isAtLimit?: boolean
 }
 
 const timeout = 600_000
 /** The mark moves after each of the first database calls of a read, up to this many. */
 const CALLS_MAX = 3
+/**
+ * Without snapshots, a transaction that reads can claim its keys for twice the time of its last run. A pause that
+ * waited for the blocked writer would double that time with each read.
+ */
+const PAUSE_MS_MAX = 250
 /** Such items take long, so they are only for the reads that have a limit of bytes. */
 const LARGE_ITEM_BYTES = 230_000
 
@@ -108,8 +116,13 @@ function isPromised (read: Read, { count, itemBytes, hasSnapshots }: Case): bool
 async function checkReads (t: Test, given: Case): Promise<void> {
   const { member, observer, client, collection, move } = await startCase(t, given)
   let callsLeft = 0
+  let moved = Promise.resolve()
   for (const db of [member.db, observer.db, client]) {
-    pauseAfterReads(db, async () => { if (--callsLeft === 0) await move() })
+    pauseAfterReads(db, async () => {
+      if (--callsLeft !== 0) return
+      moved = move()
+      await (given.hasSnapshots ? moved : Promise.race([moved, sleep(PAUSE_MS_MAX)]))
+    })
   }
   const mixed = new Set<string>()
   const checks = Object.entries({ member, observer, client }).flatMap(([place, owner]) => {
@@ -117,6 +130,7 @@ async function checkReads (t: Test, given: Case): Promise<void> {
     return collection.reads
       .filter(read => isPromised(read, given) && (owner === member || !read.name.startsWith('HTTP')))
       .filter(read => given.itemBytes < LARGE_ITEM_BYTES || read.ifLarge !== undefined)
+      .filter(read => given.isAtLimit !== true || read.itemsMax !== undefined)
       .flatMap(read => ['new', 'kept'].map(age => async () => {
         const marks = marksIn(await read.run(age === 'new' ? collection.open(owner) : kept, owner))
         if (marks !== 1) mixed.add(`${read.name}, ${place}, ${age} object`)
@@ -127,6 +141,7 @@ async function checkReads (t: Test, given: Case): Promise<void> {
     for (let calls = 1; calls <= CALLS_MAX; calls++) {
       callsLeft = calls
       await check()
+      await moved
       if (callsLeft >= 0) break
     }
   }
@@ -144,15 +159,16 @@ function nameOf ({ kind, count, itemBytes, hasSnapshots }: Case): string {
 }
 
 // Reads take steps of 16, 64, 100, 128, 1,000 and 1,024 items, and of 4 MiB.
-const kinds = Object.keys(collections) as Array<Case['kind']>
+const kinds = (Object.keys(collections) as Array<Case['kind']>).filter(kind => kind !== 'deadJobs')
 const large = { kind: 'rows', count: 20, itemBytes: LARGE_ITEM_BYTES, hasSnapshots: true } as const
 const small = (kind: Case['kind'], count: number, hasSnapshots: boolean): Case =>
   ({ kind, count, itemBytes: 0, hasSnapshots })
 const cases = [
   ...kinds.flatMap(kind => [small(kind, 129, false), small(kind, kind === 'jobs' ? 1000 : 1025, true)]),
   small('rows', 17, true),
-  small('rows', 100, false),
-  small('rows', 1000, true),
+  { ...small('rows', 100, false), isAtLimit: true },
+  { ...small('rows', 1000, true), isAtLimit: true },
+  small('deadJobs', 129, false),
   { ...large, count: 18, hasSnapshots: false },
   large
 ]
