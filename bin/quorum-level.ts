@@ -1,19 +1,19 @@
 #!/usr/bin/env node
 /** The command `quorum-level`: see `docs/command.md`. */
 import { unrefTimer } from '../lib/base/env.ts'
-import { nameIn, run } from '../lib/tools/command/run.ts'
+import { commandNameOf, run } from '../lib/tools/command/run.ts'
 import { commands } from './commands.ts'
 
-const name = nameIn(process.argv.slice(2)) ?? ''
+const name = commandNameOf(process.argv.slice(2)) ?? ''
 /** The reader of these may have seen enough, as in `quorum-level log DIR | head`. */
 const listings = ['log', 'sql', 'get', 'scan', 'watch', 'dump']
 /** What a shell reports of a program that SIGPIPE has ended. */
 const BROKEN_PIPE = 141
 
 // A node and a backup go on, whether or not anybody reads their output.
-const goesOn = name === 'archive' || name === 'serve'
+const isDaemon = name === 'archive' || name === 'serve'
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
-  if (goesOn) return
+  if (isDaemon) return
   // A progress bar would stay in front of the prompt.
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K')
   // For any other command, 0 would say that all is well.
@@ -26,4 +26,4 @@ process.stderr.on('error', () => {})
 
 process.exitCode = await run(commands, process.argv.slice(2))
 // An upload that it has given up must not keep its supervisor from seeing the exit code.
-if (goesOn) unrefTimer(setTimeout(() => { process.exit() }, 1000))
+if (isDaemon) unrefTimer(setTimeout(() => { process.exit() }, 1000))

@@ -4,7 +4,7 @@ import type { Cluster } from './cluster.ts'
 import type { Digest, Entry } from './messages.ts'
 import type { NodeProcess } from './node-process.ts'
 import { quote } from './parse-command.ts'
-import { formatTable } from '../../lib/tools/command/table.ts'
+import { formatTable } from '../../lib/tools/command/text-table.ts'
 
 const attempts = 50
 const pauseMs = 100

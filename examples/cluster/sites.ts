@@ -1,5 +1,5 @@
 /** With `--sites`, each node is a site of its own: it writes alone, and an exchange makes them converge. */
-import { formatTable } from '../../lib/tools/command/table.ts'
+import { formatTable } from '../../lib/tools/command/text-table.ts'
 import type { Cluster } from './cluster.ts'
 import type { Conflict } from './messages.ts'
 import { CallError } from './node-process.ts'

@@ -1,7 +1,7 @@
 import type { Cluster } from './cluster.ts'
 import type { Progress } from './messages.ts'
 import type { NodeProcess } from './node-process.ts'
-import { formatTable, type Cell } from '../../lib/tools/command/table.ts'
+import { formatTable, type Cell } from '../../lib/tools/command/text-table.ts'
 
 const head = [
   'node', 'process', 'network', 'state', 'epoch', 'coordinator', 'members', 'witnesses', 'live', 'reads', 'lease', 'applied', 'committed', 'end', 'log from',

@@ -1,6 +1,6 @@
 import type { Traced } from './messages.ts'
 import type { NodeProcess } from './node-process.ts'
-import { formatTable } from '../../lib/tools/command/table.ts'
+import { formatTable } from '../../lib/tools/command/text-table.ts'
 
 /** The last events of these nodes, in the order in which they happened: on one machine there is one clock. */
 export async function describeTrace (nodes: readonly NodeProcess[], limit: number): Promise<{ table: string, text: string }> {

@@ -9,21 +9,21 @@ export class Semaphore {
   }
 
   /** Calls `onTurn` when it is the caller's turn, perhaps at once. The result ends the turn or the wait, once. */
-  ask (onTurn: () => void): () => void {
-    this.#waiting.add(onTurn)
+  acquire (onAcquired: () => void): () => void {
+    this.#waiting.add(onAcquired)
     this.#grant()
     return () => {
-      if (!this.#waiting.delete(onTurn)) this.#free++
+      if (!this.#waiting.delete(onAcquired)) this.#free++
       this.#grant()
     }
   }
 
   #grant (): void {
-    for (const onTurn of this.#waiting) {
+    for (const onAcquired of this.#waiting) {
       if (this.#free === 0) return
       this.#free--
-      this.#waiting.delete(onTurn)
-      onTurn()
+      this.#waiting.delete(onAcquired)
+      onAcquired()
     }
   }
 }

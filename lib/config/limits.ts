@@ -7,8 +7,8 @@ import {
   REJECTED_RUNS_MAX
 } from '../core/model/constants.ts'
 import { DECODED_ENTRIES_MAX } from '../core/model/entry.ts'
-import { PORTION_BYTES_MAX, PORTIONS_EXTRA_BYTES } from '../core/catch-up/portions.ts'
-import { FETCH_GROUPS } from '../core/catch-up/source.ts'
+import { WINDOW_BYTES_MAX, SHARED_EXTRA_BYTES } from '../core/catch-up/catch-up-window.ts'
+import { FETCH_GROUPS } from '../core/catch-up/catch-up-source.ts'
 import { ITEMS_MAX, WRITE_ITEMS_MAX } from '../wire/bytes.ts'
 import { KEY_BYTES_MAX } from '../wire/group.ts'
 import { handshakeBytesMax } from '../wire/handshake.ts'
@@ -204,9 +204,9 @@ export const fixedLimits = {
   /** data that are sent on a connection and not confirmed yet; less on a slow link | the sender waits */
   sendWindowBytes: { value: 16 * MIB },
   /** what a node that is behind gets of the log or of a copy at once, or one larger write | the next round trip */
-  portionBytes: { value: PORTION_BYTES_MAX },
+  portionBytes: { value: WINDOW_BYTES_MAX },
   /** what such nodes together get at once beyond 1 MiB each, once for the log and once for copies | smaller portions */
-  portionsExtraBytes: { value: PORTIONS_EXTRA_BYTES },
+  portionsExtraBytes: { value: SHARED_EXTRA_BYTES },
   /** entries in one read of the log or of a copy, and one group more | the next round trip */
   decodedEntries: { value: DECODED_ENTRIES_MAX },
   /** groups of the log that a member gets at once | the next message */

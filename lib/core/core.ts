@@ -1,13 +1,13 @@
 import { assert } from '../base/errors.ts'
-import type { Agreement } from './views/agreement.ts'
+import type { ViewConsensus } from './views/view-consensus.ts'
 import type { CoreAutopilot } from './views/autopilot.ts'
 import type { Parts } from './assembly.ts'
 import { assemble } from './assembly.ts'
 import type { Progress, Transfer } from './catch-up/catch-up.ts'
 import type { CoreConfig, Recovered } from './model/config.ts'
-import { Delivery } from './delivery.ts'
+import { MessageRouter } from './message-router.ts'
 import type { Effect, Input, Persist } from './model/effects.ts'
-import type { Group, LogName, MemberId } from './model/entry.ts'
+import type { Group, EntryId, MemberId } from './model/entry.ts'
 import type { LeaseState } from './members/heartbeats.ts'
 import type { Host } from './model/host.ts'
 import { Invariants } from './invariants.ts'
@@ -23,7 +23,7 @@ import type { PendingKeys } from './log/pending.ts'
 import type { Slowness } from './members/slowness.ts'
 import type { Submissions } from './origin/submissions.ts'
 import type { Unconfirmed } from './model/unconfirmed.ts'
-import type { View, Vow } from './model/view.ts'
+import type { View, EpochPromise } from './model/view.ts'
 import { holders } from './model/view.ts'
 
 /**
@@ -38,7 +38,7 @@ export class Core implements Host {
   readonly start: number
   readonly #config: CoreConfig
   readonly #parts: Parts
-  readonly #delivery: Delivery
+  readonly #router: MessageRouter
   readonly #invariants: Invariants
   #effects: Effect[] = []
   /** Messages that this node has sent to itself. They are delivered within the same step. */
@@ -59,7 +59,7 @@ export class Core implements Host {
     this.#now = now
     this.#wall = wall
     this.#parts = assemble(this, config, recovered, unresolved)
-    this.#delivery = new Delivery(this, this.#parts)
+    this.#router = new MessageRouter(this, this.#parts)
     this.#invariants = new Invariants(this.#parts)
     this.#ready = this.#isReady()
   }
@@ -69,15 +69,15 @@ export class Core implements Host {
     const before = this.#now
     this.#now = Math.max(before, now)
     this.#wall = wall
-    this.#parts.pace.onTime(this.#now - before)
-    if (this.#parts.standing.stopped) {
+    this.#parts.stallDetector.onTime(this.#now - before)
+    if (this.#parts.eligibility.stopped) {
       this.#dispatchStopped(input)
     } else {
       try {
         this.#dispatch(input)
         this.#advance()
         for (let message = this.#loopback.shift(); message !== undefined; message = this.#loopback.shift()) {
-          this.#delivery.take(this.self, message)
+          this.#router.route(this.self, message)
           this.#advance()
         }
         this.#invariants.check()
@@ -96,11 +96,11 @@ export class Core implements Host {
   // Inputs.
 
   #dispatch (input: Input): void {
-    const { agreement, role, relay, peers, copying, catchUp, source, submissions, observer, ownViews } = this.#parts
-    const { ownership, standing, heartbeats } = this.#parts
+    const { consensus, role, relay, peers, installer, catchUp, source, submissions, observer, viewState } = this.#parts
+    const { ownership, eligibility, heartbeats } = this.#parts
     switch (input.type) {
       case 'up':
-        agreement.onUp(input.peer, input.start, input.observer, input.level)
+        consensus.onUp(input.peer, input.start, input.observer, input.level)
         role.coordinator?.onUp(input.peer)
         relay.onUp(input.peer)
         observer?.onUp()
@@ -109,7 +109,7 @@ export class Core implements Host {
         this.#onDown(input.peer, input.byPeer === true)
         break
       case 'message':
-        if (peers.isUp(input.from)) this.#delivery.take(input.from, input.message)
+        if (peers.isUp(input.from)) this.#router.route(input.from, input.message)
         break
       case 'persisted':
         this.#onPersisted(input.id, input.applied)
@@ -118,7 +118,7 @@ export class Core implements Host {
         this.#onApplied(input.through)
         break
       case 'restored':
-        copying.onRestored()
+        installer.onRestored()
         catchUp.onRestored()
         break
       case 'imaging':
@@ -140,7 +140,7 @@ export class Core implements Host {
         break
       case 'digested':
         source.onDigested(input.position, input.digest)
-        catchUp.onDigested(input.position, input.digest)
+        catchUp.onOwnDigest(input.position, input.digest)
         break
       case 'loaded':
         role.coordinator?.onLoaded(input.to, input.from, input.groups)
@@ -159,7 +159,7 @@ export class Core implements Host {
         this.#isDamaged = input.isOn
         break
       case 'confirmed':
-        copying.confirm(input.mark)
+        installer.confirm(input.mark)
         break
       case 'sync':
         observer?.onSync(input.number)
@@ -171,29 +171,29 @@ export class Core implements Host {
         submissions.ask(input.origin, input.number)
         break
       case 'peers':
-        ownViews.onPeers(input.required, input.unresolved)
-        if (ownViews.knownView === null) agreement.announce()
-        else agreement.evaluate()
+        viewState.onPeers(input.required, input.unresolved)
+        if (viewState.knownView === null) consensus.announce()
+        else consensus.evaluate()
         break
       case 'rise':
-        agreement.ask(input.level)
+        consensus.requestLevel(input.level)
         break
       case 'remove':
-        ownViews.onRemove(input.id, input.force, input.wanted)
-        agreement.onWish()
+        viewState.onRemove(input.id, input.force, input.wanted)
+        consensus.onRequestsChanged()
         break
       case 'recover':
-        ownViews.onRecover(input.members, input.cluster)
-        agreement.onWish()
+        viewState.onRecover(input.members, input.cluster)
+        consensus.onRequestsChanged()
         break
       case 'due':
-        role.coordinator?.intake.onDue(input.position, input.keys)
+        role.coordinator?.sequencer.onDue(input.position, input.keys)
         break
       case 'resign':
         ownership.resign()
         break
       case 'closing':
-        agreement.autopilot?.onClosing()
+        consensus.autopilot?.onClosing()
         break
       case 'unreachable':
         submissions.rejectAll('unreachable')
@@ -208,11 +208,11 @@ export class Core implements Host {
       case 'stop':
         submissions.rejectAll(input.why)
         role.leave()
-        standing.stopped = true
+        eligibility.stopped = true
         this.#ready = false
         heartbeats.onStop()
         // Announce the stop, so that the peers need not wait for a timeout.
-        agreement.announce()
+        consensus.announce()
         this.#applyVisible()
         break
       default:
@@ -222,9 +222,9 @@ export class Core implements Host {
 
   /** A stopped node only finishes its applies, and rejects new writes. */
   #dispatchStopped (input: Input): void {
-    const { application, log } = this.#parts
-    if (input.type === 'applied' && application.visible > application.applied) {
-      log.onApplied(application.done(log.tail))
+    const { applyScheduler, log } = this.#parts
+    if (input.type === 'applied' && applyScheduler.visible > applyScheduler.applied) {
+      log.onApplied(applyScheduler.done(log.tail))
       this.#applyVisible()
     }
     for (const { ticket } of input.type === 'writes' ? input.calls : []) {
@@ -234,78 +234,78 @@ export class Core implements Host {
 
   /** Applies the deferred entries, so that the store of a stopped node holds every write that it has acknowledged. */
   #applyVisible (): void {
-    const { application, log } = this.#parts
-    const apply = application.next(log.tail, application.visible, this.#now)
+    const { applyScheduler, log } = this.#parts
+    const apply = applyScheduler.next(log.tail, applyScheduler.visible, this.#now)
     if (apply !== null) this.emit(apply)
   }
 
   #onDown (peer: MemberId, byPeer: boolean): void {
-    const { role, source, readIndexes, relay, ownViews, heartbeats, catchUp, agreement } = this.#parts
+    const { role, source, readIndexes, relay, viewState, heartbeats, catchUp, consensus } = this.#parts
     role.onDown(peer)
     source.onDown(peer)
     readIndexes.onDown(peer)
     relay.onDown(peer)
     heartbeats.onDown(peer)
-    if (ownViews.knownView?.members.includes(peer) === false) heartbeats.forget(peer)
+    if (viewState.knownView?.members.includes(peer) === false) heartbeats.forget(peer)
     catchUp.onDown(peer)
-    agreement.onDown(peer, byPeer)
+    consensus.onDown(peer, byPeer)
   }
 
   #onTick (receiving: readonly MemberId[] = [], lateMs = 0): void {
-    const { agreement, observer, heartbeats, submissions, ownership, role, preference, ownViews } = this.#parts
-    const { health, catchUp, pace, durability, paceReports } = this.#parts
-    pace.onTick(lateMs, durability.since)
-    for (const peer of receiving) health.onReceiving(peer)
+    const { consensus, observer, heartbeats, submissions, ownership, role, locality, viewState } = this.#parts
+    const { failureDetector, catchUp, stallDetector, durability, paceReports } = this.#parts
+    stallDetector.onTick(lateMs, durability.since)
+    for (const peer of receiving) failureDetector.onReceiving(peer)
     if (observer === null) heartbeats.onTick()
     else observer.onTick()
     submissions.onTick(this.#now)
-    if (ownership.some) ownership.onTick()
+    if (ownership.isActive) ownership.onTick()
     role.coordinator?.onTick()
-    if (ownViews.knownView !== null && observer === null) {
+    if (viewState.knownView !== null && observer === null) {
       paceReports.onTick(!role.none)
-      health.onTick(observe(this, this.#parts, ownViews.knownView))
-      health.slowness.onTick(quorumOf(this, this.#parts, ownViews.knownView), lateMs)
+      failureDetector.onTick(observe(this, this.#parts, viewState.knownView))
+      failureDetector.slowness.onTick(quorumOf(this, this.#parts, viewState.knownView), lateMs)
     }
-    preference.onTick(this.#now)
-    agreement.autopilot?.onTick(this.#ready)
-    agreement.onTick()
+    locality.onTick(this.#now)
+    consensus.autopilot?.onTick(this.#ready)
+    consensus.onTick()
     catchUp.onReceiving(receiving)
-    if (ownViews.isBehind) catchUp.go()
+    if (viewState.isBehind) catchUp.advance()
     this.#truncateLog()
   }
 
   /** Drops the log entries that no member needs any more, as far as `Retention` allows, or up to `wanted`. */
   #truncateLog (wanted?: number): void {
-    const { ownViews, observer, copying, peers, log, heartbeats, standing } = this.#parts
-    const { knownView } = ownViews
+    const { viewState, observer, installer, peers, log, heartbeats, eligibility } = this.#parts
+    const { knownView } = viewState
     // A promise has told the proposer where this log begins, so that must not change until the view is decided.
-    if (knownView === null || ownViews.isPromised) return
+    if (knownView === null || viewState.isPromised) return
     // An observer serves no peer, nor does a node during a snapshot transfer: it keeps the log only for itself.
-    const alone = observer === null && copying.complete ? null : [this.self]
+    const alone = observer === null && installer.complete ? null : [this.self]
     // This node is listed explicitly, because it may not be a member yet.
     const all = alone ?? [this.self, ...holders(knownView), ...peers.newHolders(knownView)]
     const live = alone ?? [this.self, ...knownView.live.map(({ id }) => id)]
     const appliedBy = (ids: readonly MemberId[]): number => Math.min(heartbeats.appliedBy(ids), this.#pinned)
     // Until the founders' data are in the log, a lagging member cannot get a snapshot, and needs all of the log.
-    log.truncate(appliedBy(all), standing.settledData ? appliedBy(live) : 0, wanted)
+    log.truncate(appliedBy(all), eligibility.settledData ? appliedBy(live) : 0, wanted)
   }
 
   #onPersisted (id: number, applied: number): void {
-    this.#parts.pace.onPersisted(this.#parts.durability.since ?? this.awake)
+    this.#parts.stallDetector.onPersisted(this.#parts.durability.since ?? this.awake)
     this.#parts.durability.onPersisted(id, applied)
     this.#parts.role.participant?.acknowledge()
   }
 
   #onApplied (through: number): void {
-    const { application, pace, submissions, log, catchUp, role } = this.#parts
-    assert(through === application.at, 'one apply at a time')
-    pace.onBusy(false)
-    const { visible } = application
-    const groups = application.done(log.tail)
+    const { applyScheduler, stallDetector, submissions, log, catchUp, role } = this.#parts
+    assert(through === applyScheduler.at, 'one apply at a time')
+    stallDetector.onBusy(false)
+    const { visible } = applyScheduler
+    const groups = applyScheduler.done(log.tail)
     for (const group of groups) if (group.first > visible) this.#onVisible(group)
     log.onApplied(groups)
     const { id } = submissions
-    if (id !== 0 && application.table.get(id) === undefined) submissions.onForgotten()
+    if (id !== 0 && applyScheduler.table.get(id) === undefined) submissions.onEvicted()
     submissions.pump()
     catchUp.onApplied()
     role.participant?.acknowledge()
@@ -322,85 +322,86 @@ export class Core implements Host {
    * remember what this node held before.
    */
   #followSurvivors (view: View): void {
-    const { peers, copying, catchUp } = this.#parts
+    const { peers, installer, catchUp } = this.#parts
     for (const peer of peers.connected) {
       this.#onDown(peer, false)
       this.emit({ type: 'disconnect', peer, reason: 'knows it from the cluster before', isFault: false })
     }
-    copying.follow(view, () => { catchUp.onRestored() })
+    installer.followSuccessor(view, () => { catchUp.onRestored() })
   }
 
   /** Runs after each input and loopback message: does whatever the new state allows, whichever part changed it. */
   #advance (): void {
-    const { standing, ownViews, copying, agreement, role, catchUp, source, readIndexes, observer } = this.#parts
-    const { submissions, ownership, application, log } = this.#parts
-    if (standing.stopped) return
-    if (ownViews.heir !== null && copying.atRest) this.#followSurvivors(ownViews.heir)
-    if (ownViews.forgetDone()) agreement.onWish()
-    if (ownViews.removed) ownership.onRemoved(ownViews.knownView as View)
-    if (ownership.some) ownership.onInput()
-    if (ownViews.removed && agreement.isInstalled) ownViews.tellRemoved()
-    if (ownViews.isBehind && role.none) {
-      if (catchUp.idle) catchUp.go()
+    const { eligibility, viewState, installer, consensus, role, catchUp, source, readIndexes, observer } = this.#parts
+    const { submissions, ownership, applyScheduler, log } = this.#parts
+    if (eligibility.stopped) return
+    if (viewState.successor !== null && installer.atRest) this.#followSurvivors(viewState.successor)
+    if (viewState.pruneRemovals()) consensus.onRequestsChanged()
+    if (viewState.removed) ownership.onRemoved(viewState.knownView as View)
+    if (ownership.isActive) ownership.onInput()
+    if (viewState.removed && consensus.isInstalled) viewState.emitRemoved()
+    if (viewState.isBehind && role.none) {
+      if (catchUp.idle) catchUp.advance()
     } else catchUp.stop()
     source.serve()
     readIndexes.answer()
     this.#applyNext()
     observer?.refresh()
     this.#parts.learner.refresh()
-    submissions.tellAssured(application.visible)
+    submissions.resolveAssured(applyScheduler.visible)
     log.intact ||= role.coordinator?.allFollow ?? role.participant?.caughtUp ?? false
 
-    const { fit } = standing
+    const { fit } = eligibility
     if (fit !== this.#wasFit) {
       this.#wasFit = fit
-      agreement.announce()
+      consensus.announce()
     }
     this.#ready = this.#isReady()
     submissions.onReady(this.#ready)
   }
 
   #isReady (): boolean {
-    const { standing, role, observer, peers } = this.#parts
-    if (standing.stopped) return false
+    const { eligibility, role, observer, peers } = this.#parts
+    if (eligibility.stopped) return false
     if (observer !== null) return observer.ready
     // A witness has no data to read: it is ready while it is connected to the coordinator.
     const { knownView } = this
     if (this.#config.witness) {
       return knownView?.members.includes(this.self) === true && peers.isUp(knownView.coordinator)
     }
-    return (role.isInView && standing.isCurrent) || this.#parts.learner.ready
+    return (role.isInView && eligibility.isCurrent) || this.#parts.learner.ready
   }
 
   /** Makes committed entries visible, and applies them to the store now or later. */
   #applyNext (): void {
-    const { copying, log, catchUp, application, deferral, submissions, pace } = this.#parts
+    const { installer, log, catchUp, applyScheduler, deferral, submissions, stallDetector } = this.#parts
     // Apply only durable entries: if a crash kept an apply and lost its entries, the log would have a hole.
     const through = Math.min(log.committed, log.durableEnd, catchUp.applyLimit ?? Infinity)
-    if (through <= application.at) return
+    if (through <= applyScheduler.at) return
     if (this.#mayDefer()) {
       deferral.reveal(through, this.#onVisible)
       submissions.pump()
       if (deferral.defers(through)) return
     }
-    const apply = copying.atRest ? application.next(log.tail, through, this.#now) : null
+    const apply = installer.atRest ? applyScheduler.next(log.tail, through, this.#now) : null
     if (apply === null) return
-    pace.onBusy(true, application.size)
+    stallDetector.onBusy(true, applyScheduler.size)
     this.emit(apply)
   }
 
   /** Applies are deferred only in a cluster's steady state. A single node's store has all writes, even after a kill. */
   #mayDefer (): boolean {
-    const { deferral, ownViews, ownership, source } = this.#parts
-    const live = this.isLearner ? 0 : ownViews.installedView?.live.length ?? 0
-    return deferral.isOpen && this.#ready && live > 1 && !this.observes && !ownership.some && !source.isAsked
+    const { deferral, viewState, ownership, source } = this.#parts
+    const live = this.isLearner ? 0 : viewState.installedView?.live.length ?? 0
+    return deferral.isOpen && this.#ready && live > 1 && !this.observes && !ownership.isActive &&
+      !source.hasWaitingRequests
   }
 
   // The `Host` interface, through which the parts read the time and emit effects.
 
   get now (): number { return this.#now }
   get wall (): number { return this.#wall }
-  get awake (): number { return this.#parts.pace.awake }
+  get awake (): number { return this.#parts.stallDetector.awake }
 
   send (to: MemberId, message: Message): void {
     if (to === this.self) this.#loopback.push(message)
@@ -415,7 +416,7 @@ export class Core implements Host {
 
   // Queries: the state that code outside the core reads.
 
-  get agreement (): Agreement { return this.#parts.agreement }
+  get agreement (): ViewConsensus { return this.#parts.consensus }
   get submissions (): Submissions { return this.#parts.submissions }
   get ownership (): Ownership { return this.#parts.ownership }
   /** Whether this start of the node owns ephemeral keys, according to the applied state. */
@@ -426,46 +427,46 @@ export class Core implements Host {
 
   get clock (): LogClock { return this.#parts.clock }
   /** The lowest protocol level that a peer must support to work with this node. */
-  get floor (): number { return this.#parts.ownViews.newestAccepted?.level ?? 1 }
-  get autopilot (): CoreAutopilot | null { return this.#parts.agreement.autopilot }
-  get vow (): Vow { return this.#parts.ownViews.vow }
-  get installedView (): View | null { return this.#parts.ownViews.installedView }
-  get knownView (): View | null { return this.#parts.ownViews.knownView }
-  get cluster (): string { return this.#parts.ownViews.cluster }
-  get founding (): Founding | null { return this.#parts.ownViews.founding }
-  get joining (): Joining | null { return this.#parts.ownViews.joining }
-  get mustCopy (): boolean { return this.#parts.ownViews.mustCopy }
-  get minConsensus (): number { return this.#parts.ownViews.minConsensus }
+  get floor (): number { return this.#parts.viewState.newestAccepted?.level ?? 1 }
+  get autopilot (): CoreAutopilot | null { return this.#parts.consensus.autopilot }
+  get vow (): EpochPromise { return this.#parts.viewState.vow }
+  get installedView (): View | null { return this.#parts.viewState.installedView }
+  get knownView (): View | null { return this.#parts.viewState.knownView }
+  get cluster (): string { return this.#parts.viewState.cluster }
+  get founding (): Founding | null { return this.#parts.viewState.founding }
+  get joining (): Joining | null { return this.#parts.viewState.joining }
+  get mustCopy (): boolean { return this.#parts.viewState.mustCopy }
+  get minConsensus (): number { return this.#parts.viewState.minConsensus }
   get tail (): LogTail { return this.#parts.log.tail }
   get pending (): PendingKeys { return this.#parts.log.pending }
-  get base (): LogName { return this.#parts.log.base }
+  get base (): EntryId { return this.#parts.log.base }
   get committed (): number { return this.#parts.log.committed }
-  get applied (): number { return this.#parts.application.applied }
-  get visible (): number { return this.#parts.application.visible }
+  get applied (): number { return this.#parts.applyScheduler.applied }
+  get visible (): number { return this.#parts.applyScheduler.visible }
   get unapplied (): readonly Group[] { return this.#parts.deferral.unapplied }
-  get table (): OriginTable { return this.#parts.application.table }
-  digestOf (key: string): number | undefined { return this.#parts.application.digestOf(key) }
-  positionOf (key: string): number | undefined { return this.#parts.application.positionOf(key) }
-  get applying (): number { return this.#parts.application.at }
-  get lineage (): Lineage { return this.#parts.application.lineageAtEnd(this.#parts.log.tail) }
-  get lineageApplied (): Lineage { return this.#parts.application.lineage }
-  get timeApplied (): number { return this.#parts.application.timeApplied }
+  get table (): OriginTable { return this.#parts.applyScheduler.table }
+  digestOf (key: string): number | undefined { return this.#parts.applyScheduler.digestOf(key) }
+  positionOf (key: string): number | undefined { return this.#parts.applyScheduler.positionOf(key) }
+  get applying (): number { return this.#parts.applyScheduler.at }
+  get lineage (): Lineage { return this.#parts.applyScheduler.lineageAtEnd(this.#parts.log.tail) }
+  get lineageApplied (): Lineage { return this.#parts.applyScheduler.lineage }
+  get timeApplied (): number { return this.#parts.applyScheduler.timeApplied }
   get end (): number { return this.#parts.log.end }
   get logBytes (): number { return this.#parts.log.bytes }
   get leads (): boolean { return this.#parts.role.leads }
   get memberAhead (): MemberId | null { return this.#parts.role.memberAhead }
   get connected (): MemberId[] { return this.#parts.peers.connected }
   /** Whether the store holds a whole state of the database, and not part of a snapshot transfer. */
-  get complete (): boolean { return this.#parts.copying.complete }
+  get complete (): boolean { return this.#parts.installer.complete }
   /** Null unless the data are a copy that no independent member has agreed with yet. */
-  get unconfirmed (): Unconfirmed | null { return this.#parts.copying.unconfirmed }
+  get unconfirmed (): Unconfirmed | null { return this.#parts.installer.unconfirmed }
   /** Whether the log holds every entry that this node has ever acknowledged. */
   get intact (): boolean { return this.#parts.log.intact }
   /** How many times an uncommitted suffix of the log was cut off. */
   get cuts (): number { return this.#parts.log.cuts }
   /** Whether the store holds a replica of the cluster's data. */
-  get hasCopy (): boolean { return this.#parts.standing.hasCopy }
-  get isCurrent (): boolean { return this.#parts.standing.isCurrent }
+  get hasCopy (): boolean { return this.#parts.eligibility.hasCopy }
+  get isCurrent (): boolean { return this.#parts.eligibility.isCurrent }
   /** Whether this node is an observer. */
   get observes (): boolean { return this.#parts.observer !== null }
 
@@ -478,7 +479,9 @@ export class Core implements Host {
   get isLearner (): boolean { return this.#parts.learner.isActive }
   /** On a learner, the number of the latest read that may be answered. */
   get confirmedRead (): number { return this.#isDamaged ? 0 : this.#parts.learner.confirmed }
-  get slowness (): Pick<Slowness, 'causeOf' | 'isLearner' | 'demotionsOf'> { return this.#parts.health.slowness }
+  get slowness (): Pick<Slowness, 'causeOf' | 'isLearner' | 'demotionsOf'> {
+    return this.#parts.failureDetector.slowness
+  }
 
   get progress (): Progress | null {
     const { catchUp } = this.#parts
@@ -487,13 +490,13 @@ export class Core implements Host {
 
   get transfer (): Transfer | null { return this.#parts.catchUp.transfer }
   get stable (): boolean { return this.#parts.role.stable }
-  get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.standing.testimony }
+  get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.eligibility.promiseFields }
   isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }
 
   heldBy (member: MemberId): number {
     return Math.max(
       this.#parts.heartbeats.appliedBy([member]),
-      this.#parts.log.holdings.heldBy(member),
+      this.#parts.log.progress.heldBy(member),
       this.#parts.peers.observerPosition(member),
       this.#parts.role.coordinator?.receivedBy(member) ?? 0
     )
@@ -508,7 +511,9 @@ export class Core implements Host {
   lease (now: number, wall: number): LeaseState { return this.#parts.heartbeats.lease(now, wall) }
 
   /** Whether reads may be answered now: this node's data are a prefix of the cluster's log, without gaps. */
-  readable (now: number, wall: number): boolean { return !this.#isDamaged && this.#parts.standing.readable(now, wall) }
+  readable (now: number, wall: number): boolean {
+    return !this.#isDamaged && this.#parts.eligibility.readable(now, wall)
+  }
 
   /** Whether the store is known to be damaged, as set by the input `damaged`. */
   get isDamaged (): boolean { return this.#isDamaged }
@@ -524,15 +529,16 @@ export class Core implements Host {
 
   /** Whether this node is the founder that must write its data into the log, and can begin now. */
   get mustSeed (): boolean {
-    const { ownViews, application, role, standing } = this.#parts
-    return ownViews.installedView?.seeder === this.self && !application.seeded && role.isInView && !standing.stopped
+    const { viewState, applyScheduler, role, eligibility } = this.#parts
+    return viewState.installedView?.seeder === this.self && !applyScheduler.seeded && role.isInView &&
+      !eligibility.stopped
   }
 
   /** The founder whose data are being written into the log; null if none are. */
   get seeder (): MemberId | null {
     const { knownView } = this
     // A witness sees no data.
-    const isSettled = knownView === null || this.#config.witness || this.#parts.standing.settledData
+    const isSettled = knownView === null || this.#config.witness || this.#parts.eligibility.settledData
     return isSettled ? null : knownView.seeder
   }
 

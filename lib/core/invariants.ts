@@ -26,9 +26,9 @@ export class Invariants {
   }
 
   #checkPositions (): void {
-    const { log, application } = this.#parts
+    const { log, applyScheduler } = this.#parts
     const { committed, durableEnd, cuts, end } = log
-    const { applied, at, visible } = application
+    const { applied, at, visible } = applyScheduler
     assert(log.base.position <= applied, 'only applied entries are truncated')
     assert(applied <= at && at <= committed && visible <= committed, 'only committed entries are applied or visible')
     assert(at <= durableEnd && visible <= durableEnd, 'only durable entries are applied or visible')
@@ -44,7 +44,7 @@ export class Invariants {
   }
 
   #checkRole (): void {
-    const { role: { coordinator, participant }, ownViews: { vow }, copying } = this.#parts
+    const { role: { coordinator, participant }, viewState: { vow }, installer } = this.#parts
     // A node that follows the survivors into a recovered cluster takes over their epoch.
     assert(vow.epoch >= this.#promised || vow.cluster !== this.#cluster, 'the promised epoch never falls')
     this.#promised = vow.epoch
@@ -52,6 +52,6 @@ export class Invariants {
     if (coordinator === null) return
     assert(participant === null, 'a coordinator follows no other node')
     assert(coordinator.view.epoch >= vow.epoch, 'a coordinator has promised no later epoch')
-    assert(copying.complete, 'a coordinator has complete data')
+    assert(installer.complete, 'a coordinator has complete data')
   }
 }

@@ -1,4 +1,4 @@
-import type { Pace } from '../store/store-guard.ts'
+import type { Throttle } from '../store/store-guard.ts'
 import type { PrivateChainedBatch, PrivateLevel } from './private-api.ts'
 import { isLevelDb } from './private-api.ts'
 
@@ -11,12 +11,12 @@ export interface StorageGuard {
   /** Writes the present value or deletion of these keys again, above all their versions. */
   rewrite (keys: readonly Uint8Array[]): Promise<void>
   /** Compares `get()` with iterators for the keys with this prefix, and heals those that differ. */
-  checkReads (prefix: Uint8Array, pace: Pace): Promise<void>
+  checkReads (prefix: Uint8Array, pace: Throttle): Promise<void>
 }
 
 /** The state that all writers of one storage share. */
-export class Batches {
-  readonly underWay = new Set<Promise<void>>()
+export class SharedWriteState {
+  readonly inFlight = new Set<Promise<void>>()
   /** Of the first write that failed since the storage was opened. */
   failure: { readonly error: unknown } | null = null
   guard: StorageGuard | null = null
@@ -38,13 +38,13 @@ export class Batches {
 }
 
 /** By root: several sublevels of one can be replicated. */
-const all = new WeakMap<PrivateLevel, Batches>()
+const all = new WeakMap<PrivateLevel, SharedWriteState>()
 const watched = new WeakSet<PrivateLevel>()
 
-export function batchesOf (root: PrivateLevel): Batches {
-  const batches = all.get(root) ?? new Batches(root)
-  all.set(root, batches)
-  return batches
+export function writeStateOf (root: PrivateLevel): SharedWriteState {
+  const state = all.get(root) ?? new SharedWriteState(root)
+  all.set(root, state)
+  return state
 }
 
 /**
@@ -54,25 +54,25 @@ export function batchesOf (root: PrivateLevel): Batches {
 export function watchWrites (root: PrivateLevel): void {
   if (watched.has(root) || !isLevelDb(root)) return
   watched.add(root)
-  const batches = batchesOf(root)
-  const note = (write: Promise<void>): Promise<void> => {
-    write.catch((error: unknown) => { batches.fail(error) })
+  const state = writeStateOf(root)
+  const trackFailure = (write: Promise<void>): Promise<void> => {
+    write.catch((error: unknown) => { state.fail(error) })
     return write
   }
   const watch = (write: Promise<void>): Promise<void> => {
-    batches.underWay.add(write)
-    write.then(() => { batches.underWay.delete(write) }, (error: unknown) => {
-      batches.underWay.delete(write)
-      batches.fail(error)
+    state.inFlight.add(write)
+    write.then(() => { state.inFlight.delete(write) }, (error: unknown) => {
+      state.inFlight.delete(write)
+      state.fail(error)
     })
     return write
   }
   for (const name of ['_put', '_del', '_batch', '_clear'] as const) {
     // Nothing waits for a long clear(), which ends as soon as it fails.
-    const look = name === '_clear' ? note : watch
+    const track = name === '_clear' ? trackFailure : watch
     const original = root[name] as (...args: unknown[]) => Promise<void>
     Object.defineProperty(root, name, {
-      value: (...args: unknown[]) => look(original.apply(root, args)),
+      value: (...args: unknown[]) => track(original.apply(root, args)),
       configurable: true,
       writable: true
     })

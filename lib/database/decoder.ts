@@ -86,7 +86,7 @@ export function keyBytesOf (db: AnyLevel, whole: AnyLevel, key: unknown, keyEnco
 }
 
 /** The database that these options name, by `db` or by `sublevel`; undefined if none. */
-export function namedIn ({ db, sublevel }: { readonly db?: unknown, readonly sublevel?: unknown }): any {
+export function databaseOptionOf ({ db, sublevel }: { readonly db?: unknown, readonly sublevel?: unknown }): any {
   if (db != null && sublevel != null && db !== sublevel) {
     throw new TypeError("The options 'db' and 'sublevel' mean the same, and name different databases")
   }

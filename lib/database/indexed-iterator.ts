@@ -11,7 +11,7 @@ export interface IndexedOptions {
   /** Negative: none. */
   readonly limit: number
   /** The most entries of one `nextv()`. */
-  readonly stepMax: number
+  readonly nextvMax: number
   /** Leads from the root database to the wrapped one. */
   readonly prefix: Uint8Array
   readonly getMany: (keys: readonly Uint8Array[]) => Promise<Array<Uint8Array | undefined>>
@@ -30,8 +30,8 @@ export class IndexedIterator implements ChunkIterator {
   }
 
   async nextv (size: number): Promise<unknown[]> {
-    const { prefix, stepMax, getMany } = this.#options
-    const wanted = Math.min(size, stepMax, this.#left)
+    const { prefix, nextvMax, getMany } = this.#options
+    const wanted = Math.min(size, nextvMax, this.#left)
     const entries: Array<[Uint8Array, Uint8Array]> = []
     while (entries.length < wanted) {
       const keys = this.#take(wanted - entries.length)

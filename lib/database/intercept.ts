@@ -8,7 +8,7 @@ import { optionLimits } from '../config/limits.ts'
 import type { Gate } from './gate.ts'
 import type { Data, PrivateChainedBatch, PrivateLevel, PrivateOperation, PrivateRangeOptions } from './private-api.ts'
 import type { RawApi, Settle } from './raw-store.ts'
-import type { Kind } from './range-reads.ts'
+import type { IteratorKind } from './range-reads.ts'
 import type { WriteLimits } from './submission.ts'
 import { toHex } from '../wire/hex.ts'
 import { dataOf, nativeFormat, toBytes } from './formats.ts'
@@ -19,13 +19,13 @@ import { isLevelDb, privateApi, rootOf } from './private-api.ts'
 import { RangeReads } from './range-reads.ts'
 import { RawStore } from './raw-store.ts'
 import { ReadErrors } from './read-errors.ts'
-import { batchesOf, watchWrites } from './batches.ts'
+import { writeStateOf, watchWrites } from './batches.ts'
 import { interceptCloseCalls } from './close-calls.ts'
 import { ReplicaChainedBatch } from './replica-chained-batch.ts'
 import { interceptSublevels } from './sublevels.ts'
-import { Submission } from './submission.ts'
+import { WriteSubmitter } from './submission.ts'
 import { registerKeys, TransactedKeys } from './transacted-keys.ts'
-import { overlayPacer, STORE_ONLY, Unapplied } from './unapplied.ts'
+import { overlayPacer, STORE_ONLY, UnappliedWrites } from './unapplied.ts'
 import type { WriteOptions } from './write-options.ts'
 
 /** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
@@ -39,7 +39,7 @@ const otherCopy =
 /** The longest prefix that names a directory. A longer one is replaced by its hash. */
 const PREFIX_MAX = 121
 
-const kinds = ['_iterator', '_keys', '_values'] as const satisfies readonly Kind[]
+const kinds = ['_iterator', '_keys', '_values'] as const satisfies readonly IteratorKind[]
 
 const defaults = privateApi(AbstractLevel.prototype as AbstractLevel<unknown, unknown, unknown>)
 
@@ -65,7 +65,7 @@ export interface Interception {
    * Checks whether the database has opened. If it was wrapped while opening, no event says so until its hooks have run,
    * and those may already use it.
    */
-  look (): void
+  checkOpened (): void
   /** Whether the database is open to its user while its storage is closed. */
   readonly isDetached: boolean
   /** Whether the storage was opened after it was wrapped, so that its options and all its iterators are known. */
@@ -108,12 +108,12 @@ export function intercept (
   store.readErrors = readErrors
   const pace = overlayPacer(options.nextTurn)
   const keys = new TransactedKeys(store, () => gate.age, pace)
-  const submission = new Submission(gate, keys, localLength, {
+  const submission = new WriteSubmitter(gate, keys, localLength, {
     keyBytesMax: options.keyBytesMax ?? optionLimits.keyBytesMax.value,
     valueBytesMax: options.valueBytesMax ?? optionLimits.valueBytesMax.value,
     writeBytesMax: options.writeBytesMax ?? optionLimits.writeBytesMax.value
   }, adapterOf(root)?.checkOptions)
-  const unapplied = new Unapplied(() => gate.unapplied())
+  const unapplied = new UnappliedWrites(() => gate.unapplied())
   const ranges = new RangeReads({ gate, store, submission, unapplied, rootPrefix, native: ownKinds(root), toData })
   const view = { db: level, prefix: new Uint8Array(0), rootPrefix }
   const pointApi = pick(level, ['_get', '_getSync', '_getMany', '_has', '_hasMany'])
@@ -228,7 +228,7 @@ export function intercept (
     store,
     directory: directoryOf(root, rootPrefix),
     get isOpen () { return store.usable },
-    look () {
+    checkOpened () {
       if (!store.usable && level.status === 'open') void onOpen()
     },
     get isDetached () { return isDetached },
@@ -242,7 +242,7 @@ export function intercept (
     },
     async attach () {
       await original._open.call(level, { ...openOptions, createIfMissing: true, errorIfExists: false })
-      batchesOf(root).failure = null
+      writeStateOf(root).failure = null
       isDetached = false
       store.begin()
     },
@@ -305,7 +305,7 @@ function rawApi (root: PrivateLevel, isRoot: boolean): RawApi {
   }
 }
 
-function ownKinds (root: PrivateLevel): Record<Kind, boolean> {
+function ownKinds (root: PrivateLevel): Record<IteratorKind, boolean> {
   return {
     _iterator: true,
     _keys: root._keys !== defaults._keys,

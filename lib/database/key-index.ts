@@ -9,21 +9,21 @@ import type { Operation } from '../wire/operations.ts'
 export type Candidates = (range: KeyRange, reverse: boolean) => Iterator<Uint8Array, void, void>
 
 /** What a batch does in the ranges that are watched. */
-export type Noted = Array<{ readonly range: Watched, readonly isPut: boolean, readonly key: Uint8Array }>
+export type IndexChanges = Array<{ readonly range: WatchedRange, readonly isPut: boolean, readonly key: Uint8Array }>
 
-interface Watched {
+interface WatchedRange {
   readonly from: Uint8Array
   readonly to: Uint8Array
   /** Null unless it is indexed, or being loaded. */
   index: Index | null
   deletions: number
   /** The deletions before its last read. A bulk deletion has none, so nothing is loaded that no read would use. */
-  deletionsRead: number
+  deletionsAtRead: number
   /** With so many `deletionsRead`, it is loaded. */
-  due: number
+  loadThreshold: number
   /** The number of its last read, and how many changes have followed. */
   readAt: number
-  unread: number
+  unreadChanges: number
 }
 
 interface Index {
@@ -40,8 +40,8 @@ const DELETIONS_MIN = 32
 const KEYS_PER_DELETION = 16
 /** Of one index; each key counts with `KEY_BYTES` more. */
 const BYTES_MAX = 8 * 2 ** 20
-const KEY_BYTES = 128
-const KEYS_MAX = BYTES_MAX / KEY_BYTES
+const KEY_OVERHEAD = 128
+const KEYS_MAX = BYTES_MAX / KEY_OVERHEAD
 /** The keys of an index of up to this size may be loaded into others too. */
 const SHARED_BYTES_MAX = BYTES_MAX / RANGES_MAX
 /** A range is forgotten after so many changes without a read, and may be after so many reads of others. */
@@ -64,7 +64,7 @@ export class KeyIndex {
   readonly #scan: (range: KeyRange) => AsyncIterable<Uint8Array[]>
   readonly #nextTurn: () => Promise<void>
   readonly #snapshots = new WeakMap<object, Indexed[]>()
-  #ranges: Watched[] = []
+  #ranges: WatchedRange[] = []
   #reads = 0
   #batches = 0
 
@@ -97,8 +97,8 @@ export class KeyIndex {
     for (const watched of this.#ranges) {
       if (!covers(watched, range)) continue
       watched.readAt = this.#reads
-      watched.unread = 0
-      watched.deletionsRead = watched.deletions
+      watched.unreadChanges = 0
+      watched.deletionsAtRead = watched.deletions
     }
     this.#loadDue()
     const indexed = (snapshot === null ? this.#indexed() : this.#snapshots.get(snapshot))?.find(isServed)
@@ -106,33 +106,33 @@ export class KeyIndex {
   }
 
   /** A batch begins: `note()` each of its operations, unless this returns null, and then `end()` it. */
-  begin (): Noted | null {
+  begin (): IndexChanges | null {
     this.#batches++
     return this.#ranges.length === 0 ? null : []
   }
 
-  note (noted: Noted, { type, key }: Operation): void {
+  note (changes: IndexChanges, { type, key }: Operation): void {
     for (const range of this.#ranges) {
       if (compareBytes(key, range.to) >= 0 || compareBytes(key, range.from) < 0) continue
-      range.unread++
+      range.unreadChanges++
       if (type === 'del') range.deletions++
       if (range.index === null) continue
       const own = new Uint8Array(key)
       if (type === 'put') this.#add(range, own)
-      noted.push({ range, isPut: type === 'put', key: own })
+      changes.push({ range, isPut: type === 'put', key: own })
     }
   }
 
   /** `noted`: null unless the batch was written. */
-  end (noted: Noted | null): void {
+  end (changes: IndexChanges | null): void {
     this.#batches--
     if (this.#ranges.length === 0) return
-    for (const { range, isPut, key } of noted ?? []) {
+    for (const { range, isPut, key } of changes ?? []) {
       // It may have been deleted earlier in this batch.
       if (isPut) this.#add(range, key)
       else this.#remove(range, key)
     }
-    this.#ranges = this.#ranges.filter(({ unread }) => unread < IDLE_MAX)
+    this.#ranges = this.#ranges.filter(({ unreadChanges }) => unreadChanges < IDLE_MAX)
     this.#loadDue()
   }
 
@@ -140,7 +140,7 @@ export class KeyIndex {
     // A batch that is under way may have put keys that neither the scan finds nor `note()` has added.
     if (this.#batches > 0) return
     for (const range of this.#ranges) {
-      if (range.index !== null || range.deletionsRead < range.due) continue
+      if (range.index !== null || range.deletionsAtRead < range.loadThreshold) continue
       if (!this.#ranges.some(other => delaysLoad(other, range))) void this.#load(range)
     }
   }
@@ -154,8 +154,8 @@ export class KeyIndex {
     if (this.#ranges.some(range => compareBytes(range.from, from) === 0 && compareBytes(range.to, to) === 0)) return
     if (this.#ranges.length === RANGES_MAX) {
       // The ranges of bulk deletions, which no read has followed, would otherwise keep out each new queue.
-      const worthOf = ({ readAt, deletions, deletionsRead, due }: Watched): number =>
-        this.#reads - readAt > IDLE_MAX ? -1 : deletionsRead === 0 && deletions >= due ? 0 : deletions
+      const worthOf = ({ readAt, deletions, deletionsAtRead, loadThreshold }: WatchedRange): number =>
+        this.#reads - readAt > IDLE_MAX ? -1 : deletionsAtRead === 0 && deletions >= loadThreshold ? 0 : deletions
       const least = this.#ranges.reduce((a, b) => (worthOf(a) - worthOf(b) || a.readAt - b.readAt) <= 0 ? a : b)
       this.#ranges = this.#ranges.filter(range => range !== least)
     }
@@ -164,22 +164,22 @@ export class KeyIndex {
       to: new Uint8Array(to),
       index: null,
       deletions: 0,
-      deletionsRead: 0,
-      due: DELETIONS_MIN,
+      deletionsAtRead: 0,
+      loadThreshold: DELETIONS_MIN,
       readAt: this.#reads,
-      unread: 0
+      unreadChanges: 0
     })
   }
 
-  async #load (range: Watched): Promise<void> {
+  async #load (range: WatchedRange): Promise<void> {
     const deleted = new Set<string>()
     const index: Index = range.index = { keys: null, bytes: 0, deleted }
     const chunks: Uint8Array[][] = []
-    let left = Math.min(BYTES_MAX, range.deletions * KEYS_PER_DELETION * KEY_BYTES)
+    let left = Math.min(BYTES_MAX, range.deletions * KEYS_PER_DELETION * KEY_OVERHEAD)
     try {
       for await (const chunk of this.#scan([range.from, range.to])) {
         chunks.push(chunk)
-        for (const key of chunk) left -= key.length + KEY_BYTES
+        for (const key of chunk) left -= key.length + KEY_OVERHEAD
         if (left < 0) return this.#drop(range)
       }
     } catch {
@@ -196,35 +196,35 @@ export class KeyIndex {
     this.#ranges = this.#ranges.filter(other => other === range || !covers(range, [other.from, other.to]))
   }
 
-  #drop (range: Watched): void {
+  #drop (range: WatchedRange): void {
     range.index = null
-    range.due = range.deletions + Math.min(range.deletions + DELETIONS_MIN, KEYS_MAX)
+    range.loadThreshold = range.deletions + Math.min(range.deletions + DELETIONS_MIN, KEYS_MAX)
   }
 
-  #add (range: Watched, key: Uint8Array): void {
+  #add (range: WatchedRange, key: Uint8Array): void {
     const { index } = range
     if (index === null) return
     const before = index.keys
     index.keys = this.#treap.add(before, key)
-    if (index.keys !== before) index.bytes += key.length + KEY_BYTES
+    if (index.keys !== before) index.bytes += key.length + KEY_OVERHEAD
     if (index.bytes > BYTES_MAX) this.#drop(range)
   }
 
-  #remove ({ index }: Watched, key: Uint8Array): void {
+  #remove ({ index }: WatchedRange, key: Uint8Array): void {
     if (index === null) return
     const before = index.keys
     index.keys = this.#treap.remove(before, key)
-    if (index.keys !== before) index.bytes -= key.length + KEY_BYTES
+    if (index.keys !== before) index.bytes -= key.length + KEY_OVERHEAD
     index.deleted?.add(toHex(key))
   }
 }
 
 interface Indexed {
-  readonly range: Watched
+  readonly range: WatchedRange
   readonly keys: Tree<Uint8Array>
 }
 
-function covers ({ from, to }: Watched, range: KeyRange): boolean {
+function covers ({ from, to }: WatchedRange, range: KeyRange): boolean {
   return compareBytes(from, range[0]) <= 0 && compareBytes(range[1], to) <= 0
 }
 
@@ -232,7 +232,7 @@ function covers ({ from, to }: Watched, range: KeyRange): boolean {
  * Whether `range` is not loaded yet, because the other may hold many of its keys. A reader whose bounds move, like the
  * search for expired keys, would otherwise get the same keys into memory once for each of its ranges.
  */
-function delaysLoad ({ from, to, index }: Watched, range: Watched): boolean {
+function delaysLoad ({ from, to, index }: WatchedRange, range: WatchedRange): boolean {
   if (index === null || compareBytes(from, range.to) >= 0 || compareBytes(range.from, to) >= 0) return false
   return index.deleted !== null || (index.bytes > SHARED_BYTES_MAX && !covers(range, [from, to]))
 }

@@ -1,8 +1,8 @@
 import { compareBytes } from '../wire/bytes.ts'
 import type { Operation } from '../wire/operations.ts'
 import { toBytes } from './formats.ts'
-import type { FedIterator } from './iterator-feed.ts'
-import { abortedError } from './iterator-feed.ts'
+import type { InnerIterator } from './gated-iterator.ts'
+import { abortedError } from './gated-iterator.ts'
 import type { ChunkIterator, Data } from './private-api.ts'
 import { stripPrefix } from './ranges.ts'
 import type { RangeRead } from './read-tracker.ts'
@@ -10,7 +10,7 @@ import type { RangeRead } from './read-tracker.ts'
 type Entry = readonly [key: Data, value: Data]
 
 /** The most that is read of the store at once. */
-const CHUNK = 1000
+const CHUNK_ENTRIES_MAX = 1000
 const CLOSED: ChunkIterator = { nextv: async () => [], seek () {}, async close () {} }
 
 export interface MergedOptions {
@@ -34,16 +34,16 @@ export interface MergedOptions {
 }
 
 /** Iterates over the stored entries, with the writes of a transaction on top. */
-export class MergedIterator implements FedIterator {
+export class MergedIterator implements InnerIterator {
   readonly #options: MergedOptions
   #chunk: Entry[] = []
   #at = 0
   /** Few at first: a read of one entry must not wait for a thousand. */
-  #size = 1
+  #chunkSize = 1
   #ended = false
   /** The next index in `written`. */
   #next = 0
-  #given = 0
+  #returned = 0
 
   constructor (options: MergedOptions) {
     this.#options = options
@@ -59,22 +59,22 @@ export class MergedIterator implements FedIterator {
 
   all (): Promise<unknown[]> {
     const { limit } = this.#options
-    return this.#take(limit < 0 ? Infinity : limit - this.#given, Infinity)
+    return this.#take(limit < 0 ? Infinity : limit - this.#returned, Infinity)
   }
 
   async #take (size: number, bytesLeft: number): Promise<unknown[]> {
     const { stored, written, reverse, limit, prefixLength, read, item, sizeOf, signal } = this.#options
     const items: unknown[] = []
     let last: Data | undefined
-    this.#size = Math.max(this.#size, Math.min(size, CHUNK))
+    this.#chunkSize = Math.max(this.#chunkSize, Math.min(size, CHUNK_ENTRIES_MAX))
     while (items.length < size && bytesLeft >= 0) {
       if (this.#at === this.#chunk.length && !this.#ended) {
         // A written key may hide a stored one. Without those, the limit tells how many entries are still needed.
-        const needed = limit < 0 || written.length > 0 ? Infinity : Math.max(1, limit - this.#given - items.length)
-        this.#chunk = await stored.nextv(Math.min(this.#size, needed)) as Entry[]
+        const needed = limit < 0 || written.length > 0 ? Infinity : Math.max(1, limit - this.#returned - items.length)
+        this.#chunk = await stored.nextv(Math.min(this.#chunkSize, needed)) as Entry[]
         this.#at = 0
         this.#ended = this.#chunk.length === 0
-        this.#size = Math.min(10 * this.#size, CHUNK)
+        this.#chunkSize = Math.min(10 * this.#chunkSize, CHUNK_ENTRIES_MAX)
         if (signal?.aborted === true) throw abortedError()
       }
       const entry = this.#chunk[this.#at]
@@ -101,7 +101,7 @@ export class MergedIterator implements FedIterator {
     // Text with a replacement character does not tell which bytes it was.
     if (typeof last === 'string' && last.includes('\ufffd')) read.end()
     else if (last !== undefined) read.reach(new Uint8Array(toBytes(last)))
-    this.#given += items.length
+    this.#returned += items.length
     return items
   }
 
@@ -110,7 +110,7 @@ export class MergedIterator implements FedIterator {
     stored.seek(target, options)
     this.#chunk = []
     this.#at = 0
-    this.#size = 1
+    this.#chunkSize = 1
     this.#ended = false
     const key = toBytes(target).subarray(prefixLength)
     const next = written.findIndex(operation => compareBytes(operation.key, key) * (reverse ? -1 : 1) >= 0)

@@ -5,7 +5,7 @@ import type { Operation } from '../wire/operations.ts'
 
 /** Writes of a transaction that is not committed: of each key the last, for reads that see them. */
 export class Overlay {
-  readonly #below: Overlay | null
+  readonly #parent: Overlay | null
   readonly #operations = new Map<string, Operation>()
   /** Of keys that were written while earlier calls had not arrived: the call that did it last. */
   readonly #calls = new Map<string, number>()
@@ -14,7 +14,7 @@ export class Overlay {
 
   /** `below`: those of transactions that come before this one. */
   constructor (below: Overlay | null = null) {
-    this.#below = below
+    this.#parent = below
   }
 
   get size (): number {
@@ -26,8 +26,8 @@ export class Overlay {
   }
 
   get (key: Uint8Array): Operation | undefined {
-    if (this.#below === null && this.#operations.size === 0) return undefined
-    return this.#operations.get(mapKeyOf(key)) ?? this.#below?.get(key)
+    if (this.#parent === null && this.#operations.size === 0) return undefined
+    return this.#operations.get(mapKeyOf(key)) ?? this.#parent?.get(key)
   }
 
   /** `call`: its number. `overtakes`: earlier ones have not arrived yet; they change nothing here any more. */
@@ -47,8 +47,8 @@ export class Overlay {
   /** Those whose keys are from the first on, and before the second, in order. */
   between (from: Uint8Array, to: Uint8Array): Operation[] {
     this.#sorted ??= [...this.#operations.values()].sort(byKey)
-    const own = this.#sorted.slice(indexOf(this.#sorted, from), indexOf(this.#sorted, to))
-    const below = this.#below?.between(from, to) ?? []
+    const own = this.#sorted.slice(lowerBound(this.#sorted, from), lowerBound(this.#sorted, to))
+    const below = this.#parent?.between(from, to) ?? []
     if (below.length === 0) return own
     return [...below.filter(({ key }) => !this.#operations.has(mapKeyOf(key))), ...own].sort(byKey)
   }
@@ -67,6 +67,6 @@ function byKey (a: Operation, b: Operation): number {
 }
 
 /** Of the first operation whose key is not before this one. */
-function indexOf (operations: readonly Operation[], key: Uint8Array): number {
+function lowerBound (operations: readonly Operation[], key: Uint8Array): number {
   return countWhile(operations, operation => compareBytes(operation.key, key) < 0)
 }

@@ -2,19 +2,19 @@ import type { StoreGate } from './gate.ts'
 import type { Data, PrivateLevel, PrivateOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
 import { copyData, toBytes } from './formats.ts'
-import { GatheredReads } from './gathered-reads.ts'
+import { CoalescedReads } from './coalesced-reads.ts'
 import { isReservedAt, stripPrefix } from './ranges.ts'
 import type { ToData, TransactionStep } from './transaction-view.ts'
-import type { OverlayPacer, Unapplied } from './unapplied.ts'
-import { assertWhole } from './whole.ts'
+import type { OverlayPacer, UnappliedWrites } from './unapplied.ts'
+import { assertNoHoles } from './assert-no-holes.ts'
 
 export type PointApi = Pick<PrivateLevel, '_get' | '_getSync' | '_getMany' | '_has' | '_hasMany'>
 
 type Read<T> = (keys: Data[]) => Promise<T[]>
 /** The result of a read for a value that is not from the store; null is a deleted key. */
-type Own<T> = (value: Uint8Array | null) => T
+type ToResult<T> = (value: Uint8Array | null) => T
 
-const exists: Own<boolean> = value => value !== null
+const exists: ToResult<boolean> = value => value !== null
 
 /**
  * The methods that replace those of `db`. With an open gate each adds one look at it and one call. `offset` is the
@@ -25,7 +25,7 @@ export function pointReads (
   original: PointApi,
   gate: StoreGate,
   store: RawStore,
-  unapplied: Unapplied,
+  unapplied: UnappliedWrites,
   offset: number,
   toData: ToData,
   pace: OverlayPacer
@@ -44,7 +44,7 @@ export function pointReads (
 
   /** A consistent read while writes are pending. `keys` are copies: the caller may change its buffers. */
   function gated<T> (
-    keys: Data[], own: Own<T>, read: Read<T>, lookup = gate.lookUp(keys.map(canonical))
+    keys: Data[], toResult: ToResult<T>, read: Read<T>, lookup = gate.lookUp(keys.map(canonical))
   ): Promise<T[]> {
     if (lookup === null) {
       const wait = gate.waitForKeys(keys.map(canonical))
@@ -56,30 +56,30 @@ export function pointReads (
     }
     const { operations, confirmed } = lookup
     if (confirmed === null) return read(keys)
-    const values = operations.map(op => own(op.type === 'put' ? op.value : null))
+    const values = operations.map(op => toResult(op.type === 'put' ? op.value : null))
     return confirmed.then(isConfirmed => {
       if (isConfirmed) return values
       store.assertUsable()
-      return gated(keys, own, read)
+      return gated(keys, toResult, read)
     })
   }
 
   /** The same for one key, which may be the caller's buffer. */
-  function gatedOne<T> (key: Data, own: Own<T>, read: (key: Data) => Promise<T>): Promise<T> {
+  function gatedOne<T> (key: Data, toResult: ToResult<T>, read: (key: Data) => Promise<T>): Promise<T> {
     const lookup = gate.lookUp([canonical(key)])
     if (lookup?.confirmed === null) return read(key)
     const readOne: Read<T> = async keys => [await read(keys[0] as Data)]
-    return gated([copyData(key)], own, readOne, lookup).then(values => values[0] as T)
+    return gated([copyData(key)], toResult, readOne, lookup).then(values => values[0] as T)
   }
 
-  function many<T> (keys: Data[], options: PrivateOptions, own: Own<T>, read: Read<T>): Promise<T[]> {
+  function many<T> (keys: Data[], options: PrivateOptions, toResult: ToResult<T>, read: Read<T>): Promise<T[]> {
     const isFree = gate.passes || options.snapshot != null
-    const readAllowed: Read<T> = isFree ? read : keys => gated(keys.map(copyData), own, read)
+    const readAllowed: Read<T> = isFree ? read : keys => gated(keys.map(copyData), toResult, read)
     if (!keys.some(isReserved)) return readAllowed(keys)
-    return fill(keys, keys.map(key => (isReserved(key) ? { value: own(null) } : undefined)), readAllowed)
+    return fill(keys, keys.map(key => (isReserved(key) ? { value: toResult(null) } : undefined)), readAllowed)
   }
 
-  const valueOf = ({ valueEncoding }: PrivateOptions): Own<Data | undefined> =>
+  const valueOf = ({ valueEncoding }: PrivateOptions): ToResult<Data | undefined> =>
     value => (value === null ? undefined : toData(value, valueEncoding))
 
   /** In a transaction: what it has written itself, or else what the store has in its snapshot. */
@@ -87,26 +87,26 @@ export function pointReads (
     keys: Data[],
     { view }: TransactionStep,
     options: PrivateOptions,
-    own: Own<T>,
-    reads: GatheredReads<T>
+    toResult: ToResult<T>,
+    reads: CoalescedReads<T>
   ): Promise<T[]> {
     const written = keys.map(key => (isReserved(key) ? null : view.written(canonical(key))))
-    const known = written.map(value => (value === undefined ? undefined : { value: own(value) }))
+    const known = written.map(value => (value === undefined ? undefined : { value: toResult(value) }))
     if (!written.includes(undefined)) return await pace(known.map(found => found?.value as T))
     return await fill(keys, known, others => reads.read(others, { ...options, snapshot: view.snapshot }))
   }
 
   const getMany = (keys: Data[], options: PrivateOptions): Promise<Array<Data | undefined>> =>
-    original._getMany.call(db, keys, options).then(assertWhole)
+    original._getMany.call(db, keys, options).then(assertNoHoles)
   const hasMany = (keys: Data[], options: PrivateOptions): Promise<boolean[]> =>
-    original._hasMany.call(db, keys, options).then(assertWhole)
+    original._hasMany.call(db, keys, options).then(assertNoHoles)
 
   // Many transactions begin together: when what they have waited for is applied.
-  const gets = new GatheredReads<Data | undefined>(
+  const gets = new CoalescedReads<Data | undefined>(
     (key, options) => original._get.call(db, key, options),
     getMany
   )
-  const lookUps = new GatheredReads<boolean>(
+  const lookUps = new CoalescedReads<boolean>(
     (key, options) => original._has.call(db, key, options),
     hasMany
   )
@@ -116,13 +116,13 @@ export function pointReads (
     key: Data,
     { view }: TransactionStep,
     options: PrivateOptions,
-    own: Own<T>,
-    reads: GatheredReads<T>
+    toResult: ToResult<T>,
+    reads: CoalescedReads<T>
   ): Promise<T> {
     const written = view.written(canonical(key))
     return written === undefined
       ? reads.read([key], { ...options, snapshot: view.snapshot }).then(values => values[0] as T)
-      : pace(own(written))
+      : pace(toResult(written))
   }
 
   return {

@@ -1,11 +1,11 @@
 import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { fixedLimits } from '../config/limits.ts'
-import type { FeedOptions } from './iterator-feed.ts'
+import type { GatedOptions } from './gated-iterator.ts'
 import type { Gate } from './gate.ts'
 import type { Data, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import type { RawStore } from './raw-store.ts'
-import type { View } from './ranges.ts'
-import type { Submission } from './submission.ts'
+import type { KeyScope } from './ranges.ts'
+import type { WriteSubmitter } from './submission.ts'
 import { concat, toBytes } from './formats.ts'
 import { canonicalRange, clamp, isReservedAt, rootRange, stripPrefix, withRange } from './ranges.ts'
 import { rangeFilter, RESERVED } from '../store/keys.ts'
@@ -16,16 +16,16 @@ import type { ToData, TransactionStep } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 import { ReplicaEntryIterator, ReplicaKeyIterator, ReplicaValueIterator } from './replica-iterator.ts'
 import { compareBytes } from '../wire/bytes.ts'
-import type { Unapplied } from './unapplied.ts'
+import type { UnappliedWrites } from './unapplied.ts'
 import { stepOver } from './unapplied.ts'
 import { Overlay } from './overlay.ts'
 import type { Operation } from '../wire/operations.ts'
 import { WriteDraft } from './submission.ts'
 import { assertNone, conditionOptions, isSet, writeOptionsWhere } from './write-options.ts'
 
-export type Kind = '_iterator' | '_keys' | '_values'
+export type IteratorKind = '_iterator' | '_keys' | '_values'
 
-interface Items extends Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'> {
+interface ItemFormat extends Pick<MergedOptions, 'item' | 'sizeOf' | 'bytesMax'> {
   /** If false, the store is asked only for keys, and `item` and `sizeOf` must not use the value. */
   readonly hasValues: boolean
 }
@@ -52,12 +52,12 @@ const HIGH_WATER_MARK_BYTES = 16 * 1024
 export interface RangeReadsOptions {
   gate: Gate
   store: RawStore
-  submission: Submission
-  unapplied: Unapplied
+  submission: WriteSubmitter
+  unapplied: UnappliedWrites
   /** Leads from the root database to the wrapped one. */
   rootPrefix: Uint8Array
   /** Which kinds of iterators the root makes by methods of its own. The others are made of `_iterator`. */
-  native: Readonly<Record<Kind, boolean>>
+  native: Readonly<Record<IteratorKind, boolean>>
   toData: ToData
 }
 
@@ -65,10 +65,10 @@ export interface RangeReadsOptions {
 export class RangeReads {
   readonly #gate: Gate
   readonly #store: RawStore
-  readonly #submission: Submission
-  readonly #unapplied: Unapplied
+  readonly #submission: WriteSubmitter
+  readonly #unapplied: UnappliedWrites
   readonly #rootPrefix: Uint8Array
-  readonly #native: Readonly<Record<Kind, boolean>>
+  readonly #native: Readonly<Record<IteratorKind, boolean>>
   readonly #toData: ToData
   #last: Uint8Array | null = null
 
@@ -86,7 +86,9 @@ export class RangeReads {
    * An iterator of the root database itself, by the method that it has for it: nothing stands between it and the user,
    * unless it has to wait.
    */
-  iterateRoot (view: View, kind: Kind, original: PrivateLevel[Kind], options: PrivateRangeOptions): PrivateIterator {
+  iterateRoot (
+    view: KeyScope, kind: IteratorKind, original: PrivateLevel[IteratorKind], options: PrivateRangeOptions
+  ): PrivateIterator {
     const step = this.#unapplied.stepOf(options)
     const merged = step === null ? this.#withPending(view, kind, options) : this.#transacted(view, kind, step, options)
     if (merged !== null) return merged
@@ -105,20 +107,20 @@ export class RangeReads {
   }
 
   /** An iterator of a sublevel. Always one of ours, because the prefix must be added and removed. */
-  iterateSublevel (view: View, kind: Kind, options: PrivateRangeOptions): PrivateIterator {
+  iterateSublevel (view: KeyScope, kind: IteratorKind, options: PrivateRangeOptions): PrivateIterator {
     const step = this.#unapplied.stepOf(options)
     const merged = step === null ? this.#withPending(view, kind, options) : this.#transacted(view, kind, step, options)
     return merged ?? this.#replicaIterator(view, kind, this.#wait(view, options), options)
   }
 
-  async clear (view: View, options: PrivateRangeOptions): Promise<void> {
+  async clear (view: KeyScope, options: PrivateRangeOptions): Promise<void> {
     assertNone(options, conditionOptions, 'clear()', 'it is an option for single keys')
     for (const option of writeOptionsWhere(({ clear }) => clear === 'warn')) {
       if (isSet(options, option)) this.#gate.onUnknownOption(option)
     }
     const step = stepOf(options)
     if ((options as { sync?: unknown }).sync === true) this.#gate.onSync?.()
-    if (step !== null) return await this.#clearIn(step, view, options)
+    if (step !== null) return await this.#clearInTransaction(step, view, options)
     const progress = { deleted: 0 }
     try {
       await this.#clear(view, options, progress)
@@ -127,7 +129,7 @@ export class RangeReads {
     }
   }
 
-  async #clear (view: View, options: PrivateRangeOptions, progress: { deleted: number }): Promise<void> {
+  async #clear (view: KeyScope, options: PrivateRangeOptions, progress: { deleted: number }): Promise<void> {
     const range = canonicalRange(view, options)
     const wait = options.snapshot != null || this.#gate.passes ? null : this.#gate.waitForRange(range)
     if (wait !== null) await wait
@@ -162,16 +164,18 @@ export class RangeReads {
   }
 
   /** In a transaction: all at once, with the others of its writes. */
-  async #clearIn (step: TransactionStep, view: View, options: PrivateRangeOptions): Promise<void> {
+  async #clearInTransaction (step: TransactionStep, view: KeyScope, options: PrivateRangeOptions): Promise<void> {
     step.view.isWrite = true
     for await (const keys of this.#mergedKeys(view, step, options)) step.write(keys.map(key => ({ type: 'del', key })))
     step.enter()
     return await step.view.settled
   }
 
-  async * #mergedKeys (view: View, step: TransactionStep, options: PrivateRangeOptions): AsyncGenerator<Uint8Array[]> {
+  async * #mergedKeys (
+    view: KeyScope, step: TransactionStep, options: PrivateRangeOptions
+  ): AsyncGenerator<Uint8Array[]> {
     const inBytes = { ...options, keyEncoding: 'view' } as const
-    const items: Items = { item: key => key, bytesMax: Infinity, sizeOf: () => 0, hasValues: false }
+    const items: ItemFormat = { item: key => key, bytesMax: Infinity, sizeOf: () => 0, hasValues: false }
     const keys = this.#merged(view, step, inBytes, items)
     try {
       for (let left = options.limit < 0 ? Infinity : options.limit; left > 0;) {
@@ -186,7 +190,9 @@ export class RangeReads {
   }
 
   /** What a transaction sees of a range, with its own writes. */
-  #transacted (view: View, kind: Kind, step: TransactionStep, options: PrivateRangeOptions): PrivateIterator {
+  #transacted (
+    view: KeyScope, kind: IteratorKind, step: TransactionStep, options: PrivateRangeOptions
+  ): PrivateIterator {
     // Where a sublevel is still opening, abstract-level would never end an iterator that throws here.
     const refusal = step.view.refusalOf(halfOpen(canonicalRange(view, options)))
     return new iterators[kind](view.db, options, {
@@ -198,7 +204,7 @@ export class RangeReads {
   }
 
   /** A short range as of now, with its unapplied writes from the log. Null if it has none, or has to wait for them. */
-  #withPending (view: View, kind: Kind, options: PrivateRangeOptions): PrivateIterator | null {
+  #withPending (view: KeyScope, kind: IteratorKind, options: PrivateRangeOptions): PrivateIterator | null {
     const { limit, snapshot, signal } = options
     if (limit < 0 || limit > MERGED_MAX || snapshot != null || this.#gate.passes) return null
     if (!this.#store.snapshots || !this.#store.usable) return null
@@ -226,7 +232,7 @@ export class RangeReads {
     return new iterators[kind](view.db, options, { wait, signal, map: null, open, onAbandoned: drop })
   }
 
-  #itemsOf (view: View, kind: Kind, options: PrivateRangeOptions): Items {
+  #itemsOf (view: KeyScope, kind: IteratorKind, options: PrivateRangeOptions): ItemFormat {
     const { keyEncoding, valueEncoding } = options
     const { flushes } = this.#store
     const hasKeys = kind !== '_values' && options.keys !== false
@@ -234,9 +240,10 @@ export class RangeReads {
     // LevelDB makes new buffers for each read, so they need no copy. The keys of a `KeyIndex` are no buffers.
     const own = (data: Data, format: Format | undefined, isStored: boolean): Data =>
       isStored && flushes && format !== 'utf8' && data.constructor !== Uint8Array ? data : this.#toData(data, format)
-    const toKey: Items['item'] = (key, _, isStored) => own(stripPrefix(key, view.prefix.length), keyEncoding, isStored)
-    const toValue: Items['item'] = (_, value, isStored) => own(value, valueEncoding, isStored)
-    const toEntry: Items['item'] = (key, value, isStored) =>
+    const toKey: ItemFormat['item'] = (key, _, isStored) =>
+      own(stripPrefix(key, view.prefix.length), keyEncoding, isStored)
+    const toValue: ItemFormat['item'] = (_, value, isStored) => own(value, valueEncoding, isStored)
+    const toEntry: ItemFormat['item'] = (key, value, isStored) =>
       [toKey(key, value, isStored), hasValues ? toValue(key, value, isStored) : undefined]
     const item = kind === '_keys' ? toKey : kind === '_values' ? toValue : toEntry
     const sizeOf = (key: Data, value: Data): number =>
@@ -253,7 +260,7 @@ export class RangeReads {
   }
 
   #merged (
-    view: View, { view: transaction }: TransactionStep, options: PrivateRangeOptions, items: Items
+    view: KeyScope, { view: transaction }: TransactionStep, options: PrivateRangeOptions, items: ItemFormat
   ): MergedIterator {
     const { snapshot, writes } = transaction
     const { reverse, limit } = options
@@ -288,21 +295,23 @@ export class RangeReads {
     })
   }
 
-  #wait (view: View, options: PrivateRangeOptions): Promise<void> | null {
+  #wait (view: KeyScope, options: PrivateRangeOptions): Promise<void> | null {
     if (this.#gate.passes || options.snapshot != null) return null
     return this.#gate.waitForRange(canonicalRange(view, options))
   }
 
-  #replicaIterator (view: View, kind: Kind, wait: Promise<void> | null, options: PrivateRangeOptions): PrivateIterator {
+  #replicaIterator (
+    view: KeyScope, kind: IteratorKind, wait: Promise<void> | null, options: PrivateRangeOptions
+  ): PrivateIterator {
     const range = canonicalRange(view, options)
     // Without an upper bound of its own, the range of the wrapped database ends at the reserved space.
     const guarded = options.reverse && range.lt === RESERVED
     const inner = withRange(options, rootRange(this.#rootPrefix, range))
     const native = this.#native[kind]
-    const how: Kind = native ? kind : '_iterator'
+    const how: IteratorKind = native ? kind : '_iterator'
     const what = native || kind === '_iterator' ? null : { keys: kind === '_keys', values: kind === '_values' }
 
-    const feed: FeedOptions = {
+    const gated: GatedOptions = {
       // To throw here would keep abstract-level from running the other calls that it has deferred.
       wait: wait ?? (this.#store.usable ? null : Promise.reject(closedError('database'))),
       signal: options.signal,
@@ -313,7 +322,7 @@ export class RangeReads {
       }
     }
 
-    return new iterators[kind](view.db, options, feed)
+    return new iterators[kind](view.db, options, gated)
   }
 
   /**
@@ -351,7 +360,7 @@ export class RangeReads {
 }
 
 /** What turns an item of the iterator below into one of `kind`. Null if they are the same. */
-function mapper (kind: Kind, native: boolean, prefixLength: number): ((item: unknown) => unknown) | null {
+function mapper (kind: IteratorKind, native: boolean, prefixLength: number): ((item: unknown) => unknown) | null {
   const strip = (key: unknown) => key === undefined ? key : stripPrefix(key as Data, prefixLength)
 
   if (kind === '_iterator') {

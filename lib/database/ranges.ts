@@ -8,7 +8,7 @@ import { compareBytes } from '../wire/bytes.ts'
  * A database whose ranges are read: the wrapped one, or a sublevel below it. `prefix` leads from the wrapped database
  * to it (empty for itself), `rootPrefix` from the root database to the wrapped one (empty if it is the root).
  */
-export interface View {
+export interface KeyScope {
   readonly db: PrivateLevel
   readonly prefix: Uint8Array
   readonly rootPrefix: Uint8Array
@@ -45,7 +45,7 @@ export function clamp (options: PrivateRangeOptions): boolean {
 }
 
 /** The range in the key space of the wrapped database. The reserved space is never part of it. */
-export function canonicalRange (view: View, options: PrivateRangeOptions): ByteRange {
+export function canonicalRange (view: KeyScope, options: PrivateRangeOptions): ByteRange {
   const { prefix } = view
   const range: ByteRange = {}
 

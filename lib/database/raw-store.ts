@@ -11,22 +11,22 @@ import type { ByteRange } from '../store/keys.ts'
 import type { ChunkIterator, Format, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import { isLevelDb } from './private-api.ts'
 import type { Store } from '../store/store.ts'
-import type { Pace } from '../store/store-guard.ts'
+import type { Throttle } from '../store/store-guard.ts'
 import { RESERVED } from '../store/keys.ts'
-import type { Batches } from './batches.ts'
-import { batchesOf } from './batches.ts'
+import type { SharedWriteState } from './batches.ts'
+import { writeStateOf } from './batches.ts'
 import { extended } from './copy-options.ts'
 import { UNGATED } from './file-methods.ts'
 import { concat } from './formats.ts'
 import { IndexedIterator } from './indexed-iterator.ts'
-import type { Noted } from './key-index.ts'
+import type { IndexChanges } from './key-index.ts'
 import { KeyIndex } from './key-index.ts'
 import { rootRange } from './ranges.ts'
 import type { ReadErrors } from './read-errors.ts'
 import { StatusProbe } from './read-errors.ts'
 import { halfOpen } from './read-tracker.ts'
-import { Chains, StoreBatch } from './store-batch.ts'
-import { assertWhole } from './whole.ts'
+import { ChainedBatchPool, StoreBatch } from './store-batch.ts'
+import { assertNoHoles } from './assert-no-holes.ts'
 
 /** The methods of the root database as they were before the interception. */
 export type RawApi = Pick<
@@ -40,16 +40,16 @@ const { keyEncoding, valueEncoding } = AbstractIterator as unknown as { keyEncod
 // A hint for stores that read ahead in bytes, without which classic-level gives few entries at a time.
 const highWaterMarkBytes = 256 * 1024
 /** See `isInPieces`. */
-const INDEXED_STEP_KEYS = 16
+const INDEXED_NEXTV_MAX = 16
 
 /** Behind all keys, also those of a database in which this one is a sublevel. */
-const BEYOND = new Uint8Array(64).fill(0xff)
+const AFTER_ALL_KEYS = new Uint8Array(64).fill(0xff)
 
 /** A batch that changes nothing: no record has this key. Stores do nothing for an empty one. */
 const NO_CHANGE: readonly Operation[] = [{ type: 'del', key: RESERVED }]
 
 /** The storage is given so many operations in one turn of the event loop, if it takes them in pieces. */
-const PIECE = 5000
+const OPERATIONS_PER_TURN = 5000
 
 /** Called after each sync of a storage: what that covers is durable when the promise resolves; null: it is already. */
 export type Settle = () => Promise<void> | null
@@ -79,8 +79,8 @@ export class RawStore implements Store {
   readonly #raw: RawApi
   readonly #prefix: Uint8Array
   readonly #native: NativeFormat
-  readonly #batches: Batches
-  readonly #chains: Chains
+  readonly #writeState: SharedWriteState
+  readonly #pool: ChainedBatchPool
   readonly #settle: Settle
   readonly #formats: { keyEncoding: 'buffer' | 'view', valueEncoding: 'buffer' | 'view' }
   readonly snapshots: boolean
@@ -98,11 +98,11 @@ export class RawStore implements Store {
   /** The iterators that abstract-level will not close before the storage. */
   readonly #iterators = new Set<ChunkIterator>()
   /** The batches that have begun and not ended. */
-  #writing = 0
+  #batchesInFlight = 0
   /** While this is set, reads and writes wait for it. */
   #held: Promise<void> | null = null
   /** How often `hold()` has succeeded. */
-  #holds = 0
+  #holdCount = 0
   readonly #index = new KeyIndex(([gte, lt]) => this.keys({ gte, lt }), () => nextTurnOf(realEnvironment))
 
   constructor (root: PrivateLevel, raw: RawApi, prefix: Uint8Array, native: NativeFormat, settle: Settle = () => null) {
@@ -111,12 +111,12 @@ export class RawStore implements Store {
     this.#prefix = prefix
     this.#native = native
     this.#settle = settle
-    this.#batches = batchesOf(root)
+    this.#writeState = writeStateOf(root)
     this.snapshots = (root as unknown as AbstractLevel<unknown>).supports.implicitSnapshots
     this.flushes = isLevelDb(root)
     this.hasForeignFiles = !this.flushes && (root as unknown as AbstractLevel<unknown>).supports.permanence
     this.isShared = prefix.length > 0
-    this.#chains = new Chains(root, raw, native.format, this.flushes)
+    this.#pool = new ChainedBatchPool(root, raw, native.format, this.flushes)
     this.#formats = Object.freeze({ keyEncoding: native.format, valueEncoding: native.format })
   }
 
@@ -129,38 +129,38 @@ export class RawStore implements Store {
   async batch (operations: Iterable<Operation>, { sync }: { sync: boolean }): Promise<void> {
     if (this.#held !== null) await this.#held
     this.assertUsable()
-    this.#writing++
-    const noted = this.#index.begin()
-    let written: Noted | null = null
+    this.#batchesInFlight++
+    const changes = this.#index.begin()
+    let written: IndexChanges | null = null
     try {
-      await this.#write(operations, sync, noted)
-      written = noted
+      await this.#write(operations, sync, changes)
+      written = changes
     } finally {
-      this.#writing--
+      this.#batchesInFlight--
       this.#index.end(written)
     }
   }
 
-  async #write (operations: Iterable<Operation>, sync: boolean, noted: Noted | null): Promise<void> {
-    const batch = new StoreBatch(this.#chains)
+  async #write (operations: Iterable<Operation>, sync: boolean, changes: IndexChanges | null): Promise<void> {
+    const batch = new StoreBatch(this.#pool)
     const { keep } = this.#native
     for (const op of operations) {
-      if (noted !== null) this.#index.note(noted, op)
+      if (changes !== null) this.#index.note(changes, op)
       if (op.type === 'put') this.onPut?.(op.key, op.value.length)
       batch.add(keep(this.#rootKey(op.key)), op.type === 'put' ? keep(op.value) : null)
-      if (batch.count % PIECE === 0 && batch.chain()) await nextTurnOf(realEnvironment)
+      if (batch.count % OPERATIONS_PER_TURN === 0 && batch.chain()) await nextTurnOf(realEnvironment)
     }
     // Some stores cannot take an empty batch; none syncs for one.
     if (batch.count === 0) return
-    const { underWay, guard } = this.#batches
+    const { inFlight, guard } = this.#writeState
     while (guard?.heldUntil) await guard.heldUntil
     this.assertUsable()
-    this.#assertSound()
+    this.#assertNoWriteFailed()
 
     const fence = this.fence?.()
     const submit = (): Promise<void> => batch.write({ sync })
     const write = fence?.write(submit) ?? guard?.write(submit) ?? submit()
-    underWay.add(write)
+    inFlight.add(write)
     try {
       await write
       const settled = sync ? this.#settle() : null
@@ -168,13 +168,13 @@ export class RawStore implements Store {
     } catch (error) {
       // A write that fails after the page has lost its lock is no sign of a broken store, so the store is not failed.
       if (fence?.isHeld() === false) throw error
-      throw this.#batches.fail(error)
+      throw this.#writeState.fail(error)
     } finally {
-      underWay.delete(write)
+      inFlight.delete(write)
     }
     batch.release()
-    if (underWay.size > 0) await Promise.allSettled(underWay)
-    this.#assertSound()
+    if (inFlight.size > 0) await Promise.allSettled(inFlight)
+    this.#assertNoWriteFailed()
   }
 
   /**
@@ -195,7 +195,7 @@ export class RawStore implements Store {
     await this.batch(NO_CHANGE, { sync: true })
     // Unlike the methods around it, this one refuses as soon as the store begins to close.
     if (root.status !== 'open') return false
-    await root.compactRange(BEYOND, BEYOND, { keyEncoding: this.#native.format, [UNGATED]: true })
+    await root.compactRange(AFTER_ALL_KEYS, AFTER_ALL_KEYS, { keyEncoding: this.#native.format, [UNGATED]: true })
     await this.batch(NO_CHANGE, { sync: false })
     await this.#settle()
     return true
@@ -220,17 +220,17 @@ export class RawStore implements Store {
     this.assertUsable()
     const options = snapshot === null ? this.#formats : { snapshot, ...this.#formats }
     const values = await this.#watch(this.#raw._getMany(keys.map(key => this.#rootKey(key)), options))
-    return assertWhole(values) as Array<Uint8Array | undefined>
+    return assertNoHoles(values) as Array<Uint8Array | undefined>
   }
 
   /** A check takes too long to keep the storage from being reopened, so it then begins again. */
-  async checkReads (pace: Pace): Promise<void> {
+  async checkReads (pace: Throttle): Promise<void> {
     if (this.#held !== null) await this.#held
-    const holds = this.#holds
+    const holds = this.#holdCount
     try {
-      await this.#batches.guard?.checkReads(this.#prefix, pace)
+      await this.#writeState.guard?.checkReads(this.#prefix, pace)
     } catch (error) {
-      if (holds === this.#holds) throw error
+      if (holds === this.#holdCount) throw error
       await this.checkReads(pace)
     }
   }
@@ -332,8 +332,8 @@ export class RawStore implements Store {
    * Returns false, and does nothing, while a batch or a scan is under way.
    */
   hold (released: Promise<void>): boolean {
-    if (this.#writing + this.#iterators.size > 0) return false
-    this.#holds++
+    if (this.#batchesInFlight + this.#iterators.size > 0) return false
+    this.#holdCount++
     this.#held = released.then(() => { this.#held = null })
     return true
   }
@@ -349,7 +349,7 @@ export class RawStore implements Store {
   async end (): Promise<void> {
     if (this.#state === 'open') this.#state = 'closed'
     this.#index.clear()
-    this.#chains.spare = null
+    this.#pool.spare = null
     await Promise.allSettled([...this.#iterators].map(iterator => iterator.close()))
     this.#iterators.clear()
   }
@@ -371,8 +371,8 @@ export class RawStore implements Store {
     if (!this.usable) throw new ReplicatorError(codes.closed, 'The database is not open')
   }
 
-  #assertSound (): void {
-    const { failure } = this.#batches
+  #assertNoWriteFailed (): void {
+    const { failure } = this.#writeState
     if (failure !== null) throw failure.error
   }
 
@@ -387,8 +387,8 @@ export class RawStore implements Store {
       const candidates = this.#index.read(keys, snapshot, within)
       if (candidates !== null) {
         const getMany: RawStore['getMany'] = keys => this.getMany(keys, snapshot)
-        const stepMax = options.isInPieces === true ? INDEXED_STEP_KEYS : Infinity
-        return new IndexedIterator({ candidates, range: keys, reverse, limit, stepMax, prefix: this.#prefix, getMany })
+        const nextvMax = options.isInPieces === true ? INDEXED_NEXTV_MAX : Infinity
+        return new IndexedIterator({ candidates, range: keys, reverse, limit, nextvMax, prefix: this.#prefix, getMany })
       }
     }
     const { format } = this.#native

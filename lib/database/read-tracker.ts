@@ -8,13 +8,15 @@ import { concat } from './formats.ts'
 const ZERO = new Uint8Array(1)
 
 /** The first key after this one. */
-function after (key: Uint8Array): Uint8Array {
+function successorOf (key: Uint8Array): Uint8Array {
   return concat(key, ZERO)
 }
 
 /** The same range, from its first key to the first that is not in it. */
 export function halfOpen ({ gte, gt, lte, lt }: ByteRange): KeyRange {
-  return [gte ?? (gt === undefined ? new Uint8Array(0) : after(gt)), lte !== undefined ? after(lte) : lt ?? RESERVED]
+  return [gte ?? (gt === undefined ? new Uint8Array(0) : successorOf(gt)), lte !== undefined
+    ? successorOf(lte)
+    : lt ?? RESERVED]
 }
 
 /**
@@ -39,7 +41,7 @@ export class RangeRead {
 
   reach (key: Uint8Array): void {
     if (compareBytes(key, this.#from) < 0) this.#from = key
-    if (compareBytes(key, this.#to) >= 0) this.#to = after(key)
+    if (compareBytes(key, this.#to) >= 0) this.#to = successorOf(key)
   }
 
   end (): void {

@@ -1,10 +1,10 @@
 import { AbstractChainedBatch } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import type { Data, PrivateLevel, PrivateOperation } from './private-api.ts'
-import type { Submission } from './submission.ts'
+import type { WriteSubmitter } from './submission.ts'
 import { WriteDraft } from './submission.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
-import { lastingOf } from './write-options.ts'
+import { lifetimeOf } from './write-options.ts'
 
 type AnyLevel = AbstractLevel<unknown, unknown, unknown>
 
@@ -13,12 +13,12 @@ type AnyLevel = AbstractLevel<unknown, unknown, unknown>
  * natively. An invalid operation rejects write(), as in a batch of one array.
  */
 export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown, unknown> {
-  readonly #submission: Submission
+  readonly #submission: WriteSubmitter
   /** Null when nothing can come of it any more. */
   #writer: WriteDraft | null = new WriteDraft()
   #error: unknown = null
 
-  constructor (db: PrivateLevel, submission: Submission) {
+  constructor (db: PrivateLevel, submission: WriteSubmitter) {
     super(db as unknown as AnyLevel)
     this.#submission = submission
   }
@@ -42,7 +42,7 @@ export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown,
     // The database waits for its resources before it tells the gate that it closes. A write that cannot commit must
     // not hold that up: the gate settles it.
     this.db.detachResource(this)
-    await this.#submission.submit(this.#writer.lasting(lastingOf(options.ttlMs, options.ephemeral)), options)
+    await this.#submission.submit(this.#writer.withLifetime(lifetimeOf(options.ttlMs, options.ephemeral)), options)
   }
 
   async _close (): Promise<void> {

@@ -1,7 +1,7 @@
 import { AbstractIterator, AbstractKeyIterator, AbstractValueIterator } from 'abstract-level'
-import type { FeedOptions } from './iterator-feed.ts'
+import type { GatedOptions } from './gated-iterator.ts'
 import type { Data, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
-import { IteratorFeed } from './iterator-feed.ts'
+import { GatedIterator } from './gated-iterator.ts'
 
 // The public types leave out both the constructor's private options and the private methods. All three classes are
 // the same but for what abstract-level decodes, so one mixin makes them.
@@ -10,42 +10,42 @@ interface BaseIterator {
 }
 
 type Base = new (db: PrivateLevel, options: PrivateRangeOptions) => BaseIterator
-type Derived = new (db: PrivateLevel, options: PrivateRangeOptions, feed: FeedOptions) => PrivateIterator
+type Derived = new (db: PrivateLevel, options: PrivateRangeOptions, gated: GatedOptions) => PrivateIterator
 
 function derive (Parent: Base): Derived {
   class ReplicaIterator extends Parent {
-    readonly #feed: IteratorFeed
+    readonly #gated: GatedIterator
 
-    constructor (db: PrivateLevel, options: PrivateRangeOptions, feed: FeedOptions) {
+    constructor (db: PrivateLevel, options: PrivateRangeOptions, gated: GatedOptions) {
       // First, because it may throw, and the parent's constructor attaches this to the database.
-      const opened = new IteratorFeed(feed)
+      const opened = new GatedIterator(gated)
       super(db, options)
-      this.#feed = opened
+      this.#gated = opened
     }
 
     override close (): Promise<void> {
-      this.#feed.onClose()
+      this.#gated.onClose()
       return super.close()
     }
 
     _next (): Promise<unknown> {
-      return this.#feed.next()
+      return this.#gated.next()
     }
 
     _nextv (size: number, options: object): Promise<unknown[]> {
-      return this.#feed.nextv(size, options)
+      return this.#gated.nextv(size, options)
     }
 
     _all (options: object): Promise<unknown[]> {
-      return this.#feed.all(options)
+      return this.#gated.all(options)
     }
 
     _seek (target: Data, options: object): void {
-      this.#feed.seek(target, options)
+      this.#gated.seek(target, options)
     }
 
     _close (): Promise<void> {
-      return this.#feed.close()
+      return this.#gated.close()
     }
   }
 

@@ -13,7 +13,7 @@ const SPARE_BYTES_MAX = 1024 * 1024
 type BatchApi = Pick<PrivateLevel, '_batch' | '_chainedBatch'>
 
 /** The chained batches of one storage. */
-export class Chains {
+export class ChainedBatchPool {
   readonly api: BatchApi
   readonly formats: { readonly keyEncoding: Format, readonly valueEncoding: Format }
   /** They serve for speed, and not only to spread a large batch over several turns. */
@@ -46,18 +46,18 @@ export class Chains {
 /** One atomic write to the storage, as an array or as a chained batch. */
 export class StoreBatch {
   count = 0
-  readonly #chains: Chains
+  readonly #pool: ChainedBatchPool
   readonly #operations: PrivateOperation[] = []
   #chained: PrivateChainedBatch | null = null
   #bytes = 0
 
-  constructor (chains: Chains) {
-    this.#chains = chains
+  constructor (pool: ChainedBatchPool) {
+    this.#pool = pool
   }
 
   /** `value`: null for a del. */
   add (key: Uint8Array, value: Uint8Array | null): void {
-    const { formats, areFast } = this.#chains
+    const { formats, areFast } = this.#pool
     const { keyEncoding, valueEncoding } = formats
     this.count++
     this.#bytes += key.length + (value?.length ?? 0)
@@ -75,7 +75,7 @@ export class StoreBatch {
 
   /** Hands the operations to the storage from now on, as they are added. Returns false if it cannot take them so. */
   chain (): boolean {
-    const chained = this.#chained ??= this.#chains.take()
+    const chained = this.#chained ??= this.#pool.take()
     if (chained === null) return false
     for (const op of this.#operations.splice(0)) {
       if (op.type === 'put') chained._put(op.key, op.value as Uint8Array, op)
@@ -85,14 +85,14 @@ export class StoreBatch {
   }
 
   write (options: { sync: boolean }): Promise<void> {
-    return this.#chained === null ? this.#chains.api._batch(this.#operations, options) : this.#chained._write(options)
+    return this.#chained === null ? this.#pool.api._batch(this.#operations, options) : this.#chained._write(options)
   }
 
   /** It is written. */
   release (): void {
-    if (this.#chained === null || !this.#chains.areFast || this.#bytes > SPARE_BYTES_MAX) return
+    if (this.#chained === null || !this.#pool.areFast || this.#bytes > SPARE_BYTES_MAX) return
     this.#chained._clear()
-    this.#chains.spare = this.#chained
+    this.#pool.spare = this.#chained
   }
 }
 

@@ -1,14 +1,14 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { flag } from '../base/options.ts'
 import { operationsOf, OperationsWriter, OPERATIONS_MAX } from '../wire/operations.ts'
-import type { Lasting, Operation } from '../wire/operations.ts'
+import type { Lifetime, Operation } from '../wire/operations.ts'
 import { KEY_BYTES_MAX } from '../wire/group.ts'
 import type { Condition } from './conditions.ts'
 import { hasCondition, isToBeAbsent } from './conditions.ts'
 import type { TransactedKeys } from './transacted-keys.ts'
 import { conditionsIn } from './write-calls.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
-import { isSet, lastingOf, putOptions, writeOptions } from './write-options.ts'
+import { isSet, lifetimeOf, putOptions, writeOptions } from './write-options.ts'
 import type { Data, PrivateOperation } from './private-api.ts'
 import type { WriteGate } from './gate.ts'
 import { assertEncoded, toBytes } from './formats.ts'
@@ -32,12 +32,12 @@ export class WriteDraft extends OperationsWriter {
   /** The operations with a condition; null if there are none. */
   conditional: Array<{ index: number, isAbsent: boolean, ifValue: unknown, name: Data }> | null = null
   /** The indexes of the puts with `keepTtl`; null if there are none. */
-  keeping: number[] | null = null
+  keepTtlAt: number[] | null = null
 
   /** The same write, with this default for how long its puts last. This draft must not be used afterwards. */
-  lasting (lasts: Lasting | undefined): WriteDraft {
+  withLifetime (lasts: Lifetime | undefined): WriteDraft {
     if (lasts === undefined) return this
-    const draft = Object.assign(new WriteDraft(), { conditional: this.conditional, keeping: this.keeping })
+    const draft = Object.assign(new WriteDraft(), { conditional: this.conditional, keeping: this.keepTtlAt })
     for (const op of operationsOf(this.finish())) {
       if (op.type === 'put') draft.add(op.key, op.value, op.lasts ?? lasts)
       else draft.add(op.key, null)
@@ -49,7 +49,7 @@ export class WriteDraft extends OperationsWriter {
 type CallOptions = WriteOptions & PutOptions & { readonly snapshot?: object | null, readonly sync?: unknown }
 
 /** The write path: encodes what the private API was given, and hands it to the gate as one write. */
-export class Submission {
+export class WriteSubmitter {
   readonly limits: WriteLimits
   readonly #gate: WriteGate
   readonly #keys: TransactedKeys
@@ -101,7 +101,7 @@ export class Submission {
     if (idempotencyKey !== undefined && idempotencyKey !== call.idempotencyKey) {
       this.#gate.onUnknownOption('idempotencyKey')
     }
-    if (db != null) throw notOfHooks('db', "name the sublevel with 'sublevel'")
+    if (db != null) throw hookOptionError('db', "name the sublevel with 'sublevel'")
     if (sublevel != null) {
       throw new ReplicatorError(
         codes.notSupported,
@@ -111,7 +111,7 @@ export class Submission {
       )
     }
     const { keyBytesMax, valueBytesMax, writeBytesMax } = this.limits
-    const key = measured('key', stripPrefix(given, this.#prefixLength), keyBytesMax)
+    const key = checkSize('key', stripPrefix(given, this.#prefixLength), keyBytesMax)
     // A string cannot encode to a reserved key.
     if (typeof key !== 'string' && isReserved(key)) {
       throw new ReplicatorError(
@@ -133,10 +133,10 @@ export class Submission {
     } else {
       if (keepTtl !== undefined && flag(keepTtl, 'keepTtl')) {
         if (ephemeral === true) throw new TypeError("A key with 'ephemeral' takes no 'keepTtl': it has no TTL")
-        ;(writer.keeping ??= []).push(writer.count)
+        ;(writer.keepTtlAt ??= []).push(writer.count)
       }
       const option = valueBytesMax < writeBytesMax ? 'valueBytesMax' : 'writeBytesMax'
-      writer.add(key, measured('value', value as Data, valueBytesMax, option), lastingOf(ttlMs, ephemeral))
+      writer.add(key, checkSize('value', value as Data, valueBytesMax, option), lifetimeOf(ttlMs, ephemeral))
     }
     assertSize(writer.count, writer.length, this.limits)
   }
@@ -151,9 +151,9 @@ export class Submission {
       if (!writeOptions.has(option) && (step === null || option !== 'snapshot')) this.#gate.onUnknownOption(option)
     }
     if (options.sync === true) this.#gate.onSync?.()
-    const isPlain = writer.conditional === null && writer.keeping === null
+    const isPlain = writer.conditional === null && writer.keepTtlAt === null
     const resolve = isPlain ? null : this.#resolver(writer, body, options)
-    if (step !== null) return enter(step, body, resolve)
+    if (step !== null) return addToTransaction(step, body, resolve)
     const key = idempotencyKeyOf(options)
     assertSize(0, body.length, this.limits)
     if (resolve === null) return this.#gate.write(body, key, level, owns)
@@ -162,21 +162,21 @@ export class Submission {
   }
 
   /** The function that evaluates the write's conditions; null if the write does not depend on stored data. */
-  #resolver ({ conditional, keeping }: WriteDraft, body: Uint8Array, options: CallOptions): Resolve | null {
+  #resolver ({ conditional, keepTtlAt }: WriteDraft, body: Uint8Array, options: CallOptions): Resolve | null {
     const operations = [...operationsOf(body)]
     const checks = (conditional ?? []).flatMap(({ index, isAbsent, ifValue, name }): Array<[Uint8Array, Condition]> => {
       const given = conditionsIn(options)?.get(index)
       if (!Object.is(ifValue, given?.ifValue) && ifValue !== undefined) {
-        throw notOfHooks('ifValue', 'its encoding is not known. Use a transaction')
+        throw hookOptionError('ifValue', 'its encoding is not known. Use a transaction')
       }
       const matches = ifValue === undefined ? null : given?.condition?.matches ?? null
       if (!isAbsent && matches === null) return []
       return [[(operations[index] as Operation).key, { name: given?.condition?.name ?? name, isAbsent, matches }]]
     })
-    if (checks.length === 0 && keeping === null) return null
+    if (checks.length === 0 && keepTtlAt === null) return null
     return async view => {
       const resolved = [...operations]
-      await Promise.all([this.#keys.check(view, checks), keeping && this.#keys.keepTtls(view, resolved, keeping)])
+      await Promise.all([this.#keys.check(view, checks), keepTtlAt && this.#keys.keepTtls(view, resolved, keepTtlAt)])
       return resolved
     }
   }
@@ -188,7 +188,7 @@ const noOptions: CallOptions = Object.freeze({})
 type Resolve = (view: TransactionView) => Promise<Operation[]>
 
 /** Adds a write to its transaction. The promise settles with the transaction. */
-function enter (step: TransactionStep, body: Uint8Array, resolve: Resolve | null): Promise<void> {
+function addToTransaction (step: TransactionStep, body: Uint8Array, resolve: Resolve | null): Promise<void> {
   const write = (operations: Iterable<Operation>): Promise<void> => {
     step.write(operations)
     step.enter()
@@ -198,12 +198,12 @@ function enter (step: TransactionStep, body: Uint8Array, resolve: Resolve | null
   return step.after !== null && (step.isBehindReads || resolve !== null) ? step.after.then(begin) : begin()
 }
 
-function notOfHooks (option: string, advice: string): ReplicatorError {
+function hookOptionError (option: string, advice: string): ReplicatorError {
   return new ReplicatorError(codes.notSupported, `A hook cannot set '${option}': ${advice}`, { outcome: 'aborted' })
 }
 
 /** Throws if `data` is too long, naming the `option` that raises the limit. Encodes text only to measure it. */
-function measured (what: 'key' | 'value', data: Data, bytesMax: number, option = 'keyBytesMax'): Data {
+function checkSize (what: 'key' | 'value', data: Data, bytesMax: number, option = 'keyBytesMax'): Data {
   assertEncoded(data, what)
   const isShort = typeof data === 'string' && 3 * data.length <= bytesMax
   if (isShort) return data

@@ -1,5 +1,5 @@
-import type { Part } from '../core/model/part.ts'
-import { isInPart, isRangeInPart } from '../core/model/part.ts'
+import type { ReplicatedPrefix } from '../core/model/replicated-prefix.ts'
+import { isInPrefix, isRangeInPrefix } from '../core/model/replicated-prefix.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -48,9 +48,9 @@ export class TransactionView {
    * `ifAbsent`. An observer that starts offline answers from its own data that these have nothing to do.
    */
   isEnsuring = false
-  readonly #part: Part | null
+  readonly #replicatedPrefix: ReplicatedPrefix | null
   /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
-  #told: Map<string, Ttl> | null = null
+  #reportedTtls: Map<string, Ttl> | null = null
   #bytes = 0
   #ended = false
 
@@ -60,10 +60,10 @@ export class TransactionView {
     reads: ReadTracker,
     below: Overlay | null,
     bytesMax: number,
-    part: Part | null
+    part: ReplicatedPrefix | null
   ) {
     this.snapshot = snapshot
-    this.#part = part
+    this.#replicatedPrefix = part
     this.reads = reads
     this.writes = new Overlay(below)
     this.bytesMax = bytesMax
@@ -83,7 +83,7 @@ export class TransactionView {
 
   /** A view on top of this one, with reads and writes of its own. */
   nested (reads: ReadTracker): TransactionView {
-    return new TransactionView(this.snapshot, reads, this.writes, this.bytesMax, this.#part)
+    return new TransactionView(this.snapshot, reads, this.writes, this.bytesMax, this.#replicatedPrefix)
   }
 
   /** The function has returned: nothing more belongs to it. */
@@ -110,7 +110,7 @@ export class TransactionView {
   /** The value that this run has written, null if it has deleted the key; undefined if the store is to tell. */
   written (key: Uint8Array): Uint8Array | null | undefined {
     this.assertOpen()
-    if (!isInPart(this.#part, key)) throw notHeldError()
+    if (!isInPrefix(this.#replicatedPrefix, key)) throw notHeldError()
     this.reads.onKey(key)
     const operation = this.writes.get(key)
     return operation?.type === 'put' ? operation.value : operation === undefined ? undefined : null
@@ -118,7 +118,7 @@ export class TransactionView {
 
   /** Why it reads nothing in this range; null if it may. */
   refusalOf (range: KeyRange): ReplicatorError | null {
-    return this.ending ?? (isRangeInPart(this.#part, range) ? null : notHeldError())
+    return this.ending ?? (isRangeInPrefix(this.#replicatedPrefix, range) ? null : notHeldError())
   }
 
   /** An iterator begins. */
@@ -141,19 +141,19 @@ export class TransactionView {
           { outcome: 'aborted' }
         )
       }
-      this.writes.set(this.#told === null ? operation : this.#pinned(operation), call, overtakes)
+      this.writes.set(this.#reportedTtls === null ? operation : this.#keepDeadline(operation), call, overtakes)
     }
   }
 
   /** The function was told the TTL of this key. */
   tell (key: Uint8Array, ttl: Ttl): void {
-    (this.#told ??= new Map()).set(toHex(key), ttl)
+    (this.#reportedTtls ??= new Map()).set(toHex(key), ttl)
   }
 
   /** A put with just the time that was left means the same deadline, not one that is later by the commit latency. */
-  #pinned (operation: Operation): Operation {
+  #keepDeadline (operation: Operation): Operation {
     if (operation.type === 'del' || operation.deadline !== undefined) return operation
-    const ttl = this.#told?.get(toHex(operation.key))
+    const ttl = this.#reportedTtls?.get(toHex(operation.key))
     return ttl !== undefined && ttl.leftMs === operation.lasts ? withTtl(operation, ttl) : operation
   }
 }
@@ -177,7 +177,7 @@ export class TransactionStep {
   readonly after: Promise<void> | null
   /** Reads that were called before wait for that, too, and must not see what this writes. */
   readonly isBehindReads: boolean
-  readonly #number: number
+  readonly #callNumber: number
   /** The call has arrived here, and what it writes can be read. */
   hasEntered = false
   onEnter: (() => void) | null = null
@@ -187,13 +187,13 @@ export class TransactionStep {
   /** `number`: of the call. */
   constructor (view: TransactionView, number: number, after: Promise<void> | null, isBehindReads = false) {
     this.view = view
-    this.#number = number
+    this.#callNumber = number
     this.after = after
     this.isBehindReads = isBehindReads
   }
 
   write (operations: Iterable<Operation>): void {
-    this.view.write(operations, this.#number, this.after !== null)
+    this.view.write(operations, this.#callNumber, this.after !== null)
   }
 
   /** These options have carried the step, and will be emitted: it leaves them when it has arrived. */

@@ -35,7 +35,7 @@ export interface HeldOverlay {
  * Writes that are committed and visible on this node, and may not be in the store yet: see `spec/protocol.md`,
  * "Deferred applies". `getSync()`, snapshots and transactions read these on top of the store.
  */
-export class Unapplied {
+export class UnappliedWrites {
   readonly #groups: () => readonly Group[]
   readonly #pinned = new WeakMap<object, Overlay>()
   /** The overlay of `count` groups. It grows with later ones, unless it is held. */

@@ -1,6 +1,6 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import { flag, hintFor, integer, optional } from '../base/options.ts'
-import type { Lasting } from '../wire/operations.ts'
+import type { Lifetime } from '../wire/operations.ts'
 import { TTL_MS_MAX } from '../wire/operations.ts'
 
 /** What put(), del(), batch() and the write() of a chained batch take beside the options of the database. */
@@ -124,7 +124,7 @@ export function assertNone (options: object, names: readonly string[], method: s
 
 export const ttlOption = optional(integer({ min: 1, max: TTL_MS_MAX }))
 
-export function lastingOf (ttlMs: number | undefined, ephemeral: boolean | undefined): Lasting | undefined {
+export function lifetimeOf (ttlMs: number | undefined, ephemeral: boolean | undefined): Lifetime | undefined {
   const isOwned = ephemeral !== undefined && flag(ephemeral, 'ephemeral')
   if (ttlMs === undefined) return isOwned ? 'owned' : undefined
   if (isOwned) throw new TypeError("A key with 'ephemeral' takes no 'ttlMs': it goes with this node")

@@ -33,7 +33,7 @@ function explainTls (reason: string): string {
 }
 
 /** Each with how its first bytes look, one character for one byte. */
-const strangers: ReadonlyArray<readonly [first: RegExp, what: string]> = [
+const foreignProtocols: ReadonlyArray<readonly [first: RegExp, what: string]> = [
   [/^HTTP\//, 'an HTTP server'],
   [/^(GET|HEAD|POST|PUT|DELETE|OPTIONS|CONNECT|PRI) /, 'an HTTP client'],
   [/^SSH-/, 'an SSH server'],
@@ -47,11 +47,11 @@ export function isHttpCheck (first: Uint8Array): boolean {
 }
 
 /** The error for first bytes that are no frame; null if they may come from a node. A TLS client gets an answer. */
-export function refuseStranger (first: unknown, stream: Duplex, cause: unknown): ReplicatorError | null {
+export function refuseForeignProtocol (first: unknown, stream: Duplex, cause: unknown): ReplicatorError | null {
   if (!(first instanceof Uint8Array)) return null
   const alert = explainAlert(first)
   if (alert !== null) return new ReplicatorError(codes.tls, alert)
-  const what = recognise(first)
+  const what = detectProtocol(first)
   if (what === null) return null
   // Any text tells it that this is no TLS server. A closed connection alone would not.
   if (what === 'a TLS client' && stream.writable) stream.write(new TextEncoder().encode('No TLS here\n'))
@@ -62,10 +62,10 @@ export function refuseStranger (first: unknown, stream: Duplex, cause: unknown):
 }
 
 /** Which program begins like that; null for what may be a node. */
-function recognise (first: Uint8Array): string | null {
+function detectProtocol (first: Uint8Array): string | null {
   // Of any version from SSL 3.0 on: an alert, with which a server answers what is not TLS, or a handshake.
   if (first[1] === 3 && first[0] === 0x15) return 'a TLS server'
   if (first[1] === 3 && first[0] === 0x16) return 'a TLS client'
   const text = String.fromCharCode(...first.subarray(0, 8))
-  return strangers.find(([pattern]) => pattern.test(text))?.[1] ?? null
+  return foreignProtocols.find(([pattern]) => pattern.test(text))?.[1] ?? null
 }

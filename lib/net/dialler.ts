@@ -9,7 +9,7 @@ import { Outbound } from './outbound.ts'
 import type { Outcome } from './outbound.ts'
 import type { RpcLink } from './rpc-link.ts'
 import type { Transport } from './transport.ts'
-import { isAt, RECHECK_MS } from './whereabouts.ts'
+import { isAt, RECHECK_MS } from './peer-address.ts'
 
 /**
  * Keeps one address connected.
@@ -30,7 +30,7 @@ export class Dialler {
   #delayMs = 0
   #peerId: string | null = null
   /** The last node that answered there was this one. */
-  #isOwn = false
+  #isOwnAddress = false
 
   constructor (context: NetContext, address: Address, transport: Transport, onLink: (link: RpcLink) => void) {
     this.#context = context
@@ -69,7 +69,7 @@ export class Dialler {
   #attempt (): Attempt {
     const attempt = new Attempt()
     const session = this.#session
-    if (session !== undefined) this.#follow(attempt, session)
+    if (session !== undefined) this.#watchSession(attempt, session)
     else this.#dial(attempt)
     return attempt
   }
@@ -92,7 +92,7 @@ export class Dialler {
   #recheck (attempt: Attempt): void {
     this.#connect(attempt, outcome => {
       const session = this.#session
-      if (outcome.type === 'failed' && session !== undefined) this.#follow(attempt, session)
+      if (outcome.type === 'failed' && session !== undefined) this.#watchSession(attempt, session)
       else this.#onOutcome(attempt, outcome)
     })
   }
@@ -112,20 +112,20 @@ export class Dialler {
   #onOutcome (attempt: Attempt, outcome: Outcome): void {
     switch (outcome.type) {
       case 'open':
-        return this.#follow(attempt, outcome.session)
+        return this.#watchSession(attempt, outcome.session)
 
       case 'duplicate': {
         this.#failures = 0
-        this.#isOwn = false
+        this.#isOwnAddress = false
         const session = this.#session
         // None if only the peer knows of it yet, or only the peer does not know that it is dead.
-        return session === undefined ? attempt.close() : this.#follow(attempt, session)
+        return session === undefined ? attempt.close() : this.#watchSession(attempt, session)
       }
 
       case 'self':
         log('%s:%d is ourselves', this.#address.host, this.#address.port)
-        this.#isOwn = true
-        return this.#rest(attempt)
+        this.#isOwnAddress = true
+        return this.#recheckLater(attempt)
 
       case 'failed':
         return this.#onFailed(attempt, outcome.error)
@@ -138,7 +138,7 @@ export class Dialler {
   #onFailed (attempt: Attempt, error: Error & { code: string }): void {
     const { limits, handler } = this.#context
     if (error.code === codes.closed && this.#stopped) return
-    if (this.#isOwn) return this.#rest(attempt)
+    if (this.#isOwnAddress) return this.#recheckLater(attempt)
     this.#failures++
     this.#context.report(error, this.#address)
     if (this.#failures % limits.failAfter === 0 && !this.#stopped) handler.onFail(this.#address)
@@ -149,7 +149,7 @@ export class Dialler {
    * An address of our own may lead to another node later: if it is a name for several, or goes to another machine.
    * Until then, nobody need hear of it.
    */
-  #rest (attempt: Attempt): void {
+  #recheckLater (attempt: Attempt): void {
     this.#attempts = 0
     const timer = this.#context.env.setTimer(() => { attempt.close() }, RECHECK_MS, false)
     attempt.onEnd = () => { timer.cancel() }
@@ -160,9 +160,9 @@ export class Dialler {
    * There is no need to dial as long as there is a session with the peer, whichever side dialled for it. But if the
    * session does not show that the peer is still at this address, another node may have taken it.
    */
-  #follow (attempt: Attempt, session: LiveSession): void {
+  #watchSession (attempt: Attempt, session: LiveSession): void {
     this.#failures = 0
-    this.#isOwn = false
+    this.#isOwnAddress = false
     this.#attempts = 1
     const onClosed = (): void => { attempt.end() }
     const onDue = (): void => {

@@ -23,10 +23,10 @@ export function readHost (text: string, option: string): string {
 
 /** Whether two texts name the same host, each in its own spelling. */
 export function isSameHost (a: string, b: string): boolean {
-  return a === b || spell(a) === spell(b)
+  return a === b || canonicalHost(a) === canonicalHost(b)
 }
 
-function spell (host: string): string {
+function canonicalHost (host: string): string {
   // A URL has an address in its shortest form. The name of a network interface, behind a %, has no place there.
   if (isIPv6(host) && !host.includes('%')) return new URL(`http://[${host}]`).hostname
   return host.toLowerCase().replace(/\.$/, '')

@@ -21,7 +21,7 @@ import { reasonFor, secretAdvice } from './refusal.ts'
 import { RpcLink } from './rpc-link.ts'
 import type { LinkHandler } from './rpc-link.ts'
 import type { Transcript } from './secret.ts'
-import { bestOf, cameFrom } from './whereabouts.ts'
+import { bestOf, inferredAddress } from './peer-address.ts'
 
 /**
  * The handshake on the side that was dialled. Where there is a secret, nothing that the dialler says counts, and it is
@@ -105,7 +105,7 @@ export class Inbound implements LinkHandler {
     const code = version === 0 ? codes.version : secrets.length === 0 ? codes.unauthorized : null
     if (code !== null) {
       reply(encodeChallenge({ versions, version: 0, code, nonce: null }))
-      return this.#turnAway(code, 'has a secret, and this node has none')
+      return this.#refuseAndReport(code, 'has a secret, and this node has none')
     }
 
     const challenge = encodeChallenge({ versions, version, code, nonce: toHex(env.randomBytes(challengeBytes)) })
@@ -132,11 +132,11 @@ export class Inbound implements LinkHandler {
     const secret = secrets[index]
     if (secret === undefined) {
       reply(encodeProof(null))
-      return this.#turnAway(codes.unauthorized, 'did not show that it has the secret')
+      return this.#refuseAndReport(codes.unauthorized, 'did not show that it has the secret')
     }
     // With that secret only: whoever has one of them learns nothing about the others.
     reply(encodeProof(secret.proof('acceptor', transcript)))
-    this.link.seal(secret.seals('acceptor', transcript))
+    this.link.seal(secret.frameMacs('acceptor', transcript))
     this.#secret = index
   }
 
@@ -149,7 +149,7 @@ export class Inbound implements LinkHandler {
     if (this.#context.secrets.length > 0 && !this.isProven) {
       if (this.#transcript !== null) throw new WireError('"hello" before "prove"')
       reply(encodeWelcome({ versions, version: 0, code: codes.unauthorized, body: null }))
-      return this.#turnAway(codes.unauthorized, 'showed no secret')
+      return this.#refuseAndReport(codes.unauthorized, 'showed no secret')
     }
 
     const hello = decodeHello(payload, versions)
@@ -225,14 +225,14 @@ export class Inbound implements LinkHandler {
     }
 
     this.#settle()
-    const address = bestOf([peer.address, cameFrom(this.#stream, peer.address)])
+    const address = bestOf([peer.address, inferredAddress(this.#stream, peer.address)])
     sessions.start(this.#context, {
       link: this.link, peer, address, outbound: false, order, version: this.#version, secret: this.#secret
     })
   }
 
   /** A stranger may be one of the nodes whose options are wrong: so this side has to report it, too. */
-  #turnAway (code: ErrorCode, why: string): void {
+  #refuseAndReport (code: ErrorCode, why: string): void {
     this.#refuse(code, undefined)
     if (this.#clients !== null) return this.#clients.onWrongSecret(this.#stream)
     if (code !== codes.unauthorized) return

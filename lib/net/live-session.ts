@@ -42,10 +42,10 @@ export class LiveSession implements Session, LinkHandler {
   readonly #context: SessionContext
   readonly #link: RpcLink
   #error: ReplicatorError | null = null
-  #told = false
+  #isCloseReported = false
   #timer: Timer | null = null
   #probe: Timer | null = null
-  #silentTurns = 0
+  #silentTicks = 0
   #pinged = false
 
   constructor (context: SessionContext, options: LiveSessionOptions) {
@@ -102,9 +102,9 @@ export class LiveSession implements Session, LinkHandler {
   }
 
   /** Makes the handler's onClose happen now, if it is still to come. */
-  tellClose (): void {
-    if (this.#told || this.#error === null) return
-    this.#told = true
+  reportClose (): void {
+    if (this.#isCloseReported || this.#error === null) return
+    this.#isCloseReported = true
     this.#context.handler.onClose(this, this.#error)
     for (const fn of this.onceClosed) fn()
   }
@@ -139,7 +139,7 @@ export class LiveSession implements Session, LinkHandler {
     this.#probe?.cancel()
     this.#context.sessions.remove(this, this.#context.env.wall())
     // The caller may be the handler itself, so not now.
-    queueMicrotask(() => { this.tellClose() })
+    queueMicrotask(() => { this.reportClose() })
   }
 
   get #name (): string {
@@ -152,12 +152,12 @@ export class LiveSession implements Session, LinkHandler {
     const { heartbeatMs, failureTimeoutMs } = this.#context.limits
     const { received, sent } = this.#link
     this.#timer = this.#context.env.setTimer(() => {
-      if (this.#link.received !== received) this.#silentTurns = 0
-      else this.#silentTurns++
+      if (this.#link.received !== received) this.#silentTicks = 0
+      else this.#silentTicks++
 
-      if (this.#silentTurns > 1 && this.#silentTurns * heartbeatMs >= failureTimeoutMs) return this.#endSilent()
+      if (this.#silentTicks > 1 && this.#silentTicks * heartbeatMs >= failureTimeoutMs) return this.#endSilent()
 
-      if (this.#silentTurns > 0) this.#ping()
+      if (this.#silentTicks > 0) this.#ping()
       // The peer's question may be stuck behind a large frame of its own, so it shall also hear us unasked.
       else if (this.#link.sent === sent) this.#link.send('ping', noBytes)
 

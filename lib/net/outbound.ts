@@ -149,7 +149,7 @@ export class Outbound implements LinkHandler {
 
     const { env, limits, secrets: [secret] } = this.#context
     this.#deadline = env.now() + limits.handshakeTimeoutMs
-    if (secret === undefined) this.#sayHello(link)
+    if (secret === undefined) this.#sendHello(link)
     else this.#authenticate(link, secret)
   }
 
@@ -159,7 +159,7 @@ export class Outbound implements LinkHandler {
     const auth = encodeAuth({ versions: this.#versions, nonce })
     this.#call(link, 'auth', auth, (challenge) => {
       const { code } = decodeChallenge(challenge, this.#versions)
-      if (code !== null) return this.#refused(code, null)
+      if (code !== null) return this.#onRefused(code, null)
 
       const transcript = { auth, challenge: challenge.slice() }
       this.#call(link, 'prove', encodeProof(secret.proof('dialler', transcript)), (answer) => {
@@ -169,15 +169,15 @@ export class Outbound implements LinkHandler {
   }
 
   #onProof (link: RpcLink, secret: Secret, transcript: Transcript, proof: Uint8Array | null): void {
-    if (proof === null) return this.#refused(codes.unauthorized, null)
+    if (proof === null) return this.#onRefused(codes.unauthorized, null)
     if (!secret.isProof(proof, 'acceptor', transcript)) {
       return this.#conclude(codes.unauthorized, `the other side does not know the secret. ${secretAdvice}`)
     }
-    link.seal(secret.seals('dialler', transcript))
-    this.#sayHello(link)
+    link.seal(secret.frameMacs('dialler', transcript))
+    this.#sendHello(link)
   }
 
-  #sayHello (link: RpcLink): void {
+  #sendHello (link: RpcLink): void {
     const { handler, instance } = this.#context
     const body = { instance, identity: handler.identify(), dialled: this.#address }
     this.#call(link, 'hello', encodeHello({ versions: this.#versions, body }), payload => {
@@ -196,7 +196,7 @@ export class Outbound implements LinkHandler {
   #onWelcome (link: RpcLink, payload: Uint8Array): void {
     const welcome = decodeWelcome(payload, this.#versions)
     const own = this.#context.handler.identify()
-    if (welcome.body === null) return this.#refused(welcome.code ?? codes.version, null)
+    if (welcome.body === null) return this.#onRefused(welcome.code ?? codes.version, null)
 
     const peer = welcome.body.identity
     this.#version = welcome.version
@@ -204,19 +204,19 @@ export class Outbound implements LinkHandler {
       this.#context.handler.onResolve(this.#address, this.#context.handler.identify().id)
       return this.#finish({ type: 'self' })
     }
-    if (peer.id === own.id) return this.#refused(codes.staleIdentity, null)
+    if (peer.id === own.id) return this.#onRefused(codes.staleIdentity, null)
 
     const mismatch = mismatchOf(own, peer)
     if (mismatch !== null) {
       // An older node that has no cluster yet lets anyone in.
-      if (welcome.code === null) this.#sayNo(link, codes.clusterMismatch)
+      if (welcome.code === null) this.#sendRefusal(link, codes.clusterMismatch)
       return this.#fail(mismatch.code, mismatch.message)
     }
 
     this.#events.onResolve(peer.id)
     if (this.#done) return
     if (welcome.code === codes.self) throw new WireError('the peer takes us for itself')
-    if (welcome.code !== null) return this.#refused(welcome.code, peer)
+    if (welcome.code !== null) return this.#onRefused(welcome.code, peer)
 
     const judge = (): void => { if (!this.#done) this.#judge(link, own, peer) }
     if (this.#context.handler.defers?.(peer, judge) !== true) judge()
@@ -242,7 +242,7 @@ export class Outbound implements LinkHandler {
   /** The peer decides on duplicates, and this is its decision. */
   #onVerdict (link: RpcLink, peer: Identity, payload: Uint8Array): void {
     const { code, order } = decodeVerdict(payload)
-    if (code !== null) return this.#refused(code, peer)
+    if (code !== null) return this.#onRefused(code, peer)
     if (order === 0) throw new WireError('a session without a number')
 
     if (this.#context.sessions.isOutdated(peer, order)) this.#finish({ type: 'duplicate' })
@@ -265,18 +265,18 @@ export class Outbound implements LinkHandler {
   }
 
   #refuse (link: RpcLink, code: ErrorCode): void {
-    this.#sayNo(link, code)
+    this.#sendRefusal(link, code)
     this.#conclude(code, `this node refuses that one, ${reasonFor(code)}`)
   }
 
-  #sayNo (link: RpcLink, code: ErrorCode): void {
+  #sendRefusal (link: RpcLink, code: ErrorCode): void {
     link.send('start', encodeVerdict({ code, order: 0 }))
     link.handler = ignore
     link.end(new ReplicatorError(code, `refused: ${code}`))
   }
 
   /** `peer`: the node that refuses us; null if not known. */
-  #refused (code: ErrorCode, peer: Identity | null): void {
+  #onRefused (code: ErrorCode, peer: Identity | null): void {
     if (peer !== null && code !== codes.duplicate) this.#context.refused(peer, code, this.#address)
     this.#conclude(code, `refused by that node, ${reasonFor(code)}`)
   }

@@ -50,7 +50,7 @@ export function readAddress (address: unknown, what: string, isTcp: boolean, war
       `The option '${what}host' must be a non-empty string of at most ${fixedLimits.hostChars.value} characters`
     )
   }
-  warnOfOthers(address, ['host', 'port'], what, warn)
+  warnOfUnknownKeys(address, ['host', 'port'], what, warn)
   const read = { host: isTcp ? readHost(host, `${what}host`) : host, port: readPort(`${what}port`, port) }
   warnOfWhitespace(`${what}host`, read.host, warn, quotedAddress)
   return read
@@ -108,7 +108,7 @@ function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null
   if (host !== undefined || (kind === 'dns' && srv !== undefined)) {
     throw new TypeError(`The option '${what}' must have one of host, dns and srv, not several`)
   }
-  warnOfOthers(peer, ['dns', 'srv', 'port'], `${what}.`, warn)
+  warnOfUnknownKeys(peer, ['dns', 'srv', 'port'], `${what}.`, warn)
   if (kind === 'dns') {
     return { dns: readHost(name, `${what}.dns`), port: readPort(`${what}.port`, port) }
   }
@@ -117,7 +117,7 @@ function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null
 }
 
 /** Programs that pass unknown properties must go on working, but they may rely on them. */
-function warnOfOthers (peer: object, known: readonly string[], what: string, warn: Warn): void {
+function warnOfUnknownKeys (peer: object, known: readonly string[], what: string, warn: Warn): void {
   const others = Object.entries(peer)
     .filter(([name, value]) => value !== undefined && !known.includes(name))
     .map(([name]) => `'${what}${name}'`)

@@ -5,8 +5,8 @@ import { ByteWriter } from '../wire/bytes.ts'
 import { equalBytes } from './equal-bytes.ts'
 import { hmacWith } from './hmac.ts'
 import type { Hmac } from './hmac.ts'
-import { Seal } from './seal.ts'
-import type { Seals } from './seal.ts'
+import { FrameMac } from './frame-mac.ts'
+import type { FrameMacs } from './frame-mac.ts'
 
 export type Role = 'dialler' | 'acceptor'
 
@@ -42,11 +42,11 @@ export class Secret {
   }
 
   /** For what follows on the connection, on the side that has this role. */
-  seals (role: Role, transcript: Transcript): Seals {
+  frameMacs (role: Role, transcript: Transcript): FrameMacs {
     const other = role === 'dialler' ? 'acceptor' : 'dialler'
     return {
-      sending: new Seal(this.#derive(`${role} frames`, transcript)),
-      receiving: new Seal(this.#derive(`${other} frames`, transcript))
+      sending: new FrameMac(this.#derive(`${role} frames`, transcript)),
+      receiving: new FrameMac(this.#derive(`${other} frames`, transcript))
     }
   }
 

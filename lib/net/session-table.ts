@@ -62,7 +62,7 @@ export class SessionTable {
       old.end(new ReplicatorError(codes.connectionLost, peer.start > old.peer.start
         ? `${peer.id.slice(0, 8)} was restarted`
         : `A newer connection with ${peer.id.slice(0, 8)} took the place of this one`))
-      old.tellClose()
+      old.reportClose()
     }
     if (link.error !== null) return null
 

@@ -19,7 +19,7 @@ export function tcpTransport (open: (options: NetConnectOpts) => Socket = connec
   const firstMs = Math.min(ATTEMPT_MS_MIN, getDefaultAutoSelectFamilyAttemptTimeout())
   let attemptMs = firstMs
   let socket: Socket | null = null
-  const lookup = patientLookup(() => socket?.destroyed === true)
+  const lookup = sharedLookup(() => socket?.destroyed === true)
   return (port, host) => {
     const currentMs = attemptMs
     socket = open({ port, host, lookup, autoSelectFamilyAttemptTimeout: currentMs })
@@ -39,7 +39,7 @@ export function tcpTransport (open: (options: NetConnectOpts) => Socket = connec
  * If only the first of several servers is dead, each look-up takes a little longer than a dial may: so an answer for
  * which `isGivenUp` says that it comes too late is for the next dial.
  */
-function patientLookup (isGivenUp: () => boolean): LookupFunction {
+function sharedLookup (isGivenUp: () => boolean): LookupFunction {
   type Callback = Parameters<LookupFunction>[2]
   let onAnswer: Callback | null = null
   let late: { readonly answer: Parameters<Callback>, readonly at: number } | null = null
@@ -54,10 +54,10 @@ function patientLookup (isGivenUp: () => boolean): LookupFunction {
     onAnswer = callback
     if (isWaiting) return
     dns.lookup(host, options, (...answer) => {
-      const tell = onAnswer
+      const deliver = onAnswer
       onAnswer = null
       if (isGivenUp()) late = { answer, at: performance.now() }
-      else tell?.(...answer)
+      else deliver?.(...answer)
     })
   }
 }

@@ -1,9 +1,9 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { samePart } from '../core/model/part.ts'
-import { staleIdentityError } from '../net/links/sightings.ts'
+import { samePrefix } from '../core/model/replicated-prefix.ts'
+import { staleIdentityError } from '../net/links/peer-incarnations.ts'
 import type { Settings } from '../config/options.ts'
 import type { RecoveredDisk } from '../store/recovery.ts'
-import { levelError, partError, reachedError } from './changes.ts'
+import { levelError, prefixMismatchError, incompatibleError } from './member-changes.ts'
 
 /** Throws if the node whose disk this is may not start with these settings. */
 export function checkDisk ({ identity, recovered, stale, part }: RecoveredDisk, settings: Settings): void {
@@ -22,8 +22,8 @@ export function checkDisk ({ identity, recovered, stale, part }: RecoveredDisk, 
   if (identity !== null) {
     const { id } = identity
     const role = view?.witnesses.includes(id) === true ? 'witness' : 'member'
-    if (view?.members.includes(id) === true && role !== settings.role) throw reachedError('role', settings.role)
-    if (!samePart(part, settings.part)) throw partError()
+    if (view?.members.includes(id) === true && role !== settings.role) throw incompatibleError('role', settings.role)
+    if (!samePrefix(part, settings.part)) throw prefixMismatchError()
   }
   const level = Math.max(view?.level ?? 1, accepted?.level ?? 1)
   if (level > settings.level) throw levelError(level, settings.level)
@@ -32,6 +32,6 @@ export function checkDisk ({ identity, recovered, stale, part }: RecoveredDisk, 
   // One that is no member may have missed that it rose.
   const isMember = identity !== null && view?.members.includes(identity.id) === true
   const isOld = isMember && Math.max(view.schema, accepted?.schema ?? 1) < oldest
-  if (isOld || (view !== null && view.schema > newest)) throw reachedError('schema', settings.role)
-  if (settings.role === 'witness' && data !== '') throw reachedError('hasData', settings.role)
+  if (isOld || (view !== null && view.schema > newest)) throw incompatibleError('schema', settings.role)
+  if (settings.role === 'witness' && data !== '') throw incompatibleError('hasData', settings.role)
 }

@@ -2,10 +2,10 @@ import type { CoreConfig } from '../core/model/config.ts'
 import type { MemberId } from '../core/model/entry.ts'
 import { fixedLimits } from '../config/limits.ts'
 import type { Settings } from '../config/options.ts'
-import { goingKey } from '../store/layout.ts'
+import { expiryKey } from '../store/layout.ts'
 
 /** Not with names: they do not tell how many nodes are missing behind them. */
-export function beginsWithout ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {
+export function allowsMissingFounders ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {
   return founders > 0 && minConsensus !== null && discovery.length === 0 && autopilot === null
 }
 
@@ -29,11 +29,11 @@ export function coreConfig (
     level: settings.level,
     wantedLevel: settings.wantedLevel,
     schema: settings.schema,
-    copiedParts: settings.part === null ? null : [settings.part, goingKey(settings.part)],
+    copiedParts: settings.part === null ? null : [settings.part, expiryKey(settings.part)],
     compares: own.compares,
     mayFound: settings.mayFound,
     founders: settings.founders,
-    beginsWithout: beginsWithout(settings),
+    beginsWithout: allowsMissingFounders(settings),
     cluster: settings.cluster,
     overwrite: settings.overwrite,
     replaces: settings.replaces,

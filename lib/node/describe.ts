@@ -1,6 +1,6 @@
 import type { Core } from '../core/core.ts'
 import type { MemberId } from '../core/model/entry.ts'
-import type { Beginning } from '../core/views/founders.ts'
+import type { BootstrapStatus } from '../core/views/founders.ts'
 import type { Founding } from '../core/model/messages.ts'
 import type { View } from '../core/model/view.ts'
 import { holders, isQuorum, majority } from '../core/model/view.ts'
@@ -10,7 +10,7 @@ export const BUSY_STORE = 'the database of this node is busy with a write, or ha
 export const REPAIRING = 'its data differ from those of the majority, and are being repaired'
 
 /** What the links of a node know of the others. */
-export interface Others {
+export interface PeerStatusSource {
   /** Addresses without a connected peer, and names that lead nowhere, each with its last error. */
   readonly missing: readonly string[]
   /** Connected peers that have been silent for a while. */
@@ -23,24 +23,24 @@ export interface Others {
  * What keeps a node from being ready, for people. `minConsensus`: as its options say, null if they do not. Empty if
  * nothing does.
  */
-export function describeWaiting (core: Core | null, minConsensus: number | null, others: Others): string {
-  const reason = describeObstacle(core, minConsensus, others)
+export function describeWaiting (core: Core | null, minConsensus: number | null, others: PeerStatusSource): string {
+  const reason = describeBlocker(core, minConsensus, others)
   const progress = core?.progress
   if (reason === '' || progress?.phase !== 'copy' || progress.total === 0) return reason
   const [done, total] = [progress.done, progress.total].map(bytes => (bytes / 1e6).toFixed(1))
   return `${reason} (copied ${done} of ${total} MB from ${others.labelOf(progress.source)})`
 }
 
-function describeObstacle (core: Core | null, minConsensus: number | null, others: Others): string {
+function describeBlocker (core: Core | null, minConsensus: number | null, others: PeerStatusSource): string {
   const { missing } = others
   if (core?.ready === false && core.memberAhead !== null) {
     const member = core.memberAhead === core.self ? 'this node' : others.labelOf(core.memberAhead)
     return `${member} has committed writes that the coordinator lacks. ${snapshotRemedy}`
   }
-  const obstacle = core?.ready === false ? core.autopilot?.waitingFor ?? '' : ''
-  if (obstacle !== '') return obstacle
-  const beginning = describeBeginning(core?.agreement.founders.beginning ?? null, missing.join(', '))
-  if (beginning !== '') return beginning
+  const blocker = core?.ready === false ? core.autopilot?.waitingFor ?? '' : ''
+  if (blocker !== '') return blocker
+  const bootstrap = describeBootstrap(core?.agreement.founders.beginning ?? null, missing.join(', '))
+  if (bootstrap !== '') return bootstrap
   const seeder = core?.seeder ?? null
   const isSeeding = seeder !== null && (seeder === core?.self || core?.connected.includes(seeder) === true)
   if (isSeeding && core?.agreement.waitingFor === '') {
@@ -62,7 +62,7 @@ function describeObstacle (core: Core | null, minConsensus: number | null, other
 }
 
 /** What a delayed write waits for, for people. */
-export function describeDelay (core: Core | null, waitingFor: string, others: Others): string {
+export function describeDelay (core: Core | null, waitingFor: string, others: PeerStatusSource): string {
   const view = (core?.isLearner === true ? core.knownView : core?.installedView) ?? null
   if (waitingFor !== '' || core === null || view === null) return waitingFor
   const silent = view.live.filter(({ id }) => core.slowness.causeOf(id) === 'silent').map(({ id }) => id)
@@ -77,7 +77,7 @@ export function describeDelay (core: Core | null, waitingFor: string, others: Ot
 }
 
 /** Why writes pause, for people. Never empty. */
-export function describePause (core: Core | null, waitingFor: string, others: Others): string {
+export function describePause (core: Core | null, waitingFor: string, others: PeerStatusSource): string {
   if (waitingFor === BUSY_STORE) return waitingFor
   if (core?.observes === true && core.ready) return 'no decision from the coordinator'
   const absent = (core?.knownView?.live ?? [])
@@ -94,16 +94,16 @@ function adviceToFounders (founding: Founding | null, minConsensus: number | nul
 }
 
 /** Empty if the missing nodes are not what a founder waits for. */
-function describeBeginning (beginning: Beginning | null, missing: string): string {
-  if (beginning === null) return ''
-  const { there, listed, needed, hasData, leftMs } = beginning
+function describeBootstrap (bootstrap: BootstrapStatus | null, missing: string): string {
+  if (bootstrap === null) return ''
+  const { there, listed, needed, hasData, leftMs } = bootstrap
   if (hasData) return `waiting for all listed nodes: founders hold data (not there: ${missing})`
   const count = `${there} of ${listed} listed nodes ${there === 1 ? 'is' : 'are'} there`
   if (there < needed) return `${count}, and ${needed} can begin without the others: ${missing}`
   return leftMs === 0 ? '' : `${count}; beginning without ${missing} in ${Math.ceil(leftMs / 1000)} s`
 }
 
-function whyNotReady (core: Core, minConsensus: number | null, others: Others): string {
+function whyNotReady (core: Core, minConsensus: number | null, others: PeerStatusSource): string {
   const { installedView: view, knownView } = core
   if (core.observes) {
     return core.ready
@@ -130,7 +130,9 @@ function whyNotReady (core: Core, minConsensus: number | null, others: Others): 
 }
 
 /** A view without leases excludes nobody, although a majority is there. */
-function whyAllAreNeeded ({ self, connected, knownView }: Core, minConsensus: number | null, others: Others): string {
+function whyAllAreNeeded (
+  { self, connected, knownView }: Core, minConsensus: number | null, others: PeerStatusSource
+): string {
   const away = knownView?.members.filter(id => id !== self && !connected.includes(id)) ?? []
   if (knownView?.leaseFree !== true || away.length === 0) return ''
   const cause = minConsensus === null ? 'without minConsensus,' : `minConsensus is ${minConsensus}, so`
@@ -139,7 +141,7 @@ function whyAllAreNeeded ({ self, connected, knownView }: Core, minConsensus: nu
 }
 
 /** Nodes that were started with new disks are other members: all that are up may be connected, and too few. */
-function whyNoMajority ({ self, connected, knownView }: Core, others: Others): string {
+function whyNoMajority ({ self, connected, knownView }: Core, others: PeerStatusSource): string {
   if (knownView === null || isQuorum([self, ...connected], knownView, true)) return ''
   const { members } = knownView
   const away = members.filter(id => id !== self && !connected.includes(id))
@@ -150,7 +152,7 @@ function whyNoMajority ({ self, connected, knownView }: Core, others: Others): s
 }
 
 /** Where the others go on, and this node asks for more members than are live. */
-function whyTooFew (core: Core, minConsensus: number | null, others: Others): string {
+function whyTooFew (core: Core, minConsensus: number | null, others: PeerStatusSource): string {
   const { installedView: view, self } = core
   if (core.ready || view === null || !view.live.some(({ id }) => id === self)) return ''
   const away = view.members.filter(id => !view.live.some(live => live.id === id) && !view.witnesses.includes(id))
@@ -162,7 +164,7 @@ function whyTooFew (core: Core, minConsensus: number | null, others: Others): st
 }
 
 /** A node that joins has to reach all live members, and a majority has to let it in. */
-function describeJoining ({ agreement, connected }: Core, knownView: View, others: Others): string {
+function describeJoining ({ agreement, connected }: Core, knownView: View, others: PeerStatusSource): string {
   const isReached = (id: MemberId): boolean =>
     connected.some(other => agreement.statusOf(other)?.connected.includes(id) === true)
   const apart = knownView.members.filter(id => !connected.includes(id) && isReached(id))

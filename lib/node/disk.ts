@@ -10,7 +10,7 @@ import { Applier, reapply } from '../store/apply.ts'
 import { readChunk, restore, verificationDigest } from '../store/copy.ts'
 import type { FileLog } from '../store/file-log.ts'
 import type { Directory } from '../store/files.ts'
-import { GoingKeys, goingOf, lastingIn } from '../store/going.ts'
+import { ExpiryTracker, readExpiry, lifetimesIn } from '../store/expiry-tracker.ts'
 import type { LogMedium } from '../store/log-medium.ts'
 import { LogWriter } from '../store/log-writer.ts'
 import { fileLog, openLog } from '../store/open-log.ts'
@@ -18,14 +18,14 @@ import { decodeIdentity, identityKey } from '../store/layout.ts'
 import type { RecoveredDisk } from '../store/recovery.ts'
 import { intactBatch, recover, staleBatch, startBatch } from '../store/recovery.ts'
 import type { Store } from '../store/store.ts'
-import { damageError, neglectError, storeError } from '../store/store-error.ts'
+import { damageError, nonFatalError, storeError } from '../store/store-error.ts'
 import type { StoreGuard } from '../store/store-guard.ts'
 import { WireError } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import { HISTORY_MAX, nonceBytes } from '../wire/identity.ts'
-import type { Lasting, Operation } from '../wire/operations.ts'
+import type { Lifetime, Operation } from '../wire/operations.ts'
 import { checkDisk } from './check-disk.ts'
-import { Expiry } from './expiry.ts'
+import { ExpirySweeper } from './expiry-sweeper.ts'
 
 const UNSYNCED_BYTES = fixedLimits.unsyncedBytes.value
 
@@ -35,7 +35,7 @@ export interface DiskHost {
   /** Stops the node because the store or the log files have failed. */
   fail (error: ReplicatorError): void
   /** Reports a harmless failure: the next start does what was left undone. */
-  neglect (error: Error): void
+  warn (error: Error): void
 }
 
 /** An effect that is carried out here. */
@@ -51,15 +51,15 @@ export class Disk {
   readonly #log: LogMedium
   readonly #applier: Applier
   readonly #writer: LogWriter
-  readonly #going: GoingKeys
-  readonly #expiry: Expiry
+  readonly #expiryTracker: ExpiryTracker
+  readonly #sweeper: ExpirySweeper
   readonly #host: DiskHost
   readonly #sync: boolean
   #ending = false
   #applying: Promise<void> = Promise.resolve()
   /** The running write of a repair. Later changes of the data wait for it. */
   #repairing: Promise<unknown> | null = null
-  readonly #reading = new Set<Promise<void>>()
+  readonly #inFlight = new Set<Promise<void>>()
   /** Whether the store records that the log is intact, so that the next start can rely on it even after a crash. */
   #markedIntact: boolean
 
@@ -76,7 +76,7 @@ export class Disk {
     isStopping: () => boolean
   ): Promise<{ disk: Disk, found: RecoveredDisk } | null> {
     const { logBytesMax, part } = settings
-    let doing = 'The log and the state of this node could not be read'
+    let failureText = 'The log and the state of this node could not be read'
     let files: FileLog | null = null
     try {
       const guard = directory?.guard
@@ -95,28 +95,30 @@ export class Disk {
       const history = [toHex(env.randomBytes(nonceBytes)), ...identity?.history ?? []].slice(0, HISTORY_MAX)
       // Synced, so that all that the store recovered is durable before this node tells any other of it.
       const sync = settings.durability === 'disk'
-      const going = new GoingKeys()
-      going.forget()
-      doing = 'What this node has applied could not be made durable'
-      if (applied.durable < applied.position) await reapply(store, again, applied, recovered.lineage, part, going)
+      const expiry = new ExpiryTracker()
+      expiry.invalidate()
+      failureText = 'What this node has applied could not be made durable'
+      if (applied.durable < applied.position) await reapply(store, again, applied, recovered.lineage, part, expiry)
       if (isStopping()) return null
-      doing = 'The start of this node could not be noted in the store'
+      failureText = 'The start of this node could not be noted in the store'
       // With synced writes, a crash loses nothing, so an intact log stays intact.
       await store.batch(startBatch({ id, start, history }, sync && recovered.intact, part), { sync: true })
       guard?.onStarted({ id, start }, found.recovered)
       // A founder's data are not in the replicator's log, so they must not depend on the store's own log.
       if (guard !== undefined && store.flushes && identity === null && recovered.data !== '') await store.flush()
-      doing = 'The log could not be prepared, or moved to where it is to be'
+      failureText = 'The log could not be prepared, or moved to where it is to be'
       const isWanted = sync && settings.log === 'files' && settings.role !== 'witness'
       const log = await openLog(store, { log: files, isThere: inFiles, isWanted, base: recovered.base }, env)
       if (!isStopping()) {
-        return { disk: new Disk(store, guard, files, log, found, { id, start, history }, going, settings, host), found }
+        return {
+          disk: new Disk(store, guard, files, log, found, { id, start, history }, expiry, settings, host), found
+        }
       }
       await files?.close()
       return null
     } catch (error) {
       await files?.close().catch(() => {})
-      throw error instanceof ReplicatorError ? error : storeError(doing, error)
+      throw error instanceof ReplicatorError ? error : storeError(failureText, error)
     }
   }
 
@@ -127,7 +129,7 @@ export class Disk {
     log: LogMedium,
     found: RecoveredDisk,
     identity: Disk['identity'],
-    going: GoingKeys,
+    expiry: ExpiryTracker,
     settings: Settings,
     host: DiskHost
   ) {
@@ -138,11 +140,11 @@ export class Disk {
     this.#guard = guard
     this.#files = files
     this.#log = log
-    this.#going = going
+    this.#expiryTracker = expiry
     this.#host = host
     this.#sync = settings.durability === 'disk'
     this.#markedIntact = this.#sync && recovered.intact
-    this.#expiry = new Expiry(store, going, input => { host.input(input) })
+    this.#sweeper = new ExpirySweeper(store, expiry, input => { host.input(input) })
     this.#applier = new Applier(
       store,
       this.#sync,
@@ -150,7 +152,7 @@ export class Disk {
       { ...applied, durable: applied.position },
       error => { host.fail(storeError('The store could not be flushed', error)) },
       settings.part,
-      going
+      expiry
     )
     this.#applier.copying = recovered.copy !== null
     this.#writer = new LogWriter(
@@ -161,53 +163,53 @@ export class Disk {
     )
   }
 
-  get logPlace (): 'files' | 'store' { return this.#log.atomic ? 'store' : 'files' }
+  get logLocation (): 'files' | 'store' { return this.#log.atomic ? 'store' : 'files' }
 
   /** Whether the ephemeral keys of an ended owner are waiting to be deleted. */
-  get sweeps (): boolean { return this.#going.ownersEnd }
+  get needsOwnerSweep (): boolean { return this.#expiryTracker.needsOwnerSweep }
 
   /** For an erasure, whose code pages do not load. */
   get parts (): readonly [Applier, LogWriter, FileLog | null] { return [this.#applier, this.#writer, this.#files] }
 
-  get hasExpiringKeys (): boolean { return this.#going.some }
+  get hasExpiringKeys (): boolean { return this.#expiryTracker.mayHaveKeys }
 
   /** Called when the core can take inputs. */
   begin (): void {
-    this.#learnGoing()
+    this.#loadExpiringKeys()
   }
 
   execute (effect: DiskEffect): void {
     switch (effect.type) {
       case 'persist':
         this.#writer.add(effect.id, effect.persist)
-        if (effect.persist.copied) this.#learnGoing()
+        if (effect.persist.copied) this.#loadExpiringKeys()
         break
       case 'apply':
-        if (this.#going.isWorn) {
-          this.#read(
+        if (this.#expiryTracker.needsRebuild) {
+          this.#track(
             'The keys that go by themselves could not be read',
-            this.#going.renew(this.#store, () => this.#ending),
+            this.#expiryTracker.rebuild(this.#store, () => this.#ending),
             () => {}
           )
         }
-        this.#change('Committed writes could not be applied to the data', () => this.#applier.apply(effect), {
+        this.#changeData('Committed writes could not be applied to the data', () => this.#applier.apply(effect), {
           type: 'applied',
           through: effect.through
         })
         break
       case 'restore':
-        this.#going.forget()
-        this.#change('A copy of the data could not be written', () => restore(this.#store, effect), {
+        this.#expiryTracker.invalidate()
+        this.#changeData('A copy of the data could not be written', () => restore(this.#store, effect), {
           type: 'restored'
         })
         break
       case 'load':
-        this.#read('The log could not be read for another node', this.readLog(effect.from, effect.bytes), groups => {
+        this.#track('The log could not be read for another node', this.readLog(effect.from, effect.bytes), groups => {
           this.#host.input({ type: 'loaded', to: effect.to, from: effect.from, groups })
         })
         break
       case 'chunk':
-        this.#read(
+        this.#track(
           'The data could not be read for a copy',
           this.#guard?.readChunk(this.#store, effect.to, effect.after, effect.bytes) ??
             readChunk(this.#store, effect.after, effect.bytes),
@@ -215,7 +217,7 @@ export class Disk {
         )
         break
       case 'digest':
-        this.#read(
+        this.#track(
           'The data could not be read to compare them',
           verificationDigest(this.#store, () => this.#ending),
           digest => {
@@ -235,11 +237,11 @@ export class Disk {
       if (this.#sync && this.#store.flushes) await this.#store.flush()
       if (this.#ending) return
       const batch = operations()
-      const hasExpiries = this.#going.addRepaired(batch)
+      const hasExpiries = this.#expiryTracker.addRepaired(batch)
       const writing = this.#store.batch(batch, { sync: true })
       this.#repairing = Promise.allSettled([writing])
       await writing.finally(() => { this.#repairing = null })
-      if (hasExpiries) this.#going.onIndexed()
+      if (hasExpiries) this.#expiryTracker.onIndexed()
     } catch (cause) {
       const error = storeError('Damaged entries could not be repaired', cause)
       this.#host.fail(error)
@@ -248,17 +250,17 @@ export class Disk {
   }
 
   /** An image has replaced the data. */
-  onImage (): void { this.#going.forget() }
+  onImage (): void { this.#expiryTracker.invalidate() }
 
   /** A scrub has restored entries of the expiry index. */
-  onIndexed (): void { this.#going.onIndexed() }
+  onIndexed (): void { this.#expiryTracker.onIndexed() }
 
   /** The age of the log before which no key expires. */
-  get nextExpiry (): number { return this.#going.soonest }
+  get nextExpiry (): number { return this.#expiryTracker.nextSweepAge }
 
   onTick (core: Core): void {
-    const looking = this.#expiry.look(core)
-    if (looking !== null) this.#read('The keys whose time has come could not be read', looking, () => {})
+    const sweeping = this.#sweeper.sweepIfDue(core)
+    if (sweeping !== null) this.#track('The keys whose time has come could not be read', sweeping, () => {})
   }
 
   /** Reads about `bytesMax` bytes of groups, beginning with the first that starts at or after `from`. */
@@ -267,21 +269,21 @@ export class Disk {
   }
 
   /** See `lastingIn()`. Costs nothing if no key expires or is ephemeral. */
-  async lastingIn (range: KeyRange, age: number): Promise<ReadonlyMap<string, Lasting>> {
-    return this.#going.some ? await lastingIn(this.#store, range, age) : new Map()
+  async lifetimesIn (range: KeyRange, age: number): Promise<ReadonlyMap<string, Lifetime>> {
+    return this.#expiryTracker.mayHaveKeys ? await lifetimesIn(this.#store, range, age) : new Map()
   }
 
   /** The age of the log at which this key expires; null if it has no TTL. */
-  async goesAt (key: Uint8Array): Promise<number | null> {
-    const going = await goingOf(this.#store, key)
-    return going?.by === 'time' ? going.at : null
+  async expiresAt (key: Uint8Array): Promise<number | null> {
+    const expiry = await readExpiry(this.#store, key)
+    return expiry?.by === 'time' ? expiry.at : null
   }
 
   /** Records that the log has regained whatever an earlier run without syncs may have lost. */
   onIntact (): void {
     if (this.#markedIntact || !this.#sync) return
     this.#markedIntact = true
-    this.#note(intactBatch())
+    this.#writeRecord(intactBatch())
   }
 
   /**
@@ -294,7 +296,7 @@ export class Disk {
       const { start: own, history } = this.identity
       if (start < own || (start === own && nonce === history[0])) await this.#store.batch(staleBatch(), { sync: true })
     })
-    this.#read('A record of the state could not be written', marking, () => {})
+    this.#track('A record of the state could not be written', marking, () => {})
   }
 
   /** Resolves when all disk work has ended. `isSound`: the disk has not failed, so the last applies are synced. */
@@ -303,16 +305,16 @@ export class Disk {
     await this.#writer.stop()
     // The core applies what it has deferred, each apply after the one before.
     for (let last = null; last !== this.#applying;) await (last = this.#applying)
-    await Promise.all(this.#reading)
+    await Promise.all(this.#inFlight)
     if (isSound) {
       await this.#applier.stop(this.#log).catch((error: unknown) => {
-        this.#host.neglect(
-          neglectError('The last writes could not be synced, and are applied again at the next start', error)
+        this.#host.warn(
+          nonFatalError('The last writes could not be synced, and are applied again at the next start', error)
         )
       })
     }
     await this.#files?.close().catch((error: unknown) => {
-      this.#host.neglect(neglectError('The files of the log could not be closed', error))
+      this.#host.warn(nonFatalError('The files of the log could not be closed', error))
     })
   }
 
@@ -325,23 +327,23 @@ export class Disk {
     try {
       await this.#store.batch(intactBatch(), { sync: true })
     } catch (error) {
-      this.#host.neglect(neglectError('This node has stopped in order, and could not note that', error))
+      this.#host.warn(nonFatalError('This node has stopped in order, and could not note that', error))
     }
   }
 
-  #learnGoing (): void {
-    const learning = this.#going.learn(this.#store, () => this.#ending)
-    this.#read('The keys that go by themselves could not be read', learning, () => {
-      this.#going.ownersEnd = true
-      this.#going.soonest = 0
+  #loadExpiringKeys (): void {
+    const learning = this.#expiryTracker.load(this.#store, () => this.#ending)
+    this.#track('The keys that go by themselves could not be read', learning, () => {
+      this.#expiryTracker.needsOwnerSweep = true
+      this.#expiryTracker.nextSweepAge = 0
     })
   }
 
-  #note (batch: Parameters<Store['batch']>[0]): void {
-    this.#read('A record of the state could not be written', this.#store.batch(batch, { sync: true }), () => {})
+  #writeRecord (batch: Parameters<Store['batch']>[0]): void {
+    this.#track('A record of the state could not be written', this.#store.batch(batch, { sync: true }), () => {})
   }
 
-  #change (what: string, change: () => Promise<void>, then: Input): void {
+  #changeData (what: string, change: () => Promise<void>, then: Input): void {
     this.#applying = (this.#repairing?.then(change) ?? change()).then(
       () => {
         this.#host.input(then)
@@ -352,10 +354,10 @@ export class Disk {
     )
   }
 
-  #read<T> (what: string, result: Promise<T>, then: (result: T) => void): void {
+  #track<T> (what: string, result: Promise<T>, then: (result: T) => void): void {
     const reading = result.then(then, (error: unknown) => {
       this.#host.fail(error instanceof WireError ? damageError(error) : storeError(what, error))
-    }).finally(() => { this.#reading.delete(reading) })
-    this.#reading.add(reading)
+    }).finally(() => { this.#inFlight.delete(reading) })
+    this.#inFlight.add(reading)
   }
 }

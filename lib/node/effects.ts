@@ -8,9 +8,9 @@ import type { Images } from './image-host.ts'
 import type { LogWatcher } from './log-watcher.ts'
 import type { StopState } from './rejection.ts'
 import type { Requests } from './requests.ts'
-import type { NodeStanding } from './standing.ts'
+import type { NodeInfo } from './node-info.ts'
 import type { Tracer } from './tracer.ts'
-import type { Verdicts } from './verdicts.ts'
+import type { VerdictHandler } from './verdicts.ts'
 
 const debug = createDebug('quorum-level:node')
 const debugWrite = createDebug('quorum-level:write')
@@ -23,20 +23,20 @@ interface EffectsHost extends StopState {
 }
 
 /** Carries out what the core asks for, each effect by its own part. */
-export class Effects {
+export class EffectExecutor {
   /** Is told what is applied; null: none. */
   watcher: LogWatcher | null = null
   /** What is being applied. */
   applying: readonly Group[] = []
   readonly #host: EffectsHost
-  readonly #standing: NodeStanding
+  readonly #info: NodeInfo
   readonly #links: Links
-  readonly #verdicts: Verdicts
+  readonly #verdicts: VerdictHandler
   readonly #tracer: Tracer
 
-  constructor (host: EffectsHost, standing: NodeStanding, links: Links, verdicts: Verdicts, tracer: Tracer) {
+  constructor (host: EffectsHost, info: NodeInfo, links: Links, verdicts: VerdictHandler, tracer: Tracer) {
     this.#host = host
-    this.#standing = standing
+    this.#info = info
     this.#links = links
     this.#verdicts = verdicts
     this.#tracer = tracer
@@ -44,7 +44,7 @@ export class Effects {
 
   execute (effect: Effect): void {
     this.#tracer.onEffect(effect)
-    const { core, disk } = this.#standing
+    const { core, disk } = this.#info
     switch (effect.type) {
       case 'persist':
         if (effect.persist.reset !== null) this.watcher?.onReset()
@@ -52,12 +52,12 @@ export class Effects {
         break
       case 'send':
         if (debugWrite.enabled) {
-          debugWrite('%s -> %s %s', this.#standing.label, effect.to.slice(0, 8), describe(effect.message))
+          debugWrite('%s -> %s %s', this.#info.label, effect.to.slice(0, 8), describe(effect.message))
         }
         this.#links.send(effect.to, effect.message)
         break
       case 'apply':
-        debugWrite('%s applies up to %d', this.#standing.label, effect.through)
+        debugWrite('%s applies up to %d', this.#info.label, effect.through)
         this.applying = effect.groups
         disk?.execute(effect)
         break
@@ -76,7 +76,7 @@ export class Effects {
         )
         break
       case 'disconnect':
-        debug('%s disconnects %s, which %s', this.#standing.label, effect.peer.slice(0, 8), effect.reason)
+        debug('%s disconnects %s, which %s', this.#info.label, effect.peer.slice(0, 8), effect.reason)
         this.#links.disconnect(effect.peer, effect.isFault)
         break
       case 'autopilot':
@@ -85,7 +85,7 @@ export class Effects {
       case 'denied':
       case 'removed':
       case 'refused':
-        this.#verdicts.take(effect)
+        this.#verdicts.handle(effect)
         break
       default:
         effect satisfies never

@@ -3,12 +3,12 @@ import type { ReplicatorError } from '../base/errors.ts'
 import type { Input } from '../core/model/effects.ts'
 import type { MemberId } from '../core/model/entry.ts'
 import type { Links } from '../net/links/links.ts'
-import type { NodeStanding } from './standing.ts'
+import type { NodeInfo } from './node-info.ts'
 
 /** A node, as its transfers of images need it. */
 export interface ImageHost {
   readonly env: Environment
-  readonly standing: NodeStanding
+  readonly info: NodeInfo
   readonly links: Pick<Links, 'imageSession' | 'sendImage'>
   input (input: Input): void
   /** Keeps the log after a position for this holder; Infinity ends that. */

@@ -4,15 +4,15 @@ import { lastPosition } from '../core/model/entry.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import type { Store } from '../store/store.ts'
 import { corruptionIn, damageError, storeError } from '../store/store-error.ts'
-import type { Pace, StoreGuard, TableCheck } from '../store/store-guard.ts'
+import type { Throttle, StoreGuard, TableCheck } from '../store/store-guard.ts'
 import { WireError } from '../wire/bytes.ts'
-import type { NodeStanding } from './standing.ts'
+import type { NodeInfo } from './node-info.ts'
 
 /** One step of a log check reads about this much. */
-const LOG_BYTES = 128 * 1024
+const LOG_READ_BYTES = 128 * 1024
 
 interface IntegrityHost {
-  readonly standing: NodeStanding
+  readonly info: NodeInfo
   readonly stopped: boolean
   readonly stopError: ReplicatorError
   fail (error: ReplicatorError): void
@@ -20,14 +20,14 @@ interface IntegrityHost {
 
 interface CheckOptions {
   readonly signal?: AbortSignal | undefined
-  readonly pace?: Pace | undefined
+  readonly pace?: Throttle | undefined
 }
 
 /**
  * Checks a node's files, for a scrub and before data leave the node. Damage fails the node, and the check rejects with
  * that error. A check that could not be done rejects with LEVEL_STORE_FAILED.
  */
-export class Integrity {
+export class IntegrityChecker {
   /** Compares a range (null: all data) with other members, and rejects unless this node's data can be trusted. */
   compare: ((range: KeyRange | null, signal: AbortSignal) => Promise<void>) | null = null
   readonly #host: IntegrityHost
@@ -67,11 +67,11 @@ export class Integrity {
   }
 
   /** A start reads the log too, but by then the same disk may have cost another member its copy. */
-  async #checkLog (pace: Pace): Promise<void> {
-    const { disk, core } = this.#host.standing
-    if (disk?.logPlace !== 'files' || core === null) return
+  async #checkLog (pace: Throttle): Promise<void> {
+    const { disk, core } = this.#host.info
+    if (disk?.logLocation !== 'files' || core === null) return
     for (let from = 1, { end } = core; from <= end;) {
-      const groups = await disk.readLog(from, LOG_BYTES).catch((error: Error & { code?: unknown }) => {
+      const groups = await disk.readLog(from, LOG_READ_BYTES).catch((error: Error & { code?: unknown }) => {
         throw error instanceof WireError || error.code === 'ENOENT' ? damageError(error) : error
       })
       const last = groups.at(-1)
@@ -82,7 +82,7 @@ export class Integrity {
   }
 
   async #check (
-    { signal, pace }: CheckOptions, check: (guard: StoreGuard, pace: Pace) => Promise<TableCheck | null>
+    { signal, pace }: CheckOptions, check: (guard: StoreGuard, pace: Throttle) => Promise<TableCheck | null>
   ): Promise<TableCheck | null> {
     const host = this.#host
     const assertWanted = (): void => {

@@ -15,40 +15,40 @@ export class LearnerReads<Read extends { readonly number: number }> {
   readonly #host: LearnerReadsHost
   readonly #queue: PositionWaits<Read>
   /** The number of the last read, of the last that the core was told of, and of the last that it has confirmed. */
-  #called = 0
-  #told = 0
-  #confirmed = 0
+  #lastCalled = 0
+  #lastRequested = 0
+  #lastConfirmed = 0
 
   constructor (host: LearnerReadsHost, queue: PositionWaits<Read>) {
     this.#host = host
     this.#queue = queue
   }
 
-  nextNumber (): number { return ++this.#called }
+  nextNumber (): number { return ++this.#lastCalled }
 
   /** Returns a function that tells whether a learner is still getting the answer for a read that waits now. */
-  watchCalled (): () => boolean {
-    const called = this.#called
+  watchWaiting (): () => boolean {
+    const called = this.#lastCalled
     return () => {
       const { core } = this.#host
-      return core?.isLearner === true && !core.isDamaged && this.#queue.size > 0 && this.#confirmed < called
+      return core?.isLearner === true && !core.isDamaged && this.#queue.size > 0 && this.#lastConfirmed < called
     }
   }
 
   /** Wakes the reads that are confirmed. Returns true if that has discarded the positions of the others. */
   wake (): boolean {
     const confirmed = this.#host.core?.confirmedRead ?? 0
-    if (confirmed <= this.#confirmed) return false
-    this.#confirmed = confirmed
+    if (confirmed <= this.#lastConfirmed) return false
+    this.#lastConfirmed = confirmed
     this.#queue.reposition(({ number }) => number <= confirmed ? 0 : Infinity)
     this.#queue.advance(0)
     return true
   }
 
   /** Tells the core of a learner about the reads that were called since. */
-  ask (): void {
-    if (this.#host.core?.isLearner !== true || this.#told === this.#called) return
-    this.#told = this.#called
-    this.#host.input({ type: 'read', number: this.#called })
+  requestReadIndex (): void {
+    if (this.#host.core?.isLearner !== true || this.#lastRequested === this.#lastCalled) return
+    this.#lastRequested = this.#lastCalled
+    this.#host.input({ type: 'read', number: this.#lastCalled })
   }
 }

@@ -3,7 +3,7 @@ import { notWritten } from '../base/errors.ts'
 import type { Settings } from '../config/options.ts'
 import type { Node } from './node.ts'
 import { reachLevel } from './reach-level.ts'
-import { fullError, refuse } from './refusal.ts'
+import { queueFullError, refuse } from './refusal.ts'
 
 /** Holds back writes until the cluster is known to have the level that they need, and later writes behind them. */
 export class LevelQueue {
@@ -20,9 +20,9 @@ export class LevelQueue {
 
   write (node: Node, body: Uint8Array, key: string, level: number, owns: boolean): Promise<void> {
     const held = this.#held
-    const suffices = level === 1 || (node.standing.knownView?.level ?? 0) >= level
+    const suffices = level === 1 || (node.info.knownView?.level ?? 0) >= level
     if (suffices && held.size === 0) return node.requests.write(body, key, owns)
-    const refusal = fullError(held, body.length, this.#settings)
+    const refusal = queueFullError(held, body.length, this.#settings)
     if (refusal !== null) return refuse(this.#env, refusal)
     held.size++
     held.bytes += body.length

@@ -15,7 +15,7 @@ export interface NodeEvents extends Omit<
   /** Something is applied. */
   onApplied(): void
   /** The program listens for that. */
-  hearsChanges(): boolean
+  hasChangeListeners(): boolean
   /** The set-asides of damaged data that this node still reports. */
   setAsides?(): readonly DamageRecord[]
   /** This node has learned of a newer view. */
@@ -29,7 +29,7 @@ export interface NodeEvents extends Omit<
 }
 
 /** What a node needs to know of its life cycle. */
-export interface NodeLife {
+export interface NodeLifecycle {
   /** It takes nothing new, and will not run again. */
   readonly stopping: boolean
   /** Why it takes no writes; null if it does. */

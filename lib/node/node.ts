@@ -12,40 +12,40 @@ import { closedError, codes } from '../base/errors.ts'
 import { Conditions } from '../base/wait.ts'
 import { Links } from '../net/links/links.ts'
 import type { LinkEvents } from '../net/links/owner.ts'
-import { staleIdentityError } from '../net/links/sightings.ts'
+import { staleIdentityError } from '../net/links/peer-incarnations.ts'
 import type { Address, Network } from '../net/network.ts'
 import type { Resolver } from '../net/resolver.ts'
 import type { Settings } from '../config/options.ts'
 import { Scrubber } from './scrub/scrubber.ts'
 import type { Directory } from '../store/files.ts'
-import { NoteWriter } from '../store/note-writer.ts'
+import { PeerRecordWriter } from '../store/peer-record-writer.ts'
 import { storeError } from '../store/store-error.ts'
 import type { Store } from '../store/store.ts'
 import type { Trace } from './trace.ts'
 import { toHex } from '../wire/hex.ts'
-import { MemberChanges } from './changes.ts'
-import { beginsWithout, coreConfig } from './core-config.ts'
+import { MemberChanges } from './member-changes.ts'
+import { allowsMissingFounders, coreConfig } from './core-config.ts'
 import { BUSY_STORE, describePause, describeWaiting, REPAIRING } from './describe.ts'
 import { Disk } from './disk.ts'
-import { Effects } from './effects.ts'
+import { EffectExecutor } from './effects.ts'
 import type { ImageHost, Images } from './image-host.ts'
-import { Integrity } from './integrity.ts'
+import { IntegrityChecker } from './integrity.ts'
 import type { LogWatcher } from './log-watcher.ts'
-import type { NodeEvents, NodeLife } from './node-events.ts'
+import type { NodeEvents, NodeLifecycle } from './node-events.ts'
 import { OwnerSession } from './owner-session.ts'
 import type { WritePause } from './readiness.ts'
-import { areEnough, Readiness } from './readiness.ts'
+import { hasEnoughPeers, Readiness } from './readiness.ts'
 import { fitRemedy } from './remedy.ts'
 import { Requests } from './requests.ts'
 import { scrubHostOf } from './scrub-host.ts'
-import { Seeding } from './seeding.ts'
-import { NodeStanding } from './standing.ts'
-import { Steps } from './steps.ts'
+import { Seeder } from './seeder.ts'
+import { NodeInfo } from './node-info.ts'
+import { CoreLoop } from './core-loop.ts'
 import { Ticker } from './ticker.ts'
 import type { DiskPace } from './tracer.ts'
 import { Tracer } from './tracer.ts'
 import { TransferRestarts } from './transfer-restarts.ts'
-import { Verdicts } from './verdicts.ts'
+import { VerdictHandler } from './verdicts.ts'
 
 const debug = createDebug('quorum-level:node')
 
@@ -61,14 +61,14 @@ export class Node {
   readonly #env: Environment
   readonly #context: Context
   readonly #events: NodeEvents
-  readonly #life: NodeLife
+  readonly #lifecycle: NodeLifecycle
 
   /** Who it is, and what it may do now. */
-  readonly standing: NodeStanding
+  readonly info: NodeInfo
   readonly requests: Requests
   readonly changes: MemberChanges
   readonly session: OwnerSession
-  readonly integrity: Integrity
+  readonly integrity: IntegrityChecker
   readonly scrubber: Scrubber
   /** Absent unless the store is a whole LevelDB. */
   readonly images: Images | undefined
@@ -78,15 +78,15 @@ export class Node {
   declare onScrub?: LinkEvents['onScrub']
 
   readonly #links: Links
-  readonly #notes: NoteWriter
-  readonly #effects: Effects
-  readonly #steps: Steps
+  readonly #peerRecords: PeerRecordWriter
+  readonly #effects: EffectExecutor
+  readonly #loop: CoreLoop
   /** Those who wait until nothing is left to do, or for the first attempts to connect. */
-  readonly #settling: Conditions
+  readonly #conditions: Conditions
   readonly #ticker: Ticker
   readonly #readiness: Readiness
   readonly #tracer: Tracer
-  readonly #seeding: Seeding
+  readonly #seeder: Seeder
   readonly #restarts = new TransferRestarts()
   readonly #pins = new Map<object, number>()
 
@@ -95,7 +95,7 @@ export class Node {
   #ending: Promise<void> | null = null
   #failure: ReplicatorError | null = null
   #isRestarting = false
-  #wasView: View | null = null
+  #lastView: View | null = null
   #progress: Progress | null = null
   #wasComplete = true
 
@@ -109,7 +109,7 @@ export class Node {
     context: Context,
     trace: Trace,
     events: NodeEvents,
-    life: NodeLife,
+    lifecycle: NodeLifecycle,
     resolver?: Resolver,
     makeImages?: (host: ImageHost) => Images
   ) {
@@ -120,11 +120,11 @@ export class Node {
     this.#env = env
     this.#context = context
     this.#events = events
-    this.#life = life
-    this.#settling = new Conditions(env, () => { this.onWaiting() })
-    this.standing = new NodeStanding(settings, env)
-    this.session = new OwnerSession(env, () => this.standing.ownedMs, () => { this.#armTimer() })
-    this.integrity = new Integrity(this, store, directory?.guard)
+    this.#lifecycle = lifecycle
+    this.#conditions = new Conditions(env, () => { this.onWaiting() })
+    this.info = new NodeInfo(settings, env)
+    this.session = new OwnerSession(env, () => this.info.ownedMs, () => { this.#armTimer() })
+    this.integrity = new IntegrityChecker(this, store, directory?.guard)
     this.#tracer = new Tracer(trace)
     this.#ticker = new Ticker(env, settings.failureTimeoutMs / 5, (now, lateMs) => {
       this.#onTick(now, lateMs)
@@ -132,7 +132,7 @@ export class Node {
     this.requests = new Requests(this, env, settings, error => {
       this.#tracer.onRejected(error)
     })
-    this.#notes = new NoteWriter(store, error => {
+    this.#peerRecords = new PeerRecordWriter(store, error => {
       this.fail(storeError('A note on other nodes could not be written to the store', error))
     })
     this.#links = new Links(
@@ -140,21 +140,21 @@ export class Node {
       settings,
       env,
       resolver,
-      this.standing,
+      this.info,
       {
         ...events,
         onError: error => {
-          this.#settling.check()
+          this.#conditions.check()
           events.onError(error)
         },
         onRefused: code => {
           if (code === codes.staleIdentity) this.onStale()
         },
         onSighting: (peer, sighting) => {
-          this.#notes.sighting(peer, sighting)
+          this.#peerRecords.sighting(peer, sighting)
         },
         onAddresses: addresses => {
-          this.#notes.addresses(addresses)
+          this.#peerRecords.addresses(addresses)
         },
         onInput: input => {
           this.input(input)
@@ -166,34 +166,34 @@ export class Node {
         },
         onImage: (from, start, body) => { this.images?.onMessage(from, start, body) },
         onOutput: () => {
-          this.#steps.scheduleTurn()
+          this.#loop.scheduleTurn()
         },
         onFail: address => {
           events.onFail(address)
-          if (this.hopeless !== null) this.input({ type: 'unreachable' })
+          if (this.unreachablePeers !== null) this.input({ type: 'unreachable' })
         }
       },
       trace
     )
     this.#readiness = new Readiness(this.#links, settings.failureTimeoutMs, ready => {
-      debug('%s is %s', this.standing.label, ready ? 'ready' : 'not ready')
+      debug('%s is %s', this.info.label, ready ? 'ready' : 'not ready')
       if (ready) events.onReady()
       else events.onNotReady()
     }, ms => { trace.record('resume', { ms }) })
     this.changes = new MemberChanges(this, env, 3 * settings.writeTimeoutMs, input => {
       this.input(input)
     })
-    const verdicts = new Verdicts(this, settings, error => {
+    const verdicts = new VerdictHandler(this, settings, error => {
       events.onError(error)
     })
-    this.#effects = new Effects(this, this.standing, this.#links, verdicts, this.#tracer)
-    this.#steps = new Steps(this, this.standing, env, this.#effects, this.#links, this.#tracer)
-    this.#seeding = new Seeding(this, store)
+    this.#effects = new EffectExecutor(this, this.info, this.#links, verdicts, this.#tracer)
+    this.#loop = new CoreLoop(this, this.info, env, this.#effects, this.#links, this.#tracer)
+    this.#seeder = new Seeder(this, store)
     const room = directory?.room
     this.scrubber = new Scrubber(scrubHostOf(this, { env, store, room, settings, links: this.#links, events }))
     this.images = makeImages?.({
       env,
-      standing: this.standing,
+      info: this.info,
       links: this.#links,
       input: input => { this.input(input) },
       pin: (holder, position) => { this.pin(holder, position) },
@@ -225,7 +225,7 @@ export class Node {
         fail: error => {
           this.fail(error)
         },
-        neglect: error => {
+        warn: error => {
           this.#events.onError(error)
         }
       },
@@ -234,21 +234,21 @@ export class Node {
     if (opened === null) return
     const { disk, found } = opened
     const { id, start } = disk.identity
-    this.standing.disk = disk
+    this.info.disk = disk
     const freshCluster = toHex(this.#env.randomBytes(16))
-    const defers = disk.logPlace === 'files' && this.#store.isShared !== true
+    const defers = disk.logLocation === 'files' && this.#store.isShared !== true
     const config = coreConfig(this.#settings, { id, start, freshCluster, compares: this.#store.snapshots, defers })
     const core = new Core(
       { ...config, takesImages: this.images?.takes === true, seeds: this.#directory?.restored?.look() === true },
       found.recovered, this.#settings.peers.length, this.#env.now(), this.#env.wall()
     )
-    this.standing.core = core
+    this.info.core = core
     // Do not tell of a view that was recovered from the disk.
-    this.#wasView = core.knownView
-    this.#tracer.onStart(core, this.standing.label)
+    this.#lastView = core.knownView
+    this.#tracer.onStart(core, this.info.label)
     debug(
       '%s start %d: epoch %d, applied %d, end %d',
-      this.standing.label,
+      this.info.label,
       start,
       core.installedView?.epoch ?? 0,
       core.applied,
@@ -266,31 +266,31 @@ export class Node {
    * is applied, for as long as a write may take. `isBusy`: more to wait for.
    */
   settle (isBusy = (): boolean => false): Promise<unknown> {
-    const isReading = this.requests.reads.watchCalled()
+    const isReading = this.requests.reads.watchWaiting()
     const isDone = (): boolean =>
-      this.stopped || this.core?.ready !== true || (this.#isAtRest && !isReading() && !isBusy())
-    return this.#settling.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
+      this.stopped || this.core?.ready !== true || (this.#isQuiescent && !isReading() && !isBusy())
+    return this.#conditions.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 
   /** Settles what it can, and rejects the rest. Resolves when the store is not used any more. */
   async stop (): Promise<void> {
-    this.#steps.flush(false)
+    this.#loop.flush(false)
     await this.settle()
-    const { core, disk } = this.standing
-    if (core?.ownership.some === true) {
+    const { core, disk } = this.info
+    if (core?.ownership.isActive === true) {
       // If its puts were rejected or repeated, no session ends.
       const resigns = core.owns
       // Callers that rely on its keys have to know before other nodes do.
       this.session.end(this.stopError)
       this.input({ type: 'resign' })
-      await this.settle(() => resigns && (core.owns || disk?.sweeps === true))
+      await this.settle(() => resigns && (core.owns || disk?.needsOwnerSweep === true))
     }
     await this.#starting
     if (this.core?.autopilot != null && !this.stopped) await this.#offerToLeave(this.core)
     // What was decided last is told before the connections end.
-    this.#steps.flush(true)
+    this.#loop.flush(true)
     await this.#end('closed')
-    if (this.core?.intact === true && this.#failure === null) await this.standing.disk?.markIntact()
+    if (this.core?.intact === true && this.#failure === null) await this.info.disk?.markIntact()
   }
 
   /** Stays while autopilot removes the closing members that the cluster can spare, this one perhaps included. */
@@ -299,8 +299,8 @@ export class Node {
     if (!isMember()) return
     this.input({ type: 'closing' })
     const isDone = (): boolean =>
-      this.stopped || (isMember() ? core.autopilot?.awaitsLeaving !== true : this.changes.isOut)
-    await this.#settling.until(isDone, { timeoutMs: this.#settings.drainTimeoutMs })
+      this.stopped || (isMember() ? core.autopilot?.awaitsLeaving !== true : this.changes.isRemovalConfirmed)
+    await this.#conditions.until(isDone, { timeoutMs: this.#settings.drainTimeoutMs })
   }
 
   /**
@@ -308,7 +308,7 @@ export class Node {
    * address has failed before that, or the time is over.
    */
   async startsOffline (timeoutMs: number): Promise<boolean> {
-    await this.#settling.until(() => this.stopped || this.#links.hasReachedPeer !== null, { timeoutMs })
+    await this.#conditions.until(() => this.stopped || this.#links.hasReachedPeer !== null, { timeoutMs })
     return !this.stopped && this.#links.hasReachedPeer !== true
   }
 
@@ -319,19 +319,19 @@ export class Node {
       return
     }
     fitRemedy(error, this.#settings)
-    const passing = this.#life.restart?.(error) ?? null
-    this.#failure = passing ?? error
-    this.#isRestarting = passing !== null
+    const transient = this.#lifecycle.restart?.(error) ?? null
+    this.#failure = transient ?? error
+    this.#isRestarting = transient !== null
     if (error.code === codes.corruption) this.#directory?.guard?.markDamaged(error)
     this.scrubber.notices?.onFailed(error)
     this.#tracer.onFailed(error)
-    debug('%s failed: %s', this.standing.label, error.message)
-    if (passing === null) this.#events.onFailed(error)
+    debug('%s failed: %s', this.info.label, error.message)
+    if (transient === null) this.#events.onFailed(error)
     void this.#end('failed')
   }
 
   /** No other node takes the place of this one after all. */
-  failForGood (error: ReplicatorError): void {
+  failPermanently (error: ReplicatorError): void {
     this.#isRestarting = false
     this.#failure = error
     this.#events.onFailed(error)
@@ -351,7 +351,7 @@ export class Node {
   /** Another node has seen more of this one than it knows itself. */
   onStale (): void {
     if (this.stopping) return
-    this.standing.disk?.markStale()
+    this.info.disk?.markStale()
     this.fail(staleIdentityError())
   }
 
@@ -365,7 +365,7 @@ export class Node {
     // Tells the others that it stops: so none waits for it.
     this.#links.flush()
     if (this.core === null) this.requests.callers.rejectAll('aborted', why, this)
-    this.#settling.check()
+    this.#conditions.check()
     this.#ticker.cancel()
     this.#effects.watcher?.onStopped(this.stopError)
     this.#links.stop()
@@ -377,8 +377,8 @@ export class Node {
     const scrubbing = this.scrubber.end(this.stopError, this.#failure === null)
     const imaging = this.images?.end()
     await this.#network.close()
-    await Promise.all([scrubbing, imaging, this.#seeding.ended, this.#notes.stop()])
-    await this.standing.disk?.end(this.#failure === null)
+    await Promise.all([scrubbing, imaging, this.#seeder.ended, this.#peerRecords.stop()])
+    await this.info.disk?.end(this.#failure === null)
   }
 
   get failure (): ReplicatorError | null { return this.#failure }
@@ -386,25 +386,25 @@ export class Node {
   get directory (): Directory | null { return this.#directory }
 
   /** It takes nothing new. */
-  get stopping (): boolean { return this.#life.stopping || this.#failure !== null }
+  get stopping (): boolean { return this.#lifecycle.stopping || this.#failure !== null }
 
   /** Nothing is decided here any more. */
   get stopped (): boolean { return this.#ending !== null }
 
   /** Why it takes no writes; null if it does. */
-  get refusal (): CloseReason | null { return this.#life.refusal ?? (this.changes.leaving ? 'leaving' : null) }
+  get refusal (): CloseReason | null { return this.#lifecycle.refusal ?? (this.changes.leaving ? 'leaving' : null) }
 
   /** For callers that come when it stops. */
   get stopError (): ReplicatorError {
-    const failure = this.isRestarting && this.#life.stopping ? null : this.#failure
+    const failure = this.isRestarting && this.#lifecycle.stopping ? null : this.#failure
     return failure ?? closedError(this.refusal ?? 'database')
   }
 
   // How it is, and what it waits for.
 
-  get id (): string { return this.standing.id }
+  get id (): string { return this.info.id }
 
-  get core (): Core | null { return this.standing.core }
+  get core (): Core | null { return this.info.core }
 
   get starting (): Promise<void> { return this.#starting }
 
@@ -423,7 +423,7 @@ export class Node {
   }
 
   /** Writes of this turn, which the core has not got yet. */
-  get gathered (): number { return this.#steps.gathered }
+  get queuedWrites (): number { return this.#loop.queuedWrites }
 
   get links (): Pick<Links, 'extend' | 'extensions' | 'sendScrub'> { return this.#links }
 
@@ -445,10 +445,12 @@ export class Node {
   }
 
   /** The peers without which nothing commits, if these have failed for good. */
-  get hopeless (): readonly string[] | null {
+  get unreachablePeers (): readonly string[] | null {
     const { founders } = this.#settings
     const isHopeless =
-      !this.ready && this.#links.isHopeless(this.core?.minConsensus ?? 0, beginsWithout(this.#settings) ? founders : 0)
+      !this.ready &&
+        this.#links.isQuorumUnreachable(this.core?.minConsensus ??
+          0, allowsMissingFounders(this.#settings) ? founders : 0)
     return isHopeless ? this.#links.missing : null
   }
 
@@ -463,7 +465,7 @@ export class Node {
 
   /** Groups of the log, beginning with the one that starts at or after a position, that take about so many bytes. */
   readLog (from: number, bytesMax: number): Promise<Group[]> {
-    return (this.standing.disk as Disk).readLog(from, bytesMax)
+    return (this.info.disk as Disk).readLog(from, bytesMax)
   }
 
   /** Keeps a connection to this address, and counts it among the configured ones. */
@@ -474,9 +476,9 @@ export class Node {
   // What happens.
 
   /** Gives an input to the core. What follows serves all callers, so it leaves the async context of this one. */
-  input (input: Input): void { this.#context(() => { this.#steps.take(input) }) }
+  input (input: Input): void { this.#context(() => { this.#loop.input(input) }) }
 
-  write (call: WriteCall): void { this.#steps.write(call) }
+  write (call: WriteCall): void { this.#loop.write(call) }
 
   /** Keeps the log after a position for this holder, beside what others keep; Infinity ends that. */
   pin (holder: object, position: number): void {
@@ -487,19 +489,19 @@ export class Node {
 
   /** A caller waits from now on. */
   onWaiting (): void {
-    this.#demand()
+    this.#demandApplies()
     this.#armTimer()
   }
 
   /** Tells the core up to which position writes are needed in the store. */
-  #demand (): void {
+  #demandApplies (): void {
     const { core } = this
     if (core === null || this.stopped) return
     const needsAll =
-      this.requests.wantData ||
-      this.#settling.size > 0 ||
+      this.requests.needApplies ||
+      this.#conditions.size > 0 ||
       this.#settings.reads === 'local' ||
-      this.#events.hearsChanges()
+      this.#events.hasChangeListeners()
     const through = needsAll ? Infinity : this.#effects.watcher?.neededThrough(core) ?? 0
     if (through !== core.demanded) this.input({ type: 'demand', through })
   }
@@ -522,16 +524,16 @@ export class Node {
     this.images?.observe()
     this.requests.onChange(core)
     this.session.observe()
-    if (core.intact) this.standing.disk?.onIntact()
-    const { complete } = this.standing
+    if (core.intact) this.info.disk?.onIntact()
+    const { complete } = this.info
     // What came with a copy can be read from now on. A listener may call, and come back to here.
     const isNew = complete && !this.#wasComplete
     this.#wasComplete = complete
     if (isNew) this.#events.onApplied()
     const { knownView, progress } = core
     this.changes.observe()
-    if (knownView !== null && knownView !== this.#wasView) {
-      this.#wasView = knownView
+    if (knownView !== null && knownView !== this.#lastView) {
+      this.#lastView = knownView
       this.#events.onView(knownView)
     }
     const before = this.#progress
@@ -541,8 +543,8 @@ export class Node {
     if (warning !== null) this.#events.onTransferRestart(warning)
     this.#tracer.observe(core, this.ready)
     this.#readiness.update(core, this.stopping || core.isDamaged)
-    this.#settling.check()
-    if (core.mustSeed) this.#seeding.begin(knownView as View, this.#directory?.restored)
+    this.#conditions.check()
+    if (core.mustSeed) this.#seeder.begin(knownView as View, this.#directory?.restored)
     else this.#directory?.restored?.observe(core)
     this.onWaiting()
   }
@@ -554,35 +556,36 @@ export class Node {
     const { core } = this
     const isAlone =
       this.#links.size === 0 &&
-      (core === null || (this.ready ? this.standing.lease === 'free' && core.applied === core.end : !areEnough(core)))
-    const isWaitedFor = this.requests.size + this.#settling.size > 0
-    const isIdle = this.ready && !isWaitedFor && this.#isAtRest && core?.progress === null
+      (core === null ||
+        (this.ready ? this.info.lease === 'free' && core.applied === core.end : !hasEnoughPeers(core)))
+    const isWaitedFor = this.requests.size + this.#conditions.size > 0
+    const isIdle = this.ready && !isWaitedFor && this.#isQuiescent && core?.progress === null
     this.#ticker.arm(isIdle, !isAlone || isWaitedFor || this.#effects.watcher !== null || this.session.waiting.size > 0)
   }
 
   #onTick (now: number, lateMs: number): void {
-    this.#tracer.onTick(this.standing.lease, now, lateMs)
+    this.#tracer.onTick(this.info.lease, now, lateMs)
     this.requests.onTick(lateMs)
     this.#readiness.onTick()
     if (this.core !== null) this.input({ type: 'tick', receiving: this.#links.receiving(), lateMs })
-    if (this.core !== null && !this.stopped) this.standing.disk?.onTick(this.core)
+    if (this.core !== null && !this.stopped) this.info.disk?.onTick(this.core)
     if (this.core !== null && !this.stopped) this.#tracer.watchSlowMembers(this.core)
     this.#armTimer()
   }
 
   /** For how long this node needs no tick. If it is idle: until a key expires, or half of its session is over. */
   #idleMs (): number {
-    const { core, standing: { disk, ownedMs } } = this
-    if (core === null || disk === null || !this.ready || !this.#isAtRest) return 0
-    if (this.requests.size + this.#settling.size > 0) return 0
+    const { core, info: { disk, ownedMs } } = this
+    if (core === null || disk === null || !this.ready || !this.#isQuiescent) return 0
+    if (this.requests.size + this.#conditions.size > 0) return 0
     const { self, connected, knownView, observes, progress, ownership } = core
     // An observer always has a progress, since it follows its source.
     if (progress !== null && !(observes && progress.phase === 'log' && progress.done === progress.total)) return 0
     // Ticks measure how long a member is absent.
     if (!observes && knownView?.members.some(id => id !== self && !connected.includes(id)) !== false) return 0
-    return Math.min(disk.nextExpiry - core.clock.age, ownership.some ? ownedMs - ownership.sessionMs / 2 : Infinity)
+    return Math.min(disk.nextExpiry - core.clock.age, ownership.isActive ? ownedMs - ownership.sessionMs / 2 : Infinity)
   }
 
   /** No write of this node is under way, and all of its log is applied. */
-  get #isAtRest (): boolean { return this.requests.callers.size === 0 && this.core?.applied === this.core?.end }
+  get #isQuiescent (): boolean { return this.requests.callers.size === 0 && this.core?.applied === this.core?.end }
 }

@@ -7,7 +7,7 @@ import type { Message } from '../core/model/messages.ts'
 const FORGET_MS = 60_000
 
 /** Measures the writes of observers on the coordinator, from their arrival to their commit. */
-export class ObserverWrites {
+export class ObserverWriteLatency {
   readonly counter = new LatencyCounter()
   /** By origin, the SUBMITs whose writes are not all in the log, oldest first. `last`: the number of the last write. */
   readonly #submitted = new Map<number, Array<{ last: number, since: number }>>()

@@ -26,16 +26,16 @@ export class PendingReads {
   readonly #host: PendingReadsHost
   readonly #env: Environment
   readonly #options: { readonly timeoutMs: number }
-  readonly #lateError: () => Error
+  readonly #timeoutError: () => Error
   /** The log's count of cuts when the waiting reads were called. */
   #cuts = 0
   #nextTurn: Promise<boolean> | null = null
 
-  constructor (host: PendingReadsHost, env: Environment, timeoutMs: number, lateError: () => Error) {
+  constructor (host: PendingReadsHost, env: Environment, timeoutMs: number, timeoutError: () => Error) {
     this.#host = host
     this.#env = env
     this.#options = { timeoutMs }
-    this.#lateError = lateError
+    this.#timeoutError = timeoutError
     this.queue = new PositionWaits(env, () => { host.onWaiting() })
   }
 
@@ -94,7 +94,7 @@ export class PendingReads {
     this.onChange()
     const cuts = this.#cuts = core.cuts
     return this.queue.reach(position, undefined, this.#options).then(isDue => {
-      if (!isDue) throw this.#lateError()
+      if (!isDue) throw this.#timeoutError()
       return core.cuts === cuts
     })
   }

@@ -10,17 +10,17 @@ import type { Node } from './node.ts'
  */
 export function reachLevel (node: Node, what: string, level: number): Promise<void> | null {
   if (isBelow(node, level)) {
-    if (level > AUTOMATIC_LEVEL) return rise(node, what, level)
+    if (level > AUTOMATIC_LEVEL) return raiseLevel(node, what, level)
     throw upgradeError(node, what, level)
   }
   const waiting = node.requests.waitForAll()
   // The view may be known only now. If the level has risen in the meantime, the log that is applied has no name yet.
   return waiting?.then(() =>
-    !isBelow(node, level) && hasName(node) ? undefined : reachLevel(node, what, level) ?? undefined) ?? null
+    !isBelow(node, level) && hasHistoryId(node) ? undefined : reachLevel(node, what, level) ?? undefined) ?? null
 }
 
-async function rise (node: Node, what: string, level: number): Promise<void> {
-  if (!node.standing.isObserver) {
+async function raiseLevel (node: Node, what: string, level: number): Promise<void> {
+  if (!node.info.isObserver) {
     node.input({ type: 'rise', level })
     // A member that is away may come back in time; one that is too old has to be upgraded first.
     await node.requests.until(({ agreement }) => !isBelow(node, level) || agreement.tooOld.length > 0)
@@ -29,7 +29,7 @@ async function rise (node: Node, what: string, level: number): Promise<void> {
   await reachLevel(node, what, level)
 }
 
-function hasName ({ core }: Node): boolean {
+function hasHistoryId ({ core }: Node): boolean {
   return core !== null && lineAt(core.lineageApplied, core.applied) !== null
 }
 
@@ -47,9 +47,9 @@ function upgradeError (node: Node, what: string, level: number): ReplicatorError
   )
 }
 
-function remedyOf ({ core, standing }: Node, level: number): string {
+function remedyOf ({ core, info }: Node, level: number): string {
   const knownView = core?.knownView ?? null
-  if (standing.isObserver && level > AUTOMATIC_LEVEL) return `give a member the option level: ${level}`
+  if (info.isObserver && level > AUTOMATIC_LEVEL) return `give a member the option level: ${level}`
   const names = knownView === null ? [] : core?.agreement.holdingBack.map(id => nameOf(knownView, id) || id) ?? []
   if (names.length === 0) return 'it rises as soon as all members are connected'
   const isAway = level > AUTOMATIC_LEVEL && core?.agreement.tooOld.length === 0

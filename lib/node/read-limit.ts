@@ -1,12 +1,12 @@
 import type { Environment } from '../base/env.ts'
 import { HEARTBEAT_MS } from '../core/members/heartbeats.ts'
-import type { NodeStanding } from './standing.ts'
+import type { NodeInfo } from './node-info.ts'
 
 /** After a stall of this process, its node has so many ticks to get a new lease. */
 const RENEWAL_TICKS = 10
 
 interface ReadLimitHost {
-  readonly standing: Pick<NodeStanding, 'answersReads'>
+  readonly info: Pick<NodeInfo, 'answersReads'>
   readonly ready: boolean
 }
 
@@ -20,7 +20,7 @@ export class ReadLimit {
   readonly #max: number
   #wasReachedInThisTurn = false
   /** For so many more ticks, only a stall of this process explains why its node answers no reads. */
-  #excusedTicks = 0
+  #graceTicks = 0
 
   constructor (host: ReadLimitHost, env: Environment, max: number) {
     this.#host = host
@@ -40,14 +40,14 @@ export class ReadLimit {
 
   /** A node may become readable, and stall before its next tick. */
   onChange (): void {
-    if (this.#excusedTicks === 0 && this.#host.standing.answersReads) this.#excusedTicks = 1
+    if (this.#graceTicks === 0 && this.#host.info.answersReads) this.#graceTicks = 1
   }
 
   onTick (lateMs: number): void {
-    const hasStalled = lateMs > HEARTBEAT_MS && this.#excusedTicks > 0
-    if (hasStalled) this.#excusedTicks = RENEWAL_TICKS
-    else this.#excusedTicks = this.#host.standing.answersReads ? 1 : Math.max(0, this.#excusedTicks - 1)
+    const hasStalled = lateMs > HEARTBEAT_MS && this.#graceTicks > 0
+    if (hasStalled) this.#graceTicks = RENEWAL_TICKS
+    else this.#graceTicks = this.#host.info.answersReads ? 1 : Math.max(0, this.#graceTicks - 1)
   }
 
-  get #isHealthy (): boolean { return this.#host.standing.answersReads ? this.#host.ready : this.#excusedTicks > 0 }
+  get #isHealthy (): boolean { return this.#host.info.answersReads ? this.#host.ready : this.#graceTicks > 0 }
 }

@@ -3,7 +3,7 @@ import type { MemberId } from '../core/model/entry.ts'
 import { holders, isLive, isQuorum } from '../core/model/view.ts'
 
 /** Members join, and the coordination changes hands, in less than this. */
-const MOMENT_MS = 1000
+const GRACE_MS = 1000
 /** A failover takes one failure timeout, or two if the coordinator stalls. It gets this many, or the minimum. */
 const PAUSE_TIMEOUTS = 3
 const PAUSE_MIN_MS = 10_000
@@ -13,7 +13,7 @@ const PAUSE_MIN_MS = 10_000
  * ends. 'store': its database does not finish an apply, which a large write can cause on all nodes at once. 'node':
  * this node cannot take part at the moment. 'final': it stops, or too few members are connected.
  */
-type Obstacle = 'none' | 'cluster' | 'store' | 'node' | 'final'
+type WriteBlocker = 'none' | 'cluster' | 'store' | 'node' | 'final'
 
 /** Writes wait on a node that is still ready. */
 export interface WritePause {
@@ -32,14 +32,14 @@ export interface WritePause {
  */
 export class Readiness {
   readonly #peers: { readonly silent: readonly MemberId[] }
-  readonly #momentMs: number
+  readonly #graceMs: number
   readonly #pauseMsMax: number
-  readonly #tell: (ready: boolean) => void
+  readonly #onChange: (ready: boolean) => void
   readonly #onResume: (ms: number) => void
   #isReady = false
   /** Since when there has been any obstacle, and one of this node; null if there is none. */
   #blockedSince: number | null = null
-  #apartSince: number | null = null
+  #nodeBlockedSince: number | null = null
   #committed = 0
   #committedAt = -Infinity
   /** Since when entries have waited without any commit; null if none wait. */
@@ -49,18 +49,18 @@ export class Readiness {
   #waitsForStore = false
   /** Since when writes have waited, which may be before an obstacle showed. The wait after a start is no pause. */
   #waitingSince: number | null = null
-  #isDue = false
+  #hasTicked = false
 
   constructor (
     peers: { readonly silent: readonly MemberId[] },
     failureTimeoutMs: number,
-    tell: (ready: boolean) => void,
+    onChange: (ready: boolean) => void,
     onResume: (ms: number) => void
   ) {
     this.#peers = peers
-    this.#momentMs = Math.min(MOMENT_MS, failureTimeoutMs)
+    this.#graceMs = Math.min(GRACE_MS, failureTimeoutMs)
     this.#pauseMsMax = Math.max(PAUSE_MIN_MS, PAUSE_TIMEOUTS * failureTimeoutMs)
-    this.#tell = tell
+    this.#onChange = onChange
     this.#onResume = onResume
   }
 
@@ -75,32 +75,32 @@ export class Readiness {
   }
 
   /** Silence shows only as time passes: the next update looks for it. */
-  onTick (): void { this.#isDue = true }
+  onTick (): void { this.#hasTicked = true }
 
   /** After each turn of inputs. While writes commit, it only compares a few values. */
   update (core: Core, isStopping: boolean): void {
     const isFlowing = this.#blockedSince === null && this.#waitingSince === null
-    if (!this.#isDue && this.#isReady && isFlowing && core.ready && !isStopping) return
-    this.#isDue = false
+    if (!this.#hasTicked && this.#isReady && isFlowing && core.ready && !isStopping) return
+    this.#hasTicked = false
     const { awake } = core
     this.#watchLog(core)
     this.#watchStore(core)
-    const obstacle = isStopping ? 'final' : this.#obstacle(core)
-    this.#timePause(obstacle !== 'none', core)
-    this.#blockedSince = obstacle === 'none' ? null : this.#blockedSince ?? awake
-    this.#apartSince = obstacle === 'node' ? this.#apartSince ?? awake : null
+    const blocker = isStopping ? 'final' : this.#blocker(core)
+    this.#timePause(blocker !== 'none', core)
+    this.#blockedSince = blocker === 'none' ? null : this.#blockedSince ?? awake
+    this.#nodeBlockedSince = blocker === 'node' ? this.#nodeBlockedSince ?? awake : null
 
     const isReady =
-      obstacle === 'none' ||
+      blocker === 'none' ||
       // Witnesses and observers are ready while they reach the coordinator, whatever holds up the members.
-      (obstacle === 'cluster' && !holdsData(core)) ||
+      (blocker === 'cluster' && !holdsData(core)) ||
       (this.#isReady &&
-        obstacle !== 'final' &&
-        awake - (this.#apartSince ?? awake) < this.#momentMs &&
-        awake - (this.#blockedSince ?? awake) < (obstacle === 'node' ? Infinity : this.#pauseMsMax))
+        blocker !== 'final' &&
+        awake - (this.#nodeBlockedSince ?? awake) < this.#graceMs &&
+        awake - (this.#blockedSince ?? awake) < (blocker === 'node' ? Infinity : this.#pauseMsMax))
     if (isReady === this.#isReady) return
     this.#isReady = isReady
-    this.#tell(isReady)
+    this.#onChange(isReady)
   }
 
   /** A pause ends with a commit: a new view may still have to wait for old leases. */
@@ -129,26 +129,26 @@ export class Readiness {
     // A node that is not ready may have other reasons not to begin an apply.
     if (applied >= (ready ? Math.min(committed, end) : applying)) this.#unapplied = null
     else if (this.#unapplied?.applied !== applied) this.#unapplied = { since: awake, applied }
-    this.#waitsForStore = awake - (this.#unapplied?.since ?? awake) >= MOMENT_MS
+    this.#waitsForStore = awake - (this.#unapplied?.since ?? awake) >= GRACE_MS
   }
 
-  #obstacle (core: Core): Obstacle {
-    if (!core.ready && !areEnough(core)) return 'final'
+  #blocker (core: Core): WriteBlocker {
+    if (!core.ready && !hasEnoughPeers(core)) return 'final'
     const { silent } = this.#peers
-    if (holdsData(core) ? !canGoOn(core, silent) : !core.ready) return 'node'
+    if (holdsData(core) ? !canCommit(core, silent) : !core.ready) return 'node'
     if (this.#waitsForStore) return 'store'
     const { awake } = core
-    const isStuck = awake - (this.#pendingSince ?? awake) >= MOMENT_MS
+    const isStuck = awake - (this.#pendingSince ?? awake) >= GRACE_MS
     // A member that this node does not hear may still answer the coordinator: then commits show it.
-    const isHeldUp = awake - this.#committedAt >= MOMENT_MS / 2 && awaited(core, silent).length > 0
+    const isHeldUp = awake - this.#committedAt >= GRACE_MS / 2 && unresponsiveMembers(core, silent).length > 0
     return !core.ready || isStuck || isHeldUp ? 'cluster' : 'none'
   }
 }
 
-type Standing = Pick<Core, 'self' | 'knownView' | 'connected' | 'minConsensus' | 'observes'>
+type Connectivity = Pick<Core, 'self' | 'knownView' | 'connected' | 'minConsensus' | 'observes'>
 
 /** With those that are connected, this node can be ready again. */
-export function areEnough ({ self, knownView, connected, minConsensus, observes }: Standing): boolean {
+export function hasEnoughPeers ({ self, knownView, connected, minConsensus, observes }: Connectivity): boolean {
   if (knownView === null || observes) return connected.length > 0
   return (
     isQuorum([self, ...connected], knownView, true) &&
@@ -156,12 +156,12 @@ export function areEnough ({ self, knownView, connected, minConsensus, observes 
   )
 }
 
-function holdsData ({ self, knownView, observes }: Standing): boolean {
+function holdsData ({ self, knownView, observes }: Connectivity): boolean {
   return !observes && knownView?.witnesses.includes(self) !== true
 }
 
 /** This member is live or a learner, and can commit with the members that answer: none has to catch up first. */
-function canGoOn (core: Core, silent: readonly MemberId[]): boolean {
+function canCommit (core: Core, silent: readonly MemberId[]): boolean {
   const { self, knownView: view, connected, minConsensus, isLearner } = core
   if (view === null || !(isLive(view, self) || isLearner)) return false
   const answering = connected.filter(id => id !== self && !silent.includes(id))
@@ -169,7 +169,7 @@ function canGoOn (core: Core, silent: readonly MemberId[]): boolean {
 }
 
 /** The live members that are silent, or connected neither with this node nor with the coordinator. */
-function awaited (core: Core, silent: readonly MemberId[]): MemberId[] {
+function unresponsiveMembers (core: Core, silent: readonly MemberId[]): MemberId[] {
   const { self, knownView: view, connected } = core
   // Members send no heartbeats to an observer.
   if (view === null || core.observes) return []

@@ -10,7 +10,7 @@ interface Read {
   /** The log position that has to be applied before it. */
   readonly positionOf: (core: Core) => number
   /** That may be later than it has to be. */
-  readonly isRough: boolean
+  readonly isUpperBound: boolean
   /** See `LearnerReads`. */
   readonly number: number
 }
@@ -26,7 +26,7 @@ interface ReadsHost {
 const UNKNOWN = Infinity
 
 /** Reads that wait until this node is readable, and then until the writes to their keys are applied. */
-export class Reads {
+export class WaitingReads {
   readonly queue: PositionWaits<Read>
   readonly #host: ReadsHost
   readonly #learner: LearnerReads<Read>
@@ -54,22 +54,22 @@ export class Reads {
   }
 
   /** Null if the read may be served now; else resolves in the turn in which it may. */
-  wait (positionOf: (core: Core) => number, isRough = false): Promise<void> | null {
+  wait (positionOf: (core: Core) => number, isUpperBound = false): Promise<void> | null {
     const core = this.#readableCore
     const position = core === null ? UNKNOWN : positionOf(core)
     if (core !== null && position <= core.applied) return null
     if (core === null) this.#cuts = null
     else if (this.queue.size === 0) this.#cuts = core.cuts
     const number = this.#learner.nextNumber()
-    const waiting = this.queue.reach(position, { positionOf, isRough, number }, this.#options)
-    this.#learner.ask()
+    const waiting = this.queue.reach(position, { positionOf, isUpperBound, number }, this.#options)
+    this.#learner.requestReadIndex()
     return waiting.then(isDue => {
-      if (!isDue) throw this.lateError()
+      if (!isDue) throw this.timeoutError()
     })
   }
 
   /** See `LearnerReads.watchCalled()`. */
-  watchCalled (): () => boolean { return this.#learner.watchCalled() }
+  watchWaiting (): () => boolean { return this.#learner.watchWaiting() }
 
   /** Something may have been applied, or have become readable. */
   onChange (): void {
@@ -77,7 +77,7 @@ export class Reads {
     const core = this.#readableCore
     if (core === null) {
       if (this.#learner.wake()) this.#cuts = null
-      return this.#learner.ask()
+      return this.#learner.requestReadIndex()
     }
     // After a cut of the log, wait for what came in its place.
     if (this.#cuts !== core.cuts) this.queue.reposition(read => read.positionOf(core))
@@ -90,7 +90,7 @@ export class Reads {
     if (this.areRecent) this.#quietTicks++
     const core = this.queue.size === 0 ? null : this.#readableCore
     if (core === null || this.#cuts !== core.cuts) return
-    this.queue.reposition((read, position) => read.isRough ? Math.min(position, read.positionOf(core)) : position)
+    this.queue.reposition((read, position) => read.isUpperBound ? Math.min(position, read.positionOf(core)) : position)
   }
 
   get #readableCore (): Core | null {
@@ -98,7 +98,7 @@ export class Reads {
     return core?.readable(this.#env.now(), this.#env.wall()) === true ? core : null
   }
 
-  lateError (): ReplicatorError {
+  timeoutError (): ReplicatorError {
     if (this.#readableCore !== null) {
       const message = 'The read waits for a write whose outcome is not known yet: try again when more members are up'
       return new ReplicatorError(codes.inDoubt, message)

@@ -1,34 +1,34 @@
 import type { SubmittedWrite } from '../core/model/messages.ts'
 import { touches } from '../core/model/operations.ts'
-import type { Part } from '../core/model/part.ts'
-import { isInPart } from '../core/model/part.ts'
+import type { ReplicatedPrefix } from '../core/model/replicated-prefix.ts'
+import { isInPrefix } from '../core/model/replicated-prefix.ts'
 import type { Environment } from '../base/env.ts'
 import type { CloseReason, ErrorCode } from '../base/errors.ts'
 import { closedError, codes, ReplicatorError } from '../base/errors.ts'
 import { nextTurnOf } from '../base/wait.ts'
 import type { Settings } from '../config/options.ts'
-import { witnessError } from './changes.ts'
-import type { NodeStanding } from './standing.ts'
+import { witnessError } from './member-changes.ts'
+import type { NodeInfo } from './node-info.ts'
 
-export interface Refusing {
+export interface AdmissionState {
   readonly failure: ReplicatorError | null
   readonly stopping: boolean
   /** Why it takes no writes; null if it does. */
   readonly refusal: CloseReason | null
-  readonly standing: Pick<NodeStanding, 'isWitness'>
+  readonly info: Pick<NodeInfo, 'isWitness'>
 }
 
 /** Why this node takes no such write at all; null if it does. */
 export function refusalOf (
-  { failure, stopping, refusal: reason, standing }: Refusing,
+  { failure, stopping, refusal: reason, info }: AdmissionState,
   { body, kind }: SubmittedWrite,
-  { part }: { readonly part: Part | null }
+  { part }: { readonly part: ReplicatedPrefix | null }
 ): ReplicatorError | null {
   if (failure !== null) return refusal(failure.code, failure.message)
   // The data that this founder has brought along are not the cluster's before all of them are written.
   if (reason !== null && (stopping || kind === 'write')) return closedError(reason, 'aborted')
-  if (standing.isWitness) return witnessError('aborted')
-  if (part === null || !touches(body, key => !isInPart(part, key))) return null
+  if (info.isWitness) return witnessError('aborted')
+  if (part === null || !touches(body, key => !isInPrefix(part, key))) return null
   return refusal(
     codes.notSupported,
     'This observer holds a part of the data, and takes writes of that part only: write the others on another node'
@@ -36,7 +36,7 @@ export function refusalOf (
 }
 
 /** What a write of `more` bytes gets while these wait; null if there is room for it. */
-export function fullError (
+export function queueFullError (
   { size, bytes }: { readonly size: number, readonly bytes: number },
   more: number,
   { queueMax, queueBytesMax }: Settings

@@ -14,29 +14,29 @@ import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter } from '../store/keys.ts'
 import { compareBytes } from '../wire/bytes.ts'
 import { encodeOperations } from '../wire/operations.ts'
-import { Callers } from './callers.ts'
-import { witnessError } from './changes.ts'
+import { WriteWaiters } from './write-waiters.ts'
+import { witnessError } from './member-changes.ts'
 import type { WriteOutcome } from './outcomes.ts'
 import { outcomeIn } from './outcomes.ts'
 import { PendingReads } from './pending-reads.ts'
 import { ReadBarrier } from './read-barrier.ts'
 import { ReadLimit } from './read-limit.ts'
-import { Reads } from './reads.ts'
-import type { Refusing } from './refusal.ts'
-import { fullError, refusalOf, refuse, unreachableError } from './refusal.ts'
-import type { NodeStanding } from './standing.ts'
+import { WaitingReads } from './reads.ts'
+import type { AdmissionState } from './refusal.ts'
+import { queueFullError, refusalOf, refuse, unreachableError } from './refusal.ts'
+import type { NodeInfo } from './node-info.ts'
 
 /** The shortest time for which an owner must be silent before its ephemeral keys are deleted. */
 const SESSION_MS_MIN = 10_000
 /** The interval at which the outcome of a write is asked for again: the coordinator may have changed. */
-const ASK_MS = 50
+const OUTCOME_RETRY_MS = 50
 /** A waiting read of more keys than this holds back every later write, which is cheaper than comparing keys. */
 const COMPARED_KEYS_MAX = 16
 /** A transaction reads at most so many unapplied operations from the log. With more, it waits for their apply. */
 const OVERLAID_MAX = 512
 
-interface RequestHost extends Refusing {
-  readonly standing: NodeStanding
+interface RequestHost extends AdmissionState {
+  readonly info: NodeInfo
   readonly core: Core | null
   readonly waitingFor: string
   /** The error for calls that arrive while the node stops. */
@@ -44,7 +44,7 @@ interface RequestHost extends Refusing {
   readonly stopped: boolean
   readonly ready: boolean
   /** The peers without which nothing commits, if these have failed for good. */
-  readonly hopeless: readonly string[] | null
+  readonly unreachablePeers: readonly string[] | null
   input (input: Input): void
   write (call: WriteCall): void
   /** Called when a caller begins to wait. */
@@ -56,13 +56,13 @@ interface RequestHost extends Refusing {
  * refuses at once what cannot succeed or exceeds a limit.
  */
 export class Requests {
-  readonly callers: Callers
-  readonly reads: Reads
+  readonly callers: WriteWaiters
+  readonly reads: WaitingReads
   readonly #pendingReads: PendingReads
   readonly #readLimit: ReadLimit
   readonly #barrier: ReadBarrier
   /** Callers of `outcome()`, by log position. */
-  readonly #asking: PositionWaits
+  readonly #outcomeWaits: PositionWaits
   /** Callers of `sync()` on an observer, by their numbers. */
   readonly #syncs: PositionWaits
   #lastSync = 0
@@ -75,12 +75,12 @@ export class Requests {
     this.#host = host
     this.#env = env
     this.#settings = settings
-    this.callers = new Callers(() => env.now(), onRejected)
-    this.reads = new Reads(host, env, settings.readTimeoutMs)
-    this.#pendingReads = new PendingReads(host, env, settings.readTimeoutMs, () => this.reads.lateError())
+    this.callers = new WriteWaiters(() => env.now(), onRejected)
+    this.reads = new WaitingReads(host, env, settings.readTimeoutMs)
+    this.#pendingReads = new PendingReads(host, env, settings.readTimeoutMs, () => this.reads.timeoutError())
     this.#readLimit = new ReadLimit(host, env, settings.queueMax)
     this.#barrier = new ReadBarrier(number => { host.input({ type: 'issued', number }) })
-    this.#asking = new PositionWaits(env)
+    this.#outcomeWaits = new PositionWaits(env)
     this.#syncs = new PositionWaits(env, () => { host.onWaiting() })
     this.#conditions = new Conditions(env, () => { host.onWaiting() })
   }
@@ -88,10 +88,10 @@ export class Requests {
   get size (): number { return this.callers.size + this.#pendingReads.queue.size + this.#waitingForStore }
 
   /** Whether callers need writes applied to the store, or recently did. */
-  get wantData (): boolean { return this.reads.areRecent || this.#waitingForStore > 0 }
+  get needApplies (): boolean { return this.reads.areRecent || this.#waitingForStore > 0 }
 
   get #waitingForStore (): number {
-    return this.reads.queue.size + this.#asking.size + this.#syncs.size + this.#conditions.size
+    return this.reads.queue.size + this.#outcomeWaits.size + this.#syncs.size + this.#conditions.size
   }
 
   get #waitingReads (): number { return this.reads.queue.size + this.#pendingReads.queue.size }
@@ -101,7 +101,7 @@ export class Requests {
     this.#readLimit.onChange()
     this.reads.onChange()
     this.#pendingReads.onChange()
-    this.#asking.advance(core.applied)
+    this.#outcomeWaits.advance(core.applied)
     this.#syncs.advance(core.synced)
     this.#conditions.check()
   }
@@ -113,7 +113,7 @@ export class Requests {
 
   /** Rejects every caller that waits for something other than a write. */
   end (error: Error): void {
-    const queues = [this.reads.queue, this.#pendingReads.queue, this.#asking, this.#syncs, this.#conditions]
+    const queues = [this.reads.queue, this.#pendingReads.queue, this.#outcomeWaits, this.#syncs, this.#conditions]
     for (const queue of queues) queue.end(error)
   }
 
@@ -148,12 +148,12 @@ export class Requests {
   /** Hands a write to the core, unless it is refused. `deadline` is null for a founder's own data. */
   submit (write: SubmittedWrite, deadline: number | null, isCounted = true): Promise<boolean> {
     // A transaction that may have read damaged data conflicts, and so runs again.
-    if (write.reads !== undefined && write.reads.position <= this.#host.standing.repairedAt) {
+    if (write.reads !== undefined && write.reads.position <= this.#host.info.repairedAt) {
       write = { ...write, reads: { ...write.reads, line: NO_LINE } }
     }
     const bytes = write.body.length + readBytes(write.reads)
     const seed = deadline === null
-    const refusal = refusalOf(this.#host, write, this.#settings) ?? (seed ? null : this.#fullError(bytes))
+    const refusal = refusalOf(this.#host, write, this.#settings) ?? (seed ? null : this.#capacityError(bytes))
     if (refusal !== null && !isCounted) return refuse(this.#env, refusal)
     if (refusal !== null) return nextTurnOf(this.#env).then(() => this.callers.refuse(refusal))
     const settled = this.callers.add(bytes, isCounted, ticket => {
@@ -167,18 +167,18 @@ export class Requests {
   /** The outcome of a write, looked up once everything acknowledged before this call is applied here. */
   async outcome (origin: number, number: number): Promise<WriteOutcome> {
     // Wait for the whole log, because a skip touches no key.
-    await (this.#host.standing.isObserver ? this.sync() : this.waitForAll())
+    await (this.#host.info.isObserver ? this.sync() : this.waitForAll())
     const deadline = this.#env.now() + this.#settings.readTimeoutMs
     for (let askAt = 0; ;) {
       const { core, stopped } = this.#host
       if (core === null || stopped) throw this.#host.stopError
       const [outcome, now] = [outcomeIn(core, origin, number), this.#env.now()]
       if (outcome !== null || now >= deadline) return outcome ?? 'pending'
-      const changed = this.#asking.reach(core.applied + 1, undefined, { timeoutMs: ASK_MS })
+      const changed = this.#outcomeWaits.reach(core.applied + 1, undefined, { timeoutMs: OUTCOME_RETRY_MS })
       if (now >= askAt) {
         // If the write has no position yet, the coordinator logs a skip in its place.
         this.#host.input({ type: 'question', origin, number })
-        askAt = now + ASK_MS
+        askAt = now + OUTCOME_RETRY_MS
       }
       await changed
     }
@@ -186,7 +186,7 @@ export class Requests {
 
   /** A read that begins afterwards sees all that was acknowledged before the call, on any node. */
   sync (): Promise<void> {
-    if (this.#host.standing.isObserver) return this.#syncObserver()
+    if (this.#host.info.isObserver) return this.#syncObserver()
     const inRange = rangeFilter({})
     this.reads.onRead()
     return this.#waitFor(core => core.positionOfRange(inRange), true) ?? Promise.resolve()
@@ -217,8 +217,8 @@ export class Requests {
 
   /** The core, if its log may answer a read now. An observer's never does: it may have keys outside its part. */
   get #answeringCore (): Core | null {
-    const { core, failure, standing } = this.#host
-    if (failure !== null || standing.isObserver || !standing.readable) return null
+    const { core, failure, info } = this.#host
+    if (failure !== null || info.isObserver || !info.readable) return null
     return this.#readLimit.admits(this.#waitingReads) ? core : null
   }
 
@@ -261,21 +261,21 @@ export class Requests {
     // Callers that overlap with writes will do so again. One that follows its own last write needs no apply.
     if (this.#host.core?.visible !== this.#host.core?.end) this.reads.onRead()
     return this.#waitFor(core => {
-      const isNamed =
+      const hasHistoryId =
         lineAt(core.lineageApplied, core.applied) !== null ||
         core.knownView?.level === 1 ||
         lineAt(core.lineage, core.end) !== null
-      return isNamed ? core.end : core.end + 1
+      return hasHistoryId ? core.end : core.end + 1
     })
   }
 
-  #waitFor (positionOf: (core: Core) => number, isRough = false): Promise<void> | null {
-    const { failure, standing, stopping } = this.#host
+  #waitFor (positionOf: (core: Core) => number, isUpperBound = false): Promise<void> | null {
+    const { failure, info, stopping } = this.#host
     if (failure !== null) return refuse(this.#env, failure)
-    if (standing.isWitness) return Promise.reject(witnessError())
-    if (stopping && !standing.answersReads) return refuse(this.#env, this.#host.stopError)
+    if (info.isWitness) return Promise.reject(witnessError())
+    if (stopping && !info.answersReads) return refuse(this.#env, this.#host.stopError)
     const size = this.#waitingReads
-    if (this.#readLimit.admits(size)) return this.reads.wait(positionOf, isRough)
+    if (this.#readLimit.admits(size)) return this.reads.wait(positionOf, isUpperBound)
     const message = `${size} reads wait on this node: wait for some of them first, or raise queueMax`
     return refuse(this.#env, new ReplicatorError(codes.queueFull, message))
   }
@@ -285,8 +285,10 @@ export class Requests {
     return owns ? { sessionMs: Math.max(SESSION_MS_MIN, 3 * this.#settings.failureTimeoutMs) } : {}
   }
 
-  #fullError (bytes: number): ReplicatorError | null {
-    const { hopeless } = this.#host
-    return fullError(this.callers, bytes, this.#settings) ?? (hopeless === null ? null : unreachableError(hopeless))
+  #capacityError (bytes: number): ReplicatorError | null {
+    const { unreachablePeers } = this.#host
+    return queueFullError(this.callers, bytes, this.#settings) ?? (unreachablePeers === null
+      ? null
+      : unreachableError(unreachablePeers))
   }
 }

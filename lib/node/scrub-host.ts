@@ -3,13 +3,13 @@ import type { Input } from '../core/model/effects.ts'
 import type { Links } from '../net/links/links.ts'
 import type { ScrubHost } from './scrub/host.ts'
 import type { Disk } from './disk.ts'
-import type { Integrity } from './integrity.ts'
+import type { IntegrityChecker } from './integrity.ts'
 import type { NodeEvents } from './node-events.ts'
-import type { NodeStanding } from './standing.ts'
+import type { NodeInfo } from './node-info.ts'
 
 interface ScrubbedNode {
-  readonly standing: NodeStanding
-  readonly integrity: Integrity
+  readonly info: NodeInfo
+  readonly integrity: IntegrityChecker
   input (input: Input): void
   fail (error: ReplicatorError): void
 }
@@ -19,23 +19,23 @@ type Parts =
 
 /** Connects a scrubber with the parts of its node. */
 export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Parts): ScrubHost {
-  const { standing } = node
-  const isDamaged = (): boolean => standing.core?.isDamaged === true
+  const { info } = node
+  const isDamaged = (): boolean => info.core?.isDamaged === true
   return {
     ...parts,
-    core: () => standing.core,
-    self: () => standing,
+    core: () => info.core,
+    self: () => info,
     peers: () => links.traffic.map(({ session }) => session.peer),
     setAsides: () => events.setAsides?.() ?? [],
     send: (to, message) => { links.sendScrub(to, message) },
     checkTables: options => node.integrity.checkTables(options),
-    repair: operations => (standing.disk as Disk).repair(operations),
-    hasExpiringKeys: () => standing.disk?.hasExpiringKeys === true,
-    onIndexed: () => { standing.disk?.onIndexed() },
+    repair: operations => (info.disk as Disk).repair(operations),
+    hasExpiringKeys: () => info.disk?.hasExpiringKeys === true,
+    onIndexed: () => { info.disk?.onIndexed() },
     isDamaged,
     setDamaged (isOn) {
       if (isOn === isDamaged()) return
-      standing.repairedAt = standing.core?.end ?? 0
+      info.repairedAt = info.core?.end ?? 0
       node.input({ type: 'damaged', isOn })
     },
     confirm: mark => { node.input({ type: 'confirmed', mark }) },

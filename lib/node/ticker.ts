@@ -3,7 +3,7 @@ import type { Environment, Timer } from '../base/env.ts'
 
 const TICK_MS = 50
 /** While the node is idle. */
-const REST_TICK_MS = HEARTBEAT_MS
+const IDLE_TICK_MS = HEARTBEAT_MS
 
 /** Calls once, soon, however often it is asked to. */
 export class Ticker {
@@ -13,7 +13,7 @@ export class Ticker {
   readonly #idleMs: () => number
   #timer: Timer | null = null
   #dueAt = 0
-  #rests = false
+  #isIdle = false
   #keepsAlive = true
 
   /** `idleMs`: see `Environment.setTimer()`. */
@@ -27,16 +27,16 @@ export class Ticker {
   }
 
   /** `rests`: it need not be so soon. `keepsAlive`: the process has to wait for it. */
-  arm (rests: boolean, keepsAlive: boolean): void {
+  arm (isIdle: boolean, keepsAlive: boolean): void {
     // One that need not keep the process any more does until it has called: if each write set another one, none would
     // ever call.
-    if (this.#timer !== null && (rests || !this.#rests) && (this.#keepsAlive || !keepsAlive)) return
+    if (this.#timer !== null && (isIdle || !this.#isIdle) && (this.#keepsAlive || !keepsAlive)) return
     // A timer that is overdue calls at once, and tells of the pause that has made it late.
     if (this.#timer !== null && (this.#keepsAlive || !keepsAlive) && this.#env.now() >= this.#dueAt) return
     this.cancel()
-    this.#rests = rests
+    this.#isIdle = isIdle
     this.#keepsAlive = keepsAlive
-    const delayMs = Math.min(rests ? REST_TICK_MS : TICK_MS, this.#delayMsMax)
+    const delayMs = Math.min(isIdle ? IDLE_TICK_MS : TICK_MS, this.#delayMsMax)
     const dueAt = this.#dueAt = this.#env.now() + delayMs
     this.#timer = this.#env.setTimer(() => {
       this.#timer = null

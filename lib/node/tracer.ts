@@ -7,7 +7,7 @@ import type { View } from '../core/model/view.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Latency } from '../base/latency.ts'
 import { LatencyCounter } from '../base/latency.ts'
-import { ObserverWrites } from './observer-writes.ts'
+import { ObserverWriteLatency } from './observer-writes.ts'
 import type { Trace, TraceShapes } from './trace.ts'
 import type { SlowMember } from './slow-members.ts'
 import { slowMembersOf } from './slow-members.ts'
@@ -32,7 +32,7 @@ class Stopwatch {
   readonly #counter = new LatencyCounter()
   readonly #trace: Trace
   readonly #what: TraceShapes['slow']['what']
-  #told = false
+  #isReported = false
 
   constructor (trace: Trace, what: TraceShapes['slow']['what']) {
     this.#trace = trace
@@ -47,10 +47,10 @@ class Stopwatch {
     if (this.since === null) return
     const ms = now - this.since
     this.since = null
-    this.#told = false
+    this.#isReported = false
     this.slowestMs = Math.max(this.slowestMs, ms)
     this.#counter.add(ms)
-    if (ms >= SLOW_MS) this.#tell(ms, true)
+    if (ms >= SLOW_MS) this.#report(ms, true)
   }
 
   get latency (): Latency {
@@ -58,13 +58,13 @@ class Stopwatch {
   }
 
   /** Records a step that hangs while it does. */
-  look (now: number): void {
-    if (this.#told || this.since === null || now - this.since < SLOW_MS) return
-    this.#told = true
-    this.#tell(now - this.since, false)
+  reportIfSlow (now: number): void {
+    if (this.#isReported || this.since === null || now - this.since < SLOW_MS) return
+    this.#isReported = true
+    this.#report(now - this.since, false)
   }
 
-  #tell (ms: number, done: boolean): void {
+  #report (ms: number, done: boolean): void {
     this.#trace.record('slow', { what: this.#what, ms: Math.round(ms), done })
   }
 }
@@ -79,13 +79,13 @@ export class Tracer {
   #now = 0
   readonly #append: Stopwatch
   readonly #apply: Stopwatch
-  readonly #observerWrites = new ObserverWrites()
+  readonly #observerWrites = new ObserverWriteLatency()
   /** The last step that was given to the log. */
-  #lastStep = 0
+  #lastPersistId = 0
   /** Proposals go out to each member: the epochs of the last ones. */
-  #proposed = 0
-  #accepting = 0
-  #vowed = 0
+  #proposedEpoch = 0
+  #acceptEpoch = 0
+  #promisedEpoch = 0
   #knownView: View | null = null
   #installedView: View | null = null
   #ready = false
@@ -111,7 +111,7 @@ export class Tracer {
   /** `label`: how messages call the node. */
   onStart (core: Core, label: string): void {
     this.#self = core.self
-    this.#vowed = core.vow.epoch
+    this.#promisedEpoch = core.vow.epoch
     this.#knownView = core.knownView
     this.#installedView = core.installedView
     this.#trace.label = label
@@ -141,8 +141,8 @@ export class Tracer {
   /** Several times a second, as long as the node has anything to wait for; `lateMs` after it was due. */
   onTick (lease: LeaseState, now: number, lateMs: number): void {
     if (lateMs >= PAUSE_MS) this.#trace.record('pause', { ms: Math.round(lateMs) })
-    this.#append.look(now)
-    this.#apply.look(now)
+    this.#append.reportIfSlow(now)
+    this.#apply.reportIfSlow(now)
     this.#observerWrites.onTick(now)
     this.#setLease(lease)
   }
@@ -176,7 +176,7 @@ export class Tracer {
       case 'persisted':
         this.#append.end(now)
         // One is under way at a time: the next one has begun only now.
-        if (input.id < this.#lastStep) this.#append.begin(now)
+        if (input.id < this.#lastPersistId) this.#append.begin(now)
         break
       case 'applied':
       case 'restored':
@@ -199,7 +199,7 @@ export class Tracer {
   onEffect (effect: Effect): void {
     switch (effect.type) {
       case 'persist':
-        this.#lastStep = effect.id
+        this.#lastPersistId = effect.id
         this.#append.begin(this.#now)
         this.#onPersist(effect.persist)
         this.#observerWrites.onAppend(effect.persist.groups)
@@ -226,7 +226,7 @@ export class Tracer {
     this.#observerWrites.observe(core, this.#now)
     if (knownView !== this.#knownView) {
       this.watchSlowMembers(core)
-      this.#onKnown(knownView)
+      this.#onKnownView(knownView)
     }
     if (view !== this.#installedView) {
       this.#installedView = view
@@ -252,7 +252,7 @@ export class Tracer {
     }
   }
 
-  #onKnown (knownView: View | null): void {
+  #onKnownView (knownView: View | null): void {
     const before = this.#knownView
     this.#knownView = knownView
     if (knownView === null) return
@@ -284,7 +284,7 @@ export class Tracer {
       case 'accepted':
       case 'lead':
       case 'deny':
-        this.#onAgreement(from, message)
+        this.#onViewMessage(from, message)
         break
       case 'relay':
         if (message.message.type === 'submit') this.#observerWrites.onSubmit(message.message, this.#now)
@@ -295,19 +295,19 @@ export class Tracer {
     switch (message.type) {
       // The same to each.
       case 'propose':
-        if (message.epoch === this.#proposed) break
-        this.#proposed = message.epoch
-        this.#onAgreement(this.#self, message)
+        if (message.epoch === this.#proposedEpoch) break
+        this.#proposedEpoch = message.epoch
+        this.#onViewMessage(this.#self, message)
         break
       case 'accept':
-        if (message.view.epoch === this.#accepting) break
-        this.#accepting = message.view.epoch
-        this.#onAgreement(this.#self, message)
+        if (message.view.epoch === this.#acceptEpoch) break
+        this.#acceptEpoch = message.view.epoch
+        this.#onViewMessage(this.#self, message)
         break
       case 'refuse':
       case 'lead':
       case 'deny':
-        this.#onAgreement(this.#self, message)
+        this.#onViewMessage(this.#self, message)
         break
       case 'snapshot':
         this.#trace.record('serve', { peer: to, position: message.base.position })
@@ -315,7 +315,7 @@ export class Tracer {
     }
   }
 
-  #onAgreement (
+  #onViewMessage (
     by: MemberId,
     message: Message & { type: 'propose' | 'refuse' | 'promise' | 'accept' | 'accepted' | 'lead' | 'deny' }
   ): void {
@@ -356,8 +356,8 @@ export class Tracer {
     if (reset !== null) this.#trace.record('reset', { position: reset.base.position })
     if (cut !== null) this.#trace.record('cut', { ...cut })
     // The cluster that it belongs to may be noted in it later.
-    if (vow !== null && vow.epoch > this.#vowed) {
-      this.#vowed = vow.epoch
+    if (vow !== null && vow.epoch > this.#promisedEpoch) {
+      this.#promisedEpoch = vow.epoch
       this.#trace.record('vow', { epoch: vow.epoch, to: vow.to })
     }
     if (accepted !== null) this.#trace.record('accepted', { epoch: accepted.epoch, by: this.#self })

@@ -1,6 +1,6 @@
 import type { Transfer } from '../core/catch-up/catch-up.ts'
 import type { Core } from '../core/core.ts'
-import type { Others } from './describe.ts'
+import type { PeerStatusSource } from './describe.ts'
 
 /** One restart is ordinary, as after a lost connection or a burst of writes. */
 const RESTARTS_MIN = 2
@@ -16,7 +16,9 @@ export class TransferRestarts {
   #warnedAt = -Infinity
 
   /** Called after each turn of inputs. Returns the warning that is due, or null. */
-  observe ({ ready, transfer, now }: Pick<Core, 'ready' | 'transfer' | 'now'>, others: Others): string | null {
+  observe (
+    { ready, transfer, now }: Pick<Core, 'ready' | 'transfer' | 'now'>, others: PeerStatusSource
+  ): string | null {
     if (ready) this.#begun = 0
     if (transfer === null || transfer === this.#last) return null
     this.#last = transfer

@@ -2,7 +2,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { isShortage } from '../base/shortage.ts'
 import type { Core } from '../core/core.ts'
 import { copyKey, repairKey } from '../store/layout.ts'
-import { witnessError } from './changes.ts'
+import { witnessError } from './member-changes.ts'
 import { REPAIRING } from './describe.ts'
 import type { Node } from './node.ts'
 
@@ -18,7 +18,7 @@ export class Trust {
   /** The verdict while no node has recovered from the present store. */
   #inherited: ReplicatorError | null = needsCopyError()
   /** The core of a node that is being replaced: what it knows says nothing about the store from now on. */
-  #revoked: Core | null = null
+  #revokedCore: Core | null = null
   /** Data were set aside, so a store that knows no cluster is empty, and no state of the database. */
   #wasEmptied = false
 
@@ -32,20 +32,20 @@ export class Trust {
   get refusal (): ReplicatorError | null {
     const node = this.#node
     if (node === null) return this.#inherited
-    const { standing, failure } = node
-    const { core } = standing
-    if (standing.isWitness) return witnessError()
+    const { info, failure } = node
+    const { core } = info
+    if (info.isWitness) return witnessError()
     if (node.isRestarting && isShortage(failure)) return failure
     // A node that waits for room keeps that code, and its data as they are, until `suspend()`.
-    if ((node.isRestarting && failure?.code !== codes.storeFailed) || standing.lacksCopy) return needsCopyError()
-    if (core === null || core === this.#revoked) {
+    if ((node.isRestarting && failure?.code !== codes.storeFailed) || info.lacksCopy) return needsCopyError()
+    if (core === null || core === this.#revokedCore) {
       // The mark comes first, since LevelDB may abort the process on a damaged block.
       return failure ?? this.#inherited ?? this.#markedError() ?? this.#storedRefusal
     }
     if (failure?.code === codes.corruption) return failure
     if (this.#wasEmptied && core.knownView === null) return needsCopyError()
     if (core.isDamaged) return repairingError()
-    return standing.complete ? null : copyingError()
+    return info.complete ? null : copyingError()
   }
 
   assert (): void {
@@ -60,7 +60,7 @@ export class Trust {
   handOver (node: Node): void {
     this.#inherited = this.#node === null ? null : this.refusal
     this.#node = node
-    this.#revoked = null
+    this.#revokedCore = null
   }
 
   /** The store is damaged, or about to be emptied. Closes the state until another node has recovered from the store. */
@@ -72,7 +72,7 @@ export class Trust {
   /** The node is about to be replaced. A reopened store may lack the last applies until another has recovered. */
   suspend (): void {
     this.#inherited = needsCopyError()
-    this.#revoked = this.#node?.core ?? null
+    this.#revokedCore = this.#node?.core ?? null
   }
 
   /** For a read in several steps. Returns a function that tells whether a scrub has outvoted this node since. */

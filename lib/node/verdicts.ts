@@ -4,9 +4,9 @@ import type { Effect } from '../core/model/effects.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Settings } from '../config/options.ts'
 import { damageRemedy, snapshotRemedy } from '../store/store-error.ts'
-import type { MemberChanges } from './changes.ts'
-import { conflictError, deniedError, reachedError, removedError } from './changes.ts'
-import { beginsWithout } from './core-config.ts'
+import type { MemberChanges } from './member-changes.ts'
+import { founderConflictError, deniedError, incompatibleError, removedError } from './member-changes.ts'
+import { allowsMissingFounders } from './core-config.ts'
 
 export type NodeVerdict = Effect & { type: 'autopilot' | 'diverged' | 'conflict' | 'denied' | 'removed' | 'refused' }
 
@@ -24,12 +24,12 @@ interface VerdictHost {
  * Handles what the cluster says of this node: that it has no place there, or holds what it should not. Most of it ends
  * the node.
  */
-export class Verdicts {
+export class VerdictHandler {
   readonly #host: VerdictHost
   readonly #settings: Settings
   readonly #onError: (error: ReplicatorError) => void
   /** The last one that was told. */
-  #conflict = ''
+  #lastConflict = ''
 
   /** `onError`: something that a person has to decide. */
   constructor (host: VerdictHost, settings: Settings, onError: (error: ReplicatorError) => void) {
@@ -38,7 +38,7 @@ export class Verdicts {
     this.#onError = onError
   }
 
-  take (verdict: NodeVerdict): void {
+  handle (verdict: NodeVerdict): void {
     switch (verdict.type) {
       case 'autopilot':
         this.#host.onAutopilot(verdict)
@@ -54,9 +54,9 @@ export class Verdicts {
         )
         break
       case 'conflict':
-        if (this.#conflict === verdict.why) break
-        this.#conflict = verdict.why
-        this.#onError(conflictError(verdict.of, verdict.why))
+        if (this.#lastConflict === verdict.why) break
+        this.#lastConflict = verdict.why
+        this.#onError(founderConflictError(verdict.of, verdict.why))
         break
       case 'denied':
         if (verdict.why === 'stale') this.#host.onStale()
@@ -73,7 +73,7 @@ export class Verdicts {
         break
       case 'refused': {
         const { role, autopilot } = this.#settings
-        this.#host.fail(reachedError(verdict.why, role, beginsWithout(this.#settings), autopilot !== null))
+        this.#host.fail(incompatibleError(verdict.why, role, allowsMissingFounders(this.#settings), autopilot !== null))
       }
     }
   }

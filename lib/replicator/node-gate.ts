@@ -9,7 +9,7 @@ import type { Node } from '../node/node.ts'
 import { refuse } from '../node/refusal.ts'
 import type { Trust } from '../node/trust.ts'
 import type { ByteRange } from '../store/keys.ts'
-import { isClosed } from './life/life.ts'
+import { isClosed } from './life/lifecycle-state.ts'
 import type { Lifecycle } from './life/lifecycle.ts'
 
 export interface GateHost {
@@ -68,7 +68,7 @@ export class NodeGate implements Gate {
   get passes (): boolean {
     // This runs before each read. Only a read that has to wait checks whether the database has opened.
     const { node } = this.#lifecycle.run
-    return (this.readsLocally && node.started && this.#trust.refusal === null) || node.standing.passes
+    return (this.readsLocally && node.started && this.#trust.refusal === null) || node.info.canReadDirectly
   }
 
   /** Reads do not wait for the cluster: the option `reads` says so, or the replicator is closed. */

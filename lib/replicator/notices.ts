@@ -12,11 +12,11 @@ import type { TraceEvent, TraceName } from '../node/trace.ts'
 /** People hardly read more different texts than that, and strangers may cause some. */
 const TEXTS_MAX = 50
 /** A peer that starts or ends is out of reach for a moment: that is no news. One that is for longer is. */
-const PATIENCE_MS = 5000
+const GRACE_PERIOD_MS = 5000
 /** Dialling never stops: an error that was absent for so long was over meanwhile. */
 const GAP_MS = 30_000
 
-const passing: readonly ErrorCode[] = [codes.connectionLost, codes.timeout]
+const transientCodes: readonly ErrorCode[] = [codes.connectionLost, codes.timeout]
 
 /** How loud an event is, if it is more than for debugging. */
 const levels: Partial<Record<TraceName, 'info' | 'warn'>> = {
@@ -48,7 +48,7 @@ export class Notices {
   readonly #warnings = new Set<string>()
   readonly #errors = new Set<string>()
   /** Errors that may be over soon: when each came first, and last, and which address it concerns. */
-  readonly #passing = new Map<string, { readonly first: number, readonly last: number, readonly target?: string }>()
+  readonly #transient = new Map<string, { readonly first: number, readonly last: number, readonly target?: string }>()
 
   /** `name`: that of the node, where there are several in a process. `context`: where the logger runs. */
   constructor (
@@ -67,13 +67,13 @@ export class Notices {
   /** A warning that is told each time. */
   log (text: string, level: 'info' | 'warn' = 'warn', fields?: LogFields): void {
     // `console.info()` would write to standard output.
-    this.#tell(this.#logger === null ? 'warn' : level, text, fields)
+    this.#write(this.#logger === null ? 'warn' : level, text, fields)
   }
 
   /** An error for which there is no listener. */
   error (error: Error): void {
     const isKnown = error instanceof ReplicatorError
-    if (isKnown && passing.includes(error.code) && !this.#lasts(error)) return
+    if (isKnown && transientCodes.includes(error.code) && !this.#hasPersisted(error)) return
     const code = isKnown ? ` (${error.code})` : ''
     this.#once(
       'error',
@@ -88,37 +88,37 @@ export class Notices {
     if (this.#logger === null || event === 'error' || event === 'failed') return
     // One that waits for nothing is closing.
     const isClosing = event === 'notready' && happened.waitingFor === ''
-    this.#tell(isClosing ? 'info' : levels[event] ?? 'debug', `${event} ${JSON.stringify(details)}`)
+    this.#write(isClosing ? 'info' : levels[event] ?? 'debug', `${event} ${JSON.stringify(details)}`)
   }
 
   /** All is well: an error that comes again is news. */
-  forgive (): void {
+  resetErrors (): void {
     this.#errors.clear()
-    this.#passing.clear()
+    this.#transient.clear()
   }
 
   /** A peer at this address is connected: its errors are over. */
-  reached (address: string): void {
-    for (const [text, { target }] of this.#passing) if (target === address) this.#passing.delete(text)
+  onConnected (address: string): void {
+    for (const [text, { target }] of this.#transient) if (target === address) this.#transient.delete(text)
   }
 
   /** It has come again and again, for long enough. */
-  #lasts (error: Error): boolean {
+  #hasPersisted (error: Error): boolean {
     const now = this.#env.now()
-    const known = this.#passing.get(error.message)
+    const known = this.#transient.get(error.message)
     const first = known === undefined || now - known.last > GAP_MS ? now : known.first
-    if (this.#passing.size >= TEXTS_MAX) this.#passing.clear()
-    this.#passing.set(error.message, { ...failedAttempts.get(error), first, last: now })
-    return now - first >= PATIENCE_MS
+    if (this.#transient.size >= TEXTS_MAX) this.#transient.clear()
+    this.#transient.set(error.message, { ...failedAttempts.get(error), first, last: now })
+    return now - first >= GRACE_PERIOD_MS
   }
 
-  #once (level: 'warn' | 'error', told: Set<string>, text: string, fields?: LogFields): void {
-    if (told.size >= TEXTS_MAX || told.has(text)) return
-    told.add(text)
-    this.#tell(level, text, fields)
+  #once (level: 'warn' | 'error', logged: Set<string>, text: string, fields?: LogFields): void {
+    if (logged.size >= TEXTS_MAX || logged.has(text)) return
+    logged.add(text)
+    this.#write(level, text, fields)
   }
 
-  #tell (level: keyof Logger, text: string, fields?: LogFields): void {
+  #write (level: keyof Logger, text: string, fields?: LogFields): void {
     const logger: Record<keyof Logger, (text: string, fields?: LogFields) => void> = this.#logger ?? console
     const rest: [LogFields?] = fields !== undefined && TAKES_FIELDS in logger ? [fields] : []
     try {

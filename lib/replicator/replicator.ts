@@ -20,14 +20,14 @@ import type { Listener } from '../net/stream-network.ts'
 import { Runner } from './runner.ts'
 import type { ListenTarget, PeerAddress, ReplicatorOptions, Settings } from '../config/options.ts'
 import type { WriteOutcome } from '../node/outcomes.ts'
-import { readTransaction } from '../node/outcomes.ts'
+import { parseWriteId } from '../node/outcomes.ts'
 import { flag, optionsOf, signal as signalOption } from '../base/options.ts'
 import { readOptions } from './read-options.ts'
 import { readAddress, readListenArguments } from '../net/read-peers.ts'
 import type { ScrubOptions, ScrubReport } from '../node/scrub/report.ts'
 import type { ReplicatorStats, ReplicatorStatus } from './stats.ts'
 import { statsOf } from './stats.ts'
-import { keyBytesOf, namedIn } from '../database/decoder.ts'
+import { keyBytesOf, databaseOptionOf } from '../database/decoder.ts'
 import { digestReplica } from '../store/survey.ts'
 import type { ReplicaDigest } from '../store/survey.ts'
 import type { TraceEvent } from '../node/trace.ts'
@@ -168,7 +168,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    */
   async leave (options: { force?: boolean } = {}): Promise<void> {
     const { force } = readForce(options)
-    if (this.#runner.node.standing.isObserver) {
+    if (this.#runner.node.info.isObserver) {
       // An observer has nothing to leave. Wait for its start all the same, which fails on the database of a member.
       await this.#lifecycle.until('node')
       await this.#runner.node.starting
@@ -281,7 +281,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * While the node reaches the cluster, the lease is renewed continually, to about three times `failureTimeoutMs`.
    */
   get ownedMs (): number {
-    return this.#lifecycle.phase === 'closed' ? 0 : this.#runner.node.standing.ownedMs
+    return this.#lifecycle.phase === 'closed' ? 0 : this.#runner.node.info.ownedMs
   }
 
   /**
@@ -298,11 +298,11 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    */
   async timeLeft<K = KeyOf<T>>(key: K, options: TimeLeftOptions = {}): Promise<number | null> {
     readTimeLeftOptions(options)
-    const bytes = keyBytesOf(namedIn(options) ?? this.#level, this.#level, key, options.keyEncoding)
+    const bytes = keyBytesOf(databaseOptionOf(options) ?? this.#level, this.#level, key, options.keyEncoding)
     await this.#lifecycle.until('node')
     await this.#syncForRead()
     this.#runner.trust.assert()
-    return await this.#runner.node.standing.timeLeft(bytes)
+    return await this.#runner.node.info.timeLeft(bytes)
   }
 
   /**
@@ -314,7 +314,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
    * Rejects like a consistent read, and with a TypeError if that is no id.
    */
   async outcome (transaction: string): Promise<WriteOutcome> {
-    const name = readTransaction(transaction)
+    const name = parseWriteId(transaction)
     if (name === null) {
       throw new TypeError(
         "The first argument 'transaction' must be the transaction of an error of a write, like '12:3'"

@@ -58,7 +58,7 @@ export class Reporter {
         this.#warnOfIgnoredName()
         this.#host.autopilot()?.remember(lifecycle.run.node)
         this.lastError = null
-        notices.forgive()
+        notices.resetErrors()
         lifecycle.onChange()
         this.emit('ready')
       },
@@ -79,7 +79,7 @@ export class Reporter {
         this.emit('view', viewInfo(view))
       },
       onApplied: () => { if (this.#program.listenerCount('change') > 0) this.emit('change') },
-      hearsChanges: () => this.#program.listenerCount('change') > 0,
+      hasChangeListeners: () => this.#program.listenerCount('change') > 0,
       setAsides: () => this.#host.autopilot()?.setAsides ?? [],
       onSync: (progress) => { this.emit('sync', { ...progress }) },
       ...this.connectionEvents,
@@ -97,7 +97,7 @@ export class Reporter {
   get connectionEvents (): Pick<NodeEvents, 'onConnect' | 'onDisconnect' | 'onReconnect' | 'onFail'> {
     return {
       onConnect: ({ host, port }) => {
-        this.#host.notices.reached(hostAndPort({ host, port }))
+        this.#host.notices.onConnected(hostAndPort({ host, port }))
         this.#warnOfDisplacedMembers()
         this.emit('connect', host, port)
       },
@@ -138,7 +138,7 @@ export class Reporter {
   #warnOfDisplacedMembers (): void {
     for (const id of this.#newMembers.splice(0)) {
       const node = this.#host.node()
-      if (this.#host.autopilot() !== null || node.standing.isObserver) return
+      if (this.#host.autopilot() !== null || node.info.isObserver) return
       const displaced = node.displacedBy(id)
       if (displaced === null) this.#newMembers.push(id)
       for (const absent of displaced ?? []) {
@@ -152,7 +152,7 @@ export class Reporter {
 
   #warnOfIgnoredName (): void {
     const { name: option, notices } = this.#host
-    const { name } = this.#host.node().standing
+    const { name } = this.#host.node().info
     if (name === option || option === '') return
     const joined = name === '' ? 'without one' : `as ${quoted(name)}`
     notices.warn(`The option 'name' has no effect: this node joined ${joined}, and keeps that until it leaves`)

@@ -167,7 +167,7 @@ export class Runner {
 
   /** The current run. If the database has opened unnoticed, as in a `postopen` hook, this starts it first. */
   get run (): Run {
-    this.interception.look()
+    this.interception.checkOpened()
     return this.lifecycle.run
   }
 

@@ -1,7 +1,7 @@
 import type { ErrorCode, ReplicatorError } from '../base/errors.ts'
 import type { AutopilotAction, SyncProgress } from './events.ts'
 import type { Address, SecretUse } from '../net/network.ts'
-import { bestOf } from '../net/whereabouts.ts'
+import { bestOf } from '../net/peer-address.ts'
 import type { ExchangeStats } from './exchange-stats.ts'
 import { failureToleranceOf } from '../node/failure-tolerance.ts'
 import type { Node } from '../node/node.ts'
@@ -200,7 +200,7 @@ export function statsOf (
   { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor }: Pick<ReplicatorStats, Given>,
   settings: Settings
 ): ReplicatorStats {
-  const { core, standing } = node
+  const { core, info } = node
   const view = core?.installedView ?? null
   const knownView = core?.knownView ?? view
   const live = knownView === null ? [] : knownView.live.map(({ id }) => id)
@@ -233,7 +233,7 @@ export function statsOf (
     ...standingOf(session.peer.id)
   }))
   const missing = (knownView?.members ?? [])
-    .filter(id => id !== standing.id && !connected.some(peer => peer.id === id))
+    .filter(id => id !== info.id && !connected.some(peer => peer.id === id))
     .map((id): PeerStats => ({
       ...absent,
       id,
@@ -242,8 +242,8 @@ export function statsOf (
     }))
 
   return {
-    id: standing.id,
-    name: standing.name,
+    id: info.id,
+    name: info.name,
     role: settings.role,
     consistency: settings.consistency ?? 'strong',
     version,
@@ -251,7 +251,7 @@ export function statsOf (
     status,
     statusSince,
     pause: status === 'ready' ? node.pause : null,
-    start: standing.start,
+    start: info.start,
     cluster: knownView?.cluster ?? '',
     level: knownView?.level ?? 0,
     heldBackBy: core?.agreement.holdingBack.map(id => nameOf(id) || id) ?? [],
@@ -267,8 +267,8 @@ export function statsOf (
     minConsensus: core?.minConsensus ?? settings.minConsensus ?? settings.peers.length,
     hasMinConsensus: settings.minConsensus !== null,
     failureTolerance: failureToleranceOf(core, status === 'ready'),
-    readable: standing.answersReads,
-    lease: standing.lease,
+    readable: info.answersReads,
+    lease: info.lease,
     sync: core?.progress == null ? null : { ...core.progress },
     logStart: core === null ? 0 : core.base.position + 1,
     end: core?.end ?? 0,
@@ -276,11 +276,11 @@ export function statsOf (
     committed: core?.committed ?? 0,
     applied: core?.visible ?? 0,
     logBytes: core?.logBytes ?? 0,
-    logPlace: standing.logPlace,
+    logPlace: info.logLocation,
     disk: node.disk,
     latency: { write: committed, ...node.latency },
     pendingWrites: core?.submissions.undecided ?? 0,
-    queuedWrites: core === null ? node.requests.callers.size : core.submissions.queued + node.gathered,
+    queuedWrites: core === null ? node.requests.callers.size : core.submissions.queued + node.queuedWrites,
     waitingBytes: node.requests.callers.bytes,
     waitingReads: node.requests.reads.queue.size,
     committedWrites: committed.count,

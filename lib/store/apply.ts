@@ -1,16 +1,16 @@
 import type { Effect } from '../core/model/effects.ts'
-import type { Group, LogName, Stamp } from '../core/model/entry.ts'
+import type { Group, EntryId, Stamp } from '../core/model/entry.ts'
 import { entryBytes, lastPosition } from '../core/model/entry.ts'
 import { HashTable } from '../core/model/hash-table.ts'
 import { keyRowOf } from '../core/model/idempotency.ts'
 import { noLineage, noStamp } from '../core/model/lineage.ts'
 import { Operations } from '../core/model/operations.ts'
 import type { OriginRow } from '../core/model/origins.ts'
-import type { Part } from '../core/model/part.ts'
-import { isInPart } from '../core/model/part.ts'
+import type { ReplicatedPrefix } from '../core/model/replicated-prefix.ts'
+import { isInPrefix } from '../core/model/replicated-prefix.ts'
 import type { Operation } from '../wire/operations.ts'
 import { operationAt } from '../wire/operations.ts'
-import { GoingKeys } from './going.ts'
+import { ExpiryTracker } from './expiry-tracker.ts'
 import type { AppliedState } from './layout.ts'
 import {
   appliedKey, encodeApplied, encodeKeyRow, encodeLineage, encodeRow, keyedKey, lineageKey, originKey
@@ -36,10 +36,10 @@ export class Applier {
   readonly #sync: boolean
   readonly #flushBytes: number
   readonly #onError: (error: unknown) => void
-  readonly #part: Part | null
-  readonly #going: GoingKeys
+  readonly #part: ReplicatedPrefix | null
+  readonly #expiries: ExpiryTracker
   #state: AppliedState
-  #covered: number
+  #syncedPosition: number
   /** Rows that changed after `durable`, each with the position at which it did. */
   #rows = new Map<number, { readonly row: OriginRow | null, readonly position: number }>()
   /** The value of `durable` that was last written to the store. */
@@ -50,7 +50,7 @@ export class Applier {
   #bytes = 0
   #flushing: Promise<void> | null = null
   /** Counts snapshot transfers, so that a flush that began before the latest one is ignored. */
-  #copies = 0
+  #transferCount = 0
   /**
    * Whether a snapshot transfer is under way. Its chunks may be ahead of the applied position, so applies are synced
    * meanwhile: a crash must not lose one and keep the record that the transfer is complete.
@@ -67,17 +67,17 @@ export class Applier {
     flushBytes: number,
     state: AppliedState,
     onError: (error: unknown) => void,
-    part: Part | null = null,
-    going = new GoingKeys()
+    part: ReplicatedPrefix | null = null,
+    expiries = new ExpiryTracker()
   ) {
     this.#part = part
-    this.#going = going
+    this.#expiries = expiries
     this.#store = store
     this.#sync = sync
     this.#flushBytes = flushBytes
     this.#onError = onError
     this.#state = state
-    this.#covered = state.position
+    this.#syncedPosition = state.position
     this.#storedDurable = state.durable
   }
 
@@ -90,7 +90,7 @@ export class Applier {
     epoch,
     seeded
   }: Effect & { type: 'apply' }): Promise<void> {
-    const replaced = this.#going.some ? await this.#going.replaced(this.#store, groups) : []
+    const replaced = this.#expiries.mayHaveKeys ? await this.#expiries.replaced(this.#store, groups) : []
     for (const [id, row] of rows) this.#rows.set(id, { row, position })
     // A store that cannot be flushed syncs each batch.
     const sync = this.#sync && (this.copying || !this.#store.flushes)
@@ -105,8 +105,8 @@ export class Applier {
       operations.push({ type: 'put', key: lineageKey, value: encodeLineage(lineage) })
     }
     operations.push({ type: 'put', key: appliedKey, value: encodeApplied(stateWith(durable)) })
-    await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced, gone), { sync })
-    this.#going.onStored(lineage.stamp.age)
+    await this.#store.batch(changesOf(groups, this.#part, this.#expiries, operations, replaced, gone), { sync })
+    this.#expiries.onStored(lineage.stamp.age)
 
     this.#storedDurable = durable
     this.#lineage = lineage
@@ -126,7 +126,7 @@ export class Applier {
 
   /** The position up to which applied entries no longer need the log. */
   get durable (): number {
-    return this.#sync ? this.#state.durable : this.#covered
+    return this.#sync ? this.#state.durable : this.#syncedPosition
   }
 
   /**
@@ -134,17 +134,17 @@ export class Applier {
    * truncated.
    */
   onSynced (position: number): void {
-    this.#covered = Math.max(this.#covered, position)
+    this.#syncedPosition = Math.max(this.#syncedPosition, position)
   }
 
   /** Starts over at the durable beginning of a snapshot transfer. */
-  reset ({ position, epoch }: LogName, seeded: boolean, stamp: Stamp): void {
-    this.#copies++
+  reset ({ position, epoch }: EntryId, seeded: boolean, stamp: Stamp): void {
+    this.#transferCount++
     this.copying = true
-    this.#going.forget()
+    this.#expiries.invalidate()
     this.#rows.clear()
     this.#state = { position, epoch, seeded, durable: position, ...stamp === noStamp ? {} : { stamp } }
-    this.#covered = position
+    this.#syncedPosition = position
     this.#storedDurable = position
   }
 
@@ -167,24 +167,24 @@ export class Applier {
       at = lastPosition(read[read.length - 1] as Group)
     }
     // The filter has forgotten the records that these groups deleted, but those deletions may not be durable.
-    if (this.#going.some) this.#going.forget()
+    if (this.#expiries.mayHaveKeys) this.#expiries.invalidate()
     await reapply(
       this.#store,
       groups,
       this.#state,
       this.#lineage,
       this.#part,
-      this.#going,
+      this.#expiries,
       [...this.#rows].map(([id, { row }]) => [id, row])
     )
   }
 
   async #flush (): Promise<void> {
     const { position } = this.#state
-    const copies = this.#copies
+    const copies = this.#transferCount
     this.#bytes = 0
     try {
-      if (!(await this.#store.flush()) || copies !== this.#copies) return
+      if (!(await this.#store.flush()) || copies !== this.#transferCount) return
       this.#state = { ...this.#state, durable: position }
       for (const [id, row] of this.#rows) if (row.position <= position) this.#rows.delete(id)
     } catch (error) {
@@ -206,15 +206,15 @@ export async function reapply (
   groups: Iterable<Group>,
   state: AppliedState,
   lineage = noLineage,
-  part: Part | null = null,
-  going = new GoingKeys(),
+  part: ReplicatedPrefix | null = null,
+  expiries = new ExpiryTracker(),
   rows: Iterable<readonly [number, OriginRow | null]> = []
 ): Promise<void> {
   const operations: Operation[] = []
   for (const [id, row] of rows) operations.push(rowOperation(id, row))
   if (lineage.lines.length > 0) operations.push({ type: 'put', key: lineageKey, value: encodeLineage(lineage) })
   operations.push({ type: 'put', key: appliedKey, value: encodeApplied({ ...state, durable: state.position }) })
-  await store.batch(changesOf(notDurable(groups, state), part, going, operations), { sync: true })
+  await store.batch(changesOf(notDurable(groups, state), part, expiries, operations), { sync: true })
 }
 
 function * notDurable (groups: Iterable<Group>, { durable, position }: AppliedState): Generator<Group> {
@@ -228,8 +228,8 @@ function * notDurable (groups: Iterable<Group>, { durable, position }: AppliedSt
  */
 function * changesOf (
   groups: Iterable<Group>,
-  part: Part | null,
-  going: GoingKeys,
+  part: ReplicatedPrefix | null,
+  expiries: ExpiryTracker,
   others: readonly Operation[] = [],
   before: readonly Operation[] = [],
   gone: readonly number[] = []
@@ -242,12 +242,14 @@ function * changesOf (
       if (entry.kind === 'write') {
         for (const operations = new Operations(entry.body); operations.next();) {
           const op = operationAt(operations)
-          if (!isInPart(part, op.key)) continue
+          if (!isInPrefix(part, op.key)) continue
           yield op
-          if (going.some || 'lasts' in op) yield * going.follow(op, entry.origin, group.stamp?.age ?? 0, ends)
+          if (expiries.mayHaveKeys || 'lasts' in op) {
+            yield * expiries.track(op, entry.origin, group.stamp?.age ?? 0, ends)
+          }
         }
       }
-      if (entry.kind === 'end' || entry.kind === 'register') going.onOwnerEnded()
+      if (entry.kind === 'end' || entry.kind === 'register') expiries.onOwnerEnded()
       const row = keyRowOf(entry)
       if (row !== null) yield { type: 'put', key: keyedKey(position), value: encodeKeyRow(row) }
       position++

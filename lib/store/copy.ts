@@ -3,9 +3,9 @@ import type { Effect } from '../core/model/effects.ts'
 import type { Operation } from '../wire/operations.ts'
 import { Digest } from './digest.ts'
 import type { ByteRange } from './keys.ts'
-import { goingOperations } from './going.ts'
+import { expiryOperations } from './expiry-tracker.ts'
 import { HIDDEN, HIDDEN_END, RESERVED } from './keys.ts'
-import { copyKey, decodeGoing, encodeCopy, goingEnd, goingStart, isGoing, userKeyOf } from './layout.ts'
+import { copyKey, decodeExpiry, encodeCopy, expiryEnd, expiryStart, isExpiryKey, userKeyOf } from './layout.ts'
 import type { Store } from './store.ts'
 import { compareBytes } from '../wire/bytes.ts'
 
@@ -15,7 +15,8 @@ const ENTRY_BYTES = 8
 const BEHIND_EMPTY = new Uint8Array(1)
 
 /** What replicas have in common: the user's data, the records of expiring keys, and the hidden space. */
-export const COPIED = [[new Uint8Array(0), RESERVED], [goingStart, goingEnd], [HIDDEN, HIDDEN_END]] as const
+export const REPLICATED_RANGES =
+  [[new Uint8Array(0), RESERVED], [expiryStart, expiryEnd], [HIDDEN, HIDDEN_END]] as const
 
 type DataEntry = readonly [key: Uint8Array, value: Uint8Array]
 
@@ -35,7 +36,7 @@ export interface DataChunk {
 export async function readChunk (store: Store, after: Uint8Array, bytesMax: number): Promise<DataChunk> {
   const entries: DataEntry[] = []
   let bytes = 0
-  for await (const found of all(copiedRanges(after, null).map(range => store.entries(range, 256)))) {
+  for await (const found of concatAsync(copiedRanges(after, null).map(range => store.entries(range, 256)))) {
     for (const [key, value] of found) {
       const last = entries[entries.length - 1]?.[0]
       bytes += key.length + value.length + ENTRY_BYTES
@@ -57,7 +58,7 @@ export async function restore (store: Store, effect: Effect & { type: 'restore' 
   const { after, through, entries } = effect
   // The entries are in key order. If they are not, some are deleted here that are written below.
   let next = 0
-  for await (const keys of all(copiedRanges(after, through).map(range => store.keys(range)))) {
+  for await (const keys of concatAsync(copiedRanges(after, through).map(range => store.keys(range)))) {
     const operations: Operation[] = []
     for (const key of keys) {
       while (next < entries.length && compareBytes((entries[next] as DataEntry)[0], key) < 0) next++
@@ -73,7 +74,7 @@ export async function restore (store: Store, effect: Effect & { type: 'restore' 
 /** The operations that store a chunk. They are made lazily, because they take many times its memory. */
 function * operationsOf ({ entries, copy }: Effect & { type: 'restore' }): Generator<Operation> {
   for (const [key, value] of entries) {
-    if (isGoing(key)) yield * goingOperations(userKeyOf(key), decodeGoing(value))
+    if (isExpiryKey(key)) yield * expiryOperations(userKeyOf(key), decodeExpiry(value))
     else yield { type: 'put', key, value }
   }
   yield { type: 'put', key: copyKey, value: encodeCopy(copy) }
@@ -106,7 +107,7 @@ export async function verificationDigest (store: Store, isStopping?: () => boole
   // All are asked for, and so their snapshots taken, before anything is awaited.
   const [data, going, hidden] = await Promise.all([
     digestData(store, isStopping),
-    digestData(store, isStopping, { gte: goingStart, lt: goingEnd }),
+    digestData(store, isStopping, { gte: expiryStart, lt: expiryEnd }),
     digestData(store, isStopping, { gte: HIDDEN, lt: HIDDEN_END })
   ])
   return `${data.entries}:${data.digest}${going.digest}${hidden.digest}`
@@ -114,7 +115,7 @@ export async function verificationDigest (store: Store, isStopping?: () => boole
 
 /** The parts of `COPIED` after one key (empty: from the very first), and through another. */
 function copiedRanges (after: Uint8Array, through: Uint8Array | null): ByteRange[] {
-  return COPIED.flatMap(([gte, lt]): ByteRange[] => {
+  return REPLICATED_RANGES.flatMap(([gte, lt]): ByteRange[] => {
     if (compareBytes(after, lt) >= 0 || (through !== null && compareBytes(through, gte) < 0)) return []
     return [{
       ...after.length > 0 && compareBytes(after, gte) >= 0 ? { gt: after } : gte.length > 0 ? { gte } : {},
@@ -124,6 +125,6 @@ function copiedRanges (after: Uint8Array, through: Uint8Array | null): ByteRange
 }
 
 /** One after the other. */
-async function * all<Item> (parts: ReadonlyArray<AsyncIterable<Item>>): AsyncGenerator<Item> {
+async function * concatAsync<Item> (parts: ReadonlyArray<AsyncIterable<Item>>): AsyncGenerator<Item> {
   for (const part of parts) yield * part
 }

@@ -1,11 +1,11 @@
-import type { Group, LogName } from '../core/model/entry.ts'
+import type { Group, EntryId } from '../core/model/entry.ts'
 import { DECODED_ENTRIES_MAX, emptyLog, lastPosition } from '../core/model/entry.ts'
 import { assert } from '../base/errors.ts'
 import { WireError } from '../wire/bytes.ts'
 import { decodeGroup, decodeGroupHeader, encodeGroup } from '../wire/group.ts'
 import type { Files, WritableFile } from './files.ts'
 import { LogDirectory } from './log-directory.ts'
-import type { Found } from './live-segment.ts'
+import type { RecoveredRecord } from './live-segment.ts'
 import { LiveSegment } from './live-segment.ts'
 import type { Segment } from './segment.ts'
 import {
@@ -16,7 +16,7 @@ import {
   encodeBlockHeader,
   encodeSegment,
   fileName,
-  isBeheaded,
+  hasLostHeader,
   makeSegment
 } from './segment.ts'
 
@@ -25,8 +25,8 @@ const SMALL_BYTES = 256 * 1024
 /** The size of a segment that is made for what it has to hold is a multiple of this. */
 const PAGE_BYTES = 4096
 /** The newest segments are written into one when there are so many that hold no more than so many small ones could. */
-const GATHERED_MIN = 8
-const GATHERED_SIZES = 4
+const MERGE_SEGMENTS_MIN = 8
+const MERGE_SIZE_FACTOR = 4
 export interface FileLogOptions {
   /** The size of a segment. */
   readonly segmentBytes: number
@@ -47,16 +47,16 @@ export class FileLog {
   /** Each begins after the one before, in the middle of it if that was cut. The last one is written to. */
   #segments: LiveSegment[] = []
   /** Of what is durable. */
-  #end: LogName = emptyLog
+  #end: EntryId = emptyLog
   /** Nothing up to here is needed. */
   #truncated = 0
   /** The newest segment; null before the start. */
   #file: WritableFile | null = null
   #recovered = false
   /** Segments of the log before this one. */
-  #before: Segment[] = []
+  #previousLog: Segment[] = []
   /** Counts the new segments: with each, something may have left the log. */
-  #changes = 0
+  #generation = 0
 
   constructor (files: Files, options: FileLogOptions) {
     assert(options.segmentBytes > FIRST_BLOCK && options.segmentBytes <= SEGMENT_MAX, 'a segment of an impossible size')
@@ -66,11 +66,11 @@ export class FileLog {
   }
 
   /** Where the log begins. What was truncated may be there still. */
-  get base (): LogName {
+  get base (): EntryId {
     return this.#segments[0]?.segment.base ?? emptyLog
   }
 
-  get end (): LogName {
+  get end (): EntryId {
     return this.#end
   }
 
@@ -78,7 +78,7 @@ export class FileLog {
    * Reads the log with this id, in order; null: the one that was begun last. Throws a WireError if that is damaged,
    * after what is before the damage. Writes nothing, so nothing of it is sure to stay until `start()` has resolved.
    */
-  async * recover (id: string | null): AsyncGenerator<Found[]> {
+  async * recover (id: string | null): AsyncGenerator<RecoveredRecord[]> {
     this.#recovered = false
     const chain = await this.#chain(id)
     this.#segments = chain.map(segment => new LiveSegment(this.#files, segment))
@@ -101,31 +101,31 @@ export class FileLog {
       await directory.settled()
       await directory.adoptSpares()
       if (this.#file === null) {
-        if (this.#few(this.#end).length === 0) await this.#newest.rewrite()
-        await this.#goOn(this.#end)
+        if (this.#mergeable(this.#end).length === 0) await this.#newest.rewrite()
+        await this.#roll(this.#end)
       }
-      this.forget()
+      this.freePreviousLog()
       await directory.settled()
       await directory.keep(this.#segments.map(({ segment }) => segment.name))
-      this.#check()
+      this.#throwIfFailed()
     })
   }
 
   /** A new log without entries. The files of the one before stay until `forget()`, or the next start. */
-  async begin (id: string, base: LogName): Promise<void> {
+  async begin (id: string, base: EntryId): Promise<void> {
     await this.#attempt(async () => {
       await this.#directory.list('log')
       const before = this.#segments.map(({ segment }) => segment)
       await this.#beginSegment(id, base, [], 0)
-      this.#before.push(...before)
+      this.#previousLog.push(...before)
       this.#truncated = base.position
       this.#recovered = true
     })
   }
 
   /** The id of this log is noted durably: no start will ask for the one before. */
-  forget (): void {
-    this.#directory.free(this.#before.splice(0))
+  freePreviousLog (): void {
+    this.#directory.free(this.#previousLog.splice(0))
   }
 
   async append (groups: readonly Group[]): Promise<void> {
@@ -133,7 +133,7 @@ export class FileLog {
   }
 
   /** Removes, durably, all that is after `to`, the name of a group's end. */
-  async cut (to: LogName): Promise<void> {
+  async cut (to: EntryId): Promise<void> {
     await this.#attempt(async () => {
       assert(
         to.position >= this.#truncated && to.position <= this.#end.position,
@@ -141,7 +141,7 @@ export class FileLog {
       )
       // On the disk, it could not be told from damage.
       assert(await this.#epochOf(to.position) === to.epoch, 'the log can be cut at the end of a group only')
-      if (to.position < this.#end.position) await this.#goOn(to)
+      if (to.position < this.#end.position) await this.#roll(to)
     })
   }
 
@@ -156,7 +156,7 @@ export class FileLog {
       const needless = this.#segments.filter(
         (_, i) => (this.#segments[i + 1]?.segment.base.position ?? Infinity) <= this.#truncated
       )
-      if (needless.length > 1) await this.#goOn(this.#end)
+      if (needless.length > 1) await this.#roll(this.#end)
     })
   }
 
@@ -173,12 +173,12 @@ export class FileLog {
       assert(epoch !== null, 'the log is truncated at the end of a group')
       const [base, end, { id }] = [{ position: this.#truncated, epoch }, this.#end, this.#newest.segment]
       const groups = await this.#read(base.position + 1, bytesMax)
-      if (follow(base, groups).position < end.position) return
+      if (endAfter(base, groups).position < end.position) return
       await this.#directory.removeSpares()
       await this.#beginSegment(id, end, groups.length === 0 ? [] : [await this.#writeWhole(id, base, [], groups)], 0)
       await this.#directory.settled()
       await this.#directory.keep(this.#segments.map(({ segment }) => segment.name))
-      this.#check()
+      this.#throwIfFailed()
       isDone = true
     })
     return isDone
@@ -191,12 +191,12 @@ export class FileLog {
    */
   async read (from: number, bytesMax: number): Promise<Group[]> {
     for (;;) {
-      const changes = this.#changes
+      const changes = this.#generation
       try {
         return await this.#read(from, bytesMax)
       } catch (error) {
         // Otherwise, a file may be used for something else by now.
-        if (changes === this.#changes) throw error
+        if (changes === this.#generation) throw error
       }
     }
   }
@@ -223,7 +223,7 @@ export class FileLog {
 
   async #attempt (work: () => Promise<void>): Promise<void> {
     try {
-      this.#check()
+      this.#throwIfFailed()
       await work()
     } catch (error) {
       this.#directory.failure ??= { error }
@@ -231,16 +231,16 @@ export class FileLog {
     }
   }
 
-  #check (): void {
+  #throwIfFailed (): void {
     const { failure } = this.#directory
     if (failure !== null) throw failure.error
   }
 
   async #append (groups: readonly Group[]): Promise<void> {
-    const end = follow(this.#end, groups)
+    const end = endAfter(this.#end, groups)
     const records = groups.map(encodeGroup)
     const bytes = blockBytes(records)
-    if (this.#newest.offset + bytes > this.#newest.segment.size) await this.#goOn(this.#end, bytes)
+    if (this.#newest.offset + bytes > this.#newest.segment.size) await this.#roll(this.#end, bytes)
 
     const live = this.#newest
     const header = encodeBlockHeader(live.segment, live.offset, groups, records)
@@ -248,7 +248,7 @@ export class FileLog {
     await this.#file.write([header, ...records], live.offset)
     live.grow((groups[0] as Group).first, bytes)
     this.#end = end
-    if (live.offset - FIRST_BLOCK > (live.segment.size - FIRST_BLOCK) / 2) this.#directory.prepare()
+    if (live.offset - FIRST_BLOCK > (live.segment.size - FIRST_BLOCK) / 2) this.#directory.prepareSpare()
   }
 
   async #read (from: number, bytesMax: number): Promise<Group[]> {
@@ -316,7 +316,7 @@ export class FileLog {
     }
     for (const [sequence, segment] of found) {
       // A file that was being made has no header yet, but no block either.
-      if (segment === null && sequence > newest.sequence && (await isBeheaded(this.#files, id, sequence))) {
+      if (segment === null && sequence > newest.sequence && (await hasLostHeader(this.#files, id, sequence))) {
         throw new WireError(`${fileName(sequence, 'log')} has lost its header`)
       }
     }
@@ -324,29 +324,29 @@ export class FileLog {
   }
 
   /** In a new segment behind `base`, in which there is room for a block of so many bytes. What is after it is void. */
-  async #goOn (base: LogName, bytes = 0): Promise<void> {
+  async #roll (base: EntryId, bytes = 0): Promise<void> {
     const before = this.#segments
-    const few = bytes === 0 ? this.#few(base) : []
+    const few = bytes === 0 ? this.#mergeable(base) : []
     const rest = before.slice(0, few[0] === undefined ? before.length : before.indexOf(few[0]))
-    const segments = few.length === 0 ? rest : [...rest, await this.#gather(few, rest, base)]
+    const segments = few.length === 0 ? rest : [...rest, await this.#merge(few, rest, base)]
     await this.#beginSegment(this.#newest.segment.id, base, segments, bytes)
     this.#directory.free(before.filter(live => !this.#segments.includes(live)).map(({ segment }) => segment))
   }
 
   /** The newest segments up to `end`, if they are many and hold little. Each start leaves one, and each cut. */
-  #few (end: LogName): LiveSegment[] {
+  #mergeable (end: EntryId): LiveSegment[] {
     const segments = this.#needed(this.#segments, end)
-    let bytes = GATHERED_SIZES * Math.min(this.#options.segmentBytes, SMALL_BYTES)
+    let bytes = MERGE_SIZE_FACTOR * Math.min(this.#options.segmentBytes, SMALL_BYTES)
     let first = segments.length
     for (let live = segments[first - 1]; live !== undefined; live = segments[--first - 1]) {
       bytes -= live.offset - FIRST_BLOCK
       if (bytes < 0) break
     }
-    return segments.length - first < GATHERED_MIN ? [] : segments.slice(first)
+    return segments.length - first < MERGE_SEGMENTS_MIN ? [] : segments.slice(first)
   }
 
   /** Those that have something up to `end` that is not truncated. */
-  #needed (segments: readonly LiveSegment[], end: LogName): LiveSegment[] {
+  #needed (segments: readonly LiveSegment[], end: EntryId): LiveSegment[] {
     const needed = segments.filter(({ segment }) => segment.base.position < end.position)
     while (needed.length > 0 && (needed[1]?.segment.base ?? end).position <= this.#truncated) needed.shift()
     return needed
@@ -355,14 +355,14 @@ export class FileLog {
   /**
    * Gathers some segments, up to `end`, in one behind the rest. It is whole when it gets its name: then they can go.
    */
-  async #gather (segments: readonly LiveSegment[], rest: readonly LiveSegment[], end: LogName): Promise<LiveSegment> {
+  async #merge (segments: readonly LiveSegment[], rest: readonly LiveSegment[], end: EntryId): Promise<LiveSegment> {
     const { id, base } = (segments[0] as LiveSegment).segment
     const groups = (await this.#read(base.position + 1, Infinity)).filter(group => lastPosition(group) <= end.position)
     return await this.#writeWhole(id, base, rest, groups)
   }
 
   /** A new file with these groups, which is a segment behind `rest` as soon as it has its name. */
-  async #writeWhole (id: string, base: LogName, rest: readonly LiveSegment[], groups: Group[]): Promise<LiveSegment> {
+  async #writeWhole (id: string, base: EntryId, rest: readonly LiveSegment[], groups: Group[]): Promise<LiveSegment> {
     const records = groups.map(encodeGroup)
     const offset = FIRST_BLOCK + blockBytes(records)
     const segment = this.#makeSegment(id, base, rest, Math.ceil(offset / PAGE_BYTES) * PAGE_BYTES)
@@ -375,7 +375,7 @@ export class FileLog {
    * A new segment behind `base`, which goes on from these. What they have after it is void. Those that have nothing
    * before it, or nothing that is needed, are no part of the log any more.
    */
-  async #beginSegment (id: string, base: LogName, segments: readonly LiveSegment[], bytes: number): Promise<void> {
+  async #beginSegment (id: string, base: EntryId, segments: readonly LiveSegment[], bytes: number): Promise<void> {
     const kept = this.#needed(segments, base)
     const segment = this.#makeSegment(id, base, kept, this.#sizeFor(bytes))
     await this.#directory.make(segment)
@@ -388,14 +388,14 @@ export class FileLog {
     }
 
     const previous = this.#file
-    if (previous !== null) this.#directory.later(() => previous.close())
+    if (previous !== null) this.#directory.inBackground(() => previous.close())
     this.#file = file
     this.#segments = [...kept, new LiveSegment(this.#files, segment)]
     this.#end = base
-    this.#changes++
+    this.#generation++
   }
 
-  #makeSegment (id: string, base: LogName, before: readonly LiveSegment[], size: number): Segment {
+  #makeSegment (id: string, base: EntryId, before: readonly LiveSegment[], size: number): Segment {
     assert(size <= SEGMENT_MAX, 'too much is appended at once')
     const sequence = this.#directory.takeNumber()
     const previous = before[before.length - 1]?.segment.sequence ?? 0
@@ -412,7 +412,7 @@ export class FileLog {
 }
 
 /** The end of the log with these groups; they have to go on where it ends. */
-function follow (end: LogName, groups: readonly Group[]): LogName {
+function endAfter (end: EntryId, groups: readonly Group[]): EntryId {
   for (const group of groups) {
     assert(group.first === end.position + 1 && group.epoch >= end.epoch, 'the log does not go on with this group')
     end = { position: lastPosition(group), epoch: group.epoch }

@@ -9,7 +9,7 @@ import type { Store } from './store.ts'
 /** The log in files, and the records beside it in the store: one after the other. */
 export class FileMedium implements LogMedium {
   readonly atomic = false
-  readonly untidy = false
+  readonly needsCleanup = false
   readonly #store: Store
   readonly #log: FileLog
   readonly #env: Pick<Environment, 'randomBytes'>
@@ -29,7 +29,7 @@ export class FileMedium implements LogMedium {
       await this.#store.batch([...operations, { type: 'put', key: logFileKey, value: encodeLogFile(id) }], {
         sync: true
       })
-      log.forget()
+      log.freePreviousLog()
     }
     if (cut !== null) await log.cut(cut)
     await log.append(groups)
@@ -37,6 +37,6 @@ export class FileMedium implements LogMedium {
     if (truncate !== null) await log.truncate(truncate.position)
   }
 
-  async tidy (): Promise<void> {}
+  async cleanUp (): Promise<void> {}
   read (from: number, bytesMax: number): Promise<Group[]> { return this.#log.read(from, bytesMax) }
 }

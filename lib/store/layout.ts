@@ -1,11 +1,11 @@
 import type { CopyState } from '../core/model/effects.ts'
-import type { LogName, Stamp } from '../core/model/entry.ts'
+import type { EntryId, Stamp } from '../core/model/entry.ts'
 import type { KeyRow } from '../core/model/idempotency.ts'
 import { NEWEST_LEVEL } from '../core/model/level.ts'
 import type { Lineage } from '../core/model/lineage.ts'
 import type { OriginRow } from '../core/model/origins.ts'
 import type { Unconfirmed } from '../core/model/unconfirmed.ts'
-import type { View, Vow } from '../core/model/view.ts'
+import type { View, EpochPromise } from '../core/model/view.ts'
 import { MEMBERS_MAX } from '../core/model/constants.ts'
 import { ByteReader, ByteWriter, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
@@ -58,7 +58,7 @@ const kinds = {
 } as const
 
 export const identityKey = key(kinds.identity)
-export const vowKey = key(kinds.vow)
+export const promiseKey = key(kinds.vow)
 export const viewKey = key(kinds.view)
 export const appliedKey = key(kinds.applied)
 export const originsStart = key(kinds.origin)
@@ -80,8 +80,8 @@ export const logEnd = key(kinds.log + 1)
 export const lineageKey = key(kinds.lineage)
 export const lineageEnd = key(kinds.lineage + 1)
 
-export const goingStart = key(kinds.going)
-export const goingEnd = key(kinds.going + 1)
+export const expiryStart = key(kinds.going)
+export const expiryEnd = key(kinds.going + 1)
 export const reservedEnd = key(kinds.hidden + 1)
 
 export const localKinds =
@@ -103,25 +103,25 @@ export const unconfirmedKey = localKey(localKinds.unconfirmed)
 export const fenceKey = localKey(localKinds.fence)
 
 /** The record of when this key of the user expires. */
-export function goingKey (userKey: Uint8Array): Uint8Array {
-  return concatBytes(goingStart, userKey)
+export function expiryKey (userKey: Uint8Array): Uint8Array {
+  return concatBytes(expiryStart, userKey)
 }
 
 /** Whether such a record has this key. */
-export function isGoing (key: Uint8Array): boolean {
+export function isExpiryKey (key: Uint8Array): boolean {
   return isReserved(key) && key[RESERVED.length] === kinds.going
 }
 
 /** Finds expiring keys, in the order in which they expire. */
-export function soonKey ({ by, at }: Going, userKey: Uint8Array = new Uint8Array(0)): Uint8Array {
+export function expiryIndexKey ({ by, at }: Expiry, userKey: Uint8Array = new Uint8Array(0)): Uint8Array {
   return concatBytes(key(by === 'time' ? kinds.goingByTime : kinds.goingByOwner, at), userKey)
 }
 
 /** All keys that `soonKey` makes. */
-export const soonRange = [key(kinds.goingByTime), localKey(0)] as const
+export const expiryIndexRange = [key(kinds.goingByTime), localKey(0)] as const
 
 /** The inverse. */
-export function readSoonKey (key: Uint8Array): { readonly going: Going, readonly userKey: Uint8Array } {
+export function parseExpiryIndexKey (key: Uint8Array): { readonly going: Expiry, readonly userKey: Uint8Array } {
   const head = RESERVED.length + 9
   return {
     going: { by: key[RESERVED.length] === kinds.goingByTime ? 'time' : 'owner', at: numberOf(key.subarray(0, head)) },
@@ -131,7 +131,7 @@ export function readSoonKey (key: Uint8Array): { readonly going: Going, readonly
 
 /** The key of the user in a key made by `goingKey`. */
 export function userKeyOf (key: Uint8Array): Uint8Array {
-  return key.subarray(goingStart.length)
+  return key.subarray(expiryStart.length)
 }
 
 /** The row of the origin with this id. */
@@ -207,25 +207,27 @@ export interface Sighting {
 }
 
 /** When a key expires: at that age of the log, or with the origin of that id. */
-export interface Going {
+export interface Expiry {
   readonly by: 'time' | 'owner'
   readonly at: number
 }
 
-const goingBy = { time: 1, owner: 2 } as const
+const expiryCodes = { time: 1, owner: 2 } as const
 
-export function encodeGoing ({ by, at }: Going): Uint8Array {
+export function encodeExpiry ({ by, at }: Expiry): Uint8Array {
   return encodeState((writer) => {
-    writer.u8(goingBy[by])
+    writer.u8(expiryCodes[by])
     writer.varint(at)
   })
 }
 
-export function decodeGoing (record: Uint8Array): Going {
+export function decodeExpiry (record: Uint8Array): Expiry {
   return decodeState(record, (reader) => {
     const code = reader.u8()
     return {
-      by: code === goingBy.time ? 'time' : code === goingBy.owner ? 'owner' : reader.fail('unknown end of a key'),
+      by: code === expiryCodes.time
+        ? 'time'
+        : code === expiryCodes.owner ? 'owner' : reader.fail('unknown end of a key'),
       at: reader.varint()
     }
   })
@@ -274,7 +276,7 @@ export function decodeAddresses (record: Uint8Array): Address[] {
   return [...decodeState(record, addressesCodec.read)]
 }
 
-export function encodeVow (vow: Vow): Uint8Array {
+export function encodePromise (vow: EpochPromise): Uint8Array {
   return encodeState((writer) => {
     writer.varint(vow.epoch)
     writeOptionalId(writer, vow.to)
@@ -283,7 +285,7 @@ export function encodeVow (vow: Vow): Uint8Array {
   })
 }
 
-export function decodeVow (record: Uint8Array): Vow {
+export function decodePromise (record: Uint8Array): EpochPromise {
   return decodeState(record, reader => ({
     epoch: reader.varint(),
     to: readOptionalId(reader),
@@ -370,14 +372,14 @@ export function decodePart (record: Uint8Array): Uint8Array {
 }
 
 /** The name of the log where it was truncated. */
-export function encodeBase (base: LogName): Uint8Array {
+export function encodeBase (base: EntryId): Uint8Array {
   return encodeState((writer) => {
     writer.varint(base.position)
     writer.varint(base.epoch)
   })
 }
 
-export function decodeBase (record: Uint8Array): LogName {
+export function decodeBase (record: Uint8Array): EntryId {
   return decodeState(record, (reader) => ({ position: reader.varint(), epoch: reader.varint() }))
 }
 

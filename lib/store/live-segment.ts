@@ -1,4 +1,4 @@
-import type { LogName } from '../core/model/entry.ts'
+import type { EntryId } from '../core/model/entry.ts'
 import { WireError } from '../wire/bytes.ts'
 import { FormatError, decodeGroupHeader } from '../wire/group.ts'
 import type { Files } from './files.ts'
@@ -11,7 +11,7 @@ const MARK_BYTES = 32_768
 const WINDOW_BYTES = 1 << 20
 
 /** Of a group: the position of its first entry, and its bytes. */
-export type Found = readonly [first: number, record: Uint8Array]
+export type RecoveredRecord = readonly [first: number, record: Uint8Array]
 
 /** A segment that the log is in: where its blocks are, and what they hold. */
 export class LiveSegment {
@@ -61,7 +61,7 @@ export class LiveSegment {
    * What it adds to a log that ended at `end`, up to where the next segment begins; null: to its end. Returns where the
    * log ends then. Throws a WireError if it is damaged, after what is before the damage.
    */
-  async * recover (end: LogName, next: LogName | null): AsyncGenerator<Found[], LogName> {
+  async * recover (end: EntryId, next: EntryId | null): AsyncGenerator<RecoveredRecord[], EntryId> {
     for (let offset = 0; ; offset = this.offset) {
       end = yield * this.#recoverFrom(this.offset, end, next)
       const isWhole =
@@ -103,9 +103,11 @@ export class LiveSegment {
   }
 
   /** The blocks from an offset on, as far as they are whole. */
-  async * #recoverFrom (offset: number, end: LogName, next: LogName | null): AsyncGenerator<Found[], LogName> {
+  async * #recoverFrom (
+    offset: number, end: EntryId, next: EntryId | null
+  ): AsyncGenerator<RecoveredRecord[], EntryId> {
     for await (const blocks of readBlocks(this.#files, this.segment, offset, WINDOW_BYTES)) {
-      const found: Found[] = []
+      const found: RecoveredRecord[] = []
       let error: unknown = null
       let goesOn = true
       try {
@@ -127,10 +129,10 @@ export class LiveSegment {
   /** The end of the log with this block; null if the block is not whole: what follows tells what that means. */
   #recoverBlock (
     { offset, length, records }: Block,
-    end: LogName,
-    next: LogName | null,
-    found: Found[]
-  ): LogName | null {
+    end: EntryId,
+    next: EntryId | null,
+    found: RecoveredRecord[]
+  ): EntryId | null {
     const headers = decodeHeaders(records)
     if (headers === null) return null
     for (const [i, { first, count, epoch }] of headers.entries()) {

@@ -74,10 +74,10 @@ export class LogDirectory {
   }
 
   /** So that no append waits for a file. */
-  prepare (): void {
+  prepareSpare (): void {
     if (this.#spares.length > 0 || this.#preparing || this.#lacksRoom) return
     this.#preparing = true
-    this.later(async () => {
+    this.inBackground(async () => {
       const name = fileName(this.#next++, 'spare')
       if (this.#spares.length === 0) await this.#createSpare(name)
       this.#preparing = false
@@ -87,7 +87,7 @@ export class LogDirectory {
   /** Nothing durable says that these are needed. */
   free (segments: readonly Segment[]): void {
     for (const { name, sequence, size } of segments) {
-      this.later(async () => {
+      this.inBackground(async () => {
         if (size !== this.#segmentBytes || this.#spares.length >= SPARES_MAX) return await this.#files.remove(name)
         const spare = fileName(sequence, 'spare')
         await this.#files.rename(name, spare)
@@ -126,7 +126,7 @@ export class LogDirectory {
     await this.#files.removeDirectory()
   }
 
-  later (work: () => Promise<void>): void {
+  inBackground (work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: unknown) => { this.failure ??= { error } })
   }
 

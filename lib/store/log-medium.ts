@@ -1,17 +1,17 @@
-import type { Group, LogName } from '../core/model/entry.ts'
+import type { Group, EntryId } from '../core/model/entry.ts'
 import type { Operation } from '../wire/operations.ts'
 
 /** What is written at once: in the order of these fields, or as one. */
 export interface LogWrite {
   /** A copy of the data begins: the log is empty, and begins after this name. */
-  readonly begin: LogName | null
+  readonly begin: EntryId | null
   /** The log ends with this name. */
-  readonly cut: LogName | null
+  readonly cut: EntryId | null
   readonly groups: readonly Group[]
   /** On records of the store. */
   readonly operations: readonly Operation[]
   /** The log is not needed up to here. */
-  readonly truncate: LogName | null
+  readonly truncate: EntryId | null
   /** Whether all that has to be durable. */
   readonly sync: boolean
 }
@@ -22,9 +22,9 @@ export interface LogMedium {
   readonly atomic: boolean
   write (write: LogWrite): Promise<void>
   /** Something is left to do between writes. */
-  readonly untidy: boolean
+  readonly needsCleanup: boolean
   /** Does a piece of that. */
-  tidy (): Promise<void>
+  cleanUp (): Promise<void>
   /**
    * Groups in order, beginning with the one that starts at or after position `from`, until they take `bytesMax` bytes
    * or reach `DECODED_ENTRIES_MAX` (at least one). They follow one on another, also if a truncation comes in between.

@@ -1,6 +1,6 @@
 import type { Persist } from '../core/model/effects.ts'
 import { groupBytes } from '../core/model/entry.ts'
-import type { Group, LogName } from '../core/model/entry.ts'
+import type { Group, EntryId } from '../core/model/entry.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { Applier } from './apply.ts'
 import type { ByteRange } from './keys.ts'
@@ -15,7 +15,7 @@ import {
   encodeRow,
   encodeUnconfirmed,
   encodeView,
-  encodeVow,
+  encodePromise,
   keyedEnd,
   keyedKey,
   keyedStart,
@@ -26,7 +26,7 @@ import {
   originsStart,
   unconfirmedKey,
   viewKey,
-  vowKey
+  promiseKey
 } from './layout.ts'
 import type { LogMedium } from './log-medium.ts'
 import type { Store } from './store.ts'
@@ -34,7 +34,7 @@ import type { StoreGuard } from './store-guard.ts'
 
 type Reset = NonNullable<Persist['reset']>
 
-interface Step {
+interface PersistRequest {
   readonly id: number
   readonly persist: Persist
 }
@@ -52,7 +52,7 @@ export class LogWriter {
   readonly #onPersisted: (id: number, applied: number) => void
   readonly #onError: (error: unknown) => void
   readonly #guard: StoreGuard | undefined
-  #steps: Step[] = []
+  #requests: PersistRequest[] = []
   #jobs: Array<() => Promise<void>> = []
   #writing = false
   #stopped = false
@@ -91,7 +91,7 @@ export class LogWriter {
 
   add (id: number, persist: Persist): void {
     if (this.#failed) return
-    this.#steps.push({ id, persist })
+    this.#requests.push({ id, persist })
     if (!this.#writing) void this.#run()
   }
 
@@ -106,7 +106,7 @@ export class LogWriter {
   async stop (): Promise<void> {
     this.#stopped = true
     this.#jobs = []
-    this.#steps = []
+    this.#requests = []
     if (this.#writing) {
       await new Promise<void>(resolve => {
         this.#idle.push(resolve)
@@ -117,14 +117,14 @@ export class LogWriter {
   async #run (): Promise<void> {
     this.#writing = true
     try {
-      while (this.#steps.length + this.#jobs.length > 0 || (this.#log.untidy && !this.#stopped)) {
-        if (this.#steps.length > 0) await this.#write(this.#take())
+      while (this.#requests.length + this.#jobs.length > 0 || (this.#log.needsCleanup && !this.#stopped)) {
+        if (this.#requests.length > 0) await this.#write(this.#take())
         if (this.#jobs.length > 0) await this.#jobs.shift()?.()
-        if (this.#log.untidy && !this.#stopped) await this.#log.tidy()
+        if (this.#log.needsCleanup && !this.#stopped) await this.#log.cleanUp()
       }
     } catch (error) {
       // What reached the disk is unknown: no later step may pretend to follow this one.
-      this.#steps = []
+      this.#requests = []
       this.#failed = true
       this.#onError(error)
     } finally {
@@ -137,32 +137,32 @@ export class LogWriter {
    * Takes the steps that can share one write. A cut or a reset reads the disk, so it must begin a write. Unless the
    * medium is atomic, groups are written before the store's records, so a group after a record begins one too.
    */
-  #take (): Step[] {
+  #take (): PersistRequest[] {
     let records = false
-    const isNext = ({ persist }: Step, i: number): boolean => {
+    const isNext = ({ persist }: PersistRequest, i: number): boolean => {
       const { reset, cut, vow, accepted, view, copied, groups } = persist
       const isFirst = i > 0 && (cut !== null || reset !== null || (records && groups.length > 0 && !this.#log.atomic))
       records ||= reset !== null || vow !== null || accepted !== null || view !== null || copied
       return isFirst
     }
-    const end = this.#steps.findIndex(isNext)
-    return this.#steps.splice(0, end === -1 ? this.#steps.length : end)
+    const end = this.#requests.findIndex(isNext)
+    return this.#requests.splice(0, end === -1 ? this.#requests.length : end)
   }
 
-  async #write (steps: readonly Step[]): Promise<void> {
+  async #write (requests: readonly PersistRequest[]): Promise<void> {
     const operations: Operation[] = []
     const appended: Group[] = []
     let sync = false
-    let truncated: LogName | null = null
+    let truncated: EntryId | null = null
 
-    for (const { persist } of steps) {
+    for (const { persist } of requests) {
       const { reset, vow, accepted, view, truncate, groups, copied, unconfirmed } = persist
       if (reset !== null) {
         // Flush first: a power cut could undo an unsynced deletion, which the snapshot transfer would not repeat.
         if (this.#sync && this.#store.flushes) await this.#store.flush()
         await this.#reset(reset, operations)
       }
-      if (vow !== null) operations.push({ type: 'put', key: vowKey, value: encodeVow(vow) })
+      if (vow !== null) operations.push({ type: 'put', key: promiseKey, value: encodePromise(vow) })
       if (accepted !== null) operations.push({ type: 'put', key: acceptedKey, value: encodeView(accepted) })
       if (view !== null) operations.push({ type: 'put', key: viewKey, value: encodeView(view) })
       if (copied) {
@@ -186,17 +186,17 @@ export class LogWriter {
         (this.#sync && (groups.length > 0 || truncate !== null))
     }
 
-    const { reset = null, cut = null } = steps[0]?.persist ?? {}
+    const { reset = null, cut = null } = requests[0]?.persist ?? {}
     const { position } = this.#applier
     await this.#log.write({ begin: reset?.base ?? null, cut, groups: appended, operations, truncate: truncated, sync })
     if (sync) {
       this.#applier.onSynced(position)
       this.#unsynced = 0
     }
-    if (operations.length > 0) for (const { persist } of steps) this.#guard?.onDurable(persist)
+    if (operations.length > 0) for (const { persist } of requests) this.#guard?.onDurable(persist)
     if (reset !== null) this.#applier.reset(reset.base, reset.seeded, reset.lineage.stamp)
-    if (steps.some(({ persist }) => persist.copied)) this.#applier.copying = false
-    this.#onPersisted((steps[steps.length - 1] as Step).id, this.#applier.durable)
+    if (requests.some(({ persist }) => persist.copied)) this.#applier.copying = false
+    this.#onPersisted((requests[requests.length - 1] as PersistRequest).id, this.#applier.durable)
   }
 
   /** Adds the operations that store a snapshot's replication state, except for the part that the log keeps. */

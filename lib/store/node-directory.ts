@@ -8,8 +8,8 @@ import { DamageDetector } from './leveldb/damage-detector.ts'
 import { RestoreMarker, RESTORING_SUFFIX } from './restore-marker.ts'
 import { RESTORED_SUFFIX } from './restored-file.ts'
 import { RestoredSeeds } from './restored-seeds.ts'
-import { neglectError } from './store-error.ts'
-import { makeDirectory, nodeFiles, removeIfEmpty, unless, untilFree } from './system-files.ts'
+import { nonFatalError } from './store-error.ts'
+import { makeDirectory, nodeFiles, removeIfEmpty, unless, retryIfBusy } from './system-files.ts'
 import { toHex } from '../wire/hex.ts'
 
 const NAME = /^[0-9a-f]{16}\.run$/
@@ -17,7 +17,7 @@ const NAME = /^[0-9a-f]{16}\.run$/
 const EARLY_MS = 10 * 60_000
 
 /** As long as a node runs, it has a file of its own in this directory, and holds it open. */
-interface Held {
+interface RunFile {
   readonly name: string
   readonly handle: fs.promises.FileHandle
 }
@@ -33,7 +33,7 @@ export class NodeDirectory implements Directory {
   readonly restoreMarker: RestoreMarker
   readonly #directory: string
   readonly #onError: (error: Error) => void
-  #held: Held | null = null
+  #held: RunFile | null = null
   #crashedEarly = false
 
   /** `onError`: gets failures that do no harm. */
@@ -50,7 +50,7 @@ export class NodeDirectory implements Directory {
     if (this.#held !== null) return
     await makeDirectory(this.#directory)
     const name = `${toHex(crypto.getRandomValues(new Uint8Array(8)))}.run`
-    const handle = await untilFree(() => fs.promises.open(this.#at(name), 'wx'))
+    const handle = await retryIfBusy(() => fs.promises.open(this.#at(name), 'wx'))
     this.#held = { name, handle }
     try {
       // The length tells others the descriptor. Each node looks for others after that: so of two, one sees the other.
@@ -97,7 +97,7 @@ export class NodeDirectory implements Directory {
       await this.#remove(held.name)
       await removeIfEmpty(this.#directory)
     } catch (error) {
-      this.#onError(neglectError('That this node has ended could not be noted', error))
+      this.#onError(nonFatalError('That this node has ended could not be noted', error))
     }
   }
 
@@ -106,7 +106,7 @@ export class NodeDirectory implements Directory {
   }
 
   async #remove (name: string): Promise<void> {
-    await unless(['ENOENT'], untilFree(() => fs.promises.unlink(this.#at(name))))
+    await unless(['ENOENT'], retryIfBusy(() => fs.promises.unlink(this.#at(name))))
   }
 
   #at (name: string): string {

@@ -1,4 +1,4 @@
-import type { Group, LogName } from '../core/model/entry.ts'
+import type { Group, EntryId } from '../core/model/entry.ts'
 import { lastPosition } from '../core/model/entry.ts'
 import type { Environment } from '../base/env.ts'
 import { decodeGroup } from '../wire/group.ts'
@@ -11,19 +11,19 @@ import type { LogMedium } from './log-medium.ts'
 import { StoreMedium, storedRecords } from './store-medium.ts'
 import type { Store } from './store.ts'
 
-type Chance = Pick<Environment, 'randomBytes'>
+type RandomSource = Pick<Environment, 'randomBytes'>
 
 /** How much of a log is moved at once. */
 const MOVED_BYTES = 1024 * 1024
 const SEGMENT_BYTES = { min: 32 * 1024, max: 4 * 1024 * 1024 }
 
 /** In segments so small that a full log has several. */
-export function fileLog (files: Files, logBytesMax: number, env: Chance): FileLog {
+export function fileLog (files: Files, logBytesMax: number, env: RandomSource): FileLog {
   const segmentBytes = Math.max(SEGMENT_BYTES.min, Math.min(SEGMENT_BYTES.max, Math.floor(logBytesMax / 16)))
   return new FileLog(files, { segmentBytes, randomBytes: length => env.randomBytes(length) })
 }
 
-export interface LogPlace {
+export interface LogLocation {
   /** Null where there are no files. */
   readonly log: FileLog | null
   /** Whether the log is in files by now. */
@@ -31,14 +31,14 @@ export interface LogPlace {
   /** Whether it is to be. */
   readonly isWanted: boolean
   /** Where it begins. */
-  readonly base: LogName
+  readonly base: EntryId
 }
 
 /** Opens the medium of a recovered log, and moves the log there if need be. If interrupted, it is where it was. */
 export async function openLog (
   store: Store,
-  { log, isThere, isWanted, base }: LogPlace,
-  env: Chance
+  { log, isThere, isWanted, base }: LogLocation,
+  env: RandomSource
 ): Promise<LogMedium> {
   const stored = new StoreMedium(store)
   if (log === null) return stored
@@ -55,7 +55,7 @@ export async function openLog (
   return new FileMedium(store, log, env)
 }
 
-async function moveIntoFiles (store: Store, log: FileLog, base: LogName, id: string): Promise<void> {
+async function moveIntoFiles (store: Store, log: FileLog, base: EntryId, id: string): Promise<void> {
   // What an interrupted start has left there may be what fills the disk.
   await log.destroy()
   await log.begin(id, base)

@@ -9,12 +9,12 @@ const ARCHIVE = encoder.encode(`!${ARCHIVE_SUBLEVEL}!`)
 export const RESTORING: Uint8Array = encoder.encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
 const LOCKS = encoder.encode('!locks!')
 /** The end of a place in the line for a lock: a slash, a time and a UUID. */
-const PLACE = /^\/\d{16}-[\da-f-]{36}$/
-const PLACE_BYTES = 54
+const TICKET_SUFFIX = /^\/\d{16}-[\da-f-]{36}$/
+const SUFFIX_BYTES = 54
 
 /** Whether this is a key of the package outside the reserved space: of the archive's sublevel, or a lock's place. */
 export function isLegacyOwnKey (key: Uint8Array): boolean {
-  return isArchiveKey(key) || isLegacyPlace(key)
+  return isArchiveKey(key) || isLegacyLockTicket(key)
 }
 
 export function isArchiveKey (key: Uint8Array): boolean {
@@ -22,9 +22,9 @@ export function isArchiveKey (key: Uint8Array): boolean {
 }
 
 /** Other keys of a sublevel `locks` are the user's. */
-export function isLegacyPlace (key: Uint8Array): boolean {
-  if (!beginsWith(key, LOCKS) || key.length < LOCKS.length + PLACE_BYTES) return false
-  return PLACE.test(String.fromCharCode(...key.subarray(-PLACE_BYTES)))
+export function isLegacyLockTicket (key: Uint8Array): boolean {
+  if (!beginsWith(key, LOCKS) || key.length < LOCKS.length + SUFFIX_BYTES) return false
+  return TICKET_SUFFIX.test(String.fromCharCode(...key.subarray(-SUFFIX_BYTES)))
 }
 
 export function beginsWith (key: Uint8Array, prefix: Uint8Array): boolean {

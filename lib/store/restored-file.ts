@@ -8,7 +8,7 @@ import { open, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { readTextChunks, syncHandle } from './file-handles.ts'
-import { syncDirectory, untilFree } from './system-files.ts'
+import { syncDirectory, retryIfBusy } from './system-files.ts'
 
 /** Follows the path of the node's own subdirectory. Earlier releases leave a file of this name alone. */
 export const RESTORED_SUFFIX = '-restored'
@@ -113,7 +113,7 @@ function trailerOf (line: string): Partial<Trailer> {
 }
 
 async function * linesOf (path: string): AsyncGenerator<string> {
-  const file = await untilFree(() => open(path))
+  const file = await retryIfBusy(() => open(path))
   try {
     let rest = ''
     // Not `readLines()`, which also ends a line at U+2028. An idempotency key may contain that.

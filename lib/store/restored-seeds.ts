@@ -9,11 +9,11 @@ import type { Operation } from '../wire/operations.ts'
 import { encodeOperations, operationBytes } from '../wire/operations.ts'
 import { DigestBodies } from './digest-body.ts'
 import type { RestoredRecords } from './files.ts'
-import { goingKey } from './layout.ts'
+import { expiryKey } from './layout.ts'
 import type { RestoredRecord } from './restored-file.ts'
 import { checkRestoredFile, hashValue, readRestoredFile } from './restored-file.ts'
 import type { Store } from './store.ts'
-import { neglectError } from './store-error.ts'
+import { nonFatalError } from './store-error.ts'
 import { syncDirectory } from './system-files.ts'
 
 const BATCH_BYTES = 256 * 1024
@@ -108,7 +108,7 @@ export class RestoredSeeds implements RestoredRecords {
         for (const path of [this.#path, this.#seededPath]) await rm(path, { force: true })
       })
     } catch (error) {
-      this.#onError(neglectError(`${this.#path} could not be deleted`, error))
+      this.#onError(nonFatalError(`${this.#path} could not be deleted`, error))
     }
   }
 
@@ -133,6 +133,6 @@ async function operationOf (
   const value = await store.get(key)
   if (value !== undefined && hashValue(value) === record[3]) return put(value, record[2])
   // An interrupted start may have given it the TTL before the change.
-  if (await store.get(goingKey(key)) === undefined) return null
+  if (await store.get(expiryKey(key)) === undefined) return null
   return value === undefined ? { type: 'del', key } : put(value, null)
 }

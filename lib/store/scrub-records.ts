@@ -53,7 +53,7 @@ export function encodeRepair (from: Uint8Array): Uint8Array {
 
 /** The key at which the repair goes on. A damaged record still says that there is one, which then begins anew. */
 export function decodeRepair (record: Uint8Array): Uint8Array {
-  return ifSound(record, reader => new Uint8Array(reader.bytes())) ?? new Uint8Array(0)
+  return tryDecode(record, reader => new Uint8Array(reader.bytes())) ?? new Uint8Array(0)
 }
 
 export function encodeRepaired ({ at, keys }: RepairedRecord): Uint8Array {
@@ -65,7 +65,7 @@ export function encodeRepaired ({ at, keys }: RepairedRecord): Uint8Array {
 
 /** Null if the record is damaged. */
 export function decodeRepaired (record: Uint8Array): RepairedRecord | null {
-  return ifSound(record, reader => ({ at: reader.varint(), keys: reader.varint() }))
+  return tryDecode(record, reader => ({ at: reader.varint(), keys: reader.varint() }))
 }
 
 export function encodeProgress ({ since, tablesAt, comparedAt, pass }: ProgressRecord): Uint8Array {
@@ -81,7 +81,7 @@ export function encodeProgress ({ since, tablesAt, comparedAt, pass }: ProgressR
 
 /** Null if the record is damaged. */
 export function decodeProgress (record: Uint8Array): ProgressRecord | null {
-  return ifSound(record, reader => {
+  return tryDecode(record, reader => {
     const optional = (): number | null => reader.flag() ? reader.varint() : null
     const [since, tablesAt, comparedAt, startedAt] = [reader.varint(), optional(), optional(), optional()]
     const pass = startedAt === null ? null : { startedAt, next: new Uint8Array(reader.bytes()) }
@@ -99,7 +99,7 @@ export function encodeOverwritten ({ at, entries }: OverwrittenRecord): Uint8Arr
 
 /** Null if the record is damaged. */
 export function decodeOverwritten (record: Uint8Array): OverwrittenRecord | null {
-  return ifSound(record, reader => ({
+  return tryDecode(record, reader => ({
     at: reader.varint(),
     entries: readList(reader, 2, record.length, 'entries', (): DataEntry => [reader.bytes(), reader.bytes()])
   }))
@@ -110,7 +110,7 @@ function writeTime (writer: ByteWriter, time: number): void {
 }
 
 /** Damage in these records must not stop a node whose data may be sound. */
-function ifSound<T> (record: Uint8Array, read: (reader: ByteReader) => T): T | null {
+function tryDecode<T> (record: Uint8Array, read: (reader: ByteReader) => T): T | null {
   try {
     return decodeState(record, read)
   } catch (error) {

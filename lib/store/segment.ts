@@ -1,4 +1,4 @@
-import type { Group, LogName } from '../core/model/entry.ts'
+import type { Group, EntryId } from '../core/model/entry.ts'
 import { ByteReader, ByteWriter, WireError, compareBytes, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError } from '../wire/group.ts'
@@ -17,7 +17,7 @@ const SECOND_COPY = 4096
 
 const SALT_BYTES = 8
 /** A block's header takes so much, and so much more for each record. */
-const BLOCK_BYTES = 32
+const BLOCK_HEADER_BYTES = 32
 const RECORD_BYTES = 13
 /** What the header of a block repeats of each record: its format and its checksum. */
 const PREFIX_BYTES = 5
@@ -38,7 +38,7 @@ export interface SegmentHeader {
   /** The oldest segment that the log needed when this one began. */
   readonly oldest: number
   /** The log up to here is in the segments before. */
-  readonly base: LogName
+  readonly base: EntryId
   /** Of the whole file, in bytes. */
   readonly size: number
   /** Tells the blocks of this use of the file from those of an earlier one. */
@@ -152,7 +152,7 @@ function decodeCopy (bytes: Uint8Array): SegmentHeader | null {
 
 /** How many bytes a block of these records takes. */
 export function blockBytes (records: readonly Uint8Array[]): number {
-  let bytes = BLOCK_BYTES + RECORD_BYTES * records.length
+  let bytes = BLOCK_HEADER_BYTES + RECORD_BYTES * records.length
   for (const record of records) bytes += record.length
   return bytes
 }
@@ -164,14 +164,14 @@ export function encodeBlockHeader (
   groups: readonly Group[],
   records: readonly Uint8Array[]
 ): Uint8Array {
-  const header = scratchSlab.take(BLOCK_BYTES + RECORD_BYTES * records.length)
+  const header = scratchSlab.take(BLOCK_HEADER_BYTES + RECORD_BYTES * records.length)
   header.set(segment.salt)
   setU32(header, 12, offset)
   setU32(header, 16, blockBytes(records))
   setU32(header, 20, records.length)
   setU64(header, 24, (groups[0] as Group).first)
 
-  let at = BLOCK_BYTES
+  let at = BLOCK_HEADER_BYTES
   for (let i = 0; i < records.length; i++, at += RECORD_BYTES) {
     const record = records[i] as Uint8Array
     setU32(header, at, (groups[i] as Group).entries.length)
@@ -196,8 +196,8 @@ export function decodeBlock (bytes: Uint8Array, segment: Segment, offset: number
   if (bytes.length < length) return length
   const records: BlockRecord[] = []
   let first = readPosition(view, 24)
-  let start = BLOCK_BYTES + RECORD_BYTES * view.getUint32(20)
-  for (let at = BLOCK_BYTES, end = start; at < end; at += RECORD_BYTES) {
+  let start = BLOCK_HEADER_BYTES + RECORD_BYTES * view.getUint32(20)
+  for (let at = BLOCK_HEADER_BYTES, end = start; at < end; at += RECORD_BYTES) {
     const count = view.getUint32(at)
     const size = view.getUint32(at + 4)
     const record = bytes.subarray(start, start + size)
@@ -212,10 +212,10 @@ export function decodeBlock (bytes: Uint8Array, segment: Segment, offset: number
 
 /** Whether the header of a block is there, and valid; or how many bytes it takes to tell. */
 function checkBlockHeader (bytes: Uint8Array, segment: Segment, offset: number): boolean | number {
-  if (bytes.length < BLOCK_BYTES) return BLOCK_BYTES
+  if (bytes.length < BLOCK_HEADER_BYTES) return BLOCK_HEADER_BYTES
   for (let i = 0; i < SALT_BYTES; i++) if (bytes[i] !== segment.salt[i]) return false
   const view = viewOf(bytes)
-  const headerBytes = BLOCK_BYTES + RECORD_BYTES * view.getUint32(20)
+  const headerBytes = BLOCK_HEADER_BYTES + RECORD_BYTES * view.getUint32(20)
   if (view.getUint32(12) !== offset || offset + headerBytes > segment.size) return false
   if (bytes.length < headerBytes) return headerBytes
   return view.getUint32(8) === crc32c(bytes.subarray(12, headerBytes), segment.seed)
@@ -228,7 +228,7 @@ export async function * readBlocks (
   offset: number,
   windowBytes: number
 ): AsyncGenerator<Block[]> {
-  let needed: number = BLOCK_BYTES
+  let needed: number = BLOCK_HEADER_BYTES
   for (;;) {
     const length = Math.min(Math.max(windowBytes, needed), segment.size - offset)
     if (length < needed) return
@@ -252,7 +252,7 @@ export async function * readBlocks (
 
 /** The offset of the first valid header of a block at or behind this one; null if there is none. */
 export async function findBlock (files: Files, segment: Segment, from: number): Promise<number | null> {
-  for (let at = from; at + BLOCK_BYTES <= segment.size; at += SEARCH_BYTES - SALT_BYTES + 1) {
+  for (let at = from; at + BLOCK_HEADER_BYTES <= segment.size; at += SEARCH_BYTES - SALT_BYTES + 1) {
     const bytes = await files.read(segment.name, at, Math.min(SEARCH_BYTES, segment.size - at))
     for (let i = indexOfSalt(bytes, segment.salt, 0); i !== -1; i = indexOfSalt(bytes, segment.salt, i + 1)) {
       if (await hasBlock(files, segment, at + i)) return at + i
@@ -262,7 +262,7 @@ export async function findBlock (files: Files, segment: Segment, from: number): 
 }
 
 /** Whether a file that has no header of its own has been used as this segment all the same: its first block tells. */
-export async function isBeheaded (files: Files, id: string, sequence: number): Promise<boolean> {
+export async function hasLostHeader (files: Files, id: string, sequence: number): Promise<boolean> {
   const name = fileName(sequence, 'log')
   const size = await files.size(name)
   const salt = await files.read(name, FIRST_BLOCK, SALT_BYTES)
@@ -273,7 +273,7 @@ export async function isBeheaded (files: Files, id: string, sequence: number): P
 
 /** Of the block's own content, only the header is looked at. */
 async function hasBlock (files: Files, segment: Segment, offset: number): Promise<boolean> {
-  for (let needed = BLOCK_BYTES; ;) {
+  for (let needed = BLOCK_HEADER_BYTES; ;) {
     const bytes = await files.read(segment.name, offset, needed)
     const found = bytes.length < needed ? false : checkBlockHeader(bytes, segment, offset)
     if (typeof found === 'boolean') return found

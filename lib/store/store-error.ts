@@ -5,7 +5,7 @@ import { systemAdvice } from './system-advice.ts'
 export function storeError (what: string, cause: unknown, stops = true): ReplicatorError {
   const damage = corruptionIn(cause)
   if (damage !== null) return damage instanceof ReplicatorError ? damage : corruptionError(damage)
-  if (!stops) return neglectError(what, cause)
+  if (!stops) return nonFatalError(what, cause)
   const reason = reasonOf(cause)
   const advice = systemAdvice(reason)
   return new ReplicatorError(
@@ -51,7 +51,7 @@ export function corruptionIn (error: unknown): Error | null {
 }
 
 /** Something was refused that can be missed. */
-export function neglectError (what: string, cause: unknown): ReplicatorError {
+export function nonFatalError (what: string, cause: unknown): ReplicatorError {
   return new ReplicatorError(codes.storeFailed, `${what}: ${reasonOf(cause)}. Nothing is lost`, { cause })
 }
 

@@ -11,7 +11,7 @@ export interface TableCheck {
 }
 
 /** Awaited after each read of a check, with its length. The check ends if it throws. */
-export type Pace = (bytes: number) => Promise<void> | void
+export type Throttle = (bytes: number) => Promise<void> | void
 
 /** The state records that a node must never lose. */
 export type KeptRecords = Pick<Persist, 'vow' | 'view' | 'accepted'>
@@ -37,7 +37,7 @@ export interface StoreGuard {
   /** Those of these records that are not null are durable. */
   onDurable (records: KeptRecords): void
   /** The tables that overlap these ranges; with null, all of them and the MANIFEST. Null if the store is unknown. */
-  checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Pace): Promise<TableCheck | null>
+  checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Throttle): Promise<TableCheck | null>
   /** Reads a chunk of a snapshot transfer to `peer`, from tables that were checked during this transfer. */
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
   /** The damage that an earlier run has marked, read synchronously. For reads that cannot wait for `inspect()`. */

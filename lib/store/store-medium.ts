@@ -1,4 +1,4 @@
-import type { Group, LogName } from '../core/model/entry.ts'
+import type { Group, EntryId } from '../core/model/entry.ts'
 import { DECODED_ENTRIES_MAX, lastPosition } from '../core/model/entry.ts'
 import { WireError } from '../wire/bytes.ts'
 import { decodeGroup, encodeGroup } from '../wire/group.ts'
@@ -8,7 +8,7 @@ import type { LogMedium, LogWrite } from './log-medium.ts'
 import type { Store } from './store.ts'
 
 /** How many records a truncation deletes at once. */
-const DELETED_AT_ONCE = 1000
+const DELETE_BATCH_SIZE = 1000
 
 /** The log as records of the store: each write is one batch. */
 export class StoreMedium implements LogMedium {
@@ -26,7 +26,7 @@ export class StoreMedium implements LogMedium {
     const all: Operation[] = []
     // Records up to where the log begins anew are deleted like truncated ones.
     const end = begin ?? cut
-    if (end !== null) for (const op of await twice(() => this.#deletionAfter(end.position))) all.push(op)
+    if (end !== null) for (const op of await retryOnce(() => this.#deletionAfter(end.position))) all.push(op)
     const base = truncate ?? begin
     // One by one: they may be more than a call takes arguments.
     for (const op of operations) all.push(op)
@@ -37,7 +37,7 @@ export class StoreMedium implements LogMedium {
     if (base !== null) this.#truncated = base.position
   }
 
-  get untidy (): boolean {
+  get needsCleanup (): boolean {
     return this.#deleted < this.#truncated
   }
 
@@ -45,22 +45,22 @@ export class StoreMedium implements LogMedium {
    * Deletes a piece of what is truncated. If the process ends before, recovery ignores the rest, and the next
    * truncation deletes it.
    */
-  async tidy (): Promise<void> {
+  async cleanUp (): Promise<void> {
     const truncated = this.#truncated
-    const { operations, through } = await twice(() => this.#some(this.#deleted, truncated))
+    const { operations, through } = await retryOnce(() => this.#nextDeletions(this.#deleted, truncated))
     if (operations.length > 0) await this.#store.batch(operations, { sync: false })
     this.#deleted = through
   }
 
   read (from: number, bytesMax: number): Promise<Group[]> {
-    return twice(() => this.#read(from, bytesMax))
+    return retryOnce(() => this.#read(from, bytesMax))
   }
 
   /** Deletes all records, durably, a piece at a time: they are not needed. */
   async clear (): Promise<void> {
     // Not from the beginning each time: a read passes over all that was deleted.
     for (let after = 0; ;) {
-      const { operations, through } = await this.#some(after, Number.MAX_SAFE_INTEGER)
+      const { operations, through } = await this.#nextDeletions(after, Number.MAX_SAFE_INTEGER)
       if (operations.length === 0) return
       after = through
       await this.#store.batch(operations, { sync: true })
@@ -85,15 +85,15 @@ export class StoreMedium implements LogMedium {
   }
 
   /** The deletion of the first records after a position, and up to where there are none then. */
-  async #some (after: number, through: number): Promise<{ operations: Operation[], through: number }> {
+  async #nextDeletions (after: number, through: number): Promise<{ operations: Operation[], through: number }> {
     const operations: Operation[] = []
     for await (const keys of this.#store.keys(
       { gt: logKey(after), lte: logKey(through) },
-      { limit: DELETED_AT_ONCE }
+      { limit: DELETE_BATCH_SIZE }
     )) {
       for (const key of keys) operations.push({ type: 'del', key })
     }
-    const last = operations[DELETED_AT_ONCE - 1]
+    const last = operations[DELETE_BATCH_SIZE - 1]
     return { operations, through: last === undefined ? through : numberOf(last.key) }
   }
 
@@ -110,7 +110,7 @@ export class StoreMedium implements LogMedium {
  * A database that begins to close ends what reads it in that moment, but nothing that begins to read later. The node
  * still needs its log then: callers wait for their writes.
  */
-async function twice<T> (read: () => Promise<T>): Promise<T> {
+async function retryOnce<T> (read: () => Promise<T>): Promise<T> {
   try {
     return await read()
   } catch (error) {
@@ -122,7 +122,7 @@ async function twice<T> (read: () => Promise<T>): Promise<T> {
 /** The records of a log that begins after `base`, for recovery. What is left over of a truncation is not among them. */
 export async function * storedRecords (
   store: Store,
-  base: LogName
+  base: EntryId
 ): AsyncGenerator<Array<readonly [first: number, record: Uint8Array]>> {
   for await (const chunk of store.entries({ gte: logStart, lt: logEnd })) {
     yield chunk.map(([key, record]) => [numberOf(key), record] as const).filter(([first]) => first > base.position)

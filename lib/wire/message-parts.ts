@@ -78,13 +78,13 @@ export const addresses = list(
 )
 
 /** The empty log has neither a position nor an epoch, an entry has both. */
-export const logName = checked(
+export const entryId = checked(
   struct({ position: uint, epoch: uint }),
   'invalid name', ({ position, epoch }) => (position === 0) === (epoch === 0)
 )
 
 export const outline = checked(
-  struct({ base: uint, runs: list(logName, RUNS_MAX, 'runs') }),
+  struct({ base: uint, runs: list(entryId, RUNS_MAX, 'runs') }),
   'runs out of order', ({ base, runs }) => rises(runs, run => run.position, base) && rises(runs, run => run.epoch)
 )
 

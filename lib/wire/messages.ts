@@ -10,7 +10,7 @@ import type { ImageMessage } from './image-messages.ts'
 import type { ExactFormat, Format, Formats } from './message-format.ts'
 import { anyOf, message } from './message-format.ts'
 import {
-  addresses, denial, digest, expulsions, founding, groups, id, ids, joining, keys, leases, lineage, logName, outline,
+  addresses, denial, digest, expulsions, founding, groups, id, ids, joining, keys, leases, lineage, entryId, outline,
   owners, removals, rows, sortedIds, view
 } from './message-parts.ts'
 import type { ScrubMessage } from './scrub-messages.ts'
@@ -29,7 +29,7 @@ export const MESSAGES_MAX = 10_000
 
 const lead = { view, waitMs: uint }
 const heartbeat = { epoch: uint, sent: uint, applied: uint }
-const snapshot = { base: logName, seeded: flag, rows, keys }
+const snapshot = { base: entryId, seeded: flag, rows, keys }
 
 /** What a member passes on for an observer. */
 const relayed: Formats<RelayedMessage> = {
@@ -67,7 +67,7 @@ const formats: Formats<WireMessage> = {
     complete: flag,
     caughtUp: flag,
     minConsensus: uint,
-    end: logName,
+    end: entryId,
     base: uint,
     committed: uint,
     leases

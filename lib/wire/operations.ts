@@ -5,13 +5,13 @@ import { entrySlab } from './slab.ts'
 /** One change of one key. Keys and values are bytes as the store keeps them. */
 export type Operation =
   /** `deadline`, in a transaction: the age of the log at which its TTL ends. `lasts` is about the time left then. */
-  | { type: 'put', key: Uint8Array, value: Uint8Array, lasts?: Lasting, deadline?: number }
+  | { type: 'put', key: Uint8Array, value: Uint8Array, lasts?: Lifetime, deadline?: number }
   | { type: 'del', key: Uint8Array }
 
 export const TTL_MS_MAX = 2 ** 48
 
 /** How long an expiring key lasts: so many milliseconds, or as long as the start of the node that has written it. */
-export type Lasting = number | 'owned'
+export type Lifetime = number | 'owned'
 
 /** One write has no more operations. */
 export const OPERATIONS_MAX = 1_000_000
@@ -43,7 +43,7 @@ export class OperationsWriter {
   }
 
   /** `value`: null for a del. */
-  add (key: Uint8Array | string, value: Uint8Array | string | null, lasts?: Lasting): void {
+  add (key: Uint8Array | string, value: Uint8Array | string | null, lasts?: Lifetime): void {
     this.#writer.u8(value === null ? 0 : lasts === undefined ? 1 : lasts === 'owned' ? 3 : 2)
     this.#writer.data(key)
     if (value !== null) this.#writer.data(value)

@@ -71,7 +71,7 @@ tape("clients: in no order of the handshake's calls does a client's secret pass 
       })
       if (reply === null) return false
       if (method === 'auth') transcript.challenge = new Uint8Array(reply)
-      if (method === 'prove' && decodeProof(reply) !== null) link.seal(secret.seals('dialler', transcript))
+      if (method === 'prove' && decodeProof(reply) !== null) link.seal(secret.frameMacs('dialler', transcript))
     }
     link.destroy(new ReplicatorError(codes.closed, 'the sequence is over'))
     return true

@@ -1,5 +1,5 @@
 /** The decoders of deltas, of the files that carry them, and of what a site stores. */
-import type { Head } from '../../lib/add-ons/exchange/folder/files.ts'
+import type { HeadFile } from '../../lib/add-ons/exchange/folder/files.ts'
 import { decodeHead, encodeHead } from '../../lib/add-ons/exchange/folder/files.ts'
 import type { Header, Item, Piece } from '../../lib/add-ons/exchange/model/delta.ts'
 import { decodeHeader, decodePiece, encodeHeader, encodePiece } from '../../lib/add-ons/exchange/model/delta.ts'
@@ -31,7 +31,7 @@ const piece: Target<Piece> = {
   repair: withChecksum
 }
 
-const head: Target<Head> = {
+const head: Target<HeadFile> = {
   name: 'delta head file',
   make: generator => encodeHead({
     header: headerOf(generator),

@@ -1,14 +1,14 @@
 import type { Lineage } from '../../lib/core/model/lineage.ts'
 import { noLineage } from '../../lib/core/model/lineage.ts'
 import type { CopyState } from '../../lib/core/model/effects.ts'
-import type { Entry, Group, LogName } from '../../lib/core/model/entry.ts'
+import type { Entry, Group, EntryId } from '../../lib/core/model/entry.ts'
 import { lastPosition, skipReasons } from '../../lib/core/model/entry.ts'
 import type { SkipReason } from '../../lib/core/model/entry.ts'
 import type { KeyRow } from '../../lib/core/model/idempotency.ts'
 import type { Denial, Founding, Joining, LogOutline, Removal, SubmittedWrite } from '../../lib/core/model/messages.ts'
 import { denials } from '../../lib/core/model/messages.ts'
 import type { OriginRow } from '../../lib/core/model/origins.ts'
-import type { View, Vow } from '../../lib/core/model/view.ts'
+import type { View, EpochPromise } from '../../lib/core/model/view.ts'
 import { codes } from '../../lib/base/errors.ts'
 import type { Random } from '../../lib/tools/sim/random.ts'
 import type { Auth, Challenge } from '../../lib/wire/auth.ts'
@@ -129,7 +129,7 @@ export class Generator {
 
   // What messages consist of.
 
-  name (): LogName {
+  name (): EntryId {
     const position = this.position()
     return position === 0 ? { position: 0, epoch: 0 } : { position, epoch: Math.max(1, this.epoch()) }
   }
@@ -196,7 +196,7 @@ export class Generator {
 
   outline (): LogOutline {
     const base = Math.min(this.position(), 2 ** 50)
-    let last: LogName = { position: base, epoch: 0 }
+    let last: EntryId = { position: base, epoch: 0 }
     const runs = this.list(() => {
       last = { position: last.position + Math.min(this.positive(), 2 ** 48), epoch: last.epoch + Math.min(this.positive(), 2 ** 48) }
       return last
@@ -340,7 +340,7 @@ export class Generator {
 
   // Records.
 
-  vow (): Vow {
+  vow (): EpochPromise {
     return { epoch: this.epoch(), to: this.flag() ? '' : this.id(), members: this.ids(), cluster: this.flag() ? '' : this.cluster() }
   }
 

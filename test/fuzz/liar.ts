@@ -5,7 +5,7 @@ import type { View } from '../../lib/core/model/view.ts'
 import { AssertionError } from '../../lib/base/errors.ts'
 import { readFrame } from '../../lib/net/links/inbox.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
-import { decodeRow, decodeView, decodeVow, encodeRow, encodeView, encodeVow } from '../../lib/store/layout.ts'
+import { decodeRow, decodeView, decodePromise, encodeRow, encodeView, encodePromise } from '../../lib/store/layout.ts'
 import { decodeGroup, encodeGroup } from '../../lib/wire/group.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
 import { isScrubMessage } from '../../lib/wire/scrub-messages.ts'
@@ -220,7 +220,7 @@ class LiarRun {
       for (const { epoch, first, entries, stamp } of disk.log) decodeGroup(encodeGroup({ epoch, first, entries, ...stamp === undefined ? {} : { stamp } }))
       for (const view of [disk.view, disk.accepted]) if (view !== null) decodeView(encodeView(view))
       for (const row of disk.rows.values()) decodeRow(encodeRow(row))
-      decodeVow(encodeVow(disk.vow))
+      decodePromise(encodePromise(disk.vow))
     } catch (cause) {
       throw new Broken('a disk', { cause })
     }

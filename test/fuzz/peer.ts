@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream'
 import { realEnvironment } from '../../lib/base/env.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
 import { RpcLink } from '../../lib/net/rpc-link.ts'
-import type { Seals } from '../../lib/net/seal.ts'
+import type { FrameMacs } from '../../lib/net/frame-mac.ts'
 import type { Secret, Role, Transcript } from '../../lib/net/secret.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeChallenge, encodeProof } from '../../lib/wire/auth.ts'
 import { decodeVerdict, decodeWelcome, encodeHello, encodeVerdict, encodeWelcome, ownVersions } from '../../lib/wire/handshake.ts'
@@ -42,7 +42,7 @@ export class Peer {
   readonly #world: World
   readonly #stream: Duplex
   readonly #secret: Secret | null
-  #seals: Seals | null = null
+  #seals: FrameMacs | null = null
   #onCall: ((call: Call) => void) | null = null
   #calls: Call[] = []
 
@@ -89,7 +89,7 @@ export class Peer {
   }
 
   #seal (secret: Secret, role: Role, transcript: Transcript): void {
-    this.#seals = secret.seals(role, transcript)
+    this.#seals = secret.frameMacs(role, transcript)
     this.link.seal(this.#seals)
   }
 

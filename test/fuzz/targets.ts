@@ -135,7 +135,7 @@ export const targets: readonly Target[] = [
   record('identity', generator => generator.identity(), layout.encodeIdentity, layout.decodeIdentity),
   record('sighting', generator => ({ start: generator.start(), nonce: generator.hex(8), order: generator.integer() }), layout.encodeSighting, layout.decodeSighting),
   record('addresses', generator => generator.list(() => generator.address()), layout.encodeAddresses, layout.decodeAddresses),
-  record('vow', generator => generator.vow(), layout.encodeVow, layout.decodeVow),
+  record('vow', generator => generator.vow(), layout.encodePromise, layout.decodePromise),
   record('view', generator => generator.view(), layout.encodeView, layout.decodeView),
   record('applied', generator => ({ position: generator.position(), epoch: generator.epoch(), seeded: generator.flag(), durable: generator.position() }), layout.encodeApplied, layout.decodeApplied),
   record('row', generator => generator.row(1), layout.encodeRow, layout.decodeRow),

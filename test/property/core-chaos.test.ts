@@ -1,9 +1,9 @@
 import tape from 'tape'
 import { Core } from '../../lib/core/core.ts'
 import { Leases } from '../../lib/core/members/leases.ts'
-import { KeyTable } from '../../lib/core/model/idempotency.ts'
+import { IdempotencyTable } from '../../lib/core/model/idempotency.ts'
 import { OriginTable } from '../../lib/core/model/origins.ts'
-import { OwnViews } from '../../lib/core/members/own-views.ts'
+import { ViewState } from '../../lib/core/members/view-state.ts'
 import { Role } from '../../lib/core/views/role.ts'
 import { coreChaos } from '../support/core-chaos.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
@@ -100,23 +100,23 @@ if (!isQuick) {
     t.ok(eternalLease >= 0, `a lease that does not end: seed ${eternalLease}`)
 
     const noWait = caught(() => {
-      const { left } = Leases.prototype
-      Leases.prototype.left = () => []
-      return () => { Leases.prototype.left = left }
+      const { outstanding } = Leases.prototype
+      Leases.prototype.outstanding = () => []
+      return () => { Leases.prototype.outstanding = outstanding }
     }, 300)
     t.ok(noWait >= 0, `leases that are not waited for: seed ${noWait}`)
 
     const hasty = caught(() => {
-      const start = Object.getOwnPropertyDescriptor(OwnViews.prototype, 'minConsensus') as PropertyDescriptor
-      Object.defineProperty(OwnViews.prototype, 'minConsensus', { configurable: true, get: () => 0 })
-      return () => { Object.defineProperty(OwnViews.prototype, 'minConsensus', start) }
+      const start = Object.getOwnPropertyDescriptor(ViewState.prototype, 'minConsensus') as PropertyDescriptor
+      Object.defineProperty(ViewState.prototype, 'minConsensus', { configurable: true, get: () => 0 })
+      return () => { Object.defineProperty(ViewState.prototype, 'minConsensus', start) }
     }, 327)
     t.ok(hasty >= 0, `writes that settle with too few copies: seed ${hasty}`)
 
     const forgetKeys = caught(() => {
-      const { get } = KeyTable.prototype
-      KeyTable.prototype.get = () => undefined
-      return () => { KeyTable.prototype.get = get }
+      const { get } = IdempotencyTable.prototype
+      IdempotencyTable.prototype.get = () => undefined
+      return () => { IdempotencyTable.prototype.get = get }
     })
     t.ok(forgetKeys >= 0, `forgotten keys of writes: seed ${forgetKeys}`)
 

@@ -1,5 +1,5 @@
 import test from 'tape'
-import type { Situation, Sources } from '../../lib/net/links/dial-set.ts'
+import type { DialContext, Sources } from '../../lib/net/links/dial-set.ts'
 import { ADDRESSES_MAX, keyOf, toDial, toRemember } from '../../lib/net/links/dial-set.ts'
 import type { Address } from '../../lib/net/network.ts'
 import { Random } from '../../lib/tools/sim/index.ts'
@@ -9,7 +9,7 @@ import { hasDefaultSeeds, seedsOr } from '../support/seeds.ts'
 const CASES = 600
 
 /** Few addresses in some cases, so that the sources overlap; far more than the limit in others. */
-function draw (random: Random): { sources: Sources, situation: Situation } {
+function draw (random: Random): { sources: Sources, situation: DialContext } {
   const size = random.pick([4, 12, 300])
   const address = (): Address => ({ host: `h${random.below(size)}`, port: 1 })
   const some = <T>(most: number, make: () => T): T[] => Array.from({ length: random.below(Math.min(size, most) + 1) }, make)
@@ -30,7 +30,7 @@ function draw (random: Random): { sources: Sources, situation: Situation } {
 }
 
 /** The names of the properties that do not hold. */
-function violations (sources: Sources, situation: Situation): string[] {
+function violations (sources: Sources, situation: DialContext): string[] {
   const { own, members, sessions, failedAt } = situation
   const keys = (addresses: ReadonlyArray<Address | null>): Set<string> => new Set(addresses.filter(each => each !== null).map(keyOf))
   const result = toDial(sources, situation)

@@ -2,7 +2,7 @@
 import test from 'tape'
 import type { Item } from '../../lib/add-ons/exchange/model/delta.ts'
 import type { Author, Row } from '../../lib/add-ons/exchange/model/row.ts'
-import { afterCollection, afterRemoteRow, afterRenewal, afterShow, afterWrite, isDeletable, isLive, NO_ROW, printOf, writeOf } from '../../lib/add-ons/exchange/model/row.ts'
+import { afterCollection, afterRemoteRow, afterRenewal, afterShow, afterWrite, isDeletable, isLive, NO_ROW, fingerprintOf, writeOf } from '../../lib/add-ons/exchange/model/row.ts'
 import type { Dot, Vector } from '../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../lib/add-ons/exchange/model/vector.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
@@ -62,7 +62,7 @@ function run (seed: number): string | null {
     const value = nameOf(next.versions.at(-1)!)
     if (isPut) site.state.data.set(key, value)
     else site.state.data.delete(key)
-    return { ...next, shown: next.shown && { ...next.shown, print: printOf(bytesOf(value)) } }
+    return { ...next, shown: next.shown && { ...next.shown, print: fingerprintOf(bytesOf(value)) } }
   }, true)
   const renew = (site: Site, key: string) => change(site, key, (before, author) => {
     // A restored site has lost its owners.

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import type { Beginning } from '../../lib/core/views/founders.ts'
+import type { BootstrapStatus } from '../../lib/core/views/founders.ts'
 import { Founders } from '../../lib/core/views/founders.ts'
 import type { FoundingRun } from '../support/founding-chaos.ts'
 import { foundingChaos, splitFounding } from '../support/founding-chaos.ts'
@@ -47,7 +47,7 @@ if (!isQuick) {
         Object.defineProperty(Founders.prototype, 'beginning', {
           configurable: true,
           get () {
-            const beginning = real.beginning.get?.call(this) as Beginning | null
+            const beginning = real.beginning.get?.call(this) as BootstrapStatus | null
             return beginning === null ? null : { ...beginning, needed: Math.ceil(beginning.listed / 2) }
           }
         })

@@ -9,7 +9,7 @@ import test from 'tape'
 import { sleep } from '../../lib/base/wait.ts'
 import { Counters, Sets } from '../../lib/add-ons/exchange/data-types.ts'
 import { isFull } from '../../lib/add-ons/exchange/model/delta.ts'
-import { isOneState } from '../../lib/add-ons/exchange/model/head.ts'
+import { isConsistent } from '../../lib/add-ons/exchange/model/head.ts'
 import { covers } from '../../lib/add-ons/exchange/model/vector.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
@@ -105,7 +105,7 @@ async function run (seed: number): Promise<string[]> {
   const check = async (machine: SimMachine, { site, scope }: Running) => {
     const entries = await site.steps.read(async moment => {
       const head = (await site.steps.heads.at(moment))?.head
-      if (head === undefined || !moment.isIsolated || !isOneState(head) || head.lists.pending.count > 0) return null
+      if (head === undefined || !moment.isIsolated || !isConsistent(head) || head.lists.pending.count > 0) return null
       return (await moment.entries(scope.range, Infinity)).entries
     })
     if (entries === null) return
@@ -122,7 +122,7 @@ async function run (seed: number): Promise<string[]> {
       }
       return await check(machine, to)
     }
-    const delta = await exported(from, (await to.site.standing()).vector)
+    const delta = await exported(from, (await to.site.summary()).vector)
     if (delta === null) return
     if (isFull(delta.header)) seen.full++
     if (delta.pieces.length > 1) seen.large++

@@ -4,10 +4,10 @@
  */
 import { brotliDecompressSync } from 'node:zlib'
 import test from 'tape'
-import type { Courier, Direction, Link } from '../../lib/add-ons/exchange/courier.ts'
-import type { Head } from '../../lib/add-ons/exchange/folder/files.ts'
-import { decodeHead, nameOf, parseName } from '../../lib/add-ons/exchange/folder/files.ts'
-import { folderCourier } from '../../lib/add-ons/exchange/folder/index.ts'
+import type { DeltaTransport, Direction, Link } from '../../lib/add-ons/exchange/delta-transport.ts'
+import type { HeadFile } from '../../lib/add-ons/exchange/folder/files.ts'
+import { decodeHead, fileNameOf, parseName } from '../../lib/add-ons/exchange/folder/files.ts'
+import { folderTransport } from '../../lib/add-ons/exchange/folder/index.ts'
 import type { Vector } from '../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, union } from '../../lib/add-ons/exchange/model/vector.ts'
 import type { Random } from '../../lib/tools/sim/index.ts'
@@ -50,7 +50,7 @@ class Site {
   flushes = 0
   process!: SimProcess
   replica!: ModelReplica
-  courier!: Courier
+  courier!: DeltaTransport
 
   constructor (name: string, direction: Direction, copy: Copy) {
     this.name = name
@@ -71,7 +71,7 @@ class Run {
   /** Files are lost and damaged, and sites restart. Delays and outages are part of every run. */
   readonly #isRough: boolean
   readonly #seed: number
-  readonly #heads = new Map<string, Head>()
+  readonly #heads = new Map<string, HeadFile>()
   readonly #counts = { changed: 0, written: 0, files: 0, deletions: 0, faults: 0, restarts: 0 }
 
   constructor (seed: number) {
@@ -115,7 +115,7 @@ class Run {
       if (!/^(E[A-Z]+|LEVEL_EXCHANGE_DAMAGED)$/.test(error.code ?? '')) this.#violate(4, String(error.stack))
     }
     const { intervalMs } = this.#timing
-    site.courier = folderCourier({ replica, records: site.store.spool, direction: site.direction, onError }, { folder, intervalMs })
+    site.courier = folderTransport({ replica, records: site.store.spool, direction: site.direction, onError }, { folder, intervalMs })
   }
 
   /** Some sites write for a while: many small values, or large ones that overwrite each other. */
@@ -192,7 +192,7 @@ class Run {
     return site.courier.flush(vector, timeout.signal).then(() => {
       seen.flushes++
       const missed = before.find(({ header }) =>
-        copy.files.has(nameOf(header.id, 'head')) && !covers(store.vector, header.vector))
+        copy.files.has(fileNameOf(header.id, 'head')) && !covers(store.vector, header.vector))
       if (direction !== 'push' && missed !== undefined && !isAway) {
         this.#violate(4, `flush() has resolved at ${site.name}, which lacks ${missed.header.id}`)
       }
@@ -233,11 +233,11 @@ class Run {
 
   #checkDeletion (site: Site, name: string): void {
     const { id, part } = parseName(name) as NonNullable<ReturnType<typeof parseName>>
-    const old = site.read.has(nameOf(id, 'head')) ? this.#heads.get(id) : undefined
+    const old = site.read.has(fileNameOf(id, 'head')) ? this.#heads.get(id) : undefined
     const isWhole = (name: string): boolean => site.copy.files.get(name) === this.#synchroniser.originals.get(name)
     seen.deletions++
     this.#counts.deletions++
-    if (part === 'damaged' || (site.written.has(id) && !isWhole(nameOf(id, 'head')))) return
+    if (part === 'damaged' || (site.written.has(id) && !isWhole(fileNameOf(id, 'head')))) return
     if (site.written.has(id) && old === undefined) return
     const isReplaced = old !== undefined && [...this.#heads.values()].some(next =>
       next !== old && covers(old.header.since, next.header.since) && covers(next.header.vector, old.header.vector) &&
@@ -262,7 +262,7 @@ class Run {
     const [first] = this.#sites as [Site]
     // The new site is the only one that needs these files, and it can only ask for them.
     for (const { header } of this.#isRough ? this.#headsIn(first.copy) : []) {
-      const name = nameOf(header.id, 'head')
+      const name = fileNameOf(header.id, 'head')
       if (header.since.size === 0) first.copy.files.set(name, (first.copy.files.get(name) as Uint8Array).subarray(1))
     }
     const newcomer = new Site('new', 'pull', first.copy)
@@ -304,8 +304,8 @@ class Run {
       `${name} (${direction}) has ${store.versions.size} keys: ${link.error?.message ?? 'no error'}`).join('; ')
   }
 
-  #headsIn ({ files }: Copy): Head[] {
-    return [...this.#heads.values()].filter(({ header }) => files.has(nameOf(header.id, 'head')))
+  #headsIn ({ files }: Copy): HeadFile[] {
+    return [...this.#heads.values()].filter(({ header }) => files.has(fileNameOf(header.id, 'head')))
   }
 
   /** By the definition: an empty site applies whatever it can, until nothing changes. */
@@ -336,9 +336,9 @@ class Run {
   }
 }
 
-function filesOf ({ header: { id }, body }: Head): string[] {
+function filesOf ({ header: { id }, body }: HeadFile): string[] {
   const pieces = body instanceof Uint8Array ? 0 : body.pieces
-  return [nameOf(id, 'head'), ...Array.from({ length: pieces }, (_, number) => nameOf(id, number))]
+  return [fileNameOf(id, 'head'), ...Array.from({ length: pieces }, (_, number) => fileNameOf(id, number))]
 }
 
 test('sites on a synchronised folder go quiet, delete nothing unread, heal, and tell the truth', {

@@ -1,8 +1,8 @@
 import tape from 'tape'
-import type { Journal } from '../../lib/node/scrub/journal.ts'
+import type { RepairJournal } from '../../lib/node/scrub/journal.ts'
 import type { Kernel } from '../../lib/replicator/kernel/kernel.ts'
 import { kernelOf } from '../../lib/replicator/kernel/kernel.ts'
-import { localKey, soonRange } from '../../lib/store/layout.ts'
+import { localKey, expiryIndexRange } from '../../lib/store/layout.ts'
 import { HIDDEN } from '../../lib/store/keys.ts'
 import { toText } from '../../lib/tools/sim/disk.ts'
 import type { SimMachine } from '../../lib/tools/sim/index.ts'
@@ -14,7 +14,7 @@ const timeout = 120_000
 const manual = { scrubIntervalMs: Infinity }
 const decoder = new TextDecoder()
 
-async function listed (entries: ReturnType<Journal['entries']>) {
+async function listed (entries: ReturnType<RepairJournal['entries']>) {
   const lines: string[] = []
   for (;;) {
     const { done, value } = await entries.next()
@@ -170,7 +170,7 @@ tape('a scrub restores the expiry index, so that keys and locks still end', { ti
     await until(a.db.put('owned', 'x', { ephemeral: true }))
     await pass(500)
     for (const { disk } of cluster.machines) {
-      disk.sync(disk.write(disk.range(toText(soonRange[0]), toText(soonRange[1])).map(([key]) => ({ key, value: null }))))
+      disk.sync(disk.write(disk.range(toText(expiryIndexRange[0]), toText(expiryIndexRange[1])).map(([key]) => ({ key, value: null }))))
     }
     await pass(5000)
     t.equal(await until(a.db.get('ttl')), 'x', 'nothing finds the key')

@@ -1,5 +1,6 @@
 import { MemoryLevel } from 'memory-level'
 import tape from 'tape'
+import type { AnyLevel } from '../../index.ts'
 import { goodDisk } from '../../lib/tools/sim/disk-calls.ts'
 import { SimDisk, SimLevel, World } from '../../lib/tools/sim/index.ts'
 import { SimProcess } from '../../lib/tools/sim/process.ts'
@@ -9,7 +10,7 @@ const timeout = 60_000
 tape('the simulated store reads each combination of bounds as memory-level does', { timeout }, async (t) => {
   const ranges = ['gt', 'gte', 'lt', 'lte'].reduce<object[]>(
     (ranges, bound) => ranges.flatMap(range => [range, { ...range, [bound]: 'b' }, { ...range, [bound]: 'd' }]), [{}])
-  const readAll = async (db: MemoryLevel | SimLevel) => {
+  const readAll = async (db: AnyLevel) => {
     for (const key of 'abcde') await db.put(key, '')
     return await Promise.all(ranges.map(range => db.keys(range).all()))
   }

@@ -1,7 +1,7 @@
 import type { CoreNode } from './core-cluster.ts'
 import { CoreCluster } from './core-cluster.ts'
 import type { View } from '../../lib/core/model/view.ts'
-import { holders, isQuorum, since } from '../../lib/core/model/view.ts'
+import { holders, isQuorum, liveSince } from '../../lib/core/model/view.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 
 /** How often what happens, of 1; drawn for each run, so that each kind of trouble also comes alone. */
@@ -170,7 +170,7 @@ class Chaos {
   /** It was live without a break in each view that may be the newest. */
   #survives (node: CoreNode): boolean {
     return node.disk.copy === null && this.#views().every(view => {
-      const from = since(view, node.id)
+      const from = liveSince(view, node.id)
       return from !== null && (node.disk.view?.epoch ?? 0) >= from
     })
   }
@@ -322,7 +322,7 @@ class Chaos {
     if (!this.#memory) return true
     const { nodes } = this.#cluster
     return this.#views().every(view => nodes.some(node => {
-      const from = since(view, node.id)
+      const from = liveSince(view, node.id)
       const intact = node.core === null ? node.disk.intact : node.core.intact
       return node !== victim && intact && from !== null && (node.disk.view?.epoch ?? 0) >= from && node.disk.copy === null
     }))

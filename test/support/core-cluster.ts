@@ -3,7 +3,7 @@ import type { CoreConfig } from '../../lib/core/model/config.ts'
 import { Core } from '../../lib/core/core.ts'
 import type { Effect, Input, Settlement } from '../../lib/core/model/effects.ts'
 import { lastPosition } from '../../lib/core/model/entry.ts'
-import { heirOf } from '../../lib/core/members/heirs.ts'
+import { successorClusterId } from '../../lib/core/members/successor-cluster.ts'
 import type { RecentKeys } from '../../lib/core/model/idempotency.ts'
 import type { Message } from '../../lib/core/model/messages.ts'
 import { levelOf } from '../../lib/core/model/messages.ts'
@@ -203,7 +203,7 @@ export class CoreCluster {
   recover (name: string, names: string): void {
     const node = this.node(name)
     const members = [...names].map(other => this.node(other).id).sort()
-    const cluster = heirOf(node.core?.knownView?.cluster ?? '', this.transcript.length.toString(16))
+    const cluster = successorClusterId(node.core?.knownView?.cluster ?? '', this.transcript.length.toString(16))
     this.#input(node, { type: 'recover', members, cluster })
   }
 

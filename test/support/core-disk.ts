@@ -2,13 +2,13 @@ import type { Lineage } from '../../lib/core/model/lineage.ts'
 import { noLineage } from '../../lib/core/model/lineage.ts'
 import type { Recovered } from '../../lib/core/model/config.ts'
 import type { CopyState, Effect } from '../../lib/core/model/effects.ts'
-import type { Group, LogName } from '../../lib/core/model/entry.ts'
+import type { Group, EntryId } from '../../lib/core/model/entry.ts'
 import { emptyLog, lastPosition } from '../../lib/core/model/entry.ts'
 import type { KeyRow } from '../../lib/core/model/idempotency.ts'
 import { keyRowOf } from '../../lib/core/model/idempotency.ts'
 import type { OriginRow } from '../../lib/core/model/origins.ts'
-import type { View, Vow } from '../../lib/core/model/view.ts'
-import { noVow } from '../../lib/core/model/view.ts'
+import type { View, EpochPromise } from '../../lib/core/model/view.ts'
+import { noPromise } from '../../lib/core/model/view.ts'
 import { decodeOperations } from '../../lib/wire/operations.ts'
 
 export type PersistEffect = Effect & { type: 'persist' }
@@ -19,10 +19,10 @@ export type DiskState = Pick<CoreDisk, 'start' | 'vow' | 'view' | 'accepted' | '
 /** What survives a crash; a loss of power takes a suffix of what was not synced. */
 export class CoreDisk {
   start = 0
-  vow: Vow = noVow
+  vow: EpochPromise = noPromise
   view: View | null = null
   accepted: View | null = null
-  base: LogName = emptyLog
+  base: EntryId = emptyLog
   copy: CopyState | null = null
   log: Group[] = []
   applied = 0
@@ -174,7 +174,7 @@ export class CoreDisk {
   }
 
   recovered (): Recovered {
-    const runs: LogName[] = this.base.position > 0 ? [this.base] : []
+    const runs: EntryId[] = this.base.position > 0 ? [this.base] : []
     const groups: Group[] = []
     for (const group of this.log) {
       const position = lastPosition(group)

@@ -1,4 +1,4 @@
-import type { Candidacy } from '../../lib/core/views/succession.ts'
+import type { NextViewInput } from '../../lib/core/views/next-view.ts'
 import type { Founding, Joining, PromiseMessage, StatusMessage } from '../../lib/core/model/messages.ts'
 import type { View } from '../../lib/core/model/view.ts'
 
@@ -84,7 +84,7 @@ export function joiningOf (more: Partial<Joining> = {}): Joining {
 function startOf (id: string): number { return id.charCodeAt(0) - 86 }
 
 /** What a proposer of epoch 9 has gathered, if all are connected with one another. */
-export function candidacyOf (promises: Candidacy['promises'], more: Partial<Candidacy> = {}): Candidacy {
+export function candidacyOf (promises: NextViewInput['promises'], more: Partial<NextViewInput> = {}): NextViewInput {
   return {
     epoch: 9,
     founding: null,
@@ -95,7 +95,7 @@ export function candidacyOf (promises: Candidacy['promises'], more: Partial<Cand
     promises,
     starts: new Map([...promises.keys()].map(id => [id, startOf(id)])),
     areConnected: () => true,
-    termsOf: () => ({ level: 1, schema: 1 }),
+    versionsOf: () => ({ level: 1, schema: 1 }),
     ...more
   }
 }

@@ -1,9 +1,9 @@
 /** Sites of an exchange in virtual time, whose deltas a test carries itself. */
 import { ErrorReporter } from '../../lib/base/error-reporter.ts'
-import type { Receipt } from '../../lib/add-ons/exchange/courier.ts'
+import type { Receipt } from '../../lib/add-ons/exchange/delta-transport.ts'
 import type { Header } from '../../lib/add-ons/exchange/model/delta.ts'
 import { decodeHeader, encodeHeader } from '../../lib/add-ons/exchange/model/delta.ts'
-import { folderCourier } from '../../lib/add-ons/exchange/folder/index.ts'
+import { folderTransport } from '../../lib/add-ons/exchange/folder/index.ts'
 import type { Head } from '../../lib/add-ons/exchange/model/head.ts'
 import type { Vector } from '../../lib/add-ons/exchange/model/vector.ts'
 import type { ExchangeOptions } from '../../lib/add-ons/exchange/options.ts'
@@ -37,7 +37,7 @@ export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeO
   const onError = (error: Error) => { errors.push(error) }
   const { decoder, direction, scope } = readScope(kernel, options, onError)
   Object.assign(scope, { batchKeys })
-  const run = new ExchangeRun({ kernel, scope, options, direction, folderCourier, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
+  const run = new ExchangeRun({ kernel, scope, options, direction, folderCourier: folderTransport, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
   const stopping = new AbortController()
   const done = kernelParts.get(replicator)!.runner.lifecycle.until('node').then(() => run.run(stopping.signal)).catch(onError)
   return {
@@ -82,8 +82,8 @@ export async function deliver ({ site }: Running, { header, pieces }: Delta): Pr
 
 /** Like `carry()`, but continues an interrupted delta if it can, and breaks off after `piecesMax` pieces. */
 export async function carrySome (from: Running, to: Running, piecesMax: number): Promise<{ pieces: number, isContinued: boolean, receipt: Receipt | null }> {
-  const { vector } = await to.site.standing()
-  const remainder = await to.site.remainder((await from.site.standing()).vector)
+  const { vector } = await to.site.summary()
+  const remainder = await to.site.remainder((await from.site.summary()).vector)
   const segment = remainder && await from.site.exportRemainder(remainder)
   const outgoing = segment ?? await from.site.export(vector)
   const result = { pieces: 0, isContinued: segment !== null, receipt: null as Receipt | null }
@@ -100,7 +100,7 @@ export async function carrySome (from: Running, to: Running, piecesMax: number):
 
 /** Gives one site what it lacks of another. Resolves with the delta, if there was one. */
 export async function carry (from: Running, to: Running): Promise<Delta | null> {
-  const delta = await exported(from, (await to.site.standing()).vector)
+  const delta = await exported(from, (await to.site.summary()).vector)
   if (delta !== null) await deliver(to, delta)
   return delta
 }

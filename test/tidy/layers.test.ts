@@ -28,7 +28,7 @@ const exceptions: Array<[from: RegExp, to: RegExp]> = [
 const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
   [/^lib\/add-ons\//, /^lib\/(replicator\/(runner|node-gate|reporter|kernel\/kernel-parts|life\/(run|lifecycle)|feeds\/hub)\.ts|node\/|store\/store\.ts|core\/(?!model\/))/, 'add an operation to the kernel'],
   [/^lib\/add-ons\/live\/client\//, /^(?!lib\/(add-ons\/live\/(client\/|(format|transaction)\.ts)|base\/)|abstract-level$)/, 'it runs in pages, without a replicator'],
-  [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!courier\.ts|model\/|folder\/|stream\/)/, 'a courier sees only courier.ts of its site'],
+  [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!delta-transport\.ts|model\/|folder\/|stream\/)/, 'a transport sees only delta-transport.ts of its site'],
   [/^lib\/(core|wire|add-ons\/exchange\/model)\//, /^(?!lib\/(core|wire|add-ons\/exchange\/model|base)\/|@noble\/hashes\/)/, 'it is pure'],
   [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search)\.ts)/, 'it is pure'],
   [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']

@@ -131,7 +131,7 @@ tape('no log has the end of an owner that counts on its keys, while views and li
       if (core?.submissions.id !== id) break
       const isEnded = cluster.nodes.some(node => node.core?.table.get(id)?.ended === true)
       ends += Number(isEnded)
-      if (isEnded && core.ownership.left(cluster.now, cluster.now) > 0) return t.fail(`seed ${seed}: b counts on its keys, and a log has its end`)
+      if (isEnded && core.ownership.remainingMs(cluster.now, cluster.now) > 0) return t.fail(`seed ${seed}: b counts on its keys, and a log has its end`)
     }
   }
   if (hasDefaultSeeds) t.ok(ends > 0, `${ends} times, it has ended`)

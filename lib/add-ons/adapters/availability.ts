@@ -51,7 +51,7 @@ export class Availability {
   }
 
   /** Throws in an outage in which no transaction can begin: even one that only reads waits for undecided writes. */
-  assertTransacts (): void {
+  assertCanTransact (): void {
     const outage = this.#outage()
     if (outage !== null && !outage.canTransact) throw this.#errorOf(outage)
   }

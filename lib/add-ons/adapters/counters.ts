@@ -28,7 +28,7 @@ export class HitCounters {
   /** `windowMs` is for a count that has lost its TTL. */
   async get (key: string, windowMs: number | undefined): Promise<Count | undefined> {
     const { availability } = this.#storage
-    availability.assertTransacts()
+    availability.assertCanTransact()
     const assertReady = availability.laterAssertReady()
     return await this.#storage.onKey(key, 'read', async record => {
       if ((await record.read())?.leftMs === Infinity) assertReady()

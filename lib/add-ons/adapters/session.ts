@@ -167,7 +167,7 @@ export class SessionStore extends EventEmitter {
   }
 
   async #get (id: string): Promise<Stored | null> {
-    this.#assertTransacts()
+    this.#assertCanTransact()
     const stored = sessionOf(await this.#storage.onKey(id, 'read', record => record.read(), true)) ?? null
     // A key outlasts its cookie by the time of a write. @fastify/session would regenerate such a session, and fail the
     // request if the key expires meanwhile.
@@ -189,7 +189,7 @@ export class SessionStore extends EventEmitter {
     const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
     // A request that only renews its session has synced when it loaded that.
     const isRenewal = isUnmodified || (call === 'touch' && loaded !== undefined)
-    this.#assertTransacts()
+    this.#assertCanTransact()
     const assertReady = storage.availability.laterAssertReady()
     await storage.onKey(id, 'write', async (record, tx) => {
       if (!isRenewal && call !== 'compareAndSet') declareWrite(tx)
@@ -293,9 +293,9 @@ export class SessionStore extends EventEmitter {
   }
 
   /** An observer needs the cluster even to read a session. */
-  #assertTransacts (): void {
+  #assertCanTransact (): void {
     if (this.#isObserver) this.#storage.availability.assertReady()
-    else this.#storage.availability.assertTransacts()
+    else this.#storage.availability.assertCanTransact()
   }
 }
 

@@ -89,17 +89,17 @@ export class AdapterStorage {
     const order = this.#order
     // The database stores an id that is no string under its text.
     const name = String(key)
-    let turn = order.lastOf(name)
+    let task = order.lastOf(name)
     // A write joins no batch of reads, which would then have to wait for its commit.
-    if (turn?.batch?.admits(this) !== true || (kind === 'write' && turn.kind === 'read')) {
+    if (task?.batch?.admits(this) !== true || (kind === 'write' && task.kind === 'read')) {
       const batch = new Batch(this, key)
-      turn = order.add([name], kind, () => batch.run(), batch)
+      task = order.add([name], kind, () => batch.run(), batch)
     }
     const call = this.#call<Result>([name], kind === 'write', this.handle.writeTimeoutMs)
     const { isObserver } = this.handle
-    turn.batch?.add({ call, step, needsSync: isFresh && isObserver })
+    task.batch?.add({ call, step, needsSync: isFresh && isObserver })
     // On an observer, the batch may first sync for any of its calls.
-    if (turn.waiting !== null || isObserver) call.waitBehind(order.progress)
+    if (task.waiting !== null || isObserver) call.waitBehind(order.progress)
     return call.result
   }
 
@@ -113,11 +113,11 @@ export class AdapterStorage {
     const call = this.#call<Result>(scope, true, this.handle.writeTimeoutMs)
     // A write on all keys finds them by a plain read, which may be stale on an observer.
     const needsSync = 'prefix' in scope && this.handle.isObserver
-    const turn = order.add(scope, kind, async () => {
+    const task = order.add(scope, kind, async () => {
       if (needsSync && !call.isOver) await this.sync().catch(error => { call.reject(error) })
       return await call.run(work)
     })
-    if (turn.waiting !== null || needsSync) call.waitBehind(order.progress)
+    if (task.waiting !== null || needsSync) call.waitBehind(order.progress)
     return call.result
   }
 
@@ -131,10 +131,10 @@ export class AdapterStorage {
     if (earlier === null) return work()
     // Local reads may be stale so that they work offline, and a write that cannot commit must not fail them.
     const isLocal = this.handle.isObserver ? !isFresh : this.handle.readsLocally
-    const turn = isLocal ? this.availability.whileReady(earlier, order.busyIn(scope)) : earlier
+    const task = isLocal ? this.availability.whileReady(earlier, order.busyIn(scope)) : earlier
     const call = this.#call<Result>(scope, false, this.handle.readTimeoutMs)
     call.waitBehind(order.progress)
-    void turn.then(() => call.run(work))
+    void task.then(() => call.run(work))
     return call.result
   }
 

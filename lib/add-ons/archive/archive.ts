@@ -21,7 +21,7 @@ import { readKey } from '../folders/seal.ts'
 /** How long `close()` waits for a node that is still starting. */
 const START_MS = 2000
 /** How often a checkpoint looks for the first snapshot. */
-const SNAPSHOT_LOOK_MS = 20
+const SNAPSHOT_POLL_MS = 20
 
 const duration = number({ min: 1, infinity: true, error: RangeError })
 
@@ -92,7 +92,7 @@ export class Archive {
     for (;;) {
       await this.#replicator.sync()
       if (this.#rounds.hasSnapshot || this.#uploader.error !== null || this.#closing.signal.aborted) return
-      await sleep(this.#kernel.env, SNAPSHOT_LOOK_MS)
+      await sleep(this.#kernel.env, SNAPSHOT_POLL_MS)
     }
   }
 
@@ -137,7 +137,7 @@ export class Archive {
         // The node has refused the task: only if it has ended with one is it known what the folder has.
         if (failure === undefined) failure = this.#fail(error as Error)
       }
-      this.#rounds.refuse(closedError(failure ?? undefined))
+      this.#rounds.rejectFlushes(closedError(failure ?? undefined))
       if (isLast) break
       // A node that runs on would accept the next task at once, and that might fail in the same way.
       if (failure !== null && ['ready', 'notready'].includes(this.#kernel.status)) await this.#uploader.pause(idle)
@@ -145,7 +145,7 @@ export class Archive {
       isLast = this.#kernel.isClosed
     }
     this.#closing.abort()
-    this.#rounds.refuse(closedError(failure ?? undefined))
+    this.#rounds.rejectFlushes(closedError(failure ?? undefined))
     return failure ?? null
   }
 

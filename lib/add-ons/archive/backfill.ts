@@ -22,10 +22,10 @@ export async function backfill (
     if (file.kind === 'log') uploads.unshift(...pending.splice(0))
   }
   const spool = new Spool({ ...host, store }, { since: base.since, last: { end: base, time: 0 } })
-  for await (const news of feed) {
-    if ('late' in news || news.number > state.number) break
-    await spool.add(news)
-    if (news.number < state.number) continue
+  for await (const item of feed) {
+    if ('late' in item || item.number > state.number) break
+    await spool.add(item)
+    if (item.number < state.number) continue
     await spool.flush(true)
     return uploads
   }

@@ -5,8 +5,8 @@ import { codes } from '../../base/errors.ts'
 export type Operations = Array<AbstractBatchOperation<AnyLevel, any, any>>
 
 /** An observer writes at most twice as much at once. */
-const BYTES = 2 ** 19
-const OPERATIONS = 5000
+const BYTES_MAX = 2 ** 19
+const OPERATIONS_MAX = 5000
 
 interface Writable<Operation> {
   batch (operations: Operation[]): Promise<void>
@@ -24,8 +24,8 @@ export class BatchWriter<Operation = Operations[number]> {
 
   /** `size`: of its key and its value. Null, or resolves when it takes more. */
   add (operation: Operation, size: number): Promise<void> | null {
-    const isFull = this.#operations.length > 0 && this.#size + size > BYTES
-    const flushed = isFull || this.#operations.length >= OPERATIONS ? this.flush() : null
+    const isFull = this.#operations.length > 0 && this.#size + size > BYTES_MAX
+    const flushed = isFull || this.#operations.length >= OPERATIONS_MAX ? this.flush() : null
     this.#operations.push(operation)
     this.#size += size
     return flushed

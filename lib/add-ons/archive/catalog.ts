@@ -2,21 +2,21 @@ import type { ArchiveFile, Point } from './names.ts'
 import { readName } from './names.ts'
 
 /** So many names are read in one turn. */
-const AT_ONCE = 10_000
+const NAMES_PER_TURN = 10_000
 
 /** A history: which names the log has in it, each up to which number. */
 export type History = ReadonlyMap<string, number>
 
 /** All that there was at a point, in files that are all there. */
-export interface State {
+export interface ArchivedSnapshot {
   readonly parts: readonly ArchiveFile[]
   readonly time: number
   readonly end: Point
 }
 
 /** A state, and the log files after it, up to the first gap. */
-export interface Stretch {
-  readonly state: State
+export interface BackupChain {
+  readonly state: ArchivedSnapshot
   /** Looked up with each call: there may be many of them behind each of many states. */
   logs (): ArchiveFile[]
   /** Of these logs, or of the state. */
@@ -31,7 +31,7 @@ export class Catalog {
   readonly files: readonly ArchiveFile[]
   /** The logs, the complete states, and all files that prove a point, by the line of that point. */
   readonly #logs = new Map<string, ArchiveFile[]>()
-  readonly #states = new Map<string, State[]>()
+  readonly #snapshots = new Map<string, ArchivedSnapshot[]>()
   readonly #proofs = new Map<string, ArchiveFile[]>()
   /** The files that begin a line, by its name. */
   readonly #beginnings = new Map<string, ArchiveFile[]>()
@@ -56,7 +56,7 @@ export class Catalog {
     for (const parts of states.values()) {
       parts.sort((a, b) => a.part - b.part)
       const { isLast, part, time, end } = parts[parts.length - 1] as ArchiveFile
-      if (isLast && part === parts.length - 1) put(this.#states, end.line, { parts, time, end })
+      if (isLast && part === parts.length - 1) put(this.#snapshots, end.line, { parts, time, end })
     }
   }
 
@@ -64,9 +64,9 @@ export class Catalog {
   static async of (names: Iterable<string>): Promise<Catalog> {
     const all = [...new Set(names)]
     const files: ArchiveFile[] = []
-    for (let i = 0; i < all.length; i += AT_ONCE) {
+    for (let i = 0; i < all.length; i += NAMES_PER_TURN) {
       if (i > 0) await new Promise<void>(resolve => { setImmediate(resolve) })
-      for (const name of all.slice(i, i + AT_ONCE)) {
+      for (const name of all.slice(i, i + NAMES_PER_TURN)) {
         const file = readName(name)
         if (file !== null) files.push(file)
       }
@@ -131,27 +131,29 @@ export class Catalog {
    * The file after which to continue a history whose log begins there, and its last state, if there
    * is one yet. If the log still has what is missing, that is the file before the gap.
    */
-  endOf (history: History, logStart: number): { readonly state: State | null, readonly last: ArchiveFile | null } {
-    const stretches = this.stretches(history)
-    const ends = stretches.map(({ last }) => last)
+  endOf (
+    history: History, logStart: number
+  ): { readonly state: ArchivedSnapshot | null, readonly last: ArchiveFile | null } {
+    const chains = this.chains(history)
+    const ends = chains.map(({ last }) => last)
     if (ends.length === 0) ends.push(...newest(within(history, this.#logs, ({ end }) => end)))
     const last = ends.find(({ end }) => end.number + 1 >= logStart) ?? ends.at(-1) ?? null
-    return { state: stretches.at(-1)?.state ?? null, last }
+    return { state: chains.at(-1)?.state ?? null, last }
   }
 
   /**
    * All states of a history, each with what follows it; the oldest first. Files that go on where the history has left
    * another do not count: the writer of the history began again before them.
    */
-  stretches (history: History): Stretch[] {
+  chains (history: History): BackupChain[] {
     const logs = within(history, this.#logs, ({ end }) => end).sort((a, b) => a.after.number - b.after.number)
-    const runs = runsOf(logs)
-    return within(history, this.#states, ({ end }) => end).sort((a, b) => a.end.number - b.end.number).map(state => {
+    const runs = gaplessRanges(logs)
+    return within(history, this.#snapshots, ({ end }) => end).sort((a, b) => a.end.number - b.end.number).map(state => {
       const { number } = state.end
       const run = runs.find(({ first, last }) => first <= number && number < last.end.number)
       return {
         state,
-        logs: () => follow(number, logs),
+        logs: () => logsAfter(number, logs),
         last: run?.last ?? state.parts[state.parts.length - 1] as ArchiveFile
       }
     })
@@ -182,7 +184,7 @@ function newest (logs: readonly ArchiveFile[]): ArchiveFile[] {
 }
 
 /** Each stretch of logs without a gap: from where on it leads to which. In the order of what they follow, as `logs`. */
-function runsOf (logs: readonly ArchiveFile[]): Array<{ readonly first: number, last: ArchiveFile }> {
+function gaplessRanges (logs: readonly ArchiveFile[]): Array<{ readonly first: number, last: ArchiveFile }> {
   const runs: Array<{ readonly first: number, last: ArchiveFile }> = []
   for (const log of logs) {
     const run = runs[runs.length - 1]
@@ -193,7 +195,7 @@ function runsOf (logs: readonly ArchiveFile[]): Array<{ readonly first: number, 
 }
 
 /** Those that lead on from a number without a gap, and as few as possible. `logs`: in the order of what they follow. */
-function follow (number: number, logs: readonly ArchiveFile[]): ArchiveFile[] {
+function logsAfter (number: number, logs: readonly ArchiveFile[]): ArchiveFile[] {
   const followed: ArchiveFile[] = []
   let best: ArchiveFile | null = null
   for (const log of logs) {

@@ -11,7 +11,7 @@ import { isCurrent, sharedUntil, timelinesOf } from './timelines.ts'
  * The moment to restore: a time, or a number of the log (in a certain history, if `line` names one). Neither: the
  * newest.
  */
-export interface Wish {
+export interface RestoreRequest {
   readonly time?: number
   readonly number?: number
   readonly line?: string
@@ -69,15 +69,15 @@ export function timelinesNamed (catalog: Catalog, branch: string | undefined): r
  * The plan for a wish. Throws if the archive lacks the moment, or the caller has to choose a branch. For a time there
  * may be several: only their files tell whether they differ, and then `assertAgreed()`.
  */
-export function choose (catalog: Catalog, wish: Wish, usable = catalog): [Plan, ...Plan[]] {
-  const { time, number } = wish
-  const meant = meantBy(catalog, wish)
+export function choose (catalog: Catalog, request: RestoreRequest, usable = catalog): [Plan, ...Plan[]] {
+  const { time, number } = request
+  const meant = candidatesFor(catalog, request)
   const [first, ...others] = meant.flatMap(timeline => plan(usable, { timeline, time, number }) ?? [])
   const isNewest = time === undefined && number === undefined
-  const lacksState = ({ history }: Timeline): boolean => usable.stretches(history).length === 0
+  const lacksState = ({ history }: Timeline): boolean => usable.chains(history).length === 0
   // A history without a state may be the rest of the other one, behind a file that is missing.
   if (first === undefined || (isNewest && meant.some(lacksState))) {
-    const named = timelinesNamed(catalog, wish.branch)
+    const named = timelinesNamed(catalog, request.branch)
     throw new ReplicatorError(
       codes.archiveGap,
       (isNewest && meant.length > 0
@@ -94,8 +94,8 @@ export function choose (catalog: Catalog, wish: Wish, usable = catalog): [Plan, 
 }
 
 /** Throws unless all histories had the same data at that time. `ends`: the last write of each plan. */
-export function assertAgreed (catalog: Catalog, wish: Wish, ends: ReadonlyMap<Timeline, number>): void {
-  const { time } = wish
+export function assertAgreed (catalog: Catalog, request: RestoreRequest, ends: ReadonlyMap<Timeline, number>): void {
+  const { time } = request
   const [[chosen, number]] = [...ends] as [[Timeline, number]]
   const differs = (other: Timeline): boolean => {
     const shared = sharedUntil(chosen, other)
@@ -106,10 +106,10 @@ export function assertAgreed (catalog: Catalog, wish: Wish, ends: ReadonlyMap<Ti
     // It had ended. It may be meant if the chosen one had not gone on without it yet, or ran beside it.
     return shared > 0 ? other.newest > number && shared >= number : other.lastTime >= chosen.firstTime
   }
-  if (meantBy(catalog, wish).some(differs)) throw forkedError(catalog, catalog)
+  if (candidatesFor(catalog, request).some(differs)) throw forkedError(catalog, catalog)
 }
 
-function meantBy (catalog: Catalog, { branch, time, number, line }: Wish): readonly Timeline[] {
+function candidatesFor (catalog: Catalog, { branch, time, number, line }: RestoreRequest): readonly Timeline[] {
   const named = timelinesNamed(catalog, branch)
   if (number === undefined) return time === undefined && branch === undefined ? named.filter(isCurrent) : named
   if (line !== undefined) return named.filter(({ history }) => isIn(history, { line, number }))

@@ -5,7 +5,7 @@ import { checkOperations, encodeOperations, operationsOf } from '../../wire/oper
 import { damagedError, HIDDEN_FORMAT } from '../folders/seal.ts'
 
 /** What a file says of itself beside its name. A reader ignores fields that it does not know. */
-export interface Head {
+export interface FileHeader {
   /** Of a log and the last part of a state: from where `changes()` goes on. */
   readonly next?: string
   /** Of a mark. */
@@ -24,7 +24,7 @@ export interface Write {
 }
 
 export interface Content {
-  readonly head: Head
+  readonly head: FileHeader
   readonly writes: readonly Write[]
 }
 
@@ -65,7 +65,7 @@ export class ContentWriter {
   }
 
   /** Nothing can be added afterwards. */
-  finish (head: Head): Uint8Array {
+  finish (head: FileHeader): Uint8Array {
     const writes = this.#writer.finish()
     const whole = new ByteWriter(writes.length + 256)
     whole.text(JSON.stringify(head))
@@ -81,7 +81,7 @@ const KEY_BYTES_MAX = 128
 export function readContent (name: string, content: Uint8Array): Content {
   try {
     const reader = new ByteReader(content)
-    const head = JSON.parse(reader.text(HEAD_BYTES_MAX)) as Head
+    const head = JSON.parse(reader.text(HEAD_BYTES_MAX)) as FileHeader
     const writes: Write[] = []
     let number = 0
     let time = 0

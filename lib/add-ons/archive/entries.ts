@@ -74,7 +74,7 @@ class Decoder {
   decode (piece: Uint8Array, scanner: Scanner): string {
     try {
       const text = this.#decoder.decode(piece, { stream: true })
-      this.#rest = beginningIn(piece)
+      this.#rest = partialCharIn(piece)
       return text
     } catch {
       if (this.#decoder.encoding !== 'utf-8') throw this.#error('the file')
@@ -106,7 +106,7 @@ function encodingOf ([first, second, third]: Uint8Array): string {
 }
 
 /** The first bytes of a letter that ends in the next piece. */
-function beginningIn (piece: Uint8Array): Uint8Array {
+function partialCharIn (piece: Uint8Array): Uint8Array {
   for (let i = piece.length - 1; i >= Math.max(0, piece.length - 3); i--) {
     const byte = piece[i] as number
     if (byte >= 0xc0) {
@@ -127,7 +127,7 @@ class Scanner {
   #entry = ''
   #entryLine = 0
   #depth = 0
-  #isText = false
+  #isInString = false
   #isEscaped = false
 
   /** Throws if something is missing. */
@@ -143,16 +143,16 @@ class Scanner {
       if (char === '\n' || char === '\r') this.#endLine(char)
       this.#isAfterReturn = char === '\r'
 
-      if (this.#isText) {
+      if (this.#isInString) {
         if (this.#isEscaped) this.#isEscaped = false
         else if (char === '\\') this.#isEscaped = true
-        else if (char === '"') this.#isText = false
+        else if (char === '"') this.#isInString = false
       } else if (this.#depth === 0) {
         if (char === '{') {
           start = i
           this.#begin()
-        } else if (char > ' ') this.#pass(char)
-      } else if (char === '"') this.#isText = true
+        } else if (char > ' ') this.#skipSeparator(char)
+      } else if (char === '"') this.#isInString = true
       else if (char === '{' || char === '[') this.#depth++
       else if ((char === '}' || char === ']') && --this.#depth === 0) {
         this.#assertFits(i + 1 - start)
@@ -173,7 +173,7 @@ class Scanner {
   }
 
   #endLine (char: string): void {
-    if (this.#isText) throw new SyntaxError(`line ${this.line} is not JSON: a quote is not closed`)
+    if (this.#isInString) throw new SyntaxError(`line ${this.line} is not JSON: a quote is not closed`)
     if (char === '\r' || !this.#isAfterReturn) this.line++
   }
 
@@ -184,10 +184,10 @@ class Scanner {
   }
 
   /** What may stand between entries. */
-  #pass (char: string): void {
+  #skipSeparator (char: string): void {
     if (char === '[' && this.#array === 'none' && this.#entryLine === 0) this.#array = 'open'
     else if (char === ']' && this.#array === 'open') this.#array = 'closed'
-    else if (char !== ',' && char.trim() !== '') throw new SyntaxError(unlike(this.line))
+    else if (char !== ',' && char.trim() !== '') throw new SyntaxError(notAnEntry(this.line))
   }
 }
 
@@ -204,7 +204,7 @@ function parse (text: string, line: number, onIgnored: OnIgnored): Pick<FileEntr
 
   const { key, value, ttlMs } = entry as { key?: unknown, value?: unknown, ttlMs?: unknown }
   const [rawKey, rawValue] = [rawOf(key, line), rawOf(value, line)]
-  if (rawKey === null || value === undefined) throw new SyntaxError(unlike(line))
+  if (rawKey === null || value === undefined) throw new SyntaxError(notAnEntry(line))
   for (const name in entry as object) if (!memberNames.includes(name)) onIgnored(name)
   // Values are text here, so anything else is kept as JSON.
   const kept = rawValue ?? ((members ?? membersOf(text, memberNames)).get('value') as Member).json
@@ -234,6 +234,6 @@ function outlineOf (members: Map<string, Member>): unknown {
   return Object.fromEntries([...members].map(([name, { json, tokens }]) => [name, tokens <= 5 ? JSON.parse(json) : []]))
 }
 
-function unlike (line: number): string {
+function notAnEntry (line: number): string {
   return `line ${line} is not like {"key": "...", "value": "..."}`
 }

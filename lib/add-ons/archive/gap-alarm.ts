@@ -41,18 +41,18 @@ export class GapAlarm {
   suspect (gap: Gap): void { this.#suspected ??= { gap } }
 
   /** Call it after each round. Whether the others have had so long to close a suspected gap. */
-  isDue (patienceMs: number): boolean {
+  isDue (graceMs: number): boolean {
     const now = this.#uploader.env.now()
-    return this.#suspected !== null && now - (this.#suspected.since ??= now) >= patienceMs
+    return this.#suspected !== null && now - (this.#suspected.since ??= now) >= graceMs
   }
 
   /** Reports the suspected gap if it is still open. */
   async review (history: History, ending: AbortSignal): Promise<void> {
     if (this.#suspected === null) return
     const { from, to } = this.#suspected.gap
-    const stretches = (await this.#uploader.inTime(this.#reader.catalog(), ending)).stretches(history)
+    const chains = (await this.#uploader.withTimeout(this.#reader.catalog(), ending)).chains(history)
     this.#suspected = null
-    const isClosed = stretches.some(({ state, last }) => state.end.number <= from && last.end.number >= to)
+    const isClosed = chains.some(({ state, last }) => state.end.number <= from && last.end.number >= to)
     if (!isClosed) this.report({ from, to })
   }
 }

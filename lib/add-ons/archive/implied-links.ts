@@ -5,7 +5,7 @@
 import type { Catalog } from './catalog.ts'
 import { put } from './catalog.ts'
 import type { ArchiveFile } from './names.ts'
-import { nameFile, nowhere } from './names.ts'
+import { nameFile, ZERO_POINT } from './names.ts'
 import type { Timeline } from './timelines.ts'
 import { sharedUntil, timelinesOf } from './timelines.ts'
 
@@ -39,7 +39,7 @@ async function findLink (timelines: readonly Timeline[], read: ReadPositions): P
       const shared = sharedUntil(short, long)
       if (!await hasNoWrites(short, shared, newest, read) || !await hasNoWrites(long, shared, newest, read)) continue
       const [after, end] = [{ line: branch, number: newest }, { line: long.branch, number: long.newest }]
-      return nameFile({ kind: 'link', time: long.lastTime, after, end, id: nowhere.line })
+      return nameFile({ kind: 'link', time: long.lastTime, after, end, id: ZERO_POINT.line })
     }
   }
   return null

@@ -6,11 +6,11 @@ import type { ArchiveUploader } from './uploader.ts'
 import type { ArchiveFile, Point } from './names.ts'
 import { OtherClusters } from './other-clusters.ts'
 import type { Reader } from './reader.ts'
-import { isUnread, UNREAD_MAX } from './reader.ts'
+import { isReadFailure, READ_FAILURES_MAX } from './reader.ts'
 import { unlessDamaged } from '../folders/seal.ts'
 
 /** The end of what can be restored: a snapshot, and logs without a gap, lead to `last`. */
-export interface Place {
+export interface ChainEnd {
   readonly last: ArchiveFile
   /** From where the log goes on. */
   readonly since: string
@@ -28,11 +28,11 @@ export class Inventory {
   /** The log was found not to reach back further than this, whatever its first number says. */
   #logStart = 0
   /** Null: nothing can be restored, or the folder has not been listed. */
-  place: Place | null = null
+  chainEnd: ChainEnd | null = null
   /** Of the newest snapshot, by the time of the log. */
-  stateTime = 0
+  snapshotTime = 0
   /** The position of that snapshot. If `place` is before it, the logs between them are missing. */
-  stateNumber = 0
+  snapshotNumber = 0
   /** Ends of this history that do not lead to `place`: without a link, each looks like a history of its own. */
   loose: Point[] = []
   /** While there is no place: the ends of the histories that this one was restored from, as the folder says. */
@@ -52,57 +52,60 @@ export class Inventory {
   /** This node has stored a file. */
   add (file: ArchiveFile, next = ''): void {
     this.#files.set(file.name, { file, next })
-    const end = this.place?.last.end.number ?? -1
+    const end = this.chainEnd?.last.end.number ?? -1
     if (file.kind === 'log' && file.after.number <= end && file.end.number > end) {
-      this.place = { last: file, since: next }
+      this.chainEnd = { last: file, since: next }
     }
   }
 
   /** The log does not go on from `place`: from the next look on, a later one is preferred. */
-  abandonPlace (): void {
-    if (this.place !== null) this.#logStart = this.place.last.end.number + 2
+  abandonChain (): void {
+    if (this.chainEnd !== null) this.#logStart = this.chainEnd.last.end.number + 2
   }
 
   /**
    * Lists the files since `place`, those that the newest restore needs, or all. Resolves with whether another node has
    * added any. Rejects with LEVEL_ARCHIVE_GAP if known ones are gone: the next look then finds what is left.
    */
-  async look (scope: 'new' | 'needed' | 'all', history: History, logStart: number, end: AbortSignal): Promise<boolean> {
+  async refresh (
+    scope: 'new' | 'needed' | 'all', history: History, logStart: number, end: AbortSignal
+  ): Promise<boolean> {
     // Only a full listing shows that the files of another cluster are gone.
     const isFull = scope === 'all' || (scope === 'needed' && this.conflict !== null)
-    const from = this.place === null || isFull ? 0 : scope === 'new' ? this.place.last.time : this.#from
+    const from = this.chainEnd === null || isFull ? 0 : scope === 'new' ? this.chainEnd.last.time : this.#from
     const known = [...this.#files.values()].map(({ file }) => file)
     // Names begin with their time.
     const first = new Date(from).toISOString().replace(/[:.]/g, '-')
     const listing = from > 0 ? this.#folder.listFrom?.(first) : undefined
-    const names = new Set((await this.#uploader.inTime(listing ?? this.#folder.list(), end)).filter(n => n >= first))
+    const names =
+      new Set((await this.#uploader.withTimeout(listing ?? this.#folder.list(), end)).filter(n => n >= first))
     const expected = known.filter(({ time }) => time >= Math.max(from, this.#from))
-    await this.#assertThere(expected.filter(({ name }) => !names.has(name)), end)
+    await this.#assertReadable(expected.filter(({ name }) => !names.has(name)), end)
     const listed = await Catalog.of([...names, ...this.#files.keys()])
     if (from > 0 && !this.#others.noteRecent(listed.files, history)) {
-      return await this.look('all', history, logStart, end)
+      return await this.refresh('all', history, logStart, end)
     }
     const pruned = new Set<string>()
     for (const file of from > 0 ? [] : listed.files.filter(({ kind }) => kind === 'gone')) {
-      const content = await this.#uploader.inTime(this.#reader.read(file), end).catch(unlessDamaged)
+      const content = await this.#uploader.withTimeout(this.#reader.read(file), end).catch(unlessDamaged)
       for (const name of content?.head.files ?? []) pruned.add(name)
     }
     for (const name of pruned) this.#files.delete(name)
     const all = listed.without(pruned)
     if (from === 0) this.#others.noteAll(all, history)
-    const hasNews = all.files.some(file => {
+    const hasNewFiles = all.files.some(file => {
       return !this.#files.has(file.name) && file.time >= this.#from && isIn(history, file.end)
     })
-    await this.#findPlace(all, history, Math.max(logStart, this.#logStart), end)
-    return hasNews
+    await this.#findChainEnd(all, history, Math.max(logStart, this.#logStart), end)
+    return hasNewFiles
   }
 
   /** A listing may show new files late, but those can be read. */
-  async #assertThere (unlisted: readonly ArchiveFile[], ending: AbortSignal): Promise<void> {
+  async #assertReadable (unlisted: readonly ArchiveFile[], ending: AbortSignal): Promise<void> {
     for (const file of unlisted) {
-      await this.#uploader.inTime(this.#reader.read(file), ending).catch((cause: unknown) => {
+      await this.#uploader.withTimeout(this.#reader.read(file), ending).catch((cause: unknown) => {
         for (const { name } of unlisted) this.#files.delete(name)
-        this.place = null
+        this.chainEnd = null
         const others = unlisted.length > 1 ? ` and ${unlisted.length - 1} more` : ''
         throw new ReplicatorError(
           codes.archiveGap,
@@ -114,16 +117,16 @@ export class Inventory {
     }
   }
 
-  async #findPlace (all: Catalog, history: History, logStart: number, ending: AbortSignal): Promise<void> {
+  async #findChainEnd (all: Catalog, history: History, logStart: number, ending: AbortSignal): Promise<void> {
     const isOurs = (point: Point): boolean => isIn(history, point)
     const nexts = new Map([...this.#files].map(([name, { next }]) => [name, next]))
     const unread: Error[] = []
     for (let catalog = all; ;) {
       const { state, last } = catalog.endOf(history, logStart)
       const files = catalog.files.filter(({ end }) => isOurs(end) && end.number <= (last?.end.number ?? -1))
-      const parts = newestState(files)
+      const parts = newestSnapshot(files)
       const isEmpty = last === null || parts.length === 0
-      if (unread[0] !== undefined && (isEmpty || unread.length === UNREAD_MAX)) throw unread[0]
+      if (unread[0] !== undefined && (isEmpty || unread.length === READ_FAILURES_MAX)) throw unread[0]
       const from = parts.reduce((least, { time }) => Math.min(least, time), Infinity)
       // The writer of a file that no other follows may have died in the middle of it.
       const followed = new Set(files.map(({ kind, after }) => kind === 'log' ? after.number : -1))
@@ -131,17 +134,17 @@ export class Inventory {
       const doubtful = isEmpty ? [] : [last, ...parts.filter(({ isLast }) => isLast), ...ends]
       const file = doubtful.find(({ name }) => nexts.get(name) === undefined)
       if (file !== undefined) {
-        const content = await this.#uploader.inTime(this.#reader.read(file), ending).catch((error: Error) => {
-          if (isUnread(error)) unread.push(error)
+        const content = await this.#uploader.withTimeout(this.#reader.read(file), ending).catch((error: Error) => {
+          if (isReadFailure(error)) unread.push(error)
           return unlessDamaged(error)
         })
         if (content?.head.next === undefined) catalog = catalog.without(new Set([file.name]))
         else nexts.set(file.name, content.head.next)
         continue
       }
-      this.place = isEmpty ? null : { last, since: nexts.get(last.name) as string }
-      this.stateTime = state?.time ?? 0
-      this.stateNumber = state?.end.number ?? 0
+      this.chainEnd = isEmpty ? null : { last, since: nexts.get(last.name) as string }
+      this.snapshotTime = state?.time ?? 0
+      this.snapshotNumber = state?.end.number ?? 0
       const origins = isEmpty ? all.files.filter(({ kind, end }) => kind === 'origin' && isOurs(end)) : []
       this.origins = origins.map(({ after }) => after)
       this.#from = isEmpty ? 0 : from
@@ -161,7 +164,7 @@ export class Inventory {
 }
 
 /** The parts of the newest snapshot that has all of them. */
-function newestState (files: readonly ArchiveFile[]): ArchiveFile[] {
+function newestSnapshot (files: readonly ArchiveFile[]): ArchiveFile[] {
   const states = files.filter(({ kind }) => kind === 'state')
   for (const last of states.filter(({ isLast }) => isLast).sort((a, b) => b.end.number - a.end.number)) {
     const parts = states.filter(({ id }) => id === last.id)

@@ -4,7 +4,7 @@ export interface Point {
   readonly number: number
 }
 
-export const nowhere: Point = { line: '0'.repeat(16), number: 0 }
+export const ZERO_POINT: Point = { line: '0'.repeat(16), number: 0 }
 
 /**
  * The content of a file. `log`: the writes after a point, up to another. `state`: a part of all data at a point.
@@ -45,10 +45,10 @@ const PATTERN = new RegExp([
 ].map(({ source }) => source).join('\\.'))
 
 export function nameFile (file: Unnamed): ArchiveFile {
-  const { kind, time, id, after = nowhere, until = after.number, end = nowhere, part = 0, isLast = false } = file
+  const { kind, time, id, after = ZERO_POINT, until = after.number, end = ZERO_POINT, part = 0, isLast = false } = file
   const when = new Date(time).toISOString().replace(/[:.]/g, '-')
-  const place = kind === 'state' ? `-${part}${isLast ? '-last' : ''}` : ''
-  const name = `${when}.${kind}.${after.line}-${after.number}-${until}.${end.line}-${end.number}.${id}${place}.qla`
+  const suffix = kind === 'state' ? `-${part}${isLast ? '-last' : ''}` : ''
+  const name = `${when}.${kind}.${after.line}-${after.number}-${until}.${end.line}-${end.number}.${id}${suffix}.qla`
   return { name, kind, time, after, until, end, id, part, isLast }
 }
 

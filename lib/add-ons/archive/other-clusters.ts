@@ -24,7 +24,7 @@ function lastOverlap (a: Timeline, b: Timeline): number {
 /** For `verify()`: a sentence if clusters without a common past have lately written to the folder, else nothing. */
 export function describeSharing (catalog: Catalog, now: number): string[] {
   // A history without a snapshot is rather the rest of another, behind a missing file.
-  const current = timelinesOf(catalog).filter(one => isCurrent(one) && catalog.stretches(one.history).length > 0)
+  const current = timelinesOf(catalog).filter(one => isCurrent(one) && catalog.chains(one.history).length > 0)
   const sharing = current.filter(one => current.some(other =>
     !areRelated(one.history, other.history) && now - lastOverlap(one, other) < ACTIVE_MS))
   if (sharing.length === 0) return []

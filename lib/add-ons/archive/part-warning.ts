@@ -1,4 +1,4 @@
-import { isInPart, isRangeInPart } from '../../core/model/part.ts'
+import { isInPrefix, isRangeInPrefix } from '../../core/model/replicated-prefix.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { RESERVED } from '../../store/keys.ts'
 
@@ -14,7 +14,7 @@ const WARNING = 'This node is an observer that holds only one sublevel, and leav
 /** A warning if a range, or a list of keys, reaches beyond what this node holds. */
 export function partWarning ({ settings: { part } }: Kernel, asked: StoredRange | Uint8Array[]): { warning?: string } {
   const isHeld = Array.isArray(asked)
-    ? asked.every(key => isInPart(part, key))
-    : isRangeInPart(part, [asked.gte ?? new Uint8Array(0), asked.lt ?? RESERVED])
+    ? asked.every(key => isInPrefix(part, key))
+    : isRangeInPrefix(part, [asked.gte ?? new Uint8Array(0), asked.lt ?? RESERVED])
   return isHeld ? {} : { warning: WARNING }
 }

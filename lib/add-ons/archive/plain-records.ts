@@ -6,7 +6,7 @@ import { hashValue } from '../../store/restored-file.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import type { RestoredWrite } from './last-operations.ts'
 import { base64 } from './last-operations.ts'
-import { age, isRepeatable } from './target.ts'
+import { adjustTtl, isRepeatable } from './target.ts'
 
 /** Collects what a restore cannot write into a plain database. With a `file`, it saves that for the first start. */
 export class PlainRecords {
@@ -26,7 +26,7 @@ export class PlainRecords {
         this.#digests.set(write.key, digestOf(encodeOperations([...write.operations])))
       }
       for (const written of write.last) {
-        const operation = age(written, write.time, now)
+        const operation = adjustTtl(written, write.time, now)
         const { key } = operation
         const ttlMs = operation.type === 'put' && typeof operation.lasts === 'number' ? operation.lasts : null
         if (isHidden(key)) {

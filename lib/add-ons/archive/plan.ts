@@ -1,4 +1,4 @@
-import type { Catalog, State } from './catalog.ts'
+import type { Catalog, ArchivedSnapshot } from './catalog.ts'
 import type { ArchiveFile } from './names.ts'
 import type { Timeline } from './timelines.ts'
 
@@ -12,7 +12,7 @@ export interface Target {
 /** How to restore it: a state, and the writes from there to that moment. */
 export interface Plan {
   readonly timeline: Timeline
-  readonly state: State
+  readonly state: ArchivedSnapshot
   readonly logs: readonly ArchiveFile[]
   readonly until: { readonly time: number, readonly number: number }
 }
@@ -32,14 +32,14 @@ export interface Moments {
 export function plan (catalog: Catalog, target: Target): Plan | null {
   const { timeline, time = Infinity } = target
   const number = target.number ?? timeline.newest
-  const stretch = catalog
-    .stretches(timeline.history)
+  const chain = catalog
+    .chains(timeline.history)
     .filter(({ state }) => state.time <= time && state.end.number <= number)
     .pop()
-  if (stretch === undefined) return null
-  const { state, last } = stretch
+  if (chain === undefined) return null
+  const { state, last } = chain
   if (target.time === undefined ? last.end.number < number : !reaches(timeline, last, time)) return null
-  const followed = stretch.logs()
+  const followed = chain.logs()
   // Each file whose predecessor ends before that moment.
   const logs = followed.filter((log, i) => {
     const before = followed[i - 1] ?? state
@@ -59,7 +59,7 @@ function reaches ({ files, newest, successors }: Timeline, last: ArchiveFile, ti
 /** The targets for which there is a plan, the oldest first. */
 export function momentsOf (catalog: Catalog, { history }: Timeline): Moments[] {
   const all: Moments[] = []
-  for (const { state, last: { time, end } } of catalog.stretches(history)) {
+  for (const { state, last: { time, end } } of catalog.chains(history)) {
     const before = all.at(-1)
     if (before !== undefined && before.toPosition >= state.end.number) {
       Object.assign(before, { to: new Date(Math.max(time, before.to.getTime())), toPosition: end.number })

@@ -63,7 +63,7 @@ export async function pruneBeside (
   const begun = new Set(gone.flatMap(({ names }) => names.every(name => listed.has(name)) ? [] : names))
   const catalog = all.without(new Set([...begun, ...gone.map(({ file }) => file.name)]))
   const policy = { keepMs: Math.max(keepMs, GRACE_MS), keepStates, wall: Date.now(), own }
-  const { over, now } = await retainSound(reader, catalog, policy)
+  const { over, now } = await retainVerified(reader, catalog, policy)
   const unneeded = new Set([...over.map(({ name }) => name), ...begun])
 
   // A list with a time to come was made by a fast clock, and would never be due.
@@ -97,7 +97,7 @@ async function tryDelete (folder: Folder, { name }: ArchiveFile): Promise<boolea
 }
 
 /** Reads the oldest states that stay, one file at a time: the threads of libuv are those of the database, too. */
-async function retainSound (reader: Reader, catalog: Catalog, policy: Policy): Promise<Retention> {
+async function retainVerified (reader: Reader, catalog: Catalog, policy: Policy): Promise<Retention> {
   const read = new Set<ArchiveFile>()
   const damaged = new Set<string>()
   for (;;) {

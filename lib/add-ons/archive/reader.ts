@@ -8,9 +8,9 @@ import type { ArchiveFile } from './names.ts'
 import { damagedError, formatOf, isEncrypted, KeyError, unseal } from '../folders/seal.ts'
 
 /** So many files are read at once. */
-const AHEAD = 4
+const READ_CONCURRENCY = 4
 /** That the disk cannot read so many is less likely than that the folder is away, and only its list is still known. */
-export const UNREAD_MAX = 3
+export const READ_FAILURES_MAX = 3
 
 export interface Opened extends Content {
   /** There is a key, and the file was written without one: anybody who can write the folder may have made it. */
@@ -30,7 +30,7 @@ export class Fault {
   }
 
   /** The cause may be the same for all files. */
-  get mayBeGeneral (): boolean { return this.kind !== 'damaged' || isUnread(this.error) }
+  get mayBeGeneral (): boolean { return this.kind !== 'damaged' || isReadFailure(this.error) }
 }
 
 type Read = readonly [ArchiveFile, Opened | Fault]
@@ -104,7 +104,7 @@ export class Reader {
   }
 
   /** In this order. At most `atOnce` files are being read, or wait in memory. */
-  async * readEach (files: Iterable<ArchiveFile>, atOnce = AHEAD): AsyncGenerator<Read> {
+  async * readEach (files: Iterable<ArchiveFile>, atOnce = READ_CONCURRENCY): AsyncGenerator<Read> {
     const ahead: Array<Promise<Read>> = []
     for (const file of files) {
       const read = this.tryRead(file).then((content): Read => [file, content])
@@ -117,7 +117,7 @@ export class Reader {
 }
 
 /** Whether `read()` has rejected because of an I/O error. */
-export function isUnread ({ cause }: Error): boolean {
+export function isReadFailure ({ cause }: Error): boolean {
   return isUnreadable(cause)
 }
 

@@ -74,7 +74,7 @@ export class QueueRestore {
     let queue = this.#open.get(prefix)
     if (queue === undefined) {
       await this.flush(key)
-      queue = { prefix, cause: await this.#obstacle(prefix), entries: new Map(), same: new Set(), isDifferent: false }
+      queue = { prefix, cause: await this.#skipCause(prefix), entries: new Map(), same: new Set(), isDifferent: false }
       this.#open.set(prefix, queue)
     }
     if (key === prefix + MARKER) return
@@ -91,7 +91,7 @@ export class QueueRestore {
       if (key?.startsWith(prefix) === true) continue
       this.#open.delete(prefix)
       // Reading the archive may have taken long.
-      if (!this.#isDryRun) queue.cause ??= await this.#obstacle(prefix)
+      if (!this.#isDryRun) queue.cause ??= await this.#skipCause(prefix)
       const cause = queue.cause ?? await this.#write(queue)
       const sublevel = sublevelNames(prefix)
       if (cause !== undefined && (queue.isDifferent || cause === 'collision')) {
@@ -100,7 +100,7 @@ export class QueueRestore {
     }
   }
 
-  async #obstacle (prefix: string): Promise<SkippedQueue['cause'] | undefined> {
+  async #skipCause (prefix: string): Promise<SkippedQueue['cause'] | undefined> {
     const { gte, lt, includes } = this.#span
     const isInRange = (key: string): boolean => key >= gte && (lt === null || key < lt) && includes?.(key) !== false
     const starts = QUEUE_SUBLEVELS.map(name => `${prefix}!${name}!`)

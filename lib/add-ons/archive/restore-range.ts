@@ -16,9 +16,9 @@ import type { SkippedQueue } from './restore-queues.ts'
 import { QueueRestore } from './restore-queues.ts'
 import type { Restored } from './restore.ts'
 import { restoredBy } from './restore.ts'
-import type { Checked, SourceOptions } from './source.ts'
+import type { CheckedPlan, SourceOptions } from './source.ts'
 import { RestoreSource, sourceOptions } from './source.ts'
-import { age, toBatch } from './target.ts'
+import { adjustTtl, toBatch } from './target.ts'
 
 export interface RestoreRangeOptions extends SourceOptions {
   /** The replicator of any node of the running cluster that can write, or a client that reaches all keys. */
@@ -73,7 +73,7 @@ const readOptions = optionsOf<RestoreRangeOptions>()({
 /** What an entry costs beside its key and its value. */
 const ENTRY_BYTES = 400
 /** So many are compared with the database at once. */
-const COMPARED = 128
+const COMPARE_BATCH_SIZE = 128
 
 /**
  * Writes the entries that a range or sublevel had at some moment into the running cluster, byte for byte. It deletes
@@ -94,8 +94,8 @@ export async function restoreSpan (
 ): Promise<RestoredRange> {
   const { overwrite = false, dryRun = false, memoryBytes = MEMORY_BYTES, onFile, onCompared, onInUse } = options
   const catalog = await source.reader.catalog()
-  const wish = await source.wish(catalog)
-  const checked = await source.check(catalog, wish, onFile)
+  const request = await source.resolveRequest(catalog)
+  const checked = await source.check(catalog, request, onFile)
 
   const counts = { missing: 0, changed: 0, same: 0, written: 0 }
   const batches = new BatchWriter<Operations[number]>({
@@ -110,7 +110,7 @@ export async function restoreSpan (
   const names: Put[] = []
   const write = (put: Put): Promise<void> | null => batches.add(toBatch(put), put.key.length + put.value.length)
   const onKey = (key: string): void => { queues.notice(key) }
-  for await (const entries of entriesIn(source, checked, span, wish.time ?? checked.time, memoryBytes, onKey)) {
+  for await (const entries of entriesIn(source, checked, span, request.time ?? checked.time, memoryBytes, onKey)) {
     const values = await into.getMany(entries.map(([, { key }]) => key))
     const prefixes = await queues.queuesOf(entries.map(([key]) => key))
     for (const [i, [key, put]] of entries.entries()) {
@@ -138,7 +138,8 @@ export async function restoreSpan (
  * of the files, also outside the span, before the first entries are given.
  */
 async function * entriesIn (
-  source: RestoreSource, checked: Checked, span: Span, now: number, memoryBytes: number, onKey: (key: string) => void
+  source: RestoreSource, checked: CheckedPlan, span: Span, now: number, memoryBytes: number,
+  onKey: (key: string) => void
 ): AsyncGenerator<Array<[string, Put]>> {
   /** For each file that was read, the lowest and highest key of the span that it has; null if none. */
   const rests = new Map<ArchiveFile, readonly [string, string] | null>()
@@ -146,7 +147,7 @@ async function * entriesIn (
     const pass: Pass = new Pass({ gte, lt: span.lt }, memoryBytes)
     const isNeeded = (file: ArchiveFile): boolean => {
       const rest = rests.get(file)
-      return rest === undefined || (rest !== null && rest[1] >= pass.gte && !pass.isBelow(rest[0]))
+      return rest === undefined || (rest !== null && rest[1] >= pass.gte && !pass.endsBefore(rest[0]))
     }
     for await (const { file, writes } of source.writes(checked, isNeeded)) {
       let rest: [string, string] | null = null
@@ -159,13 +160,13 @@ async function * entriesIn (
           rest ??= [key, key]
           if (key < rest[0]) rest[0] = key
           if (key > rest[1]) rest[1] = key
-          pass.apply(key, age(operation, time, now))
+          pass.apply(key, adjustTtl(operation, time, now))
         }
       }
       rests.set(file, rest)
     }
     const puts = pass.sorted()
-    for (let i = 0; i < puts.length; i += COMPARED) yield puts.slice(i, i + COMPARED)
+    for (let i = 0; i < puts.length; i += COMPARE_BATCH_SIZE) yield puts.slice(i, i + COMPARE_BATCH_SIZE)
     gte = pass.lt === span.lt ? null : pass.lt
   }
 }
@@ -185,12 +186,12 @@ class Pass {
   }
 
   /** Whether it ends before this key. */
-  isBelow (key: string): boolean {
+  endsBefore (key: string): boolean {
     return this.lt !== null && key >= this.lt
   }
 
   apply (key: string, operation: Operation): void {
-    if (this.isBelow(key)) return
+    if (this.endsBefore(key)) return
     this.#delete(key)
     if (operation.type === 'del') return
     // Copies: a view would keep all of its file in memory.

@@ -6,7 +6,7 @@ import { LastOperations } from './last-operations.ts'
 import { noteOrigin } from './origin.ts'
 import { PlainRecords } from './plain-records.ts'
 import { filesOf } from './plan.ts'
-import type { Checked, SourceOptions } from './source.ts'
+import type { CheckedPlan, SourceOptions } from './source.ts'
 import { RestoreSource, sourceOptions } from './source.ts'
 import type { Replicated } from './target.ts'
 import { Target } from './target.ts'
@@ -55,12 +55,12 @@ export async function restoreWith (
   const before = await target.begin(asked)
   await marker?.write()
   const catalog = await source.reader.catalog()
-  const wish = before === null ? await source.wish(catalog) : { ...before.end, branch: before.branch }
+  const request = before === null ? await source.resolveRequest(catalog) : { ...before.end, branch: before.branch }
   const last = new LastOperations(target.db)
-  let checked: Checked
+  let checked: CheckedPlan
   try {
     const onFile = (files: number, of: number): void => { onProgress({ files, of: 2 * of }) }
-    checked = await source.check(catalog, wish, onFile, (index, writes) => last.add(index, writes))
+    checked = await source.check(catalog, request, onFile, (index, writes) => last.add(index, writes))
     await last.finish()
   } finally {
     await last.close()
@@ -70,14 +70,14 @@ export async function restoreWith (
   if (checked.hasExchange) await target.prepareExchange()
   const plain = keepsTtls(target.db) ? null : new PlainRecords(recordsFile)
   // If it began with other files, or without the TTLs that it can keep now, it begins again.
-  const isAnew = before === null || (before.isPlain === true && plain === null)
-  const done = isAnew ? 0 : files.findIndex(({ name }) => name === before.file) + 1
+  const mustRestart = before === null || (before.isPlain === true && plain === null)
+  const done = mustRestart ? 0 : files.findIndex(({ name }) => name === before.file) + 1
   if (before !== null && done === 0) {
     // If this is interrupted, too, the next call may choose the first files again.
     await target.start({ ...before, file: '' })
     await target.clear()
   }
-  const time = before?.time ?? wish.time ?? checked.time
+  const time = before?.time ?? request.time ?? checked.time
   const progress = { asked, branch: plan.timeline.branch, end, time, ...plain && { isPlain: true } }
   if (done === 0) await target.start({ ...progress, file: '' })
   let count = files.length + done
@@ -97,7 +97,7 @@ export async function restoreWith (
   return { ...restoredBy(checked), ...lostTtls > 0 && { lostTtls } }
 }
 
-export function restoredBy ({ plan, end, time, unencrypted }: Checked): Restored {
+export function restoredBy ({ plan, end, time, unencrypted }: CheckedPlan): Restored {
   const restored = { time: new Date(time), position: end.number, branch: plan.timeline.branch }
   return unencrypted.length === 0 ? restored : { ...restored, unencrypted }
 }

@@ -1,5 +1,5 @@
 // Which files `prune()` keeps: a pure function of their names.
-import type { History, State } from './catalog.ts'
+import type { History, ArchivedSnapshot } from './catalog.ts'
 import { Catalog, isIn, provenBy, put } from './catalog.ts'
 import type { ArchiveFile, Point } from './names.ts'
 import { momentsOf, plan } from './plan.ts'
@@ -21,7 +21,7 @@ export interface Retention {
   /** The files that no retained moment needs. */
   readonly over: readonly ArchiveFile[]
   /** The oldest states that are kept: if one of them is damaged, an older one has to stay. */
-  readonly anchors: readonly State[]
+  readonly anchors: readonly ArchivedSnapshot[]
   /** The present, by the times in the archive. */
   readonly now: number
 }
@@ -30,7 +30,7 @@ export interface Retention {
 interface Window {
   readonly head: Timeline
   /** The state from which on each is retained. Null: all of it. */
-  readonly anchors: ReadonlyMap<Timeline, State | null>
+  readonly anchors: ReadonlyMap<Timeline, ArchivedSnapshot | null>
   /** It has a gap, which a file that comes late may close. */
   readonly isOpen: boolean
   /** It is retained beyond its first state, and there was more before that: any other history may have it. */
@@ -66,7 +66,7 @@ export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Rete
  * everything old.
  */
 function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }: Policy): Window {
-  const anchors = new Map<Timeline, State | null>()
+  const anchors = new Map<Timeline, ArchivedSnapshot | null>()
   let [isOpen, lacksBeginning] = [false, false]
   const walks = new Map([[head, { age: 0, time: head.lastTime, states: keepStates }]])
   // The loop also visits the walks that it adds.
@@ -79,8 +79,8 @@ function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }
       time = file.time
       if (age >= keepMs) oldEnough = Math.max(oldEnough, file.end.number)
     }
-    const stretches = usable.stretches(timeline.history)
-    const wanted = Math.min(oldEnough, stretches.at(-walk.states)?.state.end.number ?? -1)
+    const chains = usable.chains(timeline.history)
+    const wanted = Math.min(oldEnough, chains.at(-walk.states)?.state.end.number ?? -1)
     const moments = momentsOf(usable, timeline)
     // If the oldest moment to retain lies in a gap, the one before the gap stands for it.
     const before = moments.filter(({ fromPosition }) => fromPosition <= wanted).at(-1)
@@ -93,7 +93,7 @@ function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }
     const first = moments[0]?.fromPosition ?? Infinity
     lacksBeginning ||= first > timeline.oldest ||
       timeline.files.some(({ kind, after }) => kind === 'log' && after.number < first)
-    const states = Math.max(1, walk.states - stretches.length)
+    const states = Math.max(1, walk.states - chains.length)
     for (const old of timeline.predecessors) if (!walks.has(old)) walks.set(old, { age, time, states })
   }
   return { head, anchors, isOpen, lacksBeginning }
@@ -131,7 +131,7 @@ function keptFrom (catalog: Catalog, firsts: Map<Timeline, number>): Set<Archive
     const left = new Catalog(kept)
     let isClosed = true
     for (const [timeline, first] of firsts) {
-      const oldest = first === 0 ? 0 : left.stretches(left.historyOf(timeline.branch))[0]?.state.end.number ?? first
+      const oldest = first === 0 ? 0 : left.chains(left.historyOf(timeline.branch))[0]?.state.end.number ?? first
       if (oldest >= first) continue
       firsts.set(timeline, oldest)
       isClosed = false

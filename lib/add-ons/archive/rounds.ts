@@ -12,7 +12,7 @@ import type { ArchiveUploader } from './uploader.ts'
 import { ATTEMPTS } from './uploader.ts'
 import type { Reader } from './reader.ts'
 import type { Replicated } from './replicated.ts'
-import { WriterTurn } from './turn.ts'
+import { WriterElection } from './writer-election.ts'
 import { Writer } from './writer.ts'
 
 export interface Schedule {
@@ -22,14 +22,14 @@ export interface Schedule {
 }
 
 /** The least and the most time between two looks of a node that does not write. */
-const LOOK_MS = [1000, 60_000] as const
+const POLL_MS = [1000, 60_000] as const
 /** The files that the newest restore needs are checked every so many times `delayMs`, within these limits. */
 const CHECK_DELAYS = 30
 const CHECK_MS = [1000, 300_000] as const
 /** The time for an upload, after which a folder without new files counts as having no writer. */
 const UPLOAD_MS = 10_000
 /** A pruning that fails is repeated after as long as it has been failing, within these limits: it reads a snapshot. */
-const PRUNE_AGAIN_MS = [60_000, 86_400_000] as const
+const PRUNE_RETRY_MS = [60_000, 86_400_000] as const
 
 /**
  * The same on every node: look at the folder, and store what it lacks if that is this node's turn, if nobody else does,
@@ -41,12 +41,12 @@ export class Rounds {
   readonly #schedule: Schedule
   readonly #inventory: Inventory
   readonly #writer: Writer
-  readonly #turn: WriterTurn
+  readonly #election: WriterElection
   readonly #gaps: GapAlarm
   readonly #changed: Conditions
   /** The calls of `flush()`, by their numbers. */
   readonly #flushes: PositionWaits
-  #asked = 0
+  #flushCount = 0
   /** An erasure truncates the log up to here, so the files must reach as far, also where there are no writes. */
   #neededEnd = 0
   /** The folder was seen to have all writes up to `number` (-1: nothing); later ones were made after `time`. */
@@ -56,11 +56,11 @@ export class Rounds {
   #waitingSince = 0
   #running = false
   /** What runs while the logs go on: a regular snapshot, a pruning, or the review of a gap. */
-  #aside: Promise<void> | null = null
+  #background: Promise<void> | null = null
   /** No pruning has succeeded since the `first` of these failures. */
   #pruneFailure: { readonly error: Error, readonly first: number, readonly last: number } | null = null
   /** The checkpoints among the user's keys are deleted, or being deleted. */
-  #isTidy = false
+  #isCleaned = false
   /** `onError` has been told of another cluster in the folder. */
   #isConflictReported = false
   /** What was applied when the archive was told to close. */
@@ -75,7 +75,9 @@ export class Rounds {
     this.#flushes = new PositionWaits(uploader.timers, wake)
     this.#inventory = new Inventory(folder, reader, uploader)
     this.#writer = new Writer(replicator, folder, uploader, this.#inventory, wake)
-    this.#turn = new WriterTurn(replicator, folder.toString(), error => { error ? uploader.report(error) : wake() })
+    this.#election = new WriterElection(replicator, folder.toString(), error => {
+      error ? uploader.report(error) : wake()
+    })
     this.#gaps = new GapAlarm(requireKernel(replicator), folder.toString(), reader, uploader)
     this.#safe = { number: -1, time: this.#now }
   }
@@ -83,7 +85,7 @@ export class Rounds {
   get #now (): number { return this.#uploader.env.wall() }
 
   /** The folder is known to have a snapshot from which the log goes on. */
-  get hasSnapshot (): boolean { return this.#inventory.place !== null }
+  get hasSnapshot (): boolean { return this.#inventory.chainEnd !== null }
 
   /** A clock that is set back must not put off a check. */
   #since (time: number): number { return Math.abs(this.#now - time) }
@@ -93,11 +95,11 @@ export class Rounds {
   stats (): Omit<ArchiveStats, 'folder'> {
     const { applied, logStart } = this.#replicator.stats()
     const { number, time } = this.#safe
-    const since = this.#writer.reach.since(logStart)
+    const since = this.#writer.logTimes.since(logStart)
     const behindEntries = Math.max(0, applied - number)
     const pruneError = this.#pruneFailure && `${NOT_PRUNED}: ${this.#pruneFailure.error.message}`
     return {
-      position: this.#inventory.place?.last.end.number ?? 0,
+      position: this.#inventory.chainEnd?.last.end.number ?? 0,
       behindMs: behindEntries === 0 ? 0 : Math.max(1, this.#now - time),
       behindEntries,
       coveredMs: since === null ? 0 : Math.max(0, this.#now - since),
@@ -107,7 +109,7 @@ export class Rounds {
     }
   }
 
-  async flush (): Promise<void> { await this.#flushes.reach(++this.#asked) }
+  async flush (): Promise<void> { await this.#flushes.reach(++this.#flushCount) }
 
   /** The next `flush()` also stores the entries after the last write. */
   beforeTruncation (): void { this.#neededEnd = this.#replicator.stats().applied }
@@ -115,7 +117,7 @@ export class Rounds {
   /** The last round may be under way already, for a shutdown: it is followed by one for the writes up to now. */
   onClose (): void { this.#closedAt ??= this.#replicator.stats().applied }
 
-  refuse (error: Error): void { this.#flushes.rejectAll(error) }
+  rejectFlushes (error: Error): void { this.#flushes.rejectAll(error) }
 
   /** Until `ending` aborts and all is stored. Rejects if it could not be, or if the node fails. */
   async run (ending: AbortSignal): Promise<void> {
@@ -137,8 +139,8 @@ export class Rounds {
     this.#waitingSince = this.#now
     try {
       for (;;) {
-        if (!ending.aborted) this.#tidy(ending)
-        const [asked, isLast, { applied }] = [this.#asked, ending.aborted, this.#replicator.stats()]
+        if (!ending.aborted) this.#cleanCheckpoints(ending)
+        const [asked, isLast, { applied }] = [this.#flushCount, ending.aborted, this.#replicator.stats()]
         const wanted = isLast || this.#flushes.size > 0 ? applied : null
         const isDone = await retry(async () => {
           const isStored = await this.#round(wanted, ending)
@@ -147,12 +149,12 @@ export class Rounds {
         }, { when, pause: () => uploader.pause(ending) })
         uploader.failures = 0
         if (!this.#running) this.#writer.hold.release()
-        if (this.#aside === null) uploader.clearError()
+        if (this.#background === null) uploader.clearError()
         if (isDone) this.#flushes.advance(asked)
         if (isDone && isLast && applied >= (this.#closedAt ?? 0)) break
         if (isLast && ++lastAttempts >= ATTEMPTS) throw new Error('The folder does not show what was stored')
         if (!ending.aborted) this.#followUp(ending)
-        await this.#rest(isDone ? asked : this.#asked, ending)
+        await this.#awaitNextRound(isDone ? asked : this.#flushCount, ending)
       }
       // All writes are safe, so a failure is no reason to reject.
       await this.#writer.storeTail(ending).catch((error: Error) => { uploader.notify(error) })
@@ -161,51 +163,51 @@ export class Rounds {
       this.#writer.stop()
       this.#writer.hold.release()
       this.#resign()
-      await this.#aside
+      await this.#background
     }
   }
 
   /** In the background: the cluster may be away. */
-  #tidy (ending: AbortSignal): void {
-    if (this.#isTidy) return
-    this.#isTidy = true
-    dropOldCheckpoints(this.#replicator).then(isDone => { this.#isTidy = isDone }, (error: Error) => {
-      this.#isTidy = false
+  #cleanCheckpoints (ending: AbortSignal): void {
+    if (this.#isCleaned) return
+    this.#isCleaned = true
+    dropOldCheckpoints(this.#replicator).then(isDone => { this.#isCleaned = isDone }, (error: Error) => {
+      this.#isCleaned = false
       // The next round tries again.
       if (!ending.aborted && this.#replicator.stats().status === 'ready') this.#uploader.report(error)
     })
   }
 
   #resign (): void {
-    this.#turn.pass()
+    this.#election.resign()
     this.#running = false
     this.#waitingSince = this.#now
   }
 
-  async #rest (asked: number, ending: AbortSignal): Promise<void> {
-    const hadTurn = ending.aborted || this.#turn.claim()
+  async #awaitNextRound (asked: number, ending: AbortSignal): Promise<void> {
+    const wasElected = ending.aborted || this.#election.claim()
     const { delayMs } = this.#schedule
     const isUrgent = this.#flushes.size > 0 || this.#safe.number < 0
-    const timeoutMs = isUrgent ? LOOK_MS[0] : this.#running ? delayMs : clamp(delayMs, LOOK_MS)
-    const isDue = (): boolean => ending.aborted || this.#asked > asked || this.#writer.isLate ||
-      ((!hadTurn || !this.#running) && this.#turn.claim())
+    const timeoutMs = isUrgent ? POLL_MS[0] : this.#running ? delayMs : clamp(delayMs, POLL_MS)
+    const isDue = (): boolean => ending.aborted || this.#flushCount > asked || this.#writer.isLate ||
+      ((!wasElected || !this.#running) && this.#election.claim())
     await this.#changed.until(isDue, { timeoutMs })
   }
 
   /** `wanted`: a caller waits for the writes up to there. Resolves with whether they were checked to be restorable. */
   async #round (wanted: number | null, ending: AbortSignal): Promise<boolean> {
     const { delayMs } = this.#schedule
-    const hasTurn = !ending.aborted && this.#turn.claim()
-    if (hasTurn) this.#waitingSince = this.#now
+    const isElected = !ending.aborted && this.#election.claim()
+    if (isElected) this.#waitingSince = this.#now
     const mustCheck = wanted !== null || this.#since(this.#checkedAt) >= this.#checkMs
-    if (!this.#running || !hasTurn || this.#checkedAt === -Infinity) {
-      const hasNews = await this.#look(mustCheck || this.#safe.number < 0 ? 'needed' : 'new', ending)
+    if (!this.#running || !isElected || this.#checkedAt === -Infinity) {
+      const hasNewFiles = await this.#refresh(mustCheck || this.#safe.number < 0 ? 'needed' : 'new', ending)
       const lacks = await this.#measure(ending)
-      if (hasNews || (lacks === 'nothing' && !this.#running)) this.#waitingSince = this.#now
+      if (hasNewFiles || (lacks === 'nothing' && !this.#running)) this.#waitingSince = this.#now
       // A writer begins a snapshot at once, and collects writes for `delayMs`.
-      const patienceMs = UPLOAD_MS + (lacks === 'state' ? 0 : 2 * delayMs)
-      if (this.#since(this.#waitingSince) > patienceMs) this.#waitingSince = -Infinity
-      this.#running = hasTurn || this.#waitingSince === -Infinity
+      const graceMs = UPLOAD_MS + (lacks === 'state' ? 0 : 2 * delayMs)
+      if (this.#since(this.#waitingSince) > graceMs) this.#waitingSince = -Infinity
+      this.#running = isElected || this.#waitingSince === -Infinity
       const isStored = wanted !== null && this.#safe.number >= wanted
       // For a caller, it stores a few writes rather than wait; a second snapshot only if there is no later.
       const helps = wanted !== null && !isStored && (lacks !== 'state' || ending.aborted)
@@ -216,25 +218,25 @@ export class Rounds {
     }
     await this.#store(ending)
     if (!this.#running) this.#writer.stop()
-    if (mustCheck) await this.#look('needed', ending)
+    if (mustCheck) await this.#refresh('needed', ending)
     await this.#measure(ending)
-    if (this.#running && !ending.aborted) this.#storeStateIfDue(ending)
+    if (this.#running && !ending.aborted) this.#storeSnapshotIfDue(ending)
     return wanted !== null && this.#safe.number >= wanted
   }
 
   async #storeNeededEnd (ending: AbortSignal): Promise<void> {
-    const { place } = this.#inventory
-    if (place === null || place.last.end.number >= this.#neededEnd) return
-    await this.#writer.storeLog(place, ending, true)
+    const { chainEnd } = this.#inventory
+    if (chainEnd === null || chainEnd.last.end.number >= this.#neededEnd) return
+    await this.#writer.storeLog(chainEnd, ending, true)
     if (!this.#running) this.#writer.stop()
   }
 
-  async #look (scope: 'new' | 'needed' | 'all', ending: AbortSignal): Promise<boolean> {
+  async #refresh (scope: 'new' | 'needed' | 'all', ending: AbortSignal): Promise<boolean> {
     if (scope !== 'new') this.#checkedAt = this.#now
     try {
-      return await this.#inventory.look(scope, this.#writer.history, this.#replicator.stats().logStart, ending)
+      return await this.#inventory.refresh(scope, this.#writer.history, this.#replicator.stats().logStart, ending)
     } finally {
-      if (this.#inventory.place === null) this.#lack(-1)
+      if (this.#inventory.chainEnd === null) this.#markBehind(-1)
       const { conflict } = this.#inventory
       if (conflict !== null && !this.#isConflictReported) this.#uploader.notify(conflict)
       this.#isConflictReported = conflict !== null
@@ -243,71 +245,71 @@ export class Rounds {
 
   /** Compares the inventory with the log. Nothing else declares a write safe. */
   async #measure (ending: AbortSignal): Promise<'nothing' | 'log' | 'state'> {
-    const { place, loose } = this.#inventory
+    const { chainEnd, loose } = this.#inventory
     const seen = { number: this.#replicator.stats().applied, time: this.#now }
-    const first = place === null ? 'gone' : await this.#writer.firstAfter(place, ending)
-    if (first === 'gone' || loose.some(({ number }) => number <= (place?.last.end.number ?? 0))) this.#lack(-1)
+    const first = chainEnd === null ? 'gone' : await this.#writer.firstAfter(chainEnd, ending)
+    if (first === 'gone' || loose.some(({ number }) => number <= (chainEnd?.last.end.number ?? 0))) this.#markBehind(-1)
     else if (first === 'none') this.#safe = seen
-    else this.#lack(first.number - 1, first.time)
+    else this.#markBehind(first.number - 1, first.time)
     return first === 'gone' ? 'state' : this.#safe === seen ? 'nothing' : 'log'
   }
 
   /** The time of the log may be ahead of this clock: a write is at least as old as the look that found it missing. */
-  #lack (number: number, time = Infinity): void {
+  #markBehind (number: number, time = Infinity): void {
     const isSame = number <= this.#safe.number
     this.#safe = { number, time: Math.min(time, isSame ? this.#safe.time : this.#now) }
   }
 
   async #store (ending: AbortSignal): Promise<void> {
     const inventory = this.#inventory
-    const { place } = inventory
-    if (place !== null && await this.#writer.storeLog(place, ending)) return await this.#writer.storeLinks(ending)
-    inventory.abandonPlace()
+    const { chainEnd } = inventory
+    if (chainEnd !== null && await this.#writer.storeLog(chainEnd, ending)) return await this.#writer.storeLinks(ending)
+    inventory.abandonChain()
     const began = this.#now
-    const isStillNeeded = (): Promise<boolean> => this.#confirmState(this.#since(began), ending)
-    const state = await this.#writer.storeState(ending, { isStillNeeded })
+    const isStillNeeded = (): Promise<boolean> => this.#confirmSnapshot(this.#since(began), ending)
+    const state = await this.#writer.storeSnapshot(ending, { isStillNeeded })
     if (state === null) return this.#running || ending.aborted ? await this.#store(ending) : undefined
-    await this.#look('all', ending)
-    const isAfterGap = place !== null && (inventory.place?.last.end.number ?? 0) >= state.number
-    if (inventory.place === null) this.#writer.hold.release()
-    else await this.#writer.storeLog(inventory.place, ending)
+    await this.#refresh('all', ending)
+    const isAfterGap = chainEnd !== null && (inventory.chainEnd?.last.end.number ?? 0) >= state.number
+    if (inventory.chainEnd === null) this.#writer.hold.release()
+    else await this.#writer.storeLog(inventory.chainEnd, ending)
     await this.#writer.storeLinks(ending)
     if (isAfterGap) await this.#writer.storeBackfill(state, ending)
     // A container that is restarted often never comes to a regular one.
-    if (!ending.aborted && this.#aside === null) this.#runAside(this.#prune(ending), ending)
+    if (!ending.aborted && this.#background === null) this.#runInBackground(this.#prune(ending), ending)
   }
 
   /** Whether to upload a snapshot whose checks have taken so long. If so, it reports the gap before that snapshot. */
-  async #confirmState (checkMs: number, ending: AbortSignal): Promise<boolean> {
-    const hasTurn = (): boolean => ending.aborted || this.#turn.claim()
-    const isLong = checkMs >= LOOK_MS[0]
+  async #confirmSnapshot (checkMs: number, ending: AbortSignal): Promise<boolean> {
+    const isElected = (): boolean => ending.aborted || this.#election.claim()
+    const isLong = checkMs >= POLL_MS[0]
     // The node whose turn it is adds no file during its own checks, and may be slower.
-    if (isLong) await this.#changed.until(hasTurn, { timeoutMs: checkMs })
+    if (isLong) await this.#changed.until(isElected, { timeoutMs: checkMs })
     // A writer does not look in each round: another node may have stored what this log lacks. After a snapshot, that
     // node lists all names before it stores logs, so this takes as long.
-    if ((isLong || this.#inventory.place !== null) && await this.#look('all', ending)) {
-      if (!hasTurn()) {
+    if ((isLong || this.#inventory.chainEnd !== null) && await this.#refresh('all', ending)) {
+      if (!isElected()) {
         this.#running = false
         this.#waitingSince = this.#now
         return false
       }
       if (await this.#measure(ending) !== 'state') return false
     }
-    const { place } = this.#inventory
-    if (place === null) return true
-    const gap = { from: place.last.end.number, to: this.#replicator.stats().applied }
+    const { chainEnd } = this.#inventory
+    if (chainEnd === null) return true
+    const gap = { from: chainEnd.last.end.number, to: this.#replicator.stats().applied }
     const isMember = requireKernel(this.#replicator).settings.role !== 'observer'
-    if (this.#writer.isLogNew && this.#writer.isShared && (isMember || !hasTurn())) this.#gaps.suspect(gap)
+    if (this.#writer.isLogNew && this.#writer.isShared && (isMember || !isElected())) this.#gaps.suspect(gap)
     else this.#gaps.report(gap)
     return true
   }
 
-  #storeStateIfDue (ending: AbortSignal): void {
-    const { place, stateTime } = this.#inventory
+  #storeSnapshotIfDue (ending: AbortSignal): void {
+    const { chainEnd, snapshotTime } = this.#inventory
     // Until the next look, the inventory does not know of a snapshot that has just been stored.
-    if (this.#aside !== null || this.#checkedAt === -Infinity) return
-    if (place === null || place.last.time - stateTime < this.#schedule.stateEveryMs) return
-    this.#runAside(this.#writer.storeState(ending, { signal: ending }).then(async () => {
+    if (this.#background !== null || this.#checkedAt === -Infinity) return
+    if (chainEnd === null || chainEnd.last.time - snapshotTime < this.#schedule.stateEveryMs) return
+    this.#runInBackground(this.#writer.storeSnapshot(ending, { signal: ending }).then(async () => {
       this.#checkedAt = -Infinity
       await this.#prune(ending)
     }), ending)
@@ -315,20 +317,20 @@ export class Rounds {
 
   /** Also on a node that does not write: otherwise the error of its last pruning would never end. */
   #followUp (ending: AbortSignal): void {
-    if (this.#aside !== null) return
+    if (this.#background !== null) return
     const failure = this.#pruneFailure
-    if (failure !== null && this.#since(failure.last) >= clamp(failure.last - failure.first, PRUNE_AGAIN_MS)) {
-      return this.#runAside(this.#prune(ending), ending)
+    if (failure !== null && this.#since(failure.last) >= clamp(failure.last - failure.first, PRUNE_RETRY_MS)) {
+      return this.#runInBackground(this.#prune(ending), ending)
     }
     // Until then, the writer has had a check, and another node has lost its patience with it.
-    const patienceMs = this.#checkMs + 2 * (UPLOAD_MS + 2 * this.#schedule.delayMs)
-    if (this.#gaps.isDue(patienceMs)) this.#runAside(this.#gaps.review(this.#writer.history, ending), ending)
+    const graceMs = this.#checkMs + 2 * (UPLOAD_MS + 2 * this.#schedule.delayMs)
+    if (this.#gaps.isDue(graceMs)) this.#runInBackground(this.#gaps.review(this.#writer.history, ending), ending)
   }
 
   /** Never rejects: a failure keeps no write from being stored. */
   async #prune (ending: AbortSignal): Promise<void> {
     try {
-      await this.#uploader.inTime(this.#schedule.prune(this.#writer.history), ending)
+      await this.#uploader.withTimeout(this.#schedule.prune(this.#writer.history), ending)
       this.#pruneFailure = null
     } catch (error) {
       if (ending.aborted) return
@@ -337,14 +339,14 @@ export class Rounds {
     }
   }
 
-  #runAside (work: Promise<void>, ending: AbortSignal): void {
-    this.#aside = work
+  #runInBackground (work: Promise<void>, ending: AbortSignal): void {
+    this.#background = work
       .catch(async (error: Error) => {
         if (ending.aborted) return
         this.#uploader.report(error)
         await this.#uploader.pause(ending)
       })
-      .finally(() => { this.#aside = null })
+      .finally(() => { this.#background = null })
   }
 }
 

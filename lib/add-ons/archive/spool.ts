@@ -1,5 +1,5 @@
 import { checkpointIn } from './checkpoint.ts'
-import type { Head } from './content.ts'
+import type { FileHeader } from './content.ts'
 import { ContentWriter } from './content.ts'
 import { randomId } from './uploader.ts'
 import type { ArchiveFile, Point, Unnamed } from './names.ts'
@@ -9,7 +9,7 @@ import type { Logged } from './replicated.ts'
 export const FILE_BYTES = 4 * 2 ** 20
 
 export interface SpoolHost {
-  store (file: Unnamed, content: ContentWriter, head: Head): Promise<void>
+  store (file: Unnamed, content: ContentWriter, head: FileHeader): Promise<void>
   /** Up to which number a history that ends there has this name; 0 if it never had. */
   lineEnd (line: string, end: Point): number
   /** Other nodes may write, too. */
@@ -24,9 +24,9 @@ export class Spool {
   #after: Point
   /** The last group taken. */
   #end: Pick<Logged, 'line' | 'number' | 'time' | 'position'>
-  #last: Promise<void> = Promise.resolve()
+  #lastUpload: Promise<void> = Promise.resolve()
   /** So many bytes are on their way into the folder. */
-  #underWay = 0
+  #bytesInFlight = 0
 
   constructor (host: SpoolHost, { since, last }: { since: string, last: Pick<ArchiveFile, 'end' | 'time'> }) {
     this.#host = host
@@ -42,8 +42,8 @@ export class Spool {
     // All writes of a file have one line.
     if (logged.line === this.#end.line) return this.#take(logged)
     // Another writer's file may end in any line: if these files skipped it, it would look like a history of its own.
-    const mustMove = this.#end.line !== this.#after.line && this.#host.isShared()
-    return this.flush(mustMove).then(async () => { await this.#take(logged) })
+    const evenIfEmpty = this.#end.line !== this.#after.line && this.#host.isShared()
+    return this.flush(evenIfEmpty).then(async () => { await this.#take(logged) })
   }
 
   #take (logged: Logged): Promise<void> | null {
@@ -55,29 +55,29 @@ export class Spool {
       if (checkpoint === null) continue
       // Before the log that has it: nobody would look there again after a crash.
       const mark = { kind: 'mark', time, after: { line, number }, end: { line, number }, id: randomId() } as const
-      this.#last = this.#last.then(() => this.#host.store(mark, new ContentWriter(), { checkpoint }))
+      this.#lastUpload = this.#lastUpload.then(() => this.#host.store(mark, new ContentWriter(), { checkpoint }))
       isMarked = true
     }
     this.#end = logged
-    return isMarked || this.#content.length + this.#underWay >= FILE_BYTES ? this.flush() : null
+    return isMarked || this.#content.length + this.#bytesInFlight >= FILE_BYTES ? this.flush() : null
   }
 
   /** Resolves when all that was added is in the folder. `mustMove`: also if it says only how far the log has come. */
-  async flush (mustMove = false): Promise<void> {
+  async flush (evenIfEmpty = false): Promise<void> {
     const { line, number, time, position } = this.#end
     const [after, end, content] = [this.#after, { line, number }, this.#content]
-    if (content.length > 0 || (mustMove && number > after.number)) {
+    if (content.length > 0 || (evenIfEmpty && number > after.number)) {
       const until = Math.max(after.number, this.#host.lineEnd(after.line, end))
       const [bytes, next] = [content.length, position()]
-      this.#underWay += bytes
+      this.#bytesInFlight += bytes
       this.#content = new ContentWriter()
       this.#after = end
       // If one file fails, none after it is written: no gaps.
-      this.#last = this.#last.then(async () => {
+      this.#lastUpload = this.#lastUpload.then(async () => {
         await this.#host.store({ kind: 'log', time, after, until, end, id: randomId() }, content, { next })
-        this.#underWay -= bytes
+        this.#bytesInFlight -= bytes
       })
     }
-    await this.#last
+    await this.#lastUpload
   }
 }

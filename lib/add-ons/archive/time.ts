@@ -34,7 +34,7 @@ const CLOCK = /(?<![\d+-])(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?!\d)(?: ?([a
 const OFFSET = /^(?:gmt|utc?)?([+-])(\d\d?)(?::?(\d\d))?$/
 
 /** The text is meant as a time, and this is what is wrong with it. */
-class Unreadable extends Error {}
+class InvalidTime extends Error {}
 
 /**
  * Returns null if `text` is no time at all, so that it may be the name of a checkpoint or a position. Throws
@@ -46,10 +46,10 @@ export function readTime (text: string, now: Date): Date | null {
   try {
     const ms = relative(plain, now.getTime()) ?? absolute(plain)
     if (ms === null) return null
-    if (Number.isNaN(new Date(ms).getTime())) throw new Unreadable('it is out of range')
+    if (Number.isNaN(new Date(ms).getTime())) throw new InvalidTime('it is out of range')
     return new Date(ms)
   } catch (error) {
-    if (!(error instanceof Unreadable)) throw error
+    if (!(error instanceof InvalidTime)) throw error
     throw new ReplicatorError(codes.invalidTime, `Cannot read the time '${text}': ${error.message}. ${FORMS}`)
   }
 }
@@ -57,14 +57,16 @@ export function readTime (text: string, now: Date): Date | null {
 function relative (text: string, now: number): number | null {
   if (text === 'now') return now
   if (/^@\d{1,11}(\.\d+)?$/.test(text)) return Math.round(Number(text.slice(1)) * 1000)
-  if (/^(yesterday|today|tomorrow)\b[ \d:.apm]*$/.test(text)) throw new Unreadable('it depends on the day and the zone')
+  if (/^(yesterday|today|tomorrow)\b[ \d:.apm]*$/.test(text)) {
+    throw new InvalidTime('it depends on the day and the zone')
+  }
   const amounts = text.replace(/ ago$/, '').replace(/\b(an?|one) /g, '1 ').replace(/,? and |, /g, ' ')
   const ms = parseDuration(amounts)
   if (!text.endsWith(' ago')) {
-    if (!Number.isNaN(ms)) throw new Unreadable("a duration needs 'ago'")
+    if (!Number.isNaN(ms)) throw new InvalidTime("a duration needs 'ago'")
     return null
   }
-  if (Number.isNaN(ms)) throw new Unreadable("'ago' takes numbers of seconds, minutes, hours, days or weeks")
+  if (Number.isNaN(ms)) throw new InvalidTime("'ago' takes numbers of seconds, minutes, hours, days or weeks")
   return now - ms
 }
 
@@ -74,7 +76,7 @@ function absolute (whole: string): number | null {
     .replace(/^(\d{4})(\d\d)(\d\d)t(\d\d)(\d\d)(\d\d)/, '$1-$2-$3t$4:$5:$6')
     .replace(/^\[?(\d\d?)[/-]([a-z]{3})[/-](\d{4})(?::|\b)([^\]]*)\]?$/, '$1 $2 $3 $4')
   if (/^\d\d?([-/.])\d\d?\1(\d\d|\d{4})($|,? \d)/.test(text)) {
-    throw new Unreadable('the order of day and month is ambiguous')
+    throw new InvalidTime('the order of day and month is ambiguous')
   }
   const iso = ISO_DATE.exec(text)
   const rest = text.slice(iso?.[0].length ?? 0)
@@ -87,13 +89,13 @@ function absolute (whole: string): number | null {
   if (unknown.length > 0) {
     // A name like 'deploy 14:30' has a clock in it, but no date.
     if (iso === null && !numbers.some(number => number.length === 4)) return null
-    throw new Unreadable(`'${unknown[0]}' is not an English month or weekday, or a known zone`)
+    throw new InvalidTime(`'${unknown[0]}' is not an English month or weekday, or a known zone`)
   }
-  if ([months, weekdays, offsets, zones].some(({ length }) => length > 1)) throw new Unreadable('a part is repeated')
+  if ([months, weekdays, offsets, zones].some(({ length }) => length > 1)) throw new InvalidTime('a part is repeated')
   const [year, month, day] = dateOf(iso, parts)
   const date = new Date(Date.UTC(year, month - 1, day))
-  if (date.getUTCFullYear() !== year || date.getUTCMonth() !== month - 1) throw new Unreadable('there is no such day')
-  if (weekdays.some(weekday => weekday !== date.getUTCDay())) throw new Unreadable('that date is on another weekday')
+  if (date.getUTCFullYear() !== year || date.getUTCMonth() !== month - 1) throw new InvalidTime('there is no such day')
+  if (weekdays.some(weekday => weekday !== date.getUTCDay())) throw new InvalidTime('that date is on another weekday')
   const wall = date.getTime() + (clock === null ? 0 : msOfDay(clock))
   if (offsets[0] !== undefined) return wall - offsets[0]
   if (zones[0] !== undefined) return inZone(wall, zones[0], iso !== null)
@@ -127,12 +129,12 @@ function partsOf (words: readonly string[]): Parts {
 
 function dateOf (iso: RegExpExecArray | null, { numbers, months: [month] }: Parts): [number, number, number] {
   if (iso !== null) {
-    if (numbers.length > 0 || month !== undefined) throw new Unreadable('the time of day is not like 03:14')
+    if (numbers.length > 0 || month !== undefined) throw new InvalidTime('the time of day is not like 03:14')
     return [Number(iso[1]), Number(iso[3]), Number(iso[4])]
   }
   const [year, day] = [numbers.find(({ length }) => length === 4), numbers.find(({ length }) => length <= 2)]
   if (year === undefined || month === undefined || day === undefined || numbers.length > 2) {
-    throw new Unreadable('it needs one year of four digits, one month and one day')
+    throw new InvalidTime('it needs one year of four digits, one month and one day')
   }
   return [Number(year), month, Number(day)]
 }
@@ -143,7 +145,7 @@ function msOfDay ([, hours, minutes, seconds = '0', fraction = '', half]: RegExp
   const ms = hour * HOUR_MS + Number(minutes) * MINUTE_MS + Number(seconds) * 1000 + milliseconds
   // ISO 8601 allows 24:00, the end of the day.
   if (ms > DAY_MS || Number(minutes) > 59 || Number(seconds) > 59 || (half !== undefined && Number(hours) > 12)) {
-    throw new Unreadable('there is no such time of day')
+    throw new InvalidTime('there is no such time of day')
   }
   return ms
 }
@@ -154,7 +156,7 @@ function inZone (wall: number, zone: string, isIso: boolean): number {
   const local = times.find(time => time + localOffset(time) === wall)
   // After an ISO date, CST has the meaning that `Date.parse()` gives it, on which scripts may rely.
   if (local === undefined && AMBIGUOUS_ZONES.includes(zone) && !(isIso && zone === 'cst')) {
-    throw new Unreadable(`several zones are called ${zone.toUpperCase()}, so give the offset instead`)
+    throw new InvalidTime(`several zones are called ${zone.toUpperCase()}, so give the offset instead`)
   }
   return local ?? times[0] as number
 }
@@ -162,8 +164,8 @@ function inZone (wall: number, zone: string, isIso: boolean): number {
 function inLocalZone (wall: number): number {
   const offsets = new Set([localOffset(wall - DAY_MS), localOffset(wall + DAY_MS)])
   const [time, other] = [...offsets].map(offset => wall - offset).filter(time => time + localOffset(time) === wall)
-  if (time === undefined) throw new Unreadable('the local clocks skip it for daylight saving time')
-  if (other !== undefined) throw new Unreadable('the local clocks show it twice that night, so add the offset')
+  if (time === undefined) throw new InvalidTime('the local clocks skip it for daylight saving time')
+  if (other !== undefined) throw new InvalidTime('the local clocks show it twice that night, so add the offset')
   return time
 }
 

@@ -58,7 +58,7 @@ export function replacedBy (linked: Catalog, branch: string): Point[] {
   return timelines
     .filter(isCurrent)
     .filter(({ branch, history }) =>
-      [...ancestry(branch)].some(line => own.has(line)) || catalog.stretches(history).length === 0)
+      [...ancestry(branch)].some(line => own.has(line)) || catalog.chains(history).length === 0)
     .map(({ branch, newest }) => ({ line: branch, number: newest }))
 }
 

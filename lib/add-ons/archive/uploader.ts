@@ -44,7 +44,7 @@ export class ArchiveUploader {
     const store = async (next: { name: string, bytes: Uint8Array }): Promise<void> => {
       let failures = 0
       const when = (error: Error): boolean => ++failures < attempts && !ending.aborted && this.report(error)
-      const attempt = (): Promise<void> => this.inTime(this.#folder.create(next.name, next.bytes), ending)
+      const attempt = (): Promise<void> => this.withTimeout(this.#folder.create(next.name, next.bytes), ending)
       await retry(attempt, { when, pause: () => this.pause(ending) }).catch((error: unknown) => {
         this.#unfinished.push(next)
         throw error
@@ -78,7 +78,7 @@ export class ArchiveUploader {
   }
 
   /** Once the archive is ending, `promise` has 10 s to settle. */
-  async inTime<Result> (promise: Promise<Result>, ending: AbortSignal, who?: string): Promise<Result> {
+  async withTimeout<Result> (promise: Promise<Result>, ending: AbortSignal, who?: string): Promise<Result> {
     const error = (): Error =>
       new ReplicatorError(codes.timeout, `${who ?? `The folder ${this.#folder.toString()}`} did not answer within 10 s`)
     const timeout = { env: this.timers, ms: LAST_TRY_MS, after: ending, error }

@@ -5,15 +5,15 @@ import { LogHold } from '../../replicator/kernel/log-hold.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import { backfill, BACKFILL_BYTES } from './backfill.ts'
 import type { History } from './catalog.ts'
-import type { Head } from './content.ts'
+import type { FileHeader } from './content.ts'
 import { ContentWriter } from './content.ts'
 import type { Folder } from '../folders/folder.ts'
-import type { Inventory, Place } from './inventory.ts'
+import type { Inventory, ChainEnd } from './inventory.ts'
 import type { ArchiveUploader } from './uploader.ts'
 import { ATTEMPTS, randomId } from './uploader.ts'
 import type { Point, Unnamed } from './names.ts'
 import { forgetOrigin, originsOf } from './origin.ts'
-import { Reach } from './reach.ts'
+import { LogTimeIndex } from './log-time-index.ts'
 import type { Item, Logged, Replicated, Rest } from './replicated.ts'
 import { operationsIn } from './replicated.ts'
 import type { SpoolHost } from './spool.ts'
@@ -23,7 +23,7 @@ import { FILE_BYTES, Spool } from './spool.ts'
 const CAUGHT_UP_SHARE = 1 / 16
 
 /** A regular snapshot has logs beside it, and `signal` abandons it. Before any other, the logs cannot go on. */
-type Occasion = { readonly signal: AbortSignal } | { isStillNeeded (): Promise<boolean> }
+type SnapshotReason = { readonly signal: AbortSignal } | { isStillNeeded (): Promise<boolean> }
 
 /** Reads the log into a spool. */
 interface Cursor {
@@ -40,7 +40,7 @@ export class Writer {
   readonly #uploader: ArchiveUploader
   readonly #inventory: Inventory
   readonly #onLate: () => void
-  readonly reach = new Reach()
+  readonly logTimes = new LogTimeIndex()
   /** From the start of a snapshot that has no logs beside it, until the logs after it have caught up. */
   readonly hold: LogHold
   #cursor: Cursor | null = null
@@ -80,60 +80,64 @@ export class Writer {
    * The first write after a place, or the newest snapshot if that comes first; 'none' if there is neither so far;
    * 'gone' if the log does not reach back.
    */
-  async firstAfter (place: Place, ending: AbortSignal): Promise<{ number: number, time: number } | 'none' | 'gone'> {
-    if (this.#isAhead(place)) return 'none'
-    const { stateNumber } = this.#inventory
-    const state = stateNumber > place.last.end.number ? stateNumber : Infinity
+  async firstAfter (
+    chainEnd: ChainEnd, ending: AbortSignal
+  ): Promise<{ number: number, time: number } | 'none' | 'gone'> {
+    if (this.#isAhead(chainEnd)) return 'none'
+    const { snapshotNumber } = this.#inventory
+    const state = snapshotNumber > chainEnd.last.end.number ? snapshotNumber : Infinity
     const find = async (): ReturnType<Writer['firstAfter']> => {
-      for await (const news of this.#replicator.log(place.since, { local: true })) {
-        if ('late' in news) return 'none'
-        if (news.writes[0] !== undefined) return { number: news.writes[0].number, time: news.time }
-        if (news.number >= state) return { number: state, time: news.time }
+      for await (const item of this.#replicator.log(chainEnd.since, { local: true })) {
+        if ('late' in item) return 'none'
+        if (item.writes[0] !== undefined) return { number: item.writes[0].number, time: item.time }
+        if (item.number >= state) return { number: state, time: item.time }
       }
       return 'gone'
     }
-    return await this.#uploader.inTime(find(), ending, 'The cluster')
+    return await this.#uploader.withTimeout(find(), ending, 'The cluster')
   }
 
   /**
    * Stores all writes after a place that are applied here; with `toEnd`, also the entries after the last write. False
    * if the log does not reach back.
    */
-  async storeLog (place: Place, ending: AbortSignal, toEnd = false): Promise<boolean> {
-    const bytes = await this.#copyLog(place, ending, toEnd)
+  async storeLog (chainEnd: ChainEnd, ending: AbortSignal, toEnd = false): Promise<boolean> {
+    const bytes = await this.#copyLog(chainEnd, ending, toEnd)
     // A pass ends where the log did when it began: after a long one, much may be left.
     if ((bytes ?? 0) < CAUGHT_UP_SHARE * requireKernel(this.#replicator).settings.logBytesMax) this.hold.release()
     return bytes !== null
   }
 
   /** Resolves with the size of the writes; with null if the log does not reach back. */
-  async #copyLog (place: Place, ending: AbortSignal, toEnd: boolean): Promise<number | null> {
-    if (this.#cursor?.spool.end.number !== place.last.end.number) this.stop()
-    if (this.#isAhead(place)) return 0
+  async #copyLog (chainEnd: ChainEnd, ending: AbortSignal, toEnd: boolean): Promise<number | null> {
+    if (this.#cursor?.spool.end.number !== chainEnd.last.end.number) this.stop()
+    if (this.#isAhead(chainEnd)) return 0
     const cursor = this.#cursor ??= {
-      feed: this.#replicator.log(place.since, { local: true })[Symbol.asyncIterator](),
-      spool: new Spool(this.#spoolHost(ending), place),
+      feed: this.#replicator.log(chainEnd.since, { local: true })[Symbol.asyncIterator](),
+      spool: new Spool(this.#spoolHost(ending), chainEnd),
       isLate: false
     }
     let stored: Promise<true> | null = null
     let bytes = 0
     for (;;) {
       const next = cursor.feed.next()
-      const { done, value: news } = await (ending.aborted ? this.#uploader.inTime(next, ending, 'The cluster') : next)
+      const { done, value: item } = await (ending.aborted
+        ? this.#uploader.withTimeout(next, ending, 'The cluster')
+        : next)
       if (done === true) break
-      if (!('late' in news)) {
-        const adding = cursor.spool.add(news)
+      if (!('late' in item)) {
+        const adding = cursor.spool.add(item)
         if (adding !== null) await adding
-        this.reach.note(news)
-        for (const { body } of news.writes) bytes += body.length
+        this.logTimes.record(item)
+        for (const { body } of item.writes) bytes += body.length
         continue
       }
       // Also without writes, the logs have to pass a loose end to link it, and reach a snapshot to leave no gap.
-      const { loose, stateNumber } = this.#inventory
-      const mustMove = toEnd || cursor.isLate || loose.length > 0 || cursor.spool.end.number < stateNumber
-      stored ??= cursor.spool.flush(mustMove).then(() => true)
+      const { loose, snapshotNumber } = this.#inventory
+      const evenIfEmpty = toEnd || cursor.isLate || loose.length > 0 || cursor.spool.end.number < snapshotNumber
+      stored ??= cursor.spool.flush(evenIfEmpty).then(() => true)
       cursor.isLate = false
-      const late = news.late.then(() => { cursor.isLate = true })
+      const late = item.late.then(() => { cursor.isLate = true })
       // The folder may take long, and the log does not wait.
       if (await Promise.race([stored, late]) !== true) continue
       void late.then(this.#onLate)
@@ -146,8 +150,8 @@ export class Writer {
 
   /** Stores the entries after the last write. A new member's log may begin among them: see `storeBackfill()`. */
   async storeTail (ending: AbortSignal): Promise<void> {
-    const { place } = this.#inventory
-    if (place !== null && this.isShared) await this.storeLog(place, ending, true)
+    const { chainEnd } = this.#inventory
+    if (chainEnd !== null && this.isShared) await this.storeLog(chainEnd, ending, true)
   }
 
   /** Stores a new member's log up to its snapshot, so that the other members' logs meet it wherever they end. */
@@ -156,7 +160,7 @@ export class Writer {
     if (logBase === null || !this.isLogNew || !this.isShared) return
     const feed = this.#replicator.log(logBase.since, { local: true })
     const uploads = backfill(feed, logBase, state, this.#spoolHost(ending))
-    for (const upload of await this.#uploader.inTime(uploads, ending, 'The cluster')) await upload()
+    for (const upload of await this.#uploader.withTimeout(uploads, ending, 'The cluster')) await upload()
   }
 
   #spoolHost (ending: AbortSignal): SpoolHost {
@@ -175,26 +179,26 @@ export class Writer {
   }
 
   /** Stores a snapshot of all data, and resolves with its point; with null if it is not needed after the checks. */
-  async storeState (ending: AbortSignal, occasion: Occasion): Promise<Point | null> {
+  async storeSnapshot (ending: AbortSignal, reason: SnapshotReason): Promise<Point | null> {
     const kernel = requireKernel(this.#replicator)
-    const signal = 'signal' in occasion ? occasion.signal : undefined
-    const hold = 'signal' in occasion ? null : this.hold
+    const signal = 'signal' in reason ? reason.signal : undefined
+    const hold = 'signal' in reason ? null : this.hold
     hold?.release()
     // A check takes time in proportion to the data, and gives up on a silent member by itself. But it first waits for
     // a database that is not open, whose closing may in turn wait for this archive.
     const check = <T>(run: (signal: AbortSignal) => Promise<T>): Promise<T> => withSignal([signal], signal =>
-      kernel.db.status === 'open' ? run(signal) : this.#uploader.inTime(run(signal), ending, 'The cluster'))
+      kernel.db.status === 'open' ? run(signal) : this.#uploader.withTimeout(run(signal), ending, 'The cluster'))
     // While a key is disputed, each attempt would otherwise leave the parts before that key in the folder.
     if (this.#isUnfinished) await check(signal => kernel.verify(null, signal))
     const feed: AsyncIterable<Item> = await check(checking => kernel.followVerified(checking, signal))
-    if ('isStillNeeded' in occasion && !await occasion.isStillNeeded()) return null
+    if ('isStillNeeded' in reason && !await reason.isStillNeeded()) return null
     this.#isUnfinished = true
     let assertUndamaged = kernel.watchDamage()
     const items = feed[Symbol.asyncIterator]()
     let [id, part, content, reached] = ['', 0, new ContentWriter(), 0]
     try {
       for (;;) {
-        const { done, value: item } = await this.#uploader.inTime(items.next(), ending, 'The cluster')
+        const { done, value: item } = await this.#uploader.withTimeout(items.next(), ending, 'The cluster')
         if (done === true) throw new RangeError('The feed has ended')
         const range = 'entries' in item ? item.range : null
         if (range !== null && range.gte === undefined) {
@@ -255,8 +259,8 @@ export class Writer {
   /** Links the loose ends that the place has passed. */
   async storeLinks (ending: AbortSignal): Promise<void> {
     const inventory = this.#inventory
-    if (inventory.place === null) return
-    const { time, end } = inventory.place.last
+    if (inventory.chainEnd === null) return
+    const { time, end } = inventory.chainEnd.last
     for (const after of inventory.loose.filter(({ number }) => number <= end.number)) {
       const link = { kind: 'link', time, after, until: this.#lineEnd(after.line, end), end, id: randomId() } as const
       if (after.line !== end.line) await this.#store(link, new ContentWriter(), {}, ending)
@@ -264,14 +268,16 @@ export class Writer {
     }
   }
 
-  async #store (file: Unnamed, content: ContentWriter, head: Head, ending: AbortSignal, tries?: number): Promise<void> {
+  async #store (
+    file: Unnamed, content: ContentWriter, head: FileHeader, ending: AbortSignal, tries?: number
+  ): Promise<void> {
     const stored = await this.#uploader.create(file, content.finish(head), ending, tries, content.format)
     this.#inventory.add(stored, head.next)
     if (stored.kind === 'log') this.hold.advance(stored.end.number)
   }
 
   /** Another node has stored more than is applied here. To read the log there, this one would need the cluster. */
-  #isAhead ({ last: { end } }: Place): boolean {
+  #isAhead ({ last: { end } }: ChainEnd): boolean {
     return end.number > this.#replicator.stats().applied && this.history.get(end.line) === Infinity
   }
 

@@ -12,10 +12,10 @@ import { codes } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { mapKeyOf, Overlay } from '../../database/overlay.ts'
 import type { HealthCheck } from '../../replicator/transactions/call.ts'
-import { PATIENCE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
+import { GRACE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
 import { TransactionRun } from '../../replicator/transactions/run.ts'
-import type { Silence } from '../../replicator/transactions/silence.ts'
+import type { OutageTimer } from '../../replicator/transactions/outage-timer.ts'
 import { isReserved } from '../../store/keys.ts'
 import type { RunWrite, RunVerdict } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
@@ -23,11 +23,11 @@ import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import type { Connection } from './connection.ts'
 import { withOutcome } from './errors.ts'
-import type { Caller, ClientLane } from './lanes.ts'
+import type { ClientCall, ClientLane } from './lanes.ts'
 import type { Prefetcher } from './prefetcher.ts'
 import type { CacheSource } from './read-cache.ts'
 import { ReadCache } from './read-cache.ts'
-import { RunState } from './run-state.ts'
+import { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { Session } from './session.ts'
 
 /** A function that reads a new key needs a round trip, so on a slow link a chain takes calls for this many. */
@@ -46,14 +46,14 @@ export interface ChainHost {
   readonly prefetcher: Prefetcher
   readonly runHost: ConstructorParameters<typeof TransactionRun>[1]
   /** Of the calls that the node answers when the coordinator has decided. */
-  readonly verdicts: Silence
+  readonly verdicts: OutageTimer
   /** Of the calls `begin`. A node may answer these in an outage, so they do not end the silence of verdicts. */
-  readonly begins: Silence
+  readonly begins: OutageTimer
   healthCheck (connection: Connection): HealthCheck
   /** Starts the next chain of a lane. */
   serve (lane: ClientLane): void
   /** Lets a call go on in a lane of its own. */
-  start (caller: Caller): void
+  start (caller: ClientCall): void
 }
 
 export class Chain implements CacheSource {
@@ -67,9 +67,9 @@ export class Chain implements CacheSource {
   readonly #isRenewal: boolean
   /** Null once the lane goes on without this chain. */
   #lane: ClientLane | null
-  #callers: Caller[]
+  #callers: ClientCall[]
   /** The finished runs that wait for the verdict, in their order. */
-  readonly #runs = new Map<Caller, TransactionRun>()
+  readonly #runs = new Map<ClientCall, TransactionRun>()
   #cache: ReadCache
   #prefetching: Promise<void> | null = null
   #begun: Promise<RunVerdict> | null = null
@@ -78,7 +78,7 @@ export class Chain implements CacheSource {
   /** The node has ended its transaction, or will without being told. */
   #isOver = false
 
-  constructor (host: ChainHost, lane: ClientLane, callers: Caller[], connection: Connection, slot: number) {
+  constructor (host: ChainHost, lane: ClientLane, callers: ClientCall[], connection: Connection, slot: number) {
     this.env = host.session.env
     this.connection = connection
     this.handle = connection.nextId()
@@ -104,7 +104,7 @@ export class Chain implements CacheSource {
     if (!this.#isOver && this.#begun !== null) this.connection.release(this.handle)
     this.#isOver = true
     this.#discardRuns()
-    this.#giveBack(0)
+    this.#evictFrom(0)
     this.#leaveLane()
   }
 
@@ -132,15 +132,15 @@ export class Chain implements CacheSource {
     let is: RunVerdict['is'] | 'void' = isKeyed ? (await this.#await(this.begin())).is : 'again'
     if (is === 'again') {
       if (prefetching !== null) await this.#await(prefetching)
-      if (this.#needsTurn) return await this.#requeue()
-      await this.#fill()
+      if (this.#needsRequeue) return await this.#requeue()
+      await this.#runFunctions()
       if (this.#runs.size === 0) return false
       await this.#await(this.begin())
       is = await this.#commit(isKeyed)
     }
     if (is === 'done') {
       this.#isOver = true
-      this.#lane?.onCommit(this.#callers[0] as Caller, this.env.now())
+      this.#lane?.onCommit(this.#callers[0] as ClientCall, this.env.now())
       await this.#settle(run => run.result)
     }
     this.#discardRuns()
@@ -155,12 +155,12 @@ export class Chain implements CacheSource {
   }
 
   /** A slow function that has conflicted runs again only in its turn, which the first run on the node does not have. */
-  get #needsTurn (): boolean {
+  get #needsRequeue (): boolean {
     return this.#conflicts === 0 && this.connection.admission.revision >= REQUEUE_REVISION &&
-      this.#callers.some(caller => caller.call.hasConflicted && caller.call.joins && this.#isSlow(caller))
+      this.#callers.some(caller => caller.call.hasConflicted && caller.call.mayGroup && this.#isSlow(caller))
   }
 
-  #isSlow ({ workMs }: Caller): boolean { return workMs > Math.max(this.#tripMs, SLOW_MS_MIN) }
+  #isSlow ({ workMs }: ClientCall): boolean { return workMs > Math.max(this.#tripMs, SLOW_MS_MIN) }
 
   get #sliceMs (): number {
     return Math.max(SLICE_MS, Math.min(SLICE_TRIPS * this.#tripMs, this.#host.session.connector.settings.timeoutMs / 4))
@@ -188,11 +188,11 @@ export class Chain implements CacheSource {
 
   /** Waits for the node. A lone call that is over ends the wait, so that the node's transaction is closed at once. */
   #await<Result> (promise: Promise<Result>): Promise<Result> {
-    return this.#callers.length === 1 ? (this.#callers[0] as Caller).call.within(promise) : promise
+    return this.#callers.length === 1 ? (this.#callers[0] as ClientCall).call.within(promise) : promise
   }
 
   /** Runs the functions until the chain is full. */
-  async #fill (): Promise<void> {
+  async #runFunctions (): Promise<void> {
     const { env } = this
     const { timeoutMs } = this.#host.session.connector.settings
     const writes = this.#callers.length === 1 ? null : new Overlay()
@@ -203,9 +203,9 @@ export class Chain implements CacheSource {
     let bytes = 0
     for (let caller; (caller = this.#callers[this.#runs.size]) !== undefined;) {
       const { call } = caller
-      const patienceMs = call.patienceMs(timeoutMs)
+      const patienceMs = call.allowanceMs(timeoutMs)
       if (this.#runs.size === 0) until = env.now() + sliceMs + patienceMs
-      else if (bytes > CHAIN_BYTES || env.now() + patienceMs > until || env.now() + PATIENCE_MS > commitBy) break
+      else if (bytes > CHAIN_BYTES || env.now() + patienceMs > until || env.now() + GRACE_MS > commitBy) break
       const waitMs = Math.min(patienceMs, commitBy - env.now())
       caller.wait()
       const run = caller.isEnded ? null : await this.#runFunction(caller, writes, waitMs)
@@ -218,25 +218,25 @@ export class Chain implements CacheSource {
       bytes += run.view.bytes
       commitBy = Math.min(commitBy, (env.now() + call.deadline) / 2)
     }
-    this.#giveBack(this.#runs.size)
+    this.#evictFrom(this.#runs.size)
   }
 
   /** Resolves with null if the call has left the chain. */
-  async #runFunction (caller: Caller, below: Overlay | null, patienceMs: number): Promise<TransactionRun | null> {
+  async #runFunction (caller: ClientCall, below: Overlay | null, patienceMs: number): Promise<TransactionRun | null> {
     const { call } = caller
-    const state = new RunState(this.#cache)
+    const state = new AttemptSnapshot(this.#cache)
     const run = call.context(() => new TransactionRun(call, this.#host.runHost, { snapshot: state }, below))
     caller.reads = state.reads
     const finished = run.done.then(() => { caller.wait() }, (error: unknown) => { caller.end({ error }) })
     // Nobody waits behind a first run.
-    if (call.attempts > 1 && call.joins && !await run.endsWithin(patienceMs)) {
-      call.joins = false
+    if (call.attempts > 1 && call.mayGroup && !await run.endsWithin(patienceMs)) {
+      call.mayGroup = false
       if (this.#runs.size > 0) {
-        this.#giveBack(this.#runs.size + 1)
+        this.#evictFrom(this.#runs.size + 1)
         void finished.then(() => { this.#host.start(run.discard() ?? caller) })
         return null
       }
-      this.#giveBack(1)
+      this.#evictFrom(1)
       this.#leaveLane()
     }
     await finished
@@ -254,7 +254,7 @@ export class Chain implements CacheSource {
   async #commit (isKeyed: boolean): Promise<RunVerdict['is'] | 'void'> {
     const { session } = this.#host
     if ([...this.#runs.values()].some(run => run.writes)) {
-      const opening = session.opened()
+      const opening = session.writeBarrier()
       if (opening !== null) await this.#await(opening)
       const refreshing = session.tickets.refresh(this.connection, this.deadline)
       if (refreshing !== null) await this.#await(refreshing)
@@ -277,11 +277,11 @@ export class Chain implements CacheSource {
 
   /** Sends a call whose first run would conflict with a commit of this client to the lane of that commit. */
   #divert (): boolean {
-    const [caller, run] = this.#runs.entries().next().value as [Caller, TransactionRun]
+    const [caller, run] = this.#runs.entries().next().value as [ClientCall, TransactionRun]
     const { call } = caller
     // The client renews all ephemeral keys of a commit, even those of a call that has timed out.
-    if (call.attempts === 1) call.joins &&= ![...run.view.writes.operations].some(isEphemeral)
-    if (call.attempts > 1 || !call.joins) return false
+    if (call.attempts === 1) call.mayGroup &&= ![...run.view.writes.operations].some(isEphemeral)
+    if (call.attempts > 1 || !call.mayGroup) return false
     // Without `requeue`, the second run would have no turn. A call without time for a third queues on the node.
     const isUrgent = this.#isSlow(caller) && this.env.now() + 3 * call.ranMs > call.deadline
     if (isUrgent && this.connection.admission.revision < REQUEUE_REVISION) return false
@@ -297,11 +297,11 @@ export class Chain implements CacheSource {
   /** A call may have ended while later ones ran. It is not submitted, and those have seen its writes. */
   #cutAtEnded (): void {
     const index = this.#callers.findIndex(({ call }) => call.isOver)
-    if (index !== -1) this.#giveBack(index)
+    if (index !== -1) this.#evictFrom(index)
   }
 
   /** Sends the writes with a ticket, and finds out what became of them. */
-  async #write (writers: ReadonlyArray<readonly [Caller, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
+  async #write (writers: ReadonlyArray<readonly [ClientCall, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
     const { connection } = this
     const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
     const operations = TransactionRun.operationsOf(writers.map(([, run]) => run))
@@ -310,9 +310,9 @@ export class Chain implements CacheSource {
     const body = encodeOperations(operations)
     const sending = leases.begin()
     const isFirst = this.#conflicts === 0
-    if (this.#callers[0]?.call.joins === true) this.#lane?.onSubmit(operations)
+    if (this.#callers[0]?.call.mayGroup === true) this.#lane?.onSubmit(operations)
     // A submitted call ignores its signal, and the node keeps its deadline.
-    for (const [{ call }] of writers) call.interrupts(() => {})
+    for (const [{ call }] of writers) call.onInterrupt(() => {})
     const reads = [...this.#runs.values()].map(({ view }) => view.reads)
     leases.committing.add(reads)
     const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
@@ -356,7 +356,7 @@ export class Chain implements CacheSource {
     try {
       if (callers.every(({ call }) => call.isOver)) throw error
       if ((error as ReplicatorError).code === codes.snapshotLost) return
-      this.#host.session.connector.moveOn(this.connection, error, this.deadline)
+      this.#host.session.connector.failOver(this.connection, error, this.deadline)
     } catch {
       // The error may be that of one call, such as a value that is too large.
       if (this.#callers.length > 1) return this.#dissolve()
@@ -383,21 +383,21 @@ export class Chain implements CacheSource {
 
   /** Lets each call go on alone; the first one stays in this chain. */
   #dissolve (): void {
-    for (const { call } of this.#callers) call.joins = false
+    for (const { call } of this.#callers) call.mayGroup = false
     this.#leaveLane()
-    this.#giveBack(1)
+    this.#evictFrom(1)
   }
 
   /** The calls from this index on leave the chain, and run again later. */
-  #giveBack (index: number): void {
+  #evictFrom (index: number): void {
     const callers = this.#callers.splice(index)
     for (const caller of callers) {
       this.#runs.get(caller)?.discard()
       this.#runs.delete(caller)
     }
-    const going = callers.filter(({ isEnded }) => !isEnded)
-    if (this.#lane !== null) this.#lane.unshift(going)
-    else for (const caller of going) this.#host.start(caller)
+    const remaining = callers.filter(({ isEnded }) => !isEnded)
+    if (this.#lane !== null) this.#lane.unshift(remaining)
+    else for (const caller of remaining) this.#host.start(caller)
   }
 
   #leaveLane (): void {
@@ -408,7 +408,7 @@ export class Chain implements CacheSource {
 }
 
 /** As many of the keys as one call takes. */
-function writtenKeysOf (callers: readonly Caller[]): Uint8Array[] {
+function writtenKeysOf (callers: readonly ClientCall[]): Uint8Array[] {
   const keys = new Map<string, Uint8Array>()
   let bytes = 0
   for (const key of callers.flatMap(({ writtenKeys }) => writtenKeys)) {

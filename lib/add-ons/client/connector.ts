@@ -13,18 +13,18 @@ import type { Address } from '../../wire/identity.ts'
 import type { Connection } from './connection.ts'
 import type { Dialling } from './dial.ts'
 import { dial } from './dial.ts'
-import { clientClosedError, isOfNode } from './errors.ts'
+import { clientClosedError, isNodeFailure } from './errors.ts'
 import type { ClientEvents } from './events.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 
 /** Refusals that waiting does not cure. */
-const lasting = new Set<unknown>([
+const permanentCodes = new Set<unknown>([
   codes.unauthorized, codes.upgrade, codes.notSupported, codes.version, codes.protocol, codes.queueFull, codes.tls
 ])
 
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [25, 500]
 /** A dial gets this multiple of the failure timeout at most, after others have timed out. */
-const PATIENCE_MAX = 8
+const TIMEOUT_FACTOR_MAX = 8
 
 /** After this share of the failure timeout, the addresses that are not preferred are dialled, too. */
 const HEAD_START = 1 / 4
@@ -56,17 +56,17 @@ export class Connector {
   readonly #events: ClientEvents
   readonly #dialling: Omit<Dialling, 'signal'>
   readonly #waiting: Conditions
-  readonly #given = new DialLoop()
+  readonly #configured = new DialLoop()
   readonly #learned = new DialLoop()
   /** The names of the given peers, as last resolved. */
-  #givenNames = new Set<string>()
+  #configuredNames = new Set<string>()
   /** Cancels the dials and pauses of both loops. It is replaced when it aborts. */
   #search = new AbortController()
   /** The last node was reachable, and was left because it failed a call. */
   #hasFailedCall = false
   #isClosed = false
   /** Since when, by `env.now()`, no node has admitted this client; null if one has, or none was asked. */
-  #awaySince: number | null = null
+  #outageSince: number | null = null
   #dialEndedAt = 0
 
   constructor (settings: ClientSettings, { env, resolver, pieceBytes }: ClientInternals, events: ClientEvents) {
@@ -74,7 +74,7 @@ export class Connector {
     this.settings = settings
     this.#resolver = resolver
     this.#events = events
-    this.#waiting = new Conditions(env, () => { void this.#dialWhileWanted(this.#given) })
+    this.#waiting = new Conditions(env, () => { void this.#dialWhileWanted(this.#configured) })
     this.#dialling = {
       leaseMs: settings.leaseMs,
       env,
@@ -96,10 +96,10 @@ export class Connector {
   }
 
   /** For how long the dials have failed. Null also if none was made lately: the cluster may be back by now. */
-  get awayMs (): number | null {
+  get outageMs (): number | null {
     const now = this.env.now()
-    const isRecent = this.#given.isRunning || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
-    return this.#awaySince !== null && isRecent ? now - this.#awaySince : null
+    const isRecent = this.#configured.isRunning || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
+    return this.#outageSince !== null && isRecent ? now - this.#outageSince : null
   }
 
   /** The deadline of a call that begins now. */
@@ -127,14 +127,14 @@ export class Connector {
       try {
         return await attempt(connection)
       } catch (error) {
-        this.moveOn(connection, error, deadline)
+        this.failOver(connection, error, deadline)
       }
     }
   }
 
   /** Leaves a node that has failed a call. Throws the error instead if it is the call's own, or the time is up. */
-  moveOn (connection: Connection, error: unknown, deadline: number): void {
-    if (!isOfNode(error) || this.env.now() >= deadline) throw error
+  failOver (connection: Connection, error: unknown, deadline: number): void {
+    if (!isNodeFailure(error) || this.env.now() >= deadline) throw error
     if (connection.isOpen) this.#hasFailedCall = true
     connection.close((error as Error).message)
   }
@@ -147,36 +147,40 @@ export class Connector {
     this.#events.onNotReady('')
   }
 
-  get #failures (): Array<[string, ReplicatorError]> { return [...this.#given.failures, ...this.#learned.failures] }
+  get #failures (): Array<[string, ReplicatorError]> {
+    return [...this.#configured.failures, ...this.#learned.failures]
+  }
 
   /** The members that the last node has named, and that are no given peers. */
   get #others (): Address[] {
-    return this.connection?.members.filter(member => !this.#givenNames.has(hostAndPort(member))) ?? []
+    return this.connection?.members.filter(member => !this.#configuredNames.has(hostAndPort(member))) ?? []
   }
 
   async #dialWhileWanted (loop: DialLoop): Promise<void> {
     if (loop.isRunning || this.#waiting.size === 0) return
-    if (this.awayMs === null) this.#awaySince = this.env.now()
+    if (this.outageMs === null) this.#outageSince = this.env.now()
     loop.isRunning = true
     loop.refusals = 0
-    for (let [round, patience] = [0, 1]; this.#waiting.size > 0;) {
+    for (let [round, factor] = [0, 1]; this.#waiting.size > 0;) {
       const { signal } = this.#search
-      await this.#round(loop, patience * this.settings.failureTimeoutMs, signal)
+      await this.#round(loop, factor * this.settings.failureTimeoutMs, signal)
       if (!signal.aborted) this.#onRoundFailed(loop)
       if ([...loop.failures.values()].some(({ code }) => code === codes.timeout)) {
-        patience = Math.min(PATIENCE_MAX, 2 * patience)
+        factor = Math.min(TIMEOUT_FACTOR_MAX, 2 * factor)
       }
       if (this.#waiting.size > 0) await this.#pause(Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** round++), signal)
     }
     loop.isRunning = false
-    if (loop === this.#given) this.#dialEndedAt = this.env.now()
+    if (loop === this.#configured) this.#dialEndedAt = this.env.now()
   }
 
   #onRoundFailed (loop: DialLoop): void {
     const failures = [...loop.failures.values()]
     // A node that starts or dies may look like one that refuses, but not twice.
-    loop.refusals = failures.length > 0 && failures.every(({ code }) => lasting.has(code)) ? loop.refusals + 1 : 0
-    const loops = this.#others.length > 0 ? [this.#given, this.#learned] : [this.#given]
+    loop.refusals = failures.length > 0 && failures.every(({ code }) => permanentCodes.has(code))
+      ? loop.refusals + 1
+      : 0
+    const loops = this.#others.length > 0 ? [this.#configured, this.#learned] : [this.#configured]
     if (loops.every(({ failures }) => failures.size > 0)) this.#events.onNotReady(this.waitingFor)
     if (loops.some(({ refusals }) => refusals < 2)) return this.#dialOthers()
     this.#waiting.rejectAll(this.#failure())
@@ -190,7 +194,7 @@ export class Connector {
   #endSearch (): void {
     this.#search.abort()
     this.#search = new AbortController()
-    this.#given.refusals = this.#learned.refusals = 0
+    this.#configured.refusals = this.#learned.refusals = 0
   }
 
   /** Waits between `ms` and twice as long, or until the search ends. */
@@ -199,9 +203,9 @@ export class Connector {
   }
 
   /** Tries each address of a loop once, and that of the last connection at the end. */
-  async #round (loop: DialLoop, patienceMs: number, signal: AbortSignal): Promise<void> {
+  async #round (loop: DialLoop, dialMs: number, signal: AbortSignal): Promise<void> {
     const failures = new Map<string, ReplicatorError>()
-    const all = loop === this.#given ? await this.#peers(patienceMs, failures, signal) : this.#others
+    const all = loop === this.#configured ? await this.#peers(dialMs, failures, signal) : this.#others
     const addresses = new Map(this.#shuffled(all).map(each => [hostAndPort(each), each]))
     const lastName = this.address ?? ''
     const last = addresses.get(lastName)
@@ -211,7 +215,7 @@ export class Connector {
     const headStartMs = HEAD_START * this.settings.failureTimeoutMs
     for (const [name, address] of addresses) {
       // The last address may be a load balancer, or the very node that has just failed or fallen silent.
-      const isDoubtful = loop === this.#given && address === last && this.#others.length > 0
+      const isDoubtful = loop === this.#configured && address === last && this.#others.length > 0
       if (isDoubtful && this.#hasFailedCall) {
         this.#hasFailedCall = false
         this.#dialOthers()
@@ -219,7 +223,7 @@ export class Connector {
       }
       if (signal.aborted || this.#waiting.size === 0) return
       const timer = isDoubtful ? this.env.setTimer(() => { this.#dialOthers() }, headStartMs) : null
-      const failure = await this.#dial(loop, address, patienceMs, signal)
+      const failure = await this.#dial(loop, address, dialMs, signal)
       timer?.cancel()
       if (failure === null) return
       failures.set(name, failure)
@@ -230,7 +234,7 @@ export class Connector {
 
   /** Null if the search has ended, by this dial or otherwise. */
   async #dial (
-    loop: DialLoop, address: Address, patienceMs: number, signal: AbortSignal
+    loop: DialLoop, address: Address, dialMs: number, signal: AbortSignal
   ): Promise<ReplicatorError | null> {
     const name = hostAndPort(address)
     const { env, settings: hosts, settings: { tls: source } } = this
@@ -238,10 +242,10 @@ export class Connector {
     loop.transports.set(name, plain)
     const transport = source === null
       ? plain
-      : tlsTransport(plain, { env, source, hosts, isClient: true, timeoutMs: patienceMs, signal })
+      : tlsTransport(plain, { env, source, hosts, isClient: true, timeoutMs: dialMs, signal })
     this.#events.onDial(address)
     try {
-      const connection = await dial({ ...this.#dialling, signal }, address, transport, patienceMs)
+      const connection = await dial({ ...this.#dialling, signal }, address, transport, dialMs)
       if (signal.aborted) connection.close('the dial was cancelled')
       if (!connection.isOpen) throw new ReplicatorError(codes.connectionLost, 'it has closed the connection')
       this.#use(connection, address)
@@ -258,9 +262,9 @@ export class Connector {
     if (this.connection !== null) connection.replaces(this.connection)
     this.connection = connection
     this.address = hostAndPort(address)
-    this.#awaySince = null
+    this.#outageSince = null
     this.#hasFailedCall = false
-    for (const { failures } of [this.#given, this.#learned]) failures.clear()
+    for (const { failures } of [this.#configured, this.#learned]) failures.clear()
     connection.onLost = ({ message }, failure) => {
       this.#events.onDisconnect(address, message, this.#isClosed ? null : failure)
     }
@@ -270,9 +274,9 @@ export class Connector {
   }
 
   /** The given peers. Their names are looked up anew for each round. */
-  async #peers (patienceMs: number, failures: Map<string, ReplicatorError>, signal: AbortSignal): Promise<Address[]> {
+  async #peers (dialMs: number, failures: Map<string, ReplicatorError>, signal: AbortSignal): Promise<Address[]> {
     const named = await Promise.all(this.settings.discovery.map(name =>
-      this.#resolve(name, patienceMs, signal).catch((cause: Error) => {
+      this.#resolve(name, dialMs, signal).catch((cause: Error) => {
         const text = 'dns' in name ? name.dns : name.srv
         const failure = cause instanceof ReplicatorError
           ? cause
@@ -283,22 +287,22 @@ export class Connector {
         return []
       })))
     const peers = [...this.settings.peers, ...named.flat()]
-    if (!signal.aborted) this.#givenNames = new Set(peers.map(hostAndPort))
+    if (!signal.aborted) this.#configuredNames = new Set(peers.map(hostAndPort))
     return peers
   }
 
-  async #resolve (name: PeerName, patienceMs: number, stop: AbortSignal): Promise<Address[]> {
+  async #resolve (name: PeerName, dialMs: number, stop: AbortSignal): Promise<Address[]> {
     const lookUp = async (signal: AbortSignal): Promise<Address[]> => 'dns' in name
       ? (await this.#resolver.addresses(name.dns)).map(host => ({ host, port: name.port }))
       : (await this.#resolver.services(name.srv, signal)).map(({ name, port }) => ({ host: name, port }))
     const error = (): Error => new ReplicatorError(codes.timeout, 'the DNS has not answered')
-    const timeout = { env: this.env, ms: patienceMs, error }
+    const timeout = { env: this.env, ms: dialMs, error }
     return await withSignal([stop], signal => abortable(lookUp(signal), signal), timeout)
   }
 
   /** A refusal says more than the silence of the other nodes. */
   #failure (): ReplicatorError {
-    const cause = this.#failures.map(([, failure]) => failure).find(({ code }) => lasting.has(code))
+    const cause = this.#failures.map(([, failure]) => failure).find(({ code }) => permanentCodes.has(code))
     return new ReplicatorError(cause?.code ?? codes.timeout, `Cannot connect to a node. ${this.waitingFor}`, { cause })
   }
 

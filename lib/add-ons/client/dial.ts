@@ -37,7 +37,7 @@ export interface Dialling extends ConnectionSettings {
  * Rejects with a ReplicatorError whose message can follow the address.
  */
 export async function dial (
-  dialling: Dialling, { host, port }: Address, transport: Transport, patienceMs: number
+  dialling: Dialling, { host, port }: Address, transport: Transport, timeoutMs: number
 ): Promise<Connection> {
   const { env, signal } = dialling
   const [beganAt, beganWall] = [env.now(), env.wall()]
@@ -49,12 +49,12 @@ export async function dial (
     setNoDelay(stream)
     return { stream, link: new RpcLink(env, stream, beforeAdmission, WELCOME_BYTES_MAX) }
   })
-  const error = (): Error => new ReplicatorError(codes.timeout, `no answer for ${secondsOf(patienceMs)}`)
+  const error = (): Error => new ReplicatorError(codes.timeout, `no answer for ${secondsOf(timeoutMs)}`)
   const unlisten = onAbort(signal, () => link?.destroy(new ReplicatorError(codes.closed, 'the dial was cancelled')))
   try {
-    const opened = await withSignal([signal], done => abortable(opening, done), { env, ms: patienceMs, error })
+    const opened = await withSignal([signal], done => abortable(opening, done), { env, ms: timeoutMs, error })
     link = opened.link
-    return await shakeHands(dialling, link, opened.stream, patienceMs, isPrompt)
+    return await handshake(dialling, link, opened.stream, timeoutMs, isPrompt)
   } catch (cause) {
     const failure = cause instanceof ReplicatorError
       ? cause
@@ -72,14 +72,14 @@ export async function dial (
 }
 
 /** `isPrompt`: whether the node's own timeout cannot have ended the handshake yet. */
-async function shakeHands (
+async function handshake (
   { env, secret, clientId, failureTimeoutMs, leaseMs, pieceBytes }: Dialling,
-  link: RpcLink, stream: Duplex, patienceMs: number, isPrompt: () => boolean
+  link: RpcLink, stream: Duplex, timeoutMs: number, isPrompt: () => boolean
 ): Promise<Connection> {
   /** `read` runs before the next frame is decoded, and what it throws rejects the step. */
   const step = <Result>(method: Method, payload: Uint8Array, read: (reply: Uint8Array) => Result): Promise<Result> =>
     new Promise((resolve, reject) => {
-      link.call(method, payload, patienceMs, (error, reply) => {
+      link.call(method, payload, timeoutMs, (error, reply) => {
         try {
           if (error !== null) throw error
           resolve(read(reply))
@@ -112,7 +112,7 @@ async function shakeHands (
         "or of --clients-file, not the members' secret, and a newline at its end counts"
       throw new ReplicatorError(codes.unauthorized, message)
     }
-    link.seal(secret.seals('dialler', transcript))
+    link.seal(secret.frameMacs('dialler', transcript))
   })
 
   const asked = leaseMs === fixedLimits.clientLeaseMs.value ? 0 : leaseMs

@@ -19,17 +19,17 @@ const WallClock = Date
 /** Servers and timers: a process that has one of these has more to do. */
 const busyResources = new Set(['TCPServerWrap', 'Timeout'])
 
-let kept: Timers | null = null
+let realTimers: Timers | null = null
 
 /** The first timers seen that are no test's fakes; until there are such, the current ones. */
 function timers (): Timers {
-  if (kept !== null) return kept
+  if (realTimers !== null) return realTimers
   const { setTimeout, clearTimeout, setImmediate } = timersModule ?? globalThis
   const current = { setTimeout, clearTimeout, setImmediate } as Timers
   // The fakes of node:test have other names. Those of Sinon, Jest and Vitest have the property `clock`.
   const isReal = Object.entries(current)
     .every(([name, fn]) => fn === undefined || (fn.name === name && !('clock' in fn)))
-  if (isReal) kept = current
+  if (isReal) realTimers = current
   return current
 }
 timers()

@@ -5,21 +5,21 @@ import { nextTurnOf } from '../../base/wait.ts'
 import type { Failure } from '../../wire/client-messages.ts'
 
 /** The codes that tell of one node or connection, and not of the call. */
-const ofNode = new Set<unknown>([
+const nodeFailureCodes = new Set<unknown>([
   codes.connectionLost, codes.closed, codes.timeout, codes.inDoubt, codes.unreachable, codes.incomplete, codes.damaged,
   codes.storeFailed, codes.corruption, codes.diverged, codes.internal, codes.removed, 'LEVEL_DATABASE_NOT_OPEN',
   'LEVEL_IO_ERROR'
 ])
 
 /** Whether another node may do better. */
-export function isOfNode (error: unknown): boolean {
+export function isNodeFailure (error: unknown): boolean {
   const { code, outcome } = error as Partial<ReplicatorError>
-  return outcome === 'unknown' || ofNode.has(code)
+  return outcome === 'unknown' || nodeFailureCodes.has(code)
 }
 
 /** Whether the write that has this error may have committed, or may yet. */
 export function isInDoubt (error: unknown): boolean {
-  return isOfNode(error) && (error as ReplicatorError).outcome !== 'aborted'
+  return isNodeFailure(error) && (error as ReplicatorError).outcome !== 'aborted'
 }
 
 export function errorOf ({ name, code, message, outcome, transaction }: Failure): Error {

@@ -58,12 +58,12 @@ export class ClientEvents {
 
   onConnect (address: Address): void {
     this.#setFailures(address, 0)
-    this.#notices?.reached(hostAndPort(address))
+    this.#notices?.onConnected(hostAndPort(address))
     this.#log('info', 'connect', { address: hostAndPort(address) })
     this.#emit('connect', address.host, address.port)
     if (this.#isReady) return
     this.#isReady = true
-    this.#notices?.forgive()
+    this.#notices?.resetErrors()
     this.#log('info', 'ready', {})
     this.#emit('ready')
   }

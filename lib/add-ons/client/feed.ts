@@ -71,7 +71,7 @@ async function * pull<K, V> (
         return await abortable(connection.call('pull', { handle: open.handle }, deadline), signal)
       } catch (error) {
         // The node ends a feed that is not pulled for long.
-        if ((error as ReplicatorError).code !== codes.snapshotLost) connector.moveOn(connection, error, deadline)
+        if ((error as ReplicatorError).code !== codes.snapshotLost) connector.failOver(connection, error, deadline)
         open = null
       }
     }

@@ -9,12 +9,12 @@ import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 import type { Handle, Lookup, LookupResult, Outage } from '../handle/handle.ts'
 import type { ClientEnvironment } from './environment.ts'
-import { clientClosedError, isOfNode } from './errors.ts'
+import { clientClosedError, isNodeFailure } from './errors.ts'
 import { warnTo } from './events.ts'
 import { follow } from './feed.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { RemoteReads } from './reads.ts'
-import type { RunState } from './run-state.ts'
+import type { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
 import type { Trace } from './tracing.ts'
@@ -92,8 +92,8 @@ export class ClientHandle implements Handle {
   /** Starts a background ping, because a client reconnects only while a call waits, and this call will be refused. */
   outage (minMs: number): Outage | null {
     const connector = this.#parts.current()?.session.connector
-    if (connector?.awayMs == null) return null
-    const { awayMs: ms, waitingFor } = connector
+    if (connector?.outageMs == null) return null
+    const { outageMs: ms, waitingFor } = connector
     if (ms < minMs) return null
     if (!this.#isProbing) {
       this.#isProbing = true
@@ -104,7 +104,7 @@ export class ClientHandle implements Handle {
   }
 
   /** A node that closes is away, too. */
-  isAway (error: unknown): boolean { return !this.isClosed && isOfNode(error) }
+  isAway (error: unknown): boolean { return !this.isClosed && isNodeFailure(error) }
 
   /** The node checks the client's rights. */
   assertLockable (): void {}
@@ -165,7 +165,7 @@ async function lastLock (tx: Transaction, [gte, end]: KeyRange): Promise<Uint8Ar
   view.assertOpen()
   const written = view.writes.between(gte, end).filter(({ type }) => type === 'put').at(-1)?.key
   for (let lt = end; ;) {
-    const stored = await (view.snapshot as RunState).read((connection, state, deadline) =>
+    const stored = await (view.snapshot as AttemptSnapshot).read((connection, state, deadline) =>
       connection.call('lastLock', { state, range: { gte, lt } }, deadline))
     if (stored === undefined || (written !== undefined && compareBytes(written, stored) >= 0)) return written
     if (view.writes.get(stored) === undefined) return stored

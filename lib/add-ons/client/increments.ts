@@ -2,7 +2,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
-import { keyBytesOf, namedIn } from '../../database/decoder.ts'
+import { keyBytesOf, databaseOptionOf } from '../../database/decoder.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import { Call, DEADLINE_SHARE } from '../../replicator/transactions/call.ts'
 import type { TimeLimit } from '../../replicator/transactions/deadline.ts'
@@ -46,7 +46,7 @@ export class Increments {
   /** Resolves with the sum. Null or undefined: nothing was written, and the call has to run as a transaction here. */
   add (given: unknown, by: number, options: IncrementOptions): Promise<number | undefined> | null {
     const { idempotencyKey, signal, ttlMs, timeoutMs = this.#session.connector.settings.timeoutMs } = options
-    const db: AnyLevel = namedIn(options) ?? this.#db
+    const db: AnyLevel = databaseOptionOf(options) ?? this.#db
     const encoding = db.valueEncoding(options.valueEncoding)
     const isJson = encoding === db.valueEncoding('json')
     const isKnown = isJson || ['utf8', 'buffer', 'view'].includes(encoding.commonName)
@@ -73,7 +73,7 @@ export class Increments {
   async #flush (name: string, counter: Counter, batch: Batch): Promise<readonly number[] | null> {
     await nextTurnOf(this.#session.env)
     if (this.#batches.get(name)?.batch === batch) this.#batches.delete(name)
-    const earlier = [this.#pipeline.settled(), this.#session.opened()]
+    const earlier = [this.#pipeline.settled(), this.#session.writeBarrier()]
     const send = async (): Promise<readonly number[] | null> => {
       if (earlier.some(wait => wait !== null)) await this.#waitFor(Promise.all(earlier), batch)
       return await this.#send(counter, batch)

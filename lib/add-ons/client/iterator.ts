@@ -9,7 +9,7 @@ import type { ByteRange } from '../../store/keys.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
 import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
 import type { RangeQuery } from './read-cache.ts'
-import { RunState } from './run-state.ts'
+import { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { Session } from './session.ts'
 import type { HeldState, ReadConnection, StateRead } from './state.ts'
 import { readState, throwLost } from './state.ts'
@@ -35,13 +35,13 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   readonly #toData: ToData
   readonly #query: RangeQuery
   /** Whatever a transaction fetches counts as read, so it fetches nothing ahead. */
-  readonly #run: RunState | null
+  readonly #run: AttemptSnapshot | null
   #opened: Promise<Opened> | null = null
   #piece: EntriesPiece = { entries: [], isEnd: false }
   #at = 0
   #target: Uint8Array | undefined
   /** The entries that were given since the start of the range; null after a seek. */
-  #given: number | null = 0
+  #yieldedCount: number | null = 0
   #keptAliveAt: number
   #isReleased = false
 
@@ -52,7 +52,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     this.#options = options
     this.#toData = toData
     this.#keptAliveAt = session.env.now()
-    this.#run = held instanceof RunState ? held : null
+    this.#run = held instanceof AttemptSnapshot ? held : null
     const bounds: ByteRange = {}
     for (const name of ['gte', 'gt', 'lte', 'lt'] as const) {
       if (options[name] !== undefined) bounds[name] = new Uint8Array(toBytes(options[name]))
@@ -61,7 +61,9 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     this.#query = { range: { gte, lt }, reverse: options.reverse, values: options.values ?? true }
     this.#piece = this.#run?.pieceOf(this.#query) ?? this.#piece
     // With a limit of 0 nothing is ever read, so nothing would release the node's iterator.
-    if (held === null && this.limit > 0) this.#opened = session.opens(this.#open(Math.min(FIRST_ENTRIES, this.limit)))
+    if (held === null && this.limit > 0) {
+      this.#opened = session.trackOpening(this.#open(Math.min(FIRST_ENTRIES, this.limit)))
+    }
   }
 
   async _next (): Promise<Entry | undefined> {
@@ -76,9 +78,9 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     const { keys, values, keyEncoding, valueEncoding } = this.#options
     const entries = this.#piece.entries.slice(this.#at, this.#at + size)
     this.#at += entries.length
-    if (this.#given !== null) {
-      this.#run?.onEntries(this.#query, this.#given + wanted, entries)
-      this.#given += entries.length
+    if (this.#yieldedCount !== null) {
+      this.#run?.onEntries(this.#query, this.#yieldedCount + wanted, entries)
+      this.#yieldedCount += entries.length
     }
     // A database keeps the iterators that nobody closes, so one that has ended drops its data.
     if (this.#piece.isEnd && this.#at >= this.#piece.entries.length) [this.#piece, this.#at] = [END, 0]
@@ -91,7 +93,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
 
   _seek (target: Data): void {
     this.#target = new Uint8Array(toBytes(target))
-    this.#given = null
+    this.#yieldedCount = null
   }
 
   async _close (): Promise<void> { this.#release() }

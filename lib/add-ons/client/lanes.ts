@@ -15,7 +15,7 @@ export const DEADLINE_SHARE_MAX = 0.25
 const OWNED_KEYS_MAX = 4096
 
 /** A call of `transaction()` on a client, until it has its ending. */
-export class Caller {
+export class ClientCall {
   readonly call: Call
   /** See `RENEWAL`. */
   readonly isRenewal: boolean
@@ -35,7 +35,7 @@ export class Caller {
     this.isRenewal = isRenewal
     this.#resolve = resolve
     // A node's transaction has one idempotency key.
-    call.joins = call.idempotencyKey === '' && !call.isOnce
+    call.mayGroup = call.idempotencyKey === '' && !call.isOnce
     call.context = captureContext()
   }
 
@@ -53,7 +53,7 @@ export class Caller {
   /** None of its writes can commit now, so its timeout or signal ends it at once. */
   wait (lane: ClientLane | null = null): void {
     if (!this.isEnded) this.call.waitBehind(lane?.progress ?? null)
-    this.call.interrupts(error => { this.end({ error }) })
+    this.call.onInterrupt(error => { this.end({ error }) })
   }
 }
 
@@ -66,7 +66,7 @@ export class ClientLane {
   /** The lane that owns a key, by its hash. All lanes of a client share this map. */
   readonly #owners: Map<number, ClientLane>
   #owned: number[] = []
-  #queue: Caller[] = []
+  #queue: ClientCall[] = []
   /** When the last chain was taken. */
   #takenAt: number | null = null
 
@@ -75,7 +75,7 @@ export class ClientLane {
   }
 
   /** Puts calls at the front of the queue. */
-  unshift (callers: readonly Caller[]): void {
+  unshift (callers: readonly ClientCall[]): void {
     for (const caller of callers) caller.wait(this)
     if (callers.length > 0) this.#queue = [...callers, ...this.#queue]
   }
@@ -84,15 +84,15 @@ export class ClientLane {
    * Takes the calls of the next chain, and gives up the keys for which no call waits. It takes the first call, and
    * others with about its deadline, because only the node can abort a commit, and it has one deadline for a chain.
    */
-  take (now: number): Caller[] {
+  take (now: number): ClientCall[] {
     // To catch up, a chain must take the calls of a longer time than it lasts.
     const wantedMs = 2 * (now - (this.#takenAt ?? now))
     this.#takenAt = now
     const queue = this.#queue = this.#queue.filter(({ isEnded }) => !isEnded)
     for (const hash of this.#owned) this.#owners.delete(hash)
     this.#owned = []
-    for (const { contendedKey, call } of queue) if (contendedKey !== null && call.joins) this.#own(contendedKey)
-    const callers: Caller[] = []
+    for (const { contendedKey, call } of queue) if (contendedKey !== null && call.mayGroup) this.#own(contendedKey)
+    const callers: ClientCall[] = []
     let bytes = 0
     let deadline = -Infinity
     let deadlineMax = Infinity
@@ -117,7 +117,7 @@ export class ClientLane {
   }
 
   /** `first` is the first call of the chain that has committed. */
-  onCommit (first: Caller, now: number): void {
+  onCommit (first: ClientCall, now: number): void {
     if (this.#queue.length > BACKLOG_MIN) this.progress.onCommit(first.call.calledAt, now)
     else this.progress.endBacklog()
   }
@@ -128,7 +128,7 @@ export class ClientLane {
   }
 
   /** Moves a call to another lane if that owns a key that this run has read. Returns whether it has. */
-  divert (caller: Caller, { view: { reads, writes } }: TransactionRun): boolean {
+  divert (caller: ClientCall, { view: { reads, writes } }: TransactionRun): boolean {
     if (this.#owners.size === 0) return false
     const hashes = [...reads.hashes]
     // A function that iterates has probably read the keys that it writes.

@@ -6,14 +6,14 @@ import { joinRanges, readHash } from '../../core/model/read-set.ts'
 import type { ReadTracker } from '../../database/read-tracker.ts'
 import { isOwnedBy } from '../../store/keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Yielded } from '../../wire/client-messages.ts'
+import type { WriteResult } from '../../wire/client-messages.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
 import { operationsOf } from '../../wire/operations.ts'
 import type { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
-import type { Instant } from './term.ts'
-import { earlier, NEVER, Term } from './term.ts'
+import type { Instant } from './lease-timer.ts'
+import { earlier, NEVER, LeaseTimer } from './lease-timer.ts'
 import type { Tickets } from './tickets.ts'
 import { RENEWAL_SLOT } from './slots.ts'
 
@@ -27,7 +27,7 @@ const [RENEWAL_KEYS, RENEWAL_BYTES] = [1024, 1 << 20]
 /** So many renewals run beside the one in `RENEWAL_SLOT`, in slots that they borrow from the transactions. */
 const BORROWED_MAX = 3
 /** One key can cause these for its whole renewal. */
-const ofOneKey = new Set<unknown>([codes.conflict, codes.tooLarge])
+const singleKeyErrors = new Set<unknown>([codes.conflict, codes.tooLarge])
 
 /** One put of an ephemeral key. The key is the client's own as long as it has this deadline and this value. */
 interface Lease {
@@ -47,7 +47,7 @@ interface Lease {
 }
 
 /** The moment before a write is first sent. */
-export interface Sending extends Instant {
+export interface SendTime extends Instant {
   readonly order: number
 }
 
@@ -63,9 +63,9 @@ export class ClientLeases {
   /** By name. Of concurrent puts, only a renewal tells which came last. */
   readonly #leases = new Map<string, Lease[]>()
   /** Of all keys together. It ends with the earliest `safeUntil`, or before; never without keys. */
-  readonly #term: Term
+  readonly #validity: LeaseTimer
   /** Of the place of each lock, by name: a lock depends on no other key. */
-  readonly #places = new Map<string, Term>()
+  readonly #lockTimers = new Map<string, LeaseTimer>()
   readonly #changed: Conditions
   readonly #drained: Conditions
   /** The renewals that wait for a slot. */
@@ -83,26 +83,26 @@ export class ClientLeases {
     this.#tickets = tickets
     this.#leaseMs = connector.settings.leaseMs
     this.#renewMs = Math.min(this.#leaseMs / 3, RENEW_MS_MAX)
-    this.#term = new Term(connector.env)
+    this.#validity = new LeaseTimer(connector.env)
     this.#changed = new Conditions(connector.env)
     this.#drained = new Conditions(connector.env)
   }
 
-  get ownedMs (): number { return this.#leases.size === 0 ? 0 : this.#term.leftMs }
+  get ownedMs (): number { return this.#leases.size === 0 ? 0 : this.#validity.leftMs }
 
-  owning (): Promise<AbortSignal> { return this.#owning(() => this.#term) }
+  owning (): Promise<AbortSignal> { return this.#owning(() => this.#validity) }
 
   /** The same two for the place of one lock. */
   leaseOf (key: Uint8Array): Pick<ClientLeases, 'ownedMs' | 'owning'> {
     const name = toHex(key)
-    const termOf = (): Term | undefined => this.#places.get(name)
-    return { get ownedMs () { return termOf()?.leftMs ?? 0 }, owning: () => this.#owning(termOf) }
+    const validityOf = (): LeaseTimer | undefined => this.#lockTimers.get(name)
+    return { get ownedMs () { return validityOf()?.leftMs ?? 0 }, owning: () => this.#owning(validityOf) }
   }
 
-  begin (): Sending { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
+  begin (): SendTime { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
 
   /** These bodies have committed, and their ephemeral keys have got `deadline`. */
-  onWritten (bodies: readonly Uint8Array[], { deadline }: Yielded, sending: Sending): void {
+  onWritten (bodies: readonly Uint8Array[], { deadline }: WriteResult, sending: SendTime): void {
     if (this.#releaseBy !== null || (deadline === 0 && this.#leases.size === 0)) return
     const [order, safeUntil, dueAt] = [++this.#order, this.#safeAfter(sending), sending.at + this.#renewMs]
     for (const body of bodies) {
@@ -115,13 +115,15 @@ export class ClientLeases {
           const [key, { value }] = [new Uint8Array(operation.key), operation]
           const bytes = key.length + value.length
           leases.push({ name, key, checksum: crc32c(value), bytes, order, deadline, safeUntil, dueAt })
-          if (isOwnedBy('locks', key) && !this.#places.has(name)) this.#places.set(name, new Term(this.#env))
+          if (isOwnedBy('locks', key) && !this.#lockTimers.has(name)) {
+            this.#lockTimers.set(name, new LeaseTimer(this.#env))
+          }
         }
         this.#set(name, leases)
       }
     }
-    if (this.#leases.size === 0) this.#term.setEnd(NEVER)
-    else if (deadline > 0) this.#term.setEnd(earlier(safeUntil, this.#term.end))
+    if (this.#leases.size === 0) this.#validity.setEnd(NEVER)
+    else if (deadline > 0) this.#validity.setEnd(earlier(safeUntil, this.#validity.end))
     if (deadline > 0) this.#schedule(dueAt)
     this.#changed.check()
   }
@@ -129,7 +131,7 @@ export class ClientLeases {
   /** Renews this key no more, so that it expires. */
   abandon (key: Uint8Array): void {
     this.#set(toHex(key), [])
-    if (this.#leases.size === 0 && this.#releaseBy === null) this.#term.setEnd(NEVER)
+    if (this.#leases.size === 0 && this.#releaseBy === null) this.#validity.setEnd(NEVER)
   }
 
   /** Deletes the keys, if a node answers soon. Otherwise they expire. */
@@ -137,19 +139,19 @@ export class ClientLeases {
     const timeoutMs = 2 * this.#connector.settings.failureTimeoutMs
     this.#releaseBy = this.#env.now() + timeoutMs
     this.#timer?.timer.cancel()
-    for (const term of [this.#term, ...this.#places.values()]) term.close(clientClosedError())
-    this.#places.clear()
+    for (const validity of [this.#validity, ...this.#lockTimers.values()]) validity.close(clientClosedError())
+    this.#lockTimers.clear()
     this.#changed.end(clientClosedError())
     this.#enqueue(Number.MAX_VALUE)
     await this.#drained.until(() => this.#leases.size === 0, { timeoutMs })
   }
 
-  async #owning (termOf: () => Term | undefined): Promise<AbortSignal> {
+  async #owning (validityOf: () => LeaseTimer | undefined): Promise<AbortSignal> {
     const { settings: { timeoutMs } } = this.#connector
     let signal: AbortSignal | undefined
     await this.#changed.until(() => {
-      const term = termOf()
-      if (this.#releaseBy === null && term !== undefined && term.leftMs > 0) signal = term.signal
+      const validity = validityOf()
+      if (this.#releaseBy === null && validity !== undefined && validity.leftMs > 0) signal = validity.signal
       return signal !== undefined
     }, { timeoutMs })
     if (signal !== undefined) return signal
@@ -164,14 +166,14 @@ export class ClientLeases {
       // Keys that are due soon travel along.
       this.#schedule(this.#enqueue(this.#env.now() + this.#renewMs / 2))
       // Keys that are put again and again never get due.
-      this.#updateTerm()
+      this.#updateValidity()
     }, Math.max(0, at - this.#env.now()), false)
     this.#timer = { timer, at }
   }
 
   /** Starts the renewal of the keys that are due by `time`. Returns when the next of the others is due. */
   #enqueue (time: number): number {
-    const [places, others, read]: [Lease[], Lease[], Lease[]] = [[], [], []]
+    const [locks, others, read]: [Lease[], Lease[], Lease[]] = [[], [], []]
     const isUploading = this.#releaseBy === null && this.#connector.open?.isUploading === true
     const isRead = readBy(isUploading ? [...this.committing].flat() : [])
     let next = Infinity
@@ -179,10 +181,10 @@ export class ClientLeases {
       for (const lease of leases) {
         if (lease.dueAt > time) next = Math.min(next, lease.dueAt)
         else if (isRead(lease.key)) read.push(Object.assign(lease, { dueAt: Infinity }))
-        else (isOwnedBy('locks', lease.key) ? places : others).push(Object.assign(lease, { dueAt: Infinity }))
+        else (isOwnedBy('locks', lease.key) ? locks : others).push(Object.assign(lease, { dueAt: Infinity }))
       }
     }
-    this.#queue.unshift(...batchesOf(places))
+    this.#queue.unshift(...batchesOf(locks))
     this.#queue.push(...batchesOf(others))
     this.#work()
     for (const batch of batchesOf(read)) void this.#renewInOrder(batch)
@@ -240,9 +242,11 @@ export class ClientLeases {
       }
     } catch (error) {
       const { code, outcome } = error as ReplicatorError
-      if (keys.length > 1 && outcome === 'aborted' && ofOneKey.has(code)) return this.#split(keys)
+      if (keys.length > 1 && outcome === 'aborted' && singleKeyErrors.has(code)) return this.#split(keys)
       // If the renewal has committed after all, the client no longer knows the deadlines, and these keys will expire.
-      if (outcome !== 'aborted') for (const term of [this.#term, ...this.#placesOf(keys)]) term.lapse(error)
+      if (outcome !== 'aborted') {
+        for (const validity of [this.#validity, ...this.#lockTimersOf(keys)]) validity.lapse(error)
+      }
       dueAt = this.#env.now() + RETRY_MS
     }
     for (const [i, lease] of keys.entries()) {
@@ -266,29 +270,29 @@ export class ClientLeases {
       return this.#drained.check()
     }
     if (this.#leases.size > 0) this.#schedule(dueAt)
-    this.#updateTerm()
+    this.#updateValidity()
   }
 
-  #updateTerm (): void {
+  #updateValidity (): void {
     let end = NEVER
     for (const leases of this.#leases.values()) end = earlier(end, safeUntilOf(leases))
-    this.#term.setEnd(end)
+    this.#validity.setEnd(end)
     this.#changed.check()
   }
 
-  #placesOf (keys: readonly Lease[]): Term[] {
-    return keys.flatMap(({ name }) => this.#places.get(name) ?? [])
+  #lockTimersOf (keys: readonly Lease[]): LeaseTimer[] {
+    return keys.flatMap(({ name }) => this.#lockTimers.get(name) ?? [])
   }
 
   #set (name: string, leases: Lease[]): void {
-    const place = this.#places.get(name)
+    const lockTimer = this.#lockTimers.get(name)
     if (leases.length > 0) {
       this.#leases.set(name, leases)
-      return place?.setEnd(safeUntilOf(leases))
+      return lockTimer?.setEnd(safeUntilOf(leases))
     }
     this.#leases.delete(name)
-    this.#places.delete(name)
-    place?.close(undefined)
+    this.#lockTimers.delete(name)
+    lockTimer?.close(undefined)
   }
 
   #safeAfter ({ at, wall }: Instant): Instant {

@@ -126,7 +126,7 @@ export class Pipeline {
     const { idempotencyKey } = batch.at(-1) as Write
     this.#watch()
     try {
-      const opening = this.#session.opened()
+      const opening = this.#session.writeBarrier()
       if (opening !== null) await opening
       if (idempotencyKey !== '' && this.#unsettled !== null) {
         // A keyed write has no receipt that would keep the earlier attempt from committing after it.

@@ -1,4 +1,4 @@
-import type { Caller } from './lanes.ts'
+import type { ClientCall } from './lanes.ts'
 import type { ReadCache } from './read-cache.ts'
 
 /** After a conflict, the client expects further runs until so many transactions have committed in their first. */
@@ -21,7 +21,7 @@ export class Prefetcher {
   }
 
   /** Never rejects: if a function needs what could not be fetched, its own read reports the error. */
-  fill (cache: ReadCache, callers: readonly Caller[]): Promise<void> | null {
+  fill (cache: ReadCache, callers: readonly ClientCall[]): Promise<void> | null {
     const lists = callers.flatMap(({ reads }) => reads ?? [])
     if (lists.length === 0) return null
     const calls = cache.prefetch(lists, Math.max(1, (CALLS_MAX - this.#calls) >> 1))

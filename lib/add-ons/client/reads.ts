@@ -1,7 +1,7 @@
 import { Batcher } from '../../base/batcher.ts'
 import { codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
-import { encodeGoing, isGoing, userKeyOf } from '../../store/layout.ts'
+import { encodeExpiry, isExpiryKey, userKeyOf } from '../../store/layout.ts'
 import { CALL_KEYS_MAX, LOOKUP_ENTRIES_MAX, LOOKUP_TEXT_BYTES, STEP_KEYS } from '../../wire/client-messages.ts'
 import type { Lookup, LookupResult } from '../handle/handle.ts'
 import type { Connection } from './connection.ts'
@@ -59,7 +59,7 @@ export class RemoteReads {
   /** `inOneCall`: rejects with LEVEL_TOO_LARGE if the values do not fit into one answer. */
   getMany (keys: readonly Uint8Array[], held: HeldState | null, inOneCall = false): Promise<readonly Value[]> {
     // A transaction learns TTLs from the expiry records of its store, which a node does not hand out as they are.
-    if (keys[0] !== undefined && isGoing(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
+    if (keys[0] !== undefined && isExpiryKey(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
     const get = (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> =>
       readState(this.#session, held, (connection, state, deadline) => connection.call('get', { state, keys }, deadline))
     return inOneCall && keys.length <= CALL_KEYS_MAX ? get(keys, held) : this.#read(keys, held, get)
@@ -94,7 +94,7 @@ export class RemoteReads {
   async #expiryRecords (keys: readonly Uint8Array[], held: HeldState | null): Promise<Value[]> {
     const deadlines = await this.#read(keys, held, (keys, held) => readState(this.#session, held,
       (connection, state, deadline) => connection.call('deadlines', { state, keys }, deadline)))
-    return deadlines.map(at => at === undefined ? undefined : encodeGoing({ by: 'time', at }))
+    return deadlines.map(at => at === undefined ? undefined : encodeExpiry({ by: 'time', at }))
   }
 
   /** Splits a read whose keys or values are too much for one call. All its parts read one state. */

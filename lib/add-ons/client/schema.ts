@@ -11,7 +11,7 @@ type Method = (...args: unknown[]) => unknown
  */
 export class ClientSchema {
   readonly #db: AnyLevel
-  readonly #told: () => number | undefined
+  readonly #reported: () => number | undefined
   readonly #connect: () => Promise<void>
   /** What starts each write that waits, and its promise, in the order of their calls. */
   readonly #deferred = new Map<() => void, Promise<unknown>>()
@@ -20,14 +20,14 @@ export class ClientSchema {
   #isDeferring = false
 
   /** `told` gives the schema of the last connection. */
-  constructor (db: AnyLevel, told: () => number | undefined, connect: () => Promise<void>) {
+  constructor (db: AnyLevel, reported: () => number | undefined, connect: () => Promise<void>) {
     this.#db = db
-    this.#told = told
+    this.#reported = reported
     this.#connect = connect
   }
 
   /** It never falls, although the next node may lag. */
-  get value (): number { return (this.#known = Math.max(this.#known, this.#told() ?? 0)) }
+  get value (): number { return (this.#known = Math.max(this.#known, this.#reported() ?? 0)) }
 
   /** Applies to the client, and to the sublevels that are made from now on. */
   deferWrites (): void {

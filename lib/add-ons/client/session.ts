@@ -5,7 +5,7 @@ import { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
 import { withTimeoutsAfterIo } from './environment.ts'
 import type { ClientEvents } from './events.ts'
-import { IteratorCalls } from './iterator-calls.ts'
+import { IteratorLimiter } from './iterator-limiter.ts'
 import { ClientLeases } from './leases.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 import { Tickets } from './tickets.ts'
@@ -21,7 +21,7 @@ export class Session {
   readonly tickets: Tickets
   readonly leases: ClientLeases
   readonly tasks: Tasks
-  readonly iteratorCalls: IteratorCalls
+  readonly iteratorCalls: IteratorLimiter
   readonly trace: Trace
   readonly #closing = new AbortController()
   readonly #changed: Conditions
@@ -29,7 +29,7 @@ export class Session {
   #gathering: Promise<void> | null = null
   #running = 0
   /** The part of that work that has no deadline. */
-  #endless = 0
+  #unbounded = 0
 
   constructor (settings: ClientSettings, internals: ClientInternals, events: ClientEvents, trace: Trace) {
     this.env = withTimeoutsAfterIo(internals.env)
@@ -38,7 +38,7 @@ export class Session {
     this.tickets = new Tickets(this.connector)
     this.leases = new ClientLeases(this.connector, this.tickets)
     this.tasks = new Tasks(this.env)
-    this.iteratorCalls = new IteratorCalls(this.env, () => this.connector.connection?.admission.revision ?? 0)
+    this.iteratorCalls = new IteratorLimiter(this.env, () => this.connector.connection?.admission.revision ?? 0)
     this.#changed = new Conditions(this.env)
   }
 
@@ -47,15 +47,15 @@ export class Session {
 
   /** `close()` waits for this work. */
   track<Result> (work: Promise<Result>, timeoutMs?: number): Promise<Result> {
-    const onDone = timeoutMs === Infinity ? this.#onEndlessDone : this.#onDone
+    const onDone = timeoutMs === Infinity ? this.#onUnboundedDone : this.#onDone
     this.#running++
-    if (timeoutMs === Infinity) this.#endless++
+    if (timeoutMs === Infinity) this.#unbounded++
     work.then(onDone, onDone)
     return work
   }
 
   /** An iterator or a snapshot opens. Later writes wait for that, because it must not see them. */
-  opens<Result> (opening: Promise<Result>): Promise<Result> {
+  trackOpening<Result> (opening: Promise<Result>): Promise<Result> {
     const settled: Promise<unknown> = Promise.allSettled([opening]).then(() => this.#openings.delete(settled))
     this.#openings.add(settled)
     return this.track(opening)
@@ -76,7 +76,7 @@ export class Session {
   get gathering (): Promise<void> | null { return this.#gathering }
 
   /** Null if a write may be sent now. */
-  opened (): Promise<unknown> | null {
+  writeBarrier (): Promise<unknown> | null {
     return this.#openings.size === 0 ? this.#gathering : Promise.all([...this.#openings, this.#gathering])
   }
 
@@ -87,7 +87,7 @@ export class Session {
 
   async close (): Promise<void> {
     this.beginClosing()
-    await this.#changed.until(() => this.#running === this.#endless)
+    await this.#changed.until(() => this.#running === this.#unbounded)
     // Work without a deadline would dial for ever. It is awaited only while a node answers.
     while (!await this.#changed.until(() => this.#running === 0, { timeoutMs: CLOSE_CHECK_MS })) {
       if (this.connector.open === null) this.connector.close()
@@ -97,11 +97,11 @@ export class Session {
   }
 
   readonly #onDone = (): void => {
-    if (--this.#running === this.#endless) this.#changed.check()
+    if (--this.#running === this.#unbounded) this.#changed.check()
   }
 
-  readonly #onEndlessDone = (): void => {
-    this.#endless--
+  readonly #onUnboundedDone = (): void => {
+    this.#unbounded--
     this.#onDone()
   }
 }

@@ -14,7 +14,7 @@ export const SLOTS_TAKEN = `this client runs ${APPLICATION_SLOTS} transactions a
   "If a transaction's function writes without its tx, that write waits for its own caller: pass tx to it"
 
 /** The calls of the application, or those of the adapters. */
-interface Share {
+interface Quota {
   readonly heldMax: number
   readonly held: Set<number>
   readonly waiting: Conditions
@@ -24,8 +24,8 @@ interface Share {
 export class Slots {
   readonly #connector: Connector
   readonly #free = Array.from({ length: SHARED_SLOTS }, (_, i) => SLOTS_MAX - 1 - i)
-  readonly #application: Share
-  readonly #adapters: Share
+  readonly #application: Quota
+  readonly #adapters: Quota
   /** When a caller has last stopped waiting for a slot. */
   #waitedAt = -Infinity
 

@@ -1,7 +1,7 @@
 import { AbstractSnapshot } from 'abstract-level'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Connection } from './connection.ts'
-import { isOfNode } from './errors.ts'
+import { isNodeFailure } from './errors.ts'
 import type { Session } from './session.ts'
 
 /** What a read needs of a connection. */
@@ -24,7 +24,7 @@ export function readState<Result> (session: Session, held: HeldState | null, rea
 
 /** No other node has the same state, so the loss of a connection is final for a snapshot or an iterator. */
 export function throwLost (error: unknown, connection: ReadConnection): never {
-  if (connection.isOpen || !isOfNode(error)) throw error
+  if (connection.isOpen || !isNodeFailure(error)) throw error
   const message = 'The connection that held this iterator or snapshot was lost: open a new one, after the last key'
   throw new ReplicatorError(codes.snapshotLost, message, { cause: error })
 }
@@ -37,7 +37,7 @@ export class RemoteSnapshot extends AbstractSnapshot implements HeldState {
     // @ts-expect-error The types of abstract-level lack this constructor.
     super(options)
     this.#session = session
-    this.#opened = session.opens(readState(session, null, async (connection, _, deadline) => {
+    this.#opened = session.trackOpening(readState(session, null, async (connection, _, deadline) => {
       const handle = connection.nextId()
       await connection.call('snapshot', { handle }, deadline)
       connection.hold(handle)

@@ -1,7 +1,7 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { backoff, retry } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
-import type { ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
+import type { ResultOf, Ticket, WriteResult } from '../../wire/client-messages.ts'
 import type { Connection } from './connection.ts'
 import type { Connector } from './connector.ts'
 import { isInDoubt, withOutcome } from './errors.ts'
@@ -12,7 +12,7 @@ const FRESH_MS = fixedLimits.receiptMs.value / 10
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [10, 200]
 
 /** What became of one attempt. `answer`: the node's own; `yielded`: it has committed, and the answer was lost. */
-export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: Yielded } | 'void'
+export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: WriteResult } | 'void'
 
 /**
  * Makes each write take effect exactly once. An attempt is never sent twice: if its answer is lost, a node settles its
@@ -23,18 +23,19 @@ export class Tickets {
   readonly #connector: Connector
   #number = 0
   /** The client has heard the age of the log since this time. The wall clock also counts a suspension. */
-  #heardSince: { readonly at: number, readonly wall: number }
+  #ageSampledAt: { readonly at: number, readonly wall: number }
 
   constructor (connector: Connector) {
     this.#connector = connector
     this.slots = new Slots(connector)
-    this.#heardSince = { at: connector.env.now(), wall: connector.env.wall() }
+    this.#ageSampledAt = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
   /** Sends a write until it has committed. `isKeyed`: an attempt that is void may have committed under its key. */
   async write (
-    slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<Yielded>, isKeyed = false
-  ): Promise<Yielded> {
+    slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<WriteResult>,
+    isKeyed = false
+  ): Promise<WriteResult> {
     const connector = this.#connector
     for (let wasVoid = false; ;) {
       try {
@@ -57,18 +58,18 @@ export class Tickets {
   /** Null if the client knows a recent age of the log. Else resolves when it does, or when `connection` has closed. */
   refresh (connection: Connection, deadline: number): Promise<void> | null {
     const { env } = this.#connector
-    const { at, wall } = this.#heardSince
+    const { at, wall } = this.#ageSampledAt
     if (env.now() - at < FRESH_MS && env.wall() - wall < FRESH_MS) return null
     // No handle has the number 0, so this call does nothing. Its answer has the age, like any other. A renewal may
     // be waiting for it.
-    return this.#noting(connection.call('close', { handle: 0 }, deadline, true)).then(() => {}, error => {
-      this.#connector.moveOn(connection, withOutcome(error, 'aborted'), deadline)
+    return this.#sampleAge(connection.call('close', { handle: 0 }, deadline, true)).then(() => {}, error => {
+      this.#connector.failOver(connection, withOutcome(error, 'aborted'), deadline)
     })
   }
 
   /** Resolves when the attempt with this ticket can no longer commit. */
   async fence (ticket: Ticket, deadline: number): Promise<void> {
-    await this.#connector.retry(connection => this.#ask(connection, ticket, deadline), deadline)
+    await this.#connector.retry(connection => this.#callSettle(connection, ticket, deadline), deadline)
   }
 
   /** Sends one attempt, and finds out what became of it. Rejects with the outcome `unknown` if no node can tell. */
@@ -82,12 +83,12 @@ export class Tickets {
     if (!connection.isOpen) return 'void'
     const ticket = { slot, number: ++this.#number, age: connection.progress.age }
     try {
-      return { answer: await this.#noting(send(ticket)) }
+      return { answer: await this.#sampleAge(send(ticket)) }
     } catch (error) {
       // The ticket was too old, and this answer has told the present age.
       if ((error as ReplicatorError).code === codes.withdrawn && !isInDoubt(error)) return 'void'
       if (isInDoubt(error)) return await this.#settle(connection, ticket, error, deadline)
-      this.#connector.moveOn(connection, withOutcome(error, 'aborted'), deadline)
+      this.#connector.failOver(connection, withOutcome(error, 'aborted'), deadline)
       return 'void'
     }
   }
@@ -95,9 +96,9 @@ export class Tickets {
   async #settle (lost: Connection, ticket: Ticket, cause: unknown, deadline: number): Promise<Attempt<never>> {
     const connector = this.#connector
     try {
-      connector.moveOn(lost, cause, deadline)
+      connector.failOver(lost, cause, deadline)
       const { is, yielded } = await connector.retry(async connection => {
-        const settled = await this.#ask(connection, ticket, deadline)
+        const settled = await this.#callSettle(connection, ticket, deadline)
         // After `recover()`, or with peers of two clusters, a missing receipt shows nothing.
         const isSameCluster = connection.admission.cluster === lost.admission.cluster
         return settled.is === 'void' && !isSameCluster ? { ...settled, is: 'forgotten' as const } : settled
@@ -117,7 +118,7 @@ export class Tickets {
   }
 
   /** Calls `settle`, and again while the node has no room for it: other calls must not make an outcome unknown. */
-  #ask (connection: Connection, ticket: Ticket, deadline: number): Promise<ResultOf<'settle'>> {
+  #callSettle (connection: Connection, ticket: Ticket, deadline: number): Promise<ResultOf<'settle'>> {
     const connector = this.#connector
     const isRenewal = ticket.slot === RENEWAL_SLOT
     const settle = (): Promise<ResultOf<'settle'>> =>
@@ -129,11 +130,11 @@ export class Tickets {
   }
 
   /** Counts an answer from when its call was sent, because a frozen process reads it late. */
-  async #noting<Answer> (answered: Promise<Answer>): Promise<Answer> {
+  async #sampleAge<Answer> (answered: Promise<Answer>): Promise<Answer> {
     const { env } = this.#connector
     const sent = { at: env.now(), wall: env.wall() }
     const answer = await answered
-    this.#heardSince = sent
+    this.#ageSampledAt = sent
     return answer
   }
 }

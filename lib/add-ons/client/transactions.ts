@@ -7,13 +7,13 @@ import { Backlog } from '../../replicator/transactions/backlog.ts'
 import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
 import { Call, contendedError, RENEWAL } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
-import { Silence } from '../../replicator/transactions/silence.ts'
+import { OutageTimer } from '../../replicator/transactions/outage-timer.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { ChainHost } from './chain.ts'
 import { Chain } from './chain.ts'
 import type { Connection } from './connection.ts'
 import { clientClosedError, withOutcome } from './errors.ts'
-import { Caller, ClientLane, DEADLINE_SHARE_MAX } from './lanes.ts'
+import { ClientCall, ClientLane, DEADLINE_SHARE_MAX } from './lanes.ts'
 import type { Pipeline } from './pipeline.ts'
 import { Prefetcher } from './prefetcher.ts'
 import type { Session } from './session.ts'
@@ -33,16 +33,16 @@ export class RemoteTransactions implements ChainHost {
   readonly session: Session
   readonly prefetcher = new Prefetcher()
   readonly runHost: ChainHost['runHost']
-  readonly verdicts: Silence
-  readonly begins: Silence
+  readonly verdicts: OutageTimer
+  readonly begins: OutageTimer
   readonly #pipeline: Pipeline
   /** The adapters' calls never queue behind those of the application, whose functions may be waiting for them. */
   readonly #queues: Readonly<Record<'application' | 'adapters', Queues>>
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {
     this.session = session
-    this.verdicts = new Silence(session.env)
-    this.begins = new Silence(session.env)
+    this.verdicts = new OutageTimer(session.env)
+    this.begins = new OutageTimer(session.env)
     this.#pipeline = pipeline
     const queues = (): Queues =>
       ({ backlog: new Backlog(session.env, fixedLimits.backlog.value, pipeline), owners: new Map() })
@@ -60,7 +60,7 @@ export class RemoteTransactions implements ChainHost {
       const earlier = isRenewal ? null : this.#pipeline.settled()
       const ending = await this.#queuesOf(call).backlog.run(call, async () => {
         if (earlier !== null) await call.waitInBacklog(this.#pipeline, earlier)
-        return await new Promise<CallResult>(resolve => { this.start(new Caller(call, resolve, isRenewal)) })
+        return await new Promise<CallResult>(resolve => { this.start(new ClientCall(call, resolve, isRenewal)) })
       })
       if ('value' in ending) return ending.value
       throw call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error
@@ -70,7 +70,7 @@ export class RemoteTransactions implements ChainHost {
     }
   }
 
-  start (caller: Caller): void {
+  start (caller: ClientCall): void {
     const lane = new ClientLane(this.#queuesOf(caller.call).owners)
     lane.unshift([caller])
     this.serve(lane)
@@ -104,14 +104,14 @@ export class RemoteTransactions implements ChainHost {
     const { code, outcome } = (error ?? {}) as Partial<ReplicatorError>
     if (code !== codes.timeout || outcome !== 'aborted') return error
     await this.verdicts.awaitAnswer(call, call.deadline + DEADLINE_SHARE_MAX * call.timeoutMs)
-    const late = call.lateError()
+    const late = call.timeoutError()
     return late.code === codes.conflict ? late : error
   }
 
   /** Waits for a slot and a node for as long as the first call may. */
-  async #runChain (lane: ClientLane, callers: Caller[]): Promise<void> {
+  async #runChain (lane: ClientLane, callers: ClientCall[]): Promise<void> {
     const { connector, tickets } = this.session
-    const first = callers[0] as Caller
+    const first = callers[0] as ClientCall
     const { call } = first
     let slot: number | undefined
     try {

@@ -36,7 +36,7 @@ export function withUrl (url: string | URL | undefined, options: UrlOptions = {}
   }
   const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const all = { ...read, ...given, readOnly: read.readOnly === true || options.readOnly }
-  if (all.secret === undefined) throw wrong('has no secret')
+  if (all.secret === undefined) throw urlError('has no secret')
   return read.tls === undefined ? all : { ...all, tls: mergeTls(read.tls, options.tls) }
 }
 
@@ -69,20 +69,20 @@ function readUrl (given: string): Omit<UrlOptions, 'tls'> & { tls?: TlsOptions }
     )
   }
   const [, secure, rest] = /^quorum-level(s|\+tls)?:\/\/(.*)$/is.exec(text) ?? []
-  if (rest === undefined) throw wrong('must begin with quorum-level://, or with quorum-levels:// for TLS')
+  if (rest === undefined) throw urlError('must begin with quorum-level://, or with quorum-levels:// for TLS')
   // By the last @, so that a secret in base64 needs no escapes.
   const at = rest.lastIndexOf('@')
   const [, hosts = '', path, query = ''] = /^([^/?#]*)(\/[^?#]*)?(?:\?([^#]*))?$/.exec(rest.slice(at + 1)) ?? []
   const secret = at === -1 ? undefined : readLogin(rest.slice(0, at))
-  if (rest.includes('#', at)) throw wrong('has a # after its hosts')
-  if (path !== undefined && path !== '/') throw wrong('can have no path. For a part of the data, use db.sublevel()')
+  if (rest.includes('#', at)) throw urlError('has a # after its hosts')
+  if (path !== undefined && path !== '/') throw urlError('can have no path. For a part of the data, use db.sublevel()')
 
   const values = readQuery(query)
   const tls = Object.fromEntries(Object.entries(tlsParameters)
     .flatMap(([name, option]) => values.has(name) ? [[option, values.get(name)]] : []))
   const impliesTls = secure !== undefined || Object.keys(tls).length > 0
   const asksTls = flagOf(values, 'tls')
-  if (asksTls === false && impliesTls) throw wrong('asks for TLS, and has tls=false')
+  if (asksTls === false && impliesTls) throw urlError('asks for TLS, and has tls=false')
   return {
     peers: readHosts(hosts),
     secret,
@@ -94,19 +94,19 @@ function readUrl (given: string): Omit<UrlOptions, 'tls'> & { tls?: TlsOptions }
 
 /** `:SECRET`, in the place of a password, or just `SECRET`. */
 function readLogin (login: string): Uint8Array {
-  if (/\?\w+=/.test(login)) throw wrong('has an @ in a parameter, or a ? in its secret. Write them as %40 and %3F')
-  if (/^[^:]+:/.test(login)) throw wrong('can have no user name. In a secret, write : as %3A')
+  if (/\?\w+=/.test(login)) throw urlError('has an @ in a parameter, or a ? in its secret. Write them as %40 and %3F')
+  if (/^[^:]+:/.test(login)) throw urlError('can have no user name. In a secret, write : as %3A')
   const secret = login.replace(/^:/, '')
-  if (/^\$(\{\w+\}|\(\w+\)|[A-Z_]+)$/.test(secret)) throw wrong('has the name of a variable in place of its secret')
+  if (/^\$(\{\w+\}|\(\w+\)|[A-Z_]+)$/.test(secret)) throw urlError('has the name of a variable in place of its secret')
   const bytes = decode(secret)
-  if (bytes.length < SECRET_BYTES_MIN) throw wrong(`needs a secret of at least ${SECRET_BYTES_MIN} bytes`)
+  if (bytes.length < SECRET_BYTES_MIN) throw urlError(`needs a secret of at least ${SECRET_BYTES_MIN} bytes`)
   return bytes
 }
 
 /** As on the command line: `HOST:PORT`, `dns:NAME:PORT` or `srv:NAME`. The port may be left out. */
 function readHosts (hosts: string): Peers {
   const list = decodeText(hosts).split(/[\s,]+/).filter(host => host !== '')
-  if (list.length === 0) throw wrong('has no host')
+  if (list.length === 0) throw urlError('has no host')
   return list.map((text, i) => {
     // `dns:3000` and `srv:3000` are hosts of these names.
     const [, kind, name = text] = /^(dns|srv):(?!\d+$)(.+)$/.exec(text) ?? []
@@ -115,7 +115,7 @@ function readHosts (hosts: string): Peers {
       const { host, port } = readAddress(hasPort ? name : `${name}:${DEFAULT_PORT}`, '', true, () => {})
       return kind === 'srv' ? { srv: host } : kind === 'dns' ? { dns: host, port } : { host, port }
     } catch {
-      throw wrong(`has a host, number ${i + 1}, that is not like db1:3000, [::1]:3000, dns:NAME:3000 or srv:NAME`)
+      throw urlError(`has a host, number ${i + 1}, that is not like db1:3000, [::1]:3000, dns:NAME:3000 or srv:NAME`)
     }
   })
 }
@@ -131,8 +131,8 @@ function readQuery (query: string): Map<string, string> {
       const hint = hintFor(plain, parameters) || `. There are: ${parameters.join(', ')}`
       throw new TypeError(`Parameter ${i + 1} of the URL is unknown${hint}`)
     }
-    if (values.has(name)) throw wrong(`has the parameter '${name}' twice`)
-    if (value === '') throw wrong(`has no value for the parameter '${name}'`)
+    if (values.has(name)) throw urlError(`has the parameter '${name}' twice`)
+    if (value === '') throw urlError(`has no value for the parameter '${name}'`)
     values.set(name, decodeText(value))
   }
   return values
@@ -141,13 +141,13 @@ function readQuery (query: string): Map<string, string> {
 function flagOf (values: ReadonlyMap<string, string>, name: string): boolean | undefined {
   const text = values.get(name)
   if (text === undefined) return undefined
-  if (!/^(true|1|yes|on|false|0|no|off)$/i.test(text)) throw wrong(`must have ${name}=true or ${name}=false`)
+  if (!/^(true|1|yes|on|false|0|no|off)$/i.test(text)) throw urlError(`must have ${name}=true or ${name}=false`)
   return /^(true|1|yes|on)$/i.test(text)
 }
 
 function numberOf (values: ReadonlyMap<string, string>, name: string): number {
   const text = values.get(name) ?? ''
-  if (!/^\d+$/.test(text)) throw wrong(`must have a number of milliseconds for '${name}'`)
+  if (!/^\d+$/.test(text)) throw urlError(`must have a number of milliseconds for '${name}'`)
   return Number(text)
 }
 
@@ -161,6 +161,6 @@ function decodeText (text: string): string {
   return new TextDecoder().decode(decode(text))
 }
 
-function wrong (problem: string): TypeError {
+function urlError (problem: string): TypeError {
   return new TypeError(`The URL of connect() ${problem}. An example: ${EXAMPLE}`)
 }

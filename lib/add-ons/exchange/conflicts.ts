@@ -1,6 +1,6 @@
 import type { Decoder } from '../../database/decoder.ts'
 import type { Slot } from './draft.ts'
-import { StepDraft, findValue, needed } from './draft.ts'
+import { StepDraft, findValue, required } from './draft.ts'
 import { after } from './model/records.ts'
 import type { Version } from './model/row.ts'
 import { compareVersions, distinct, isDeletion, isLive } from './model/row.ts'
@@ -37,8 +37,8 @@ export async function * conflictsOf<K, V> (
     })
     if (page === null) continue
     for (const slot of page.slots) {
-      const versions = rivalsIn(slot, page.now).map(version => ({
-        value: isLive(version) ? decoder.value(needed(findValue(slot, version))) : undefined,
+      const versions = conflictingVersions(slot, page.now).map(version => ({
+        value: isLive(version) ? decoder.value(required(findValue(slot, version))) : undefined,
         site: version.site,
         time: version.time
       }))
@@ -55,7 +55,7 @@ export async function resolveConflict (
 ): Promise<boolean> {
   const slot = await draft.loadOne(key)
   await draft.loadValues([slot])
-  const rivals = rivalsIn(slot, draft.author.now)
+  const rivals = conflictingVersions(slot, draft.author.now)
   const isSame = rivals.length === listed.length &&
     rivals.every(({ site, time }, i) => site === listed[i]?.site && time === listed[i].time)
   if (isSame) draft.write(slot, value)
@@ -63,9 +63,9 @@ export async function resolveConflict (
 }
 
 /** The latest version of each value, and the latest deletion, the oldest first. The values must be loaded. */
-function rivalsIn (slot: Slot, now: number): Version[] {
+function conflictingVersions (slot: Slot, now: number): Version[] {
   const { versions } = slot.row
   const live = versions.filter(each => isLive(each) && (each.kind !== 'put' || each.at === 0 || each.at > now))
   const deletion = versions.filter(isDeletion).sort(compareVersions).slice(-1)
-  return [...distinct(live, { of: version => needed(findValue(slot, version)) }), ...deletion].sort(compareVersions)
+  return [...distinct(live, { of: version => required(findValue(slot, version)) }), ...deletion].sort(compareVersions)
 }

@@ -1,7 +1,7 @@
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { HIDDEN } from '../../store/keys.ts'
-import { goingStart } from '../../store/layout.ts'
+import { expiryStart } from '../../store/layout.ts'
 import type { Vector } from './model/vector.ts'
 import type { Scope } from './scope.ts'
 
@@ -55,7 +55,9 @@ export class DataChecks {
   /** The keys, their expiry records, and the rows with which a rescan compares them. */
   async #verify (): Promise<void> {
     const { range, keys } = this.#scope
-    for (const each of [range, [goingStart, HIDDEN], keys.state] as const) await this.#kernel.verify(each, this.#signal)
+    for (const each of [range, [expiryStart, HIDDEN], keys.state] as const) {
+      await this.#kernel.verify(each, this.#signal)
+    }
     this.mayRescan = true
   }
 }

@@ -7,7 +7,7 @@ import type { Head } from './model/head.ts'
 import type { RecordKeys } from './model/records.ts'
 import { after, decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
 import type { Author, Row, Version, Visible } from './model/row.ts'
-import { afterShow, afterWrite, distinctTime, finderOf, isDeletable, isLive, NO_ROW } from './model/row.ts'
+import { afterShow, afterWrite, distinctTime, dotLookup, isDeletable, isLive, NO_ROW } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
 import { sameDot } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
@@ -90,12 +90,12 @@ export class StepDraft {
   hasRoom (cost: number, costMax = COST_MAX): boolean { return this.#cost + cost <= costMax }
 
   /** The slot of each key. `areNeighbours`: few other rows are likely to lie between theirs. */
-  async load (keys: readonly Uint8Array[], areNeighbours = false): Promise<Slot[]> {
-    const names = keys.map(nameOf)
+  async load (keys: readonly Uint8Array[], areAdjacent = false): Promise<Slot[]> {
+    const names = keys.map(keyString)
     const missing = new Map<string, Uint8Array>()
     names.forEach((name, i) => { if (!this.slots.has(name)) missing.set(name, keys[i] as Uint8Array) })
     const records = [...missing.values()].map(key => this.#keys.row(key))
-    const isNew = areNeighbours && records.length > 1 && await this.#isEmptyAround(records)
+    const isNew = areAdjacent && records.length > 1 && await this.#isEmptyAround(records)
     const found = isNew ? [] : await this.snapshot.getMany(records)
     let i = 0
     for (const [name, key] of missing) {
@@ -130,7 +130,7 @@ export class StepDraft {
       .filter(version => isLive(version) && findValue(slot, version) === undefined)
       .map(dot => ({ slot, dot })))
     const records = await this.snapshot.getMany(missing.map(({ dot }) => this.#keys.value(dot)))
-    missing.forEach(({ slot, dot }, i) => { slot.values.push({ dot, value: decodeValue(needed(records[i])).value }) })
+    missing.forEach(({ slot, dot }, i) => { slot.values.push({ dot, value: decodeValue(required(records[i])).value }) })
   }
 
   /** Writes the visible values of the first of these slots, as many as there is room for. Returns how many. */
@@ -143,7 +143,7 @@ export class StepDraft {
     await this.loadValues(fitting)
     for (const [i, slot] of fitting.entries()) {
       const { row, write } = afterShow(slot.row, {
-        of: version => needed(findValue(slot, version)),
+        of: version => required(findValue(slot, version)),
         merge: values => this.scope.merge(slot.key, values)
       }, this.author)
       if (write !== null && !this.take(slot.key.length + (write.value?.length ?? 0), 2 * COST_MAX)) return i
@@ -193,18 +193,18 @@ export class StepDraft {
     for (const slot of this.slots.values()) {
       const { key, record, stored, row } = slot
       if (row === stored) continue
-      const isKept = finderOf(row.versions)
+      const isKept = dotLookup(row.versions)
       for (const version of stored.versions) {
         this.head.bytes -= key.length + version.bytes
         if (!isKept(version)) out.add(this.#keys.value(version), null)
       }
-      const wasLive = finderOf(stored.versions.filter(isLive))
-      const wasThere = finderOf(stored.versions)
+      const wasLive = dotLookup(stored.versions.filter(isLive))
+      const wasThere = dotLookup(stored.versions)
       for (const version of row.versions) {
         this.head.bytes += key.length + version.bytes
         if (wasThere(version) && wasLive(version) === isLive(version)) continue
         const start = scratch.length
-        writeValue(scratch, key, isLive(version) ? needed(findValue(slot, version)) : NOTHING)
+        writeValue(scratch, key, isLive(version) ? required(findValue(slot, version)) : NOTHING)
         out.add(this.#keys.value(version), cut(start))
         writers.add(version.writer)
       }
@@ -260,7 +260,7 @@ export function findValue ({ values }: Slot, dot: Version): Uint8Array | undefin
 }
 
 /** Of a record that another one refers to. */
-export function needed (bytes: Uint8Array | undefined): Uint8Array {
+export function required (bytes: Uint8Array | undefined): Uint8Array {
   if (bytes !== undefined) return bytes
   throw new ReplicatorError(codes.logCorrupt, 'A record of an exchange is missing: call reset() or purge() on it')
 }
@@ -271,7 +271,7 @@ function isSame (a: Row, b: Row): boolean {
 }
 
 /** A key as a string, for maps. */
-export function nameOf (key: Uint8Array): string {
+export function keyString (key: Uint8Array): string {
   if (key.length <= 4096) return String.fromCharCode.apply(null, key as unknown as number[])
-  return nameOf(key.subarray(0, key.length >> 1)) + nameOf(key.subarray(key.length >> 1))
+  return keyString(key.subarray(0, key.length >> 1)) + keyString(key.subarray(key.length >> 1))
 }

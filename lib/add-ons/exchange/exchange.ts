@@ -20,7 +20,7 @@ import { conflictsOf, resolveConflict } from './conflicts.ts'
 import type { DataTypeHost } from './data-types.ts'
 import { Counters, Sets } from './data-types.ts'
 import { assertWritable } from './edits.ts'
-import { Lag } from './lag.ts'
+import { LagTracker } from './lag.ts'
 import { countBeyond, EMPTY, WRITERS_MAX } from './model/vector.ts'
 import type { Encoder, ExchangeOptions } from './options.ts'
 import { DURATION_MS_MAX, readScope } from './options.ts'
@@ -42,7 +42,7 @@ const readFlushOptions = optionsOf<FlushOptions>('any argument')({
 })
 
 /** Half of what sites of 0.3.0 accept. */
-const WRITERS_WARNED = 50_000
+const WRITERS_WARNING_AT = 50_000
 
 /** Keeps a range of a database converging with other sites. This is its API; an `ExchangeRun` does the work. */
 export class Exchange<K = any, V = any> {
@@ -51,7 +51,7 @@ export class Exchange<K = any, V = any> {
   readonly #encoder: Encoder<K, V>
   readonly #ports = new Ports()
   readonly #addedPeers: Address[] = []
-  readonly #lag = new Lag()
+  readonly #lag = new LagTracker()
   readonly #closing = new AbortController()
   readonly #done: Promise<void>
   #run: ExchangeRun
@@ -89,8 +89,8 @@ export class Exchange<K = any, V = any> {
       errors,
       onError,
       onHead: ({ vector }) => {
-        this.#lag.note(vector, scope.env.now())
-        if (vector.size >= WRITERS_WARNED) kernel.warn(writersWarning(scope.name, vector.size))
+        this.#lag.record(vector, scope.env.now())
+        if (vector.size >= WRITERS_WARNING_AT) kernel.warn(writersWarning(scope.name, vector.size))
       }
     }
     this.#run = new ExchangeRun(this.#host)
@@ -123,8 +123,8 @@ export class Exchange<K = any, V = any> {
   async flush (options: FlushOptions = {}): Promise<void> {
     const { timeoutMs, signal } = readFlushOptions(options)
     const run = this.#running
-    const timeout = { env: this.#host.scope.env, ms: timeoutMs, error: () => this.#lateError(timeoutMs) }
-    const flush = (signal: AbortSignal): Promise<void> => run.flush(signal, this.#needsCopy)
+    const timeout = { env: this.#host.scope.env, ms: timeoutMs, error: () => this.#timeoutError(timeoutMs) }
+    const flush = (signal: AbortSignal): Promise<void> => run.flush(signal, this.#needsRemoteCopy)
     await withSignal([run.signal, signal], flush, timeout).catch((error: unknown) => {
       if (signal?.aborted === true) throw abortError('The flush was aborted by its signal', signal.reason)
       throw run.signal.aborted ? closedError() : error
@@ -180,16 +180,16 @@ export class Exchange<K = any, V = any> {
 
   stats (): ExchangeStats {
     const { scope: { name, site, env }, direction, others } = this.#host
-    const { site: { head }, couriers, error, signal } = this.#run
-    const links = couriers.flatMap(({ links }) => links).map(({ vector, sends, error, ...link }): LinkStats => ({
+    const { site: { head }, transports, error, signal } = this.#run
+    const links = transports.flatMap(({ links }) => links).map(({ vector, sends, error, ...link }): LinkStats => ({
       ...link,
       unsent: !sends ? 0 : vector === null ? null : countBeyond(head?.vector ?? EMPTY, vector),
       // One that has just connected is about to say what it has.
       lagMs: sends && (vector !== null || !link.connected) ? this.#lag.of(vector ?? EMPTY, env.now()) : 0,
       error: plain(error)
     }))
-    const isAlone = this.#needsCopy && !links.some(({ connected }) => connected)
-    const aloneMs = isAlone ? this.#lag.of(others.copied(couriers), env.now()) : 0
+    const isAlone = this.#needsRemoteCopy && !links.some(({ connected }) => connected)
+    const aloneMs = isAlone ? this.#lag.of(others.copied(transports), env.now()) : 0
     const isStarting = head === null || head.scan !== null || head.audit !== null
     return {
       name,
@@ -205,8 +205,8 @@ export class Exchange<K = any, V = any> {
       errors: this.#errors,
       error: plain(error ?? this.#outage()) ?? links.find(link => link.error !== null)?.error ?? null,
       links,
-      sites: others.stats(couriers),
-      secrets: couriers.flatMap(({ secrets = [] }) => secrets)
+      sites: others.stats(transports),
+      secrets: transports.flatMap(({ secrets = [] }) => secrets)
     }
   }
 
@@ -224,7 +224,7 @@ export class Exchange<K = any, V = any> {
   }
 
   /** An eventual node has no other members, so only another node makes its writes safe. */
-  get #needsCopy (): boolean { return this.#host.kernel.settings.consistency === 'eventual' }
+  get #needsRemoteCopy (): boolean { return this.#host.kernel.settings.consistency === 'eventual' }
 
   get #running (): ExchangeRun {
     if (this.#closing.signal.aborted || this.#run.signal.aborted) throw closedError()
@@ -259,14 +259,14 @@ export class Exchange<K = any, V = any> {
     return new ReplicatorError(codes.unreachable, `The exchange waits for this node: ${kernel.waitingFor}`)
   }
 
-  #lateError (timeoutMs: number): ReplicatorError {
+  #timeoutError (timeoutMs: number): ReplicatorError {
     const { error, links } = this.stats()
     const away = links.filter(({ connected }) => !connected).map(({ to }) => to).join(', ')
     const waits = [
       error?.message,
       away === '' ? null : `not connected: ${away}`,
-      ...this.#run.couriers.map(({ waitingFor }) => waitingFor),
-      this.#needsCopy && links.length === 0 ? 'no other node is connected, or known to have the writes' : null
+      ...this.#run.transports.map(({ waitingFor }) => waitingFor),
+      this.#needsRemoteCopy && links.length === 0 ? 'no other node is connected, or known to have the writes' : null
     ]
     const why = waits.find(text => text != null) ?? 'it goes on'
     return new ReplicatorError(codes.timeout, `The exchange was not flushed within ${secondsOf(timeoutMs)} (${why})`)
@@ -279,7 +279,7 @@ function plain (error: (Error & { code?: unknown }) | null): ExchangeStats['erro
 
 /** The number is rounded, so that the warning comes again as it grows. */
 function writersWarning (name: string, writers: number): string {
-  return `The exchange ${JSON.stringify(name)} has had ${writers - writers % WRITERS_WARNED} writers or more. ` +
+  return `The exchange ${JSON.stringify(name)} has had ${writers - writers % WRITERS_WARNING_AT} writers or more. ` +
     `It stops at ${WRITERS_MAX}, and at 100000 for sites of 0.3.0: see "Starts" in docs/reference/exchange.md`
 }
 

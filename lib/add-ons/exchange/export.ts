@@ -1,22 +1,22 @@
 /** Reads a delta from one snapshot of a site whose head is whole. */
 import { assert } from '../../base/errors.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Outgoing } from './courier.ts'
+import type { OutgoingDelta } from './delta-transport.ts'
 import type { StepDraft } from './draft.ts'
-import { findValue, needed } from './draft.ts'
+import { findValue, required } from './draft.ts'
 import type { Header, Item, Remainder } from './model/delta.ts'
 import { encodePiece, isFull, itemBytes, PIECE_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
-import { isOneState } from './model/head.ts'
+import { isConsistent } from './model/head.ts'
 import { after, decodeRow, decodeValue } from './model/records.ts'
 import type { Row } from './model/row.ts'
-import { finderOf, isLive, writeOf } from './model/row.ts'
+import { dotLookup, isLive, writeOf } from './model/row.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, hasDot, sameDot } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
-type Encoded = Awaited<ReturnType<Outgoing['piece']>>
+type Encoded = Awaited<ReturnType<OutgoingDelta['piece']>>
 
 /** Where a piece begins: at a record, after so many of its items. */
 interface Cursor {
@@ -25,7 +25,7 @@ interface Cursor {
 }
 
 /** An item, before its value is read. `index`: of its version in the row; null if the row has nothing new. */
-interface Planned extends Cursor {
+interface PlannedItem extends Cursor {
   readonly key: Uint8Array
   readonly row: Row
   readonly index: number | null
@@ -35,7 +35,7 @@ interface Planned extends Cursor {
 const LATEST_KEYS = 256
 const NOTHING = new Uint8Array(0)
 
-export class Export implements Outgoing {
+export class DeltaReader implements OutgoingDelta {
   readonly header: Header
   readonly #snapshot: RawSnapshot
   readonly #scope: Scope
@@ -83,8 +83,8 @@ export class Export implements Outgoing {
   close (): Promise<void> { return this.#snapshot.close() }
 
   /** The items of one piece, and where the next begins; null if there is none. */
-  async #plan (start: Cursor): Promise<{ planned: Planned[], next: Cursor | null }> {
-    const planned: Planned[] = []
+  async #plan (start: Cursor): Promise<{ planned: PlannedItem[], next: Cursor | null }> {
+    const planned: PlannedItem[] = []
     let bytes = 0
     for await (const batch of this.#writers === null ? this.#byKey(start) : this.#byDot(start, this.#writers)) {
       for (const item of batch) {
@@ -98,16 +98,18 @@ export class Export implements Outgoing {
     return { planned, next: null }
   }
 
-  async * #byKey ({ record: from, skip }: Cursor): AsyncGenerator<Planned[]> {
+  async * #byKey ({ record: from, skip }: Cursor): AsyncGenerator<PlannedItem[]> {
     const { keys, range } = this.#scope
     const isListing = isFull(this.header)
     for (;;) {
       const { entries, isEnd } = await this.#snapshot.entries([from, keys.row(range[1])], this.#rows)
-      const batch: Planned[] = []
+      const batch: PlannedItem[] = []
       for (const [record, bytes] of entries) {
         const [key, row] = [keys.keyOfRow(record), decodeRow(bytes)]
         const indexes: Array<number | null> = []
-        const isSent = this.#rest !== null && compareBytes(key, this.#rest.key) === 0 ? finderOf(this.#rest.sent) : null
+        const isSent = this.#rest !== null && compareBytes(key, this.#rest.key) === 0
+          ? dotLookup(this.#rest.sent)
+          : null
         row.versions.forEach((version, i) => {
           if (!hasDot(this.header.since, version) && hasDot(this.#until, version) && !isSent?.(version)) indexes.push(i)
         })
@@ -123,7 +125,7 @@ export class Export implements Outgoing {
     }
   }
 
-  async * #byDot ({ record: start }: Cursor, writers: readonly string[]): AsyncGenerator<Planned[]> {
+  async * #byDot ({ record: start }: Cursor, writers: readonly string[]): AsyncGenerator<PlannedItem[]> {
     const { keys } = this.#scope
     const first = keys.dotOfValue(start).writer
     for (const writer of writers.filter(writer => writer >= first)) {
@@ -133,10 +135,10 @@ export class Export implements Outgoing {
         const values = entries.map(([, bytes]) => decodeValue(bytes))
         const rows = await this.#snapshot.getMany(values.map(({ key }) => keys.row(key)))
         yield values.map(({ key, value }, i) => {
-          const [record, row] = [entries[i]?.[0] as Uint8Array, decodeRow(needed(rows[i]))]
+          const [record, row] = [entries[i]?.[0] as Uint8Array, decodeRow(required(rows[i]))]
           const dot = { writer, counter: keys.counterOfValue(record) }
           const index = row.versions.findIndex(version => sameDot(version, dot))
-          if (index === -1) needed(undefined)
+          if (index === -1) required(undefined)
           return { record, skip: 0, key, row, index, value }
         })
         if (isEnd) break
@@ -149,14 +151,14 @@ export class Export implements Outgoing {
     return this.#scope.keys.value({ writer, counter: (this.header.since.get(writer) ?? 0) + 1 })
   }
 
-  async #itemsOf (planned: readonly Planned[]): Promise<Item[]> {
+  async #itemsOf (planned: readonly PlannedItem[]): Promise<Item[]> {
     const { keys, leaseMs } = this.#scope
     const missing = planned.flatMap(item => {
       const version = item.index === null || item.value !== null ? undefined : item.row.versions[item.index]
       return version !== undefined && isLive(version) ? [{ item, record: keys.value(version) }] : []
     })
     const records = await this.#snapshot.getMany(missing.map(({ record }) => record))
-    missing.forEach(({ item }, i) => { item.value = decodeValue(needed(records[i])).value })
+    missing.forEach(({ item }, i) => { item.value = decodeValue(required(records[i])).value })
     const now = this.#snapshot.age + this.#offset
     return planned.map(({ key, row, index, value }) =>
       ({ key, dots: row.versions, write: index === null ? null : writeOf(row, index, value ?? NOTHING, now, leaseMs) }))
@@ -164,31 +166,31 @@ export class Export implements Outgoing {
 }
 
 /** At least the `itemBytes()` of its item. */
-function bytesOf ({ key, row: { versions }, index }: Planned): number {
+function bytesOf ({ key, row: { versions }, index }: PlannedItem): number {
   const version = index === null ? undefined : versions[index]
   return key.length + 12 * versions.length + (version?.bytes ?? 0) + (version?.site.length ?? 0) + 24
 }
 
 /** All pieces in memory, for a store without snapshots. */
-export async function spooled (source: Outgoing): Promise<Outgoing> {
+export async function readIntoMemory (source: OutgoingDelta): Promise<OutgoingDelta> {
   const pieces: Encoded[] = []
   while (pieces.at(-1)?.isLast !== true) pieces.push(await source.piece(pieces.length))
   return inMemory(source.header, pieces)
 }
 
 /** What the last step has added to a whole head, if that is little: live writes are sent without reading the store. */
-export interface Latest {
+export interface LatestStep {
   readonly before: Vector
   readonly draft: StepDraft
 }
 
-export function latestOf (before: Head, draft: StepDraft): Latest | null {
+export function latestOf (before: Head, draft: StepDraft): LatestStep | null {
   const isSmall = draft.slots.size <= LATEST_KEYS && draft.hasRoom(0, PIECE_BYTES)
-  return isSmall && isOneState(before) && isOneState(draft.head) ? { before: before.vector, draft } : null
+  return isSmall && isConsistent(before) && isConsistent(draft.head) ? { before: before.vector, draft } : null
 }
 
 /** Null if the header asks for more than that. */
-export function exportLatest ({ before, draft }: Latest, header: Header): Outgoing | null {
+export function exportLatest ({ before, draft }: LatestStep, header: Header): OutgoingDelta | null {
   if (isFull(header) || !covers(header.since, before)) return null
   const now = draft.snapshot.age + draft.head.offset
   const items: Item[] = []
@@ -196,7 +198,7 @@ export function exportLatest ({ before, draft }: Latest, header: Header): Outgoi
     const { key, row } = slot
     row.versions.forEach((version, index) => {
       if (hasDot(header.since, version)) return
-      const value = isLive(version) ? needed(findValue(slot, version)) : NOTHING
+      const value = isLive(version) ? required(findValue(slot, version)) : NOTHING
       items.push({ key, dots: row.versions, write: writeOf(row, index, value, now, draft.scope.leaseMs) })
     })
   }
@@ -206,7 +208,7 @@ export function exportLatest ({ before, draft }: Latest, header: Header): Outgoi
   return inMemory(header, [{ bytes: encodePiece({ id: header.id, number: 0, isLast: true, items }), isLast: true }])
 }
 
-function inMemory (header: Header, pieces: Encoded[]): Outgoing {
+function inMemory (header: Header, pieces: Encoded[]): OutgoingDelta {
   return {
     header,
     piece: async number => {

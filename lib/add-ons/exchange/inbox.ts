@@ -1,8 +1,8 @@
 /** The part of a step that imports. It runs only when every local write has its version. */
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Receipt } from './courier.ts'
+import type { Receipt } from './delta-transport.ts'
 import type { StepDraft, Slot } from './draft.ts'
-import { nameOf, needed } from './draft.ts'
+import { keyString, required } from './draft.ts'
 import type { Header, Item, Piece, Remainder } from './model/delta.ts'
 import { canContinue, damagedError, decodePiece, encodeHeader, isFull } from './model/delta.ts'
 import type { Inbox, Parked } from './model/head.ts'
@@ -20,15 +20,15 @@ export const IDLE_MS = 3_600_000
  * Another delta takes the place of one that has paused for this long, plus the time that it has taken so far. That
  * doubles with each such change, so two slow senders cannot displace each other forever.
  */
-const PATIENCE_MS = 5000
-const PATIENCE_MS_MAX = 600_000
+const TAKEOVER_MS_MIN = 5000
+const TAKEOVER_MS_MAX = 600_000
 const NOTHING = new Uint8Array(0)
 
 /**
  * Null: this step has no room for it. `'applied'` holds of a delta in the inbox only once that is empty. `remainder`:
  * the delta continues an interrupted one.
  */
-export async function takePiece (
+export async function receivePiece (
   draft: StepDraft, header: Header, piece: Piece, bytes: Uint8Array, remainder?: Remainder
 ): Promise<Receipt | null> {
   const { head } = draft
@@ -41,7 +41,7 @@ export async function takePiece (
   if (piece.number > 0 || !piece.isLast || isFull(header)) return storePiece(draft, header, piece, bytes)
   if (!draft.take(piece.items.reduce((cost, item) => cost + costOfItem(draft, item), 0))) return null
   await join(draft, header, piece.items)
-  raise(draft, header)
+  advanceVector(draft, header)
   return 'applied'
 }
 
@@ -74,7 +74,7 @@ async function storePiece (
     id: header.id,
     pieces: number + 1,
     at: now,
-    patienceMs: Math.min(PATIENCE_MS_MAX, Math.max(PATIENCE_MS, patienceMs)),
+    patienceMs: Math.min(TAKEOVER_MS_MAX, Math.max(TAKEOVER_MS_MIN, patienceMs)),
     key: hasAllPieces ? range[0] : isFull(header) ? items.at(-1)?.key ?? before?.key ?? NOTHING : NOTHING,
     next: hasAllPieces ? { piece: startOf(first), item: 0 } : null,
     ...first > 0 && { first, phase: phase ?? first }
@@ -89,11 +89,11 @@ export async function restoreInbox (draft: StepDraft, id: string): Promise<numbe
   if (entry !== undefined && head.inbox === null) {
     const { key, end } = entry
     const first = startOf(end)
-    draft.store(keys.inbox, needed((await snapshot.getMany([keys.segment(end)]))[0]))
+    draft.store(keys.inbox, required((await snapshot.getMany([keys.segment(end)]))[0]))
     draft.store(keys.segment(end), null)
     unpark(head, entry)
     const segment = first > 0 && { first, phase: first }
-    head.inbox = { id, key, pieces: end - first, at: now, patienceMs: PATIENCE_MS, next: null, ...segment }
+    head.inbox = { id, key, pieces: end - first, at: now, patienceMs: TAKEOVER_MS_MIN, next: null, ...segment }
   }
   return head.inbox?.id === id ? head.inbox.pieces : 0
 }
@@ -122,7 +122,7 @@ async function makeRoom (draft: StepDraft, header: Header, continued: Parked | n
 export async function applyInbox (draft: StepDraft, inbox: Inbox, next: NonNullable<Inbox['next']>): Promise<void> {
   const { head, snapshot, scope: { keys, range } } = draft
   const header = await headerAt(snapshot, keys, head, next.piece)
-  const piece = decodePiece(needed((await snapshot.getMany([keys.piece(next.piece)]))[0]))
+  const piece = decodePiece(required((await snapshot.getMany([keys.piece(next.piece)]))[0]))
   let end = next.item
   while (end < piece.items.length && draft.take(costOfItem(draft, piece.items[end] as Item))) end++
   let items = piece.items.slice(next.item, end)
@@ -138,8 +138,10 @@ export async function applyInbox (draft: StepDraft, inbox: Inbox, next: NonNulla
     isListed = rows.isEnd
     if (!isListed) to = after(own.at(-1) as Uint8Array)
     items = items.filter(item => compareBytes(item.key, to) < 0)
-    const listed = new Set(items.map(item => nameOf(item.key)))
-    await join(draft, header, own.filter(key => !listed.has(nameOf(key))).map(key => ({ key, dots: [], write: null })))
+    const listed = new Set(items.map(item => keyString(item.key)))
+    await join(
+      draft, header, own.filter(key => !listed.has(keyString(key))).map(key => ({ key, dots: [], write: null }))
+    )
     key = to
   }
   await join(draft, header, items)
@@ -154,7 +156,7 @@ export async function applyInbox (draft: StepDraft, inbox: Inbox, next: NonNulla
   if (next.piece + 1 < asParked(inbox).end) return
   draft.store(keys.inbox, null)
   head.inbox = null
-  raise(draft, header)
+  advanceVector(draft, header)
 }
 
 async function join (draft: StepDraft, { vector, since }: Header, items: readonly Item[]): Promise<void> {
@@ -168,7 +170,7 @@ async function join (draft: StepDraft, { vector, since }: Header, items: readonl
   })
 }
 
-function raise (draft: StepDraft, { vector, horizon }: Header): void {
+function advanceVector (draft: StepDraft, { vector, horizon }: Header): void {
   const { head } = draft
   head.vector = union(head.vector, vector)
   // Also from a delta that is not full: its rows may have taken away tombstones that the sender has collected.

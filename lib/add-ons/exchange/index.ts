@@ -2,7 +2,7 @@ import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { KeyOf, ValueOf } from '../../replicator/transactions/transaction.ts'
 import { Exchange } from './exchange.ts'
-import { folderCourier } from './folder/index.ts'
+import { folderTransport } from './folder/index.ts'
 import { MergeWarnings } from './merge-warnings.ts'
 import type { ExchangeOptions } from './options.ts'
 
@@ -11,7 +11,7 @@ export type { BucketOptions, Credentials, Folder, Key } from './folder/index.ts'
 export type { ExchangeStats, LinkStats, SiteStats } from '../../replicator/exchange-stats.ts'
 export type { Conflict } from './conflicts.ts'
 export type { Counters, Sets } from './data-types.ts'
-export type { Direction } from './courier.ts'
+export type { Direction } from './delta-transport.ts'
 export type { Exchange, FlushOptions } from './exchange.ts'
 export type { ExchangeOptions }
 
@@ -24,5 +24,7 @@ export function exchange<T, K = KeyOf<T>, V = ValueOf<T>> (
 ): Exchange<K, V> {
   const kernel = requireKernel(replicator)
   const warnings = new MergeWarnings(kernel.db, message => { kernel.warn(message) })
-  return new Exchange(replicator, options, {}, { folderCourier, onCommit: draft => { warnings.inspect(draft) } })
+  return new Exchange(replicator, options, {}, { folderCourier: folderTransport, onCommit: draft => {
+    warnings.inspect(draft)
+  } })
 }

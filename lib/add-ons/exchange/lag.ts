@@ -4,11 +4,11 @@ import { covers } from './model/vector.ts'
 const SAMPLES_MAX = 64
 
 /** Remembers when the vector of a site grew, to tell for how long another side has lacked something. */
-export class Lag {
+export class LagTracker {
   /** The oldest first. All that is in a vector, and not in the one before, came at `at` or later. */
   readonly #samples: Array<{ readonly at: number, readonly vector: Vector }> = []
 
-  note (vector: Vector, now: number): void {
+  record (vector: Vector, now: number): void {
     const samples = this.#samples
     const last = samples.at(-1)?.vector
     if (vector.size === 0 && last === undefined) return

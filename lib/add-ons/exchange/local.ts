@@ -4,44 +4,44 @@ import { GapError } from '../../replicator/feeds/log-reader.ts'
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import { toHex } from '../../wire/hex.ts'
-import type { Lasting } from '../../wire/operations.ts'
+import type { Lifetime } from '../../wire/operations.ts'
 import type { DataChecks } from './data-checks.ts'
 import { UncheckedError } from './data-checks.ts'
 import type { StepDraft, Slot } from './draft.ts'
-import { nameOf } from './draft.ts'
-import { beginAudit, isSuspect } from './model/head.ts'
+import { keyString } from './draft.ts'
+import { beginAudit, isMassDeletion } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { LocalPut, Version } from './model/row.ts'
 import { afterExpiry, afterWrite, differenceOf, distinctTime, isDeletable } from './model/row.ts'
 import type { LocalChange, LocalGroup } from '../../replicator/kernel/raw-snapshot.ts'
 
 /** A group that takes several steps, so that it is not read from the log for each. */
-export interface Unfinished {
+export interface GroupCache {
   group: (LocalGroup & { readonly line: string }) | null
 }
 
 /** What one step takes of a group. */
-type Taken = Omit<LocalGroup, 'changes'> & { readonly changes: LocalChange[] }
+type GroupSlice = Omit<LocalGroup, 'changes'> & { readonly changes: LocalChange[] }
 
 /** Resolves with true if every local write up to the step's snapshot has its version now. */
 export async function versionLocalWrites (
-  draft: StepDraft, unfinished: Unfinished, checks: DataChecks
+  draft: StepDraft, cache: GroupCache, checks: DataChecks
 ): Promise<boolean> {
   const { head } = draft
-  if (!await followLog(draft, unfinished)) return false
+  if (!await followLog(draft, cache)) return false
   if (head.scan !== null && !checks.mayRescan) throw new UncheckedError()
-  if (head.scan !== null) await compare(draft, head.scan)
+  if (head.scan !== null) await rescan(draft, head.scan)
   if (head.scan !== null) return false
-  if (head.audit !== null && isSuspect(head.audit)) head.isHeld = draft.isDirty = true
+  if (head.audit !== null && isMassDeletion(head.audit)) head.isHeld = draft.isDirty = true
   head.audit = null
   return true
 }
 
-async function followLog (draft: StepDraft, unfinished: Unfinished): Promise<boolean> {
+async function followLog (draft: StepDraft, cache: GroupCache): Promise<boolean> {
   const { head, snapshot, scope: { range } } = draft
   try {
     if (!snapshot.knows(head.place)) throw new GapError()
-    const { taken, isEnd } = await takeWrites(draft, unfinished)
+    const { taken, isEnd } = await takeWrites(draft, cache)
     const slots = await draft.load(taken.flatMap(({ changes }) => changes.map(({ operation }) => operation.key)))
     let i = 0
     for (const { changes, time, age } of taken) {
@@ -71,10 +71,10 @@ async function followLog (draft: StepDraft, unfinished: Unfinished): Promise<boo
 }
 
 /** As many as fit, in whole groups unless the first is too large. If these are not all, moves the place behind them. */
-async function takeWrites (draft: StepDraft, unfinished: Unfinished): Promise<{ taken: Taken[], isEnd: boolean }> {
+async function takeWrites (draft: StepDraft, cache: GroupCache): Promise<{ taken: GroupSlice[], isEnd: boolean }> {
   const { head, snapshot } = draft
   const { line, first, done } = head.place
-  const known = unfinished.group?.first === first && unfinished.group.line === line ? unfinished.group : null
+  const known = cache.group?.first === first && cache.group.line === line ? cache.group : null
   async function * groups (): AsyncGenerator<LocalGroup> {
     if (known !== null) yield known
     for await (const group of snapshot.localWrites(draft.scope.range, first)) {
@@ -83,7 +83,7 @@ async function takeWrites (draft: StepDraft, unfinished: Unfinished): Promise<{ 
   }
   const costOf = ({ operation }: LocalChange): number =>
     draft.costOf(operation.key, operation.type === 'put' ? operation.value.length : 0)
-  const taken: Taken[] = []
+  const taken: GroupSlice[] = []
   for await (const group of groups()) {
     const start = group.first === first ? done : 0
     const fits = taken.length === 0 || draft.hasRoom(group.changes.map(costOf).reduce((sum, cost) => sum + cost, 0))
@@ -92,15 +92,15 @@ async function takeWrites (draft: StepDraft, unfinished: Unfinished): Promise<{ 
     if (end > start) taken.push({ ...group, changes: group.changes.slice(start, end) })
     if (end === group.changes.length) continue
     head.place = snapshot.placeAt(group.first, end)
-    unfinished.group = { ...group, line: head.place.line }
+    cache.group = { ...group, line: head.place.line }
     return { taken, isEnd: false }
   }
-  unfinished.group = null
+  cache.group = null
   return { taken, isEnd: true }
 }
 
 /** Compares the next keys with their rows. */
-async function compare (draft: StepDraft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
+async function rescan (draft: StepDraft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
   const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const data = await snapshot.entries([from, range[1]], 2 * batchKeys)
   let end = data.isEnd ? range[1] : after(data.entries.at(-1)?.[0] as Uint8Array)
@@ -109,8 +109,8 @@ async function compare (draft: StepDraft, { from, time }: { from: Uint8Array, ti
   const part: KeyRange = [from, end]
 
   const found = new Map<string, [key: Uint8Array, value: Uint8Array | null]>()
-  for (const [record] of rows.entries) found.set(nameOf(keys.keyOfRow(record)), [keys.keyOfRow(record), null])
-  for (const entry of data.entries) if (compareBytes(entry[0], end) < 0) found.set(nameOf(entry[0]), entry)
+  for (const [record] of rows.entries) found.set(keyString(keys.keyOfRow(record)), [keys.keyOfRow(record), null])
+  for (const entry of data.entries) if (compareBytes(entry[0], end) < 0) found.set(keyString(entry[0]), entry)
   const entries = [...found.values()].filter(([key]) => !isLegacyOwnKey(key)).sort((a, b) => compareBytes(a[0], b[0]))
   const [slots, lasting] = await Promise.all([draft.load(entries.map(([key]) => key)), snapshot.lastingIn(part)])
   for (const [i, [key, value]] of entries.entries()) {
@@ -130,7 +130,7 @@ async function compare (draft: StepDraft, { from, time }: { from: Uint8Array, ti
   draft.isDirty = true
 }
 
-function putOf (value: Uint8Array, lasts: Lasting | undefined, now: number): LocalPut {
+function putOf (value: Uint8Array, lasts: Lifetime | undefined, now: number): LocalPut {
   return { value, lasts: lasts === 'owned' ? lasts : lasts === undefined ? 0 : Math.max(1, now + lasts) }
 }
 

@@ -5,13 +5,13 @@ import {
 } from '../../base/options.ts'
 import { PARKING_LEVEL } from '../../core/model/level.ts'
 import type { Decoder } from '../../database/decoder.ts'
-import { decoderOf, keyBytesOf, namedIn } from '../../database/decoder.ts'
+import { decoderOf, keyBytesOf, databaseOptionOf } from '../../database/decoder.ts'
 import { assertEncoded, toBytes } from '../../database/formats.ts'
 import { privateApi } from '../../database/private-api.ts'
 import type { ChangesOptions } from '../../replicator/feeds/changes.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Direction } from './courier.ts'
+import type { Direction } from './delta-transport.ts'
 import type { FolderOptions } from './folder/index.ts'
 import { NAME_BYTES_MAX, PIECE_ITEMS } from './model/delta.ts'
 import { RecordKeys } from './model/records.ts'
@@ -101,7 +101,7 @@ export function readScope<K, V> (
     throw new ReplicatorError(codes.notSupported, message)
   }
 
-  const level: AnyLevel = namedIn(options) ?? db
+  const level: AnyLevel = databaseOptionOf(options) ?? db
   const decoder = decoderOf<K, V>(level, db, options)
   const { range } = decoder
   if (compareBytes(range[0], range[1]) >= 0) throw new RangeError('The range of the exchange has no keys')

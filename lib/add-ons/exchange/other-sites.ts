@@ -1,5 +1,5 @@
 import type { SiteStats } from '../../replicator/exchange-stats.ts'
-import type { Courier, Link } from './courier.ts'
+import type { DeltaTransport, Link } from './delta-transport.ts'
 import type { Vector } from './model/vector.ts'
 import { EMPTY, union } from './model/vector.ts'
 
@@ -22,17 +22,17 @@ export class OtherSites {
   }
 
   /** The writes that at least one other side has confirmed to have. */
-  copied (couriers: readonly Courier[]): Vector { return this.vectors(couriers).reduce(union) }
+  copied (transports: readonly DeltaTransport[]): Vector { return this.vectors(transports).reduce(union) }
 
   /** What the other sides have confirmed: those that have gone, and each link. */
-  vectors (couriers: readonly Courier[]): Vector[] {
-    return [this.#vector, ...couriers.flatMap(({ links }) => links).map(({ vector }) => vector ?? EMPTY)]
+  vectors (transports: readonly DeltaTransport[]): Vector[] {
+    return [this.#vector, ...transports.flatMap(({ links }) => links).map(({ vector }) => vector ?? EMPTY)]
   }
 
   /** The sites that were heard most recently, by name. */
-  stats (couriers: readonly Courier[]): SiteStats[] {
+  stats (transports: readonly DeltaTransport[]): SiteStats[] {
     const times = new Map(this.#departed)
-    for (const { heard = [], links } of couriers) {
+    for (const { heard = [], links } of transports) {
       for (const [site, at] of [...heard, ...links.map(({ site, lastContact }) => [site, lastContact] as const)]) {
         if (site !== null && (at ?? 0) >= (times.get(site) ?? 0)) times.set(site, at)
       }

@@ -1,4 +1,4 @@
-import { needed } from './draft.ts'
+import { required } from './draft.ts'
 import { decodeRow, decodeValue } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers } from './model/vector.ts'
@@ -18,7 +18,7 @@ export async function hasOwnWritesBeyond (site: Site, { keys }: Scope, known: Ve
         const { entries: [first] } = await snapshot.entries(range, 1)
         if (first === undefined) continue
         const [row] = await snapshot.getMany([keys.row(decodeValue(first[1]).key)])
-        if (decodeRow(needed(row)).versions.some(version => version.writer === writer && version.isOwn)) return true
+        if (decodeRow(required(row)).versions.some(version => version.writer === writer && version.isOwn)) return true
       }
       return false
     })

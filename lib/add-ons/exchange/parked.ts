@@ -4,7 +4,7 @@
  */
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { StepDraft } from './draft.ts'
-import { needed } from './draft.ts'
+import { required } from './draft.ts'
 import type { Header, Remainder } from './model/delta.ts'
 import { decodeHeader, decodePiece, isFull } from './model/delta.ts'
 import type { Head, Inbox, Parked } from './model/head.ts'
@@ -50,7 +50,7 @@ export async function headerAt (
   const bytes = inbox !== null && startOf(piece) === startOf(first) && piece >= first
     ? (await snapshot.getMany([keys.inbox]))[0]
     : (await snapshot.entries([keys.segment(piece + 1), keys.segment(NUMBER_MAX)], 1)).entries[0]?.[1]
-  return decodeHeader(needed(bytes))
+  return decodeHeader(required(bytes))
 }
 
 /** What is missing of the latest interrupted delta that a sender with this vector has all of; null if there is none. */
@@ -61,7 +61,7 @@ export async function remainderFor (
     const { vector: needs } = await headerAt(snapshot, keys, head, end - 1)
     if (!covers(sender, needs) || covers(head.vector, needs)) continue
     const first = await headerAt(snapshot, keys, head, phase)
-    const { isLast, items } = decodePiece(needed((await snapshot.getMany([keys.piece(end - 1)]))[0]))
+    const { isLast, items } = decodePiece(required((await snapshot.getMany([keys.piece(end - 1)]))[0]))
     if (isLast) return { id, end, needs, since: first.vector, isFull: false, rest: null }
     const item = items.at(-1)
     if (item === undefined) continue
@@ -78,7 +78,7 @@ export async function parkInbox (draft: StepDraft): Promise<void> {
   if (head.inbox === null) return
   if (!canPark && head.inbox.first === undefined) return dropInbox(draft)
   const entry = asParked(head.inbox)
-  draft.store(keys.segment(entry.end), needed((await snapshot.getMany([keys.inbox]))[0]))
+  draft.store(keys.segment(entry.end), required((await snapshot.getMany([keys.inbox]))[0]))
   draft.store(keys.inbox, null)
   head.inbox = null
   head.parked = [...head.parked ?? [], entry]

@@ -7,7 +7,7 @@ import { sameDot, union } from './model/vector.ts'
 import type { Writer } from './writer.ts'
 
 /** The dots of a retired writer that other sites may know as those of other versions. */
-export interface Reused {
+export interface ReusedDots {
   readonly writer: string
   /** They lie above this counter. */
   readonly confirmed: number
@@ -17,7 +17,7 @@ export interface Reused {
 }
 
 /** Null if there are none, or if other nodes of the site may have sent them. */
-export function reusedBy ({ id, confirmed, counter, isShared }: Writer): Reused | null {
+export function reusedBy ({ id, confirmed, counter, isShared }: Writer): ReusedDots | null {
   return isShared || confirmed === counter ? null : { writer: id, confirmed, last: counter, done: confirmed }
 }
 
@@ -25,7 +25,7 @@ export function reusedBy ({ id, confirmed, counter, isShared }: Writer): Reused 
  * Gives the next versions with such dots new ones. The last step takes the dots out of the vector, so that the site
  * asks for the versions that others have under them. Returns what is left to do.
  */
-export async function replaceDots (draft: StepDraft, reused: Reused): Promise<Reused | null> {
+export async function replaceDots (draft: StepDraft, reused: ReusedDots): Promise<ReusedDots | null> {
   const { head, snapshot, author, scope: { keys, batchKeys } } = draft
   const { writer, confirmed, last } = reused
   // A reset has come in between.

@@ -6,7 +6,7 @@ import type { ErrorReporter } from '../../base/error-reporter.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { ConfirmedVersions } from './confirmed.ts'
-import type { Courier, CourierHost, FolderHost } from './courier.ts'
+import type { DeltaTransport, TransportHost, FolderHost } from './delta-transport.ts'
 import type { FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
 import { after } from './model/records.ts'
@@ -20,14 +20,14 @@ import type { Scope } from './scope.ts'
 import { Site } from './site.ts'
 import { spoolRecordsOf } from './spool-records.ts'
 import type { StreamEvents } from './stream/index.ts'
-import { StreamCourier } from './stream/index.ts'
+import { StreamTransport } from './stream/index.ts'
 
 /** Local writes that no courier asks for get their versions within this time, and a step that fails is retried. */
 const PAUSE_MS = 1000
 /** For so long, the end of a run waits for the other sides that can be reached. */
 const LAST_FLUSH_MS = 2000
 
-export interface RunHost extends Omit<CourierHost, 'replica'> {
+export interface RunHost extends Omit<TransportHost, 'replica'> {
   readonly kernel: Kernel
   readonly scope: Scope
   readonly options: ExchangeOptions
@@ -36,7 +36,7 @@ export interface RunHost extends Omit<CourierHost, 'replica'> {
   /** For the errors of the site's own work. Each courier has its own, and calls `onError` with what is new. */
   readonly errors: ErrorReporter
   /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
-  readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => Courier) | undefined
+  readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => DeltaTransport) | undefined
   /** Given for the same reason: eventual nodes have no queues or tables to warn of. */
   readonly onCommit?: Site['steps']['onCommit']
   onHead (head: Head): void
@@ -45,18 +45,18 @@ export interface RunHost extends Omit<CourierHost, 'replica'> {
 /** An exchange from one opening of the database to its close: the site, its couriers, and the work between. */
 export class ExchangeRun {
   readonly site: Site
-  readonly couriers: Courier[] = []
+  readonly transports: DeltaTransport[] = []
   /** Why the site's own work fails now. */
   error: Error | null = null
   readonly #host: RunHost
-  readonly #over = new AbortController()
+  readonly #ended = new AbortController()
   readonly #timers: Pick<Environment, 'setTimer'>
   readonly #pauses: Conditions
   readonly #sessions: Conditions
-  readonly #courierHost: CourierHost
+  readonly #transportHost: TransportHost
   /** Only an eventual node needs them. */
   readonly #confirmed: ConfirmedVersions | null
-  #stream: StreamCourier | null = null
+  #stream: StreamTransport | null = null
 
   /** Throws on a wrong option of a courier. */
   constructor (host: RunHost) {
@@ -65,22 +65,22 @@ export class ExchangeRun {
     this.#timers = backgroundTimers(scope.env)
     this.#pauses = new Conditions(this.#timers)
     this.#sessions = new Conditions(this.#timers)
-    this.site = new Site(kernel, scope, this.#over.signal, {
+    this.site = new Site(kernel, scope, this.#ended.signal, {
       onHead: host.onHead,
       onRollback: error => { host.errors.report(error) }
     })
     this.site.steps.onCommit = host.onCommit
     const { name, env } = scope
-    this.site.steps.handover = kernel.internals.handover?.(kernel.db, { name, env, couriers: this.couriers }) ?? null
+    this.site.steps.handover = kernel.internals.handover?.(kernel.db, { name, env, couriers: this.transports }) ?? null
     this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null
-    this.#courierHost = { replica: this.site, direction, onError }
+    this.#transportHost = { replica: this.site, direction, onError }
     const { folder, key, intervalMs } = options
     try {
       if (streamOptions.some(option => options[option] !== undefined)) this.stream()
       if (folder === undefined) return
       assert(folderCourier !== undefined, 'an exchange with a folder has its courier')
       const records = spoolRecordsOf(this.site, scope)
-      this.couriers.push(folderCourier({ ...this.#courierHost, records }, { folder, key, intervalMs }))
+      this.transports.push(folderCourier({ ...this.#transportHost, records }, { folder, key, intervalMs }))
     } catch (error) {
       void this.end()
       throw error
@@ -88,7 +88,7 @@ export class ExchangeRun {
   }
 
   /** Made when it is first needed. */
-  stream (): StreamCourier {
+  stream (): StreamTransport {
     if (this.#stream !== null) return this.#stream
     const { options, kernel, others } = this.#host
     const events: StreamEvents = {
@@ -96,13 +96,13 @@ export class ExchangeRun {
       onSession: () => { this.#sessions.check() },
       onSessionEnd: link => { others.onDeparted(link) }
     }
-    this.couriers.push(this.#stream = new StreamCourier(this.#courierHost, options, kernel.internals, events))
+    this.transports.push(this.#stream = new StreamTransport(this.#transportHost, options, kernel.internals, events))
     if (this.signal.aborted) void this.#stream.close()
     return this.#stream
   }
 
   /** Aborts when the run has ended. */
-  get signal (): AbortSignal { return this.#over.signal }
+  get signal (): AbortSignal { return this.#ended.signal }
 
   /** Works until `signal` aborts, and then sends what it can. Rejects if the node fails before. */
   async run (signal: AbortSignal): Promise<void> {
@@ -118,23 +118,23 @@ export class ExchangeRun {
   }
 
   /** `needsCopy`: if no other side has the writes and none is connected, it waits for one. */
-  async flush (signal: AbortSignal, needsCopy: boolean, couriers = this.couriers): Promise<void> {
+  async flush (signal: AbortSignal, needsCopy: boolean, transports = this.transports): Promise<void> {
     for (;;) {
       const { rollback } = this.site
       try {
-        return await withSignal([signal, rollback], either => this.#flush(either, needsCopy, couriers))
+        return await withSignal([signal, rollback], either => this.#flush(either, needsCopy, transports))
       } catch (error) {
         if (signal.aborted || !rollback.aborted) throw error
       }
     }
   }
 
-  async #flush (signal: AbortSignal, needsCopy: boolean, couriers: Courier[]): Promise<void> {
+  async #flush (signal: AbortSignal, needsCopy: boolean, transports: DeltaTransport[]): Promise<void> {
     const { vector } = await abortable(this.site.settle(), signal)
     for (;;) {
-      await Promise.all(couriers.map(courier => courier.flush(vector, signal)))
+      await Promise.all(transports.map(transport => transport.flush(vector, signal)))
       if (!needsCopy || await abortable(this.#isCopied(vector), signal)) break
-      await this.#sessions.until(() => couriers.some(isReached), { signal })
+      await this.#sessions.until(() => transports.some(isReached), { signal })
     }
     // So that stats() and conflicts() tell what other nodes of this site have imported.
     await abortable(this.site.settle(), signal)
@@ -142,17 +142,17 @@ export class ExchangeRun {
 
   /** Resolves when nothing of it runs any more. Idempotent. */
   async end (): Promise<void> {
-    const closing = this.couriers.map(courier => courier.close())
-    this.#over.abort(closedError('replicator'))
+    const closing = this.transports.map(transport => transport.close())
+    this.#ended.abort(closedError('replicator'))
     await Promise.all(closing)
-    await this.site.steps.alone(() => this.site.steps.handOverWriter())
+    await this.site.steps.exclusive(() => this.site.steps.handOverWriter())
   }
 
   /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */
   async #isCopied (vector: Vector): Promise<boolean> {
     const { others, scope } = this.#host
     await this.#loadConfirmed()
-    const copied = others.copied(this.couriers)
+    const copied = others.copied(this.transports)
     return covers(copied, vector) || !await hasOwnWritesBeyond(this.site, scope, copied)
   }
 
@@ -161,7 +161,7 @@ export class ExchangeRun {
   }
 
   async #saveConfirmed (): Promise<void> {
-    if (this.#confirmed?.isBehind === true) await this.#confirmed.save(this.#host.others.vectors(this.couriers))
+    if (this.#confirmed?.isBehind === true) await this.#confirmed.save(this.#host.others.vectors(this.transports))
   }
 
   async #watch (range: KeyRange): Promise<void> {
@@ -177,17 +177,17 @@ export class ExchangeRun {
     const { site } = this
     const pauseMs = Math.min(PAUSE_MS, this.#host.scope.leaseMs / 6)
     /** The schema in which results of `merge` were last made; the function, too, may be new at a start. */
-    let merged = 0
+    let mergedSchema = 0
     while (!signal.aborted) {
       const { revision } = site
       let waitMs = 0
       const turn = async (): Promise<void> => {
         const dueMs = await site.upkeep()
-        if (merged === 0) await this.#loadConfirmed()
+        if (mergedSchema === 0) await this.#loadConfirmed()
         await this.#saveConfirmed()
         const schema = this.#host.scope.schema.current
-        if (merged !== schema && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
-        merged = schema
+        if (mergedSchema !== schema && site.head?.lists.conflicts.count !== 0) await site.showAll('conflicts')
+        mergedSchema = schema
         if (site.head?.lists.pending.count === 0) waitMs = dueMs
         else await site.showAll('pending')
       }
@@ -204,7 +204,7 @@ export class ExchangeRun {
           sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), signal),
           site.changed(revision, { signal }),
           // A connected node is about to confirm what it gets.
-          this.#sessions.until(() => this.#confirmed?.isBehind === true && this.couriers.some(isReached), { signal })
+          this.#sessions.until(() => this.#confirmed?.isBehind === true && this.transports.some(isReached), { signal })
         ])),
         this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
       ])
@@ -222,11 +222,11 @@ export class ExchangeRun {
   async #sendLastWrites (): Promise<void> {
     const { kernel, errors } = this.#host
     if (this.error !== null || kernel.status !== 'ready') return
-    const isReachable = ({ links }: Courier): boolean =>
+    const isReachable = ({ links }: DeltaTransport): boolean =>
       links.every(({ kind, connected, error }) => error === null && (connected || kind === 'folder'))
     const flush = async (late: AbortSignal): Promise<void> => {
       await abortable(this.site.edits.drained, late)
-      await this.flush(late, false, this.couriers.filter(isReachable))
+      await this.flush(late, false, this.transports.filter(isReachable))
     }
     const attempt = (work: typeof flush): Promise<void> =>
       withSignal([], late => work(late).catch((error: ReplicatorError) => {
@@ -237,6 +237,6 @@ export class ExchangeRun {
   }
 }
 
-function isReached ({ links }: Courier): boolean {
+function isReached ({ links }: DeltaTransport): boolean {
   return links.some(({ connected, sends }) => connected && sends)
 }

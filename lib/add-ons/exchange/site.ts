@@ -4,30 +4,30 @@ import { Conditions } from '../../base/wait.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
 import { toHex } from '../../wire/hex.ts'
-import type { Outgoing, Receipt, Replica, Standing } from './courier.ts'
+import type { OutgoingDelta, Receipt, Replica, SiteSummary } from './delta-transport.ts'
 import { DataChecks, UncheckedError } from './data-checks.ts'
 import type { StepDraft } from './draft.ts'
 import { EditQueue } from './edits.ts'
-import { Export, exportLatest } from './export.ts'
-import { applyInbox, restoreInbox, takePiece } from './inbox.ts'
-import type { Unfinished } from './local.ts'
+import { DeltaReader, exportLatest } from './export.ts'
+import { applyInbox, restoreInbox, receivePiece } from './inbox.ts'
+import type { GroupCache } from './local.ts'
 import { versionLocalWrites } from './local.ts'
 import { checkHeader, checkPiece } from './model/admission.ts'
 import type { Header, Remainder } from './model/delta.ts'
 import { canContinue, decodePiece, ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
-import { beginAudit, isOneState } from './model/head.ts'
+import { beginAudit, isConsistent } from './model/head.ts'
 import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import { interruptedIn, remainderFor } from './parked.ts'
-import type { Reused } from './rollback.ts'
+import type { ReusedDots } from './rollback.ts'
 import { replaceDots, reusedBy, rollbackError, unsentWarning } from './rollback.ts'
 import type { Scope } from './scope.ts'
 import type { Work } from './steps.ts'
 import { newHead, SiteSteps } from './steps.ts'
-import { doWhatIsDue, listedFrom, nextDue, wipe } from './upkeep.ts'
+import { runUpkeep, listedFrom, nextDue, wipe } from './upkeep.ts'
 import { onSent } from './writer.ts'
 
 /** After so many conflicts, an import stores its versions without showing them. */
@@ -57,11 +57,11 @@ export class Site implements Replica {
   readonly #signal: AbortSignal
   readonly #changed: Conditions
   readonly #checks: DataChecks
-  readonly #unfinished: Unfinished = { group: null }
+  readonly #groupCache: GroupCache = { group: null }
   /** The next call of `settle()`, until it begins: callers until then share it. */
   #settling: Promise<Head> | null = null
   /** While there are any, the site neither sends nor imports. */
-  #reused: Reused[] = []
+  #reused: ReusedDots[] = []
   #rollback = new AbortController()
 
   /** `signal`: no step begins once it has aborted. */
@@ -119,7 +119,7 @@ export class Site implements Replica {
   settle (): Promise<Head> {
     const { current } = this.steps
     if (current !== null && this.#isSettled(current) && !this.isLate) return Promise.resolve(current)
-    this.#settling ??= this.steps.alone(async () => { this.#settling = null }).then(async () => {
+    this.#settling ??= this.steps.exclusive(async () => { this.#settling = null }).then(async () => {
       for (let target: number | undefined; ;) {
         const { head, snapshot } = await this.#step(null)
         target ??= snapshot.position
@@ -130,7 +130,7 @@ export class Site implements Replica {
     return this.#settling
   }
 
-  async standing (): Promise<Standing> {
+  async summary (): Promise<SiteSummary> {
     const { vector, bytes, keys, inbox, parked = [] } = await this.settle()
     const arriving = inbox && { id: inbox.id, pieces: inbox.pieces }
     return { vector, bytes: bytes + keys * ITEM_BYTES, inbox: arriving, parked: parked.map(({ id }) => id) }
@@ -138,7 +138,7 @@ export class Site implements Replica {
 
   unpark (id: string): Promise<number> { return this.perform(draft => restoreInbox(draft, id)) }
 
-  async export (since: Vector, id = toHex(this.env.randomBytes(ID_BYTES))): Promise<Outgoing | null> {
+  async export (since: Vector, id = toHex(this.env.randomBytes(ID_BYTES))): Promise<OutgoingDelta | null> {
     for (;;) {
       const head = await this.settle()
       if (covers(since, head.vector)) return null
@@ -159,19 +159,19 @@ export class Site implements Replica {
   }
 
   remainder (sender: Vector): Promise<Remainder | null> {
-    return this.steps.alone(() => this.steps.read(async snapshot => {
+    return this.steps.exclusive(() => this.steps.read(async snapshot => {
       const stored = await this.steps.heads.at(snapshot)
       return stored?.head.wiping === null ? await remainderFor(snapshot, this.#scope.keys, stored.head, sender) : null
     }))
   }
 
-  async exportRemainder (remainder: Remainder): Promise<Outgoing | null> {
+  async exportRemainder (remainder: Remainder): Promise<OutgoingDelta | null> {
     const { since, rest } = remainder
-    const open = async (snapshot: RawSnapshot): Promise<Outgoing | null> => {
+    const open = async (snapshot: RawSnapshot): Promise<OutgoingDelta | null> => {
       const { head } = await this.steps.heads.at(snapshot) ?? {}
       if (head === undefined || !this.#isSettled(head) || !canContinue(remainder, head)) return null
       const header = this.#headerOf(head, since, toHex(this.env.randomBytes(ID_BYTES)))
-      return new Export(snapshot, this.#scope, header, head.offset, rest)
+      return new DeltaReader(snapshot, this.#scope, header, head.offset, rest)
     }
     for (let head = await this.settle(); canContinue(remainder, head); head = await this.settle()) {
       if (covers(since, head.vector)) break
@@ -191,7 +191,7 @@ export class Site implements Replica {
       this.check(header)
       if (!isChecked) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
       isChecked = true
-      return await takePiece(draft, header, piece, bytes, continues)
+      return await receivePiece(draft, header, piece, bytes, continues)
     })
     if (receipt !== 'applied') return receipt
     const head = covers(this.head?.vector ?? EMPTY, header.vector) ? this.head as Head : await this.settle()
@@ -204,7 +204,7 @@ export class Site implements Replica {
   async upkeep (): Promise<number> {
     for (;;) {
       const { head, author } = await this.perform(async draft => {
-        await doWhatIsDue(draft)
+        await runUpkeep(draft)
         return draft
       })
       const waitMs = nextDue(head, this.#scope) - author.now
@@ -262,7 +262,7 @@ export class Site implements Replica {
     task: Task<Result> | null
   ): Promise<{ head: Head, snapshot: RawSnapshot, result: Result | null }> {
     let result: Result | null = null
-    let progress = null as { before: Reused, after: Reused | null } | null
+    let progress = null as { before: ReusedDots, after: ReusedDots | null } | null
     const { head, snapshot } = await this.#runChecked(async (draft, attempt) => {
       const { head } = draft
       result = progress = null
@@ -272,7 +272,7 @@ export class Site implements Replica {
       const wasAuditing = head.audit !== null
       // What was written while this node ran no exchange may be an accident.
       if (this.head === null) beginAudit(head)
-      const isCurrent = await versionLocalWrites(draft, this.#unfinished, this.#checks)
+      const isCurrent = await versionLocalWrites(draft, this.#groupCache, this.#checks)
       draft.isDirty ||= wasAuditing
       if (!isCurrent || head.isHeld) return undefined
       const [reused] = this.#reused
@@ -288,7 +288,7 @@ export class Site implements Replica {
     return { head, snapshot, result }
   }
 
-  #isSettled (head: Head): boolean { return isOneState(head) && this.#reused.length === 0 }
+  #isSettled (head: Head): boolean { return isConsistent(head) && this.#reused.length === 0 }
 
   async #runChecked (work: Work): Promise<StepDraft> {
     for (;;) {
@@ -309,10 +309,10 @@ export class Site implements Replica {
   }
 
   /** Null if a step has come in between, and left no whole head. */
-  async #exportAt (snapshot: RawSnapshot, known: Vector, id: string): Promise<Outgoing | null> {
+  async #exportAt (snapshot: RawSnapshot, known: Vector, id: string): Promise<OutgoingDelta | null> {
     const { head } = await this.steps.heads.at(snapshot) ?? {}
     if (head === undefined || !this.#isSettled(head) || covers(known, head.vector)) return null
-    return new Export(snapshot, this.#scope, this.#headerOf(head, known, id), head.offset)
+    return new DeltaReader(snapshot, this.#scope, this.#headerOf(head, known, id), head.offset)
   }
 
   #headerOf ({ vector, horizon }: Head, known: Vector, id: string): Header {

@@ -1,5 +1,5 @@
 /** The records of a site in which the folder courier keeps its spool. */
-import type { SpoolRecords } from './courier.ts'
+import type { SpoolRecords } from './delta-transport.ts'
 import { NUMBER_MAX } from './model/records.ts'
 import type { Scope } from './scope.ts'
 import type { Site } from './site.ts'

@@ -5,12 +5,12 @@ import type { WriterHandover } from '../../replicator/writer-handover.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { compareBytes, WireError } from '../../wire/bytes.ts'
 import { toHex } from '../../wire/hex.ts'
-import type { Outgoing } from './courier.ts'
+import type { OutgoingDelta } from './delta-transport.ts'
 import { StepDraft } from './draft.ts'
-import type { Latest } from './export.ts'
-import { latestOf, spooled } from './export.ts'
-import type { Stored } from './heads.ts'
-import { Heads, register, RESTORING } from './heads.ts'
+import type { LatestStep } from './export.ts'
+import { latestOf, readIntoMemory } from './export.ts'
+import type { StoredHead } from './head-cache.ts'
+import { HeadCache, register, RESTORING } from './head-cache.ts'
 import { ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { baseFor, encodeBase, encodeHead, FIRST_BASE, firstHead } from './model/head.ts'
@@ -19,14 +19,14 @@ import { union, WRITER_BYTES } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 import type { CounterFault, Writer } from './writer.ts'
-import { judge, leaveWriter, newWriter, onCommitted, onObserved, resumedWriter, takeWriter } from './writer.ts'
+import { detectRollback, leaveWriter, newWriter, onCommitted, onObserved, resumedWriter, takeWriter } from './writer.ts'
 
 /** The records of all exchanges begin with this. */
 export const PREFIX: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange)
 const CLAIM_MS_MIN = 50
 const PAUSE_MS_MAX = 50
 /** No vector has this counter, so the next step draws a writer. */
-const NOT_DRAWN = -1
+const NO_WRITER = -1
 
 /** Returns `'erase'` to have the head deleted. `attempt`: how many conflicts this step has had. */
 export type Work = (draft: StepDraft, attempt: number) => Promise<'erase' | undefined>
@@ -43,10 +43,10 @@ export interface StepEvents {
  * other on all nodes of the site, without a lock. On this node they run one after the other.
  */
 export class SiteSteps {
-  readonly heads: Heads
+  readonly heads: HeadCache
   /** Gets each step of this node that has committed. */
   onCommit: ((draft: StepDraft) => void) | undefined
-  latest: Latest | null = null
+  latest: LatestStep | null = null
   writer: Writer
   /** Null where no writer outlives the process. */
   handover: WriterHandover | null = null
@@ -55,19 +55,19 @@ export class SiteSteps {
   readonly #signal: AbortSignal
   readonly #events: StepEvents
   /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
-  #began: number | null = null
+  #startPosition: number | null = null
   #last: Promise<unknown> = Promise.resolve()
 
   /** `signal`: ends the step that is under way, and no other begins. */
   constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, events: StepEvents) {
-    this.heads = new Heads(kernel, scope, signal)
+    this.heads = new HeadCache(kernel, scope, signal)
     this.#kernel = kernel
     this.#scope = scope
     this.#signal = signal
     this.#events = events
-    this.writer = takeWriter(kernel.db, scope.name) ?? newWriter('', NOT_DRAWN)
+    this.writer = takeWriter(kernel.db, scope.name) ?? newWriter('', NO_WRITER)
     // If this rejects, the run has ended before its first step.
-    kernel.readyPosition(signal).then(position => { this.#began ??= position }, () => {})
+    kernel.readyPosition(signal).then(position => { this.#startPosition ??= position }, () => {})
   }
 
   /** The head, if nothing can have been written since its last step; else null. */
@@ -78,7 +78,7 @@ export class SiteSteps {
   }
 
   /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
-  alone<Result> (fn: () => Promise<Result>): Promise<Result> {
+  exclusive<Result> (fn: () => Promise<Result>): Promise<Result> {
     const result = this.#last.then(fn)
     this.#last = Promise.allSettled([result])
     return result
@@ -86,7 +86,7 @@ export class SiteSteps {
 
   /** One step, which runs again after a conflict. `wiping`: it begins that, whatever head is stored. */
   run (work: Work, wiping: Head['wiping'] = null): Promise<StepDraft> {
-    return this.alone(async () => {
+    return this.exclusive(async () => {
       for (let attempt = 0; ; attempt++) {
         this.#signal.throwIfAborted()
         const once = (): Promise<StepDraft | 'writer' | null> =>
@@ -117,15 +117,15 @@ export class SiteSteps {
   }
 
   /** Opens a delta on a new snapshot, which it then owns. On a store without snapshots, reads it all into memory. */
-  async export (open: (snapshot: RawSnapshot) => Promise<Outgoing | null>): Promise<Outgoing | null> {
+  async export (open: (snapshot: RawSnapshot) => Promise<OutgoingDelta | null>): Promise<OutgoingDelta | null> {
     if (this.#kernel.db.supports.explicitSnapshots !== true) {
-      return await this.alone(() => this.read(async snapshot => {
+      return await this.exclusive(() => this.read(async snapshot => {
         const source = await open(snapshot)
-        return source && await spooled(source)
+        return source && await readIntoMemory(source)
       }))
     }
     const snapshot = await this.#kernel.snapshot(this.#signal)
-    let outgoing: Outgoing | null = null
+    let outgoing: OutgoingDelta | null = null
     try {
       return (outgoing = await open(snapshot))
     } finally {
@@ -143,14 +143,14 @@ export class SiteSteps {
   /** Leaves the writer to the next run on this database. Call it when no step can run any more. */
   async handOverWriter (): Promise<void> {
     const { writer } = this
-    this.writer = newWriter('', NOT_DRAWN)
+    this.writer = newWriter('', NO_WRITER)
     if (writer.unexplained.size === 0) await this.handover?.leave(writer)
     if (writer.counter > 0) leaveWriter(this.#kernel.db, this.#scope.name, writer)
   }
 
   async #resumeWriter (): Promise<void> {
     const next = await this.handover?.resume(this.writer, this.#signal) ?? null
-    if (next === null) this.#drawWriter()
+    if (next === null) this.#rotateWriter()
     else if (next !== this.writer) this.writer = resumedWriter(next)
     this.#signal.throwIfAborted()
   }
@@ -158,11 +158,11 @@ export class SiteSteps {
   /** Draws a new writer unless the next dots of this one are unused, as far as the node knows. */
   #checkWriter ({ vector }: Head): void {
     const { writer } = this
-    if ((vector.get(writer.id) ?? 0) !== writer.counter) return this.#drawWriter()
+    if ((vector.get(writer.id) ?? 0) !== writer.counter) return this.#rotateWriter()
     writer.isShared ||= this.#kernel.members > 1
-    const verdict = judge(writer)
+    const verdict = detectRollback(writer)
     if (verdict === null) return
-    this.#drawWriter()
+    this.#rotateWriter()
     this.#events.onRetired(writer, verdict)
   }
 
@@ -203,7 +203,7 @@ export class SiteSteps {
       const { code, outcome } = error as ReplicatorError
       if (code === codes.conflict) return null
       // Another node may send these dots, and this site lose them after all.
-      if (outcome !== 'aborted') this.#drawWriter()
+      if (outcome !== 'aborted') this.#rotateWriter()
       throw error
     }
     onCommitted(this.writer, last.counter)
@@ -214,7 +214,7 @@ export class SiteSteps {
   }
 
   /** The head, if a purge is under way. Any other is given up, so it may be damaged. */
-  async #purging (snapshot: RawSnapshot, wiping: 'reset' | 'purge'): Promise<Stored | null> {
+  async #purging (snapshot: RawSnapshot, wiping: 'reset' | 'purge'): Promise<StoredHead | null> {
     const stored = await this.heads.at(snapshot).catch((error: ReplicatorError) => {
       if (error instanceof WireError || error.code === codes.logCorrupt) return null
       if (wiping === 'purge' && error.code === codes.exchangeMismatch) return null
@@ -226,23 +226,23 @@ export class SiteSteps {
   async #firstHead (snapshot: RawSnapshot, wiping: Head['wiping']): Promise<Head> {
     const head = newHead(snapshot, this.#scope)
     if (wiping === 'purge' && (await this.heads.bytesAt(snapshot)).length === 0) return head
-    const began = this.#began ?? Infinity
+    const began = this.#startPosition ?? Infinity
     if (wiping !== null || began >= snapshot.position) return { ...head, wiping }
     // What a restore has written meanwhile is old.
     return await snapshot.wasWritten(RESTORING, began + 1) ? head : { ...head, place: snapshot.placeAt(began + 1) }
   }
 
   /** `end`: where the log ends if nothing but this step has been applied since its snapshot. */
-  #keep (stored: Stored | null, snapshot: RawSnapshot, end: number): void {
+  #keep (stored: StoredHead | null, snapshot: RawSnapshot, end: number): void {
     const isNewest = snapshot.applied === end
     // Its own write needs no version.
     if (isNewest && stored?.head.place.first === snapshot.position + 1) stored.head.place = snapshot.placeAt(end + 1)
-    this.#began = Infinity
+    this.#startPosition = Infinity
     this.heads.keep(stored, isNewest)
     if (stored !== null) this.#events.onHead(stored.head)
   }
 
-  #drawWriter (): void {
+  #rotateWriter (): void {
     this.writer = newWriter(toHex(this.#scope.env.randomBytes(WRITER_BYTES)))
   }
 }

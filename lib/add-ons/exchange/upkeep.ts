@@ -2,7 +2,7 @@
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { StepDraft, Slot } from './draft.ts'
-import { findValue, needed } from './draft.ts'
+import { findValue, required } from './draft.ts'
 import { IDLE_MS } from './inbox.ts'
 import type { Head } from './model/head.ts'
 import type { List } from './model/records.ts'
@@ -26,7 +26,7 @@ export function nextDue ({ lists, inbox, parked = [] }: Head, scope: Scope): num
   return Math.min(...times, ...parked.map(({ at }) => at + PARKED_MS), inbox === null ? Infinity : inbox.at + IDLE_MS)
 }
 
-export async function doWhatIsDue (draft: StepDraft): Promise<void> {
+export async function runUpkeep (draft: StepDraft): Promise<void> {
   const { head, author } = draft
   if (head.inbox !== null && head.inbox.at + IDLE_MS <= author.now) await parkInbox(draft)
   for (const entry of head.parked ?? []) if (entry.at + PARKED_MS <= author.now) dropParked(draft, entry)
@@ -36,7 +36,7 @@ export async function doWhatIsDue (draft: StepDraft): Promise<void> {
   for (const slot of owned) {
     for (const version of slot.row.versions.filter(({ kind }) => kind === 'ephemeral')) {
       const { row, renewed } = afterRenewal(slot.row, version, author)
-      draft.update(slot, row, { dot: renewed, value: needed(findValue(slot, version)) })
+      draft.update(slot, row, { dot: renewed, value: required(findValue(slot, version)) })
     }
   }
 

@@ -67,7 +67,7 @@ export function onObserved (writer: Writer, vector: Vector): boolean {
 }
 
 /** Call it only between commits: another node can send a step's dots before this one hears that it has committed. */
-export function judge ({ steps, unexplained, isShared }: Writer): CounterFault {
+export function detectRollback ({ steps, unexplained, isShared }: Writer): CounterFault {
   if (unexplained.size === 0) return null
   if ([...unexplained].some(counter => !steps.has(counter))) return 'rollback'
   if (!isShared) return 'unsent'

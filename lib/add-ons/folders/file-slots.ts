@@ -13,7 +13,7 @@ export class FileSlots {
   /** One thread is always left for the database. */
   readonly #total: number
   /** And one slot for another directory. */
-  readonly #each: number
+  readonly #perDirectory: number
   /** The directory of each operation in flight. */
   readonly #running: string[] = []
 
@@ -21,7 +21,7 @@ export class FileSlots {
     this.#env = backgroundTimers(env)
     this.#freed = new Conditions(env)
     this.#total = Math.max(1, threads - 1)
-    this.#each = Math.max(1, Math.floor(threads / 2))
+    this.#perDirectory = Math.max(1, Math.floor(threads / 2))
   }
 
   /**
@@ -43,7 +43,7 @@ export class FileSlots {
 
   #take (directory: string): boolean {
     if (this.#running.length >= this.#total) return false
-    if (this.#running.filter(other => other === directory).length >= this.#each) return false
+    if (this.#running.filter(other => other === directory).length >= this.#perDirectory) return false
     this.#running.push(directory)
     return true
   }

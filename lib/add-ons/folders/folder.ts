@@ -4,10 +4,10 @@ import { mkdir, open, readdir, readFile, rename, stat, unlink, writeFile } from 
 import { dirname, join, resolve } from 'node:path'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { syncHandle } from '../../store/file-handles.ts'
-import { untilFree } from '../../store/system-files.ts'
+import { retryIfBusy } from '../../store/system-files.ts'
 import { fileSlots } from './file-slots.ts'
 import { pathOf } from './location.ts'
-import { Presence } from './presence.ts'
+import { MountGuard } from './mount-guard.ts'
 import { RecentNames } from './recent-names.ts'
 import { BucketFolder } from './s3-bucket.ts'
 import type { Variables } from './s3-url.ts'
@@ -47,7 +47,7 @@ const READ_MS = 600_000
 export class DirectoryFolder implements Folder {
   readonly #path: string
   readonly #recent: RecentNames
-  readonly #presence: Presence | null
+  readonly #mountGuard: MountGuard | null
   #isReady = false
 
   /** `mustStay`: once the directory has existed, its absence is an error, and it is not made again. */
@@ -57,7 +57,7 @@ export class DirectoryFolder implements Folder {
     }
     this.#path = resolve(path)
     this.#recent = new RecentNames(this.#path)
-    this.#presence = mustStay ? new Presence(this.#path) : null
+    this.#mountGuard = mustStay ? new MountGuard(this.#path) : null
   }
 
   toString (): string {
@@ -73,7 +73,7 @@ export class DirectoryFolder implements Folder {
   }
 
   async #list (): Promise<string[]> {
-    await this.#presence?.check()
+    await this.#mountGuard?.check()
     const names = await readdir(this.#path).catch(unlessMissing)
     // Without its parent, the disk may be away, and the archive with it.
     if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
@@ -105,7 +105,7 @@ export class DirectoryFolder implements Folder {
 
   async delete (name: string): Promise<void> {
     await fileSlots.run(this.#path, WRITE_MS, async () => {
-      await untilFree(() => unlink(join(this.#path, name))).catch(unlessMissing)
+      await retryIfBusy(() => unlink(join(this.#path, name))).catch(unlessMissing)
     })
   }
 
@@ -121,7 +121,7 @@ export class DirectoryFolder implements Folder {
       } finally {
         await file.close()
       }
-      await untilFree(() => rename(unfinished, join(this.#path, name)))
+      await retryIfBusy(() => rename(unfinished, join(this.#path, name)))
     } catch (error) {
       // The disk may be full: free the space.
       await unlink(unfinished).catch(() => {})
@@ -133,7 +133,7 @@ export class DirectoryFolder implements Folder {
 
   /** Makes the directory durably, and removes unfinished files of processes that died. */
   async #prepare (): Promise<void> {
-    await this.#presence?.check()
+    await this.#mountGuard?.check()
     await mkdir(this.#path).catch(async (error: NodeJS.ErrnoException) => {
       // For the root of a drive, Windows gives EPERM instead of EEXIST.
       if (!await stat(this.#path).then(() => true, () => false)) throw this.#withoutParent(error)
@@ -163,7 +163,7 @@ export class DirectoryFolder implements Folder {
       throw error
     }
     const { mtimeMs } = await stat(probe)
-    await untilFree(() => unlink(probe))
+    await retryIfBusy(() => unlink(probe))
     return mtimeMs
   }
 

@@ -2,12 +2,12 @@ import { access, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /** Has the newest names, one per line. It is only a hint, and may be lost, torn or out of date. */
-const HINT = '.recent'
+const HINT_FILE = '.recent'
 const HINT_NAMES = 100
 /** A smaller directory is just listed, and has no hint. */
 export const LARGE = 10_000
 /** Looking for one file takes as long as listing so many. */
-const LOOK_COST = 30
+const LOOKUP_COST = 30
 const KNOWN_MAX = 100_000
 
 /**
@@ -31,7 +31,7 @@ export class RecentNames {
     if (++this.#count < LARGE) return
     const names = [...await this.#readHint(), name].slice(-HINT_NAMES)
     // Without it, the others only list more often.
-    await Promise.allSettled([writeFile(join(this.#path, HINT), names.map(name => `${name}\n`).join(''))])
+    await Promise.allSettled([writeFile(join(this.#path, HINT_FILE), names.map(name => `${name}\n`).join(''))])
   }
 
   /** The names from `first` on. Each was seen to exist in this call. `list` lists all. */
@@ -49,7 +49,7 @@ export class RecentNames {
       this.#count += added.length
       this.#known = { first: names.length < KNOWN_MAX ? known.first : names[0] as string, names, changed, newest }
       const wanted = names.filter(isWanted)
-      if (LOOK_COST * wanted.length < this.#count && await this.#exist(wanted)) return wanted
+      if (LOOKUP_COST * wanted.length < this.#count && await this.#exist(wanted)) return wanted
     }
     const all = await list()
     const lowest = known !== null && known.first < first ? known.first : first
@@ -68,7 +68,7 @@ export class RecentNames {
 
   /** Whole lines only. */
   async #readHint (): Promise<string[]> {
-    const [text] = await Promise.allSettled([readFile(join(this.#path, HINT), 'utf8')])
+    const [text] = await Promise.allSettled([readFile(join(this.#path, HINT_FILE), 'utf8')])
     const lines = text.status === 'fulfilled' ? text.value.split('\n').slice(0, -1) : []
     return lines.filter(name => /^\w[\w.-]*$/.test(name))
   }

@@ -2,8 +2,8 @@
 import { createHash, getFips } from 'node:crypto'
 import { md5 } from '@noble/hashes/legacy.js'
 import { checkAddress, keyPrefixOf } from './s3-address.ts'
-import type { Answer } from './s3-answer.ts'
-import { BucketError, RefusedError, valuesOf } from './s3-answer.ts'
+import type { S3Response } from './s3-response.ts'
+import { BucketError, RefusedError, valuesOf } from './s3-response.ts'
 import type { BucketOptions } from './s3-client.ts'
 import { S3Client } from './s3-client.ts'
 
@@ -106,7 +106,7 @@ export class BucketFolder {
     }
   }
 
-  #unexpected (what: string, { request, status, headers, body }: Answer): BucketError {
+  #unexpected (what: string, { request, status, headers, body }: S3Response): BucketError {
     const got = `HTTP ${status} with ${body.length} bytes of ${headers.get('content-type') ?? 'no type'}`
     return new BucketError(
       'UnexpectedResponse',
@@ -117,7 +117,7 @@ export class BucketFolder {
 }
 
 /** Whether this is a stored object rather than a page in its place, which would be taken for a damaged file. */
-function isObject (answer: Answer): boolean {
+function isObject (answer: S3Response): boolean {
   const type = answer.headers.get('content-type') ?? ''
   if (answer.status !== 200) return false
   if (type.endsWith('/octet-stream')) return true
@@ -126,7 +126,7 @@ function isObject (answer: Answer): boolean {
   return etag !== null && (!isPage || etag === md5Of(answer.body).toString('hex'))
 }
 
-function etagOf ({ headers }: Answer): string | null {
+function etagOf ({ headers }: S3Response): string | null {
   return headers.get('etag')?.replace(/^W\/|"/g, '').toLowerCase() || null
 }
 

@@ -5,8 +5,8 @@ import { checked, oneOf, optional, optionsOf, unchecked } from '../../base/optio
 import { abortable, retry, sleep } from '../../base/wait.ts'
 import type { Address } from './s3-address.ts'
 import { bucketUrl, DEFAULT_REGION, isRegion } from './s3-address.ts'
-import type { Answer } from './s3-answer.ts'
-import { BucketError, RefusedError, valuesOf } from './s3-answer.ts'
+import type { S3Response } from './s3-response.ts'
+import { BucketError, RefusedError, valuesOf } from './s3-response.ts'
 
 export interface Credentials {
   accessKeyId: string
@@ -88,7 +88,7 @@ export class S3Client {
   }
 
   /** Resolves with an answer of status 2xx, which the caller still has to recognize as that of S3. */
-  async send (method: string, path: string, upload?: Upload, bytesMax = Infinity): Promise<Answer> {
+  async send (method: string, path: string, upload?: Upload, bytesMax = Infinity): Promise<S3Response> {
     let [tries, timeouts] = [0, 0]
     let isTransient = true
     return await retry(async () => {
@@ -117,7 +117,7 @@ export class S3Client {
     return new URL(bucketUrl({ ...this.#options, region: this.#region }) + path)
   }
 
-  async #sendOnce (method: string, path: string, upload: Upload | undefined, bytesMax: number): Promise<Answer> {
+  async #sendOnce (method: string, path: string, upload: Upload | undefined, bytesMax: number): Promise<S3Response> {
     const credentials = await this.#credentials()
     const url = this.#url(path)
     const request = await this.#sign(method, url, credentials, upload)
@@ -188,7 +188,7 @@ export class S3Client {
   }
 
   /** A large file may take long, on a slow line or beside others, as long as more of it comes. */
-  async #fetch (signed: Request, request: string, sendingMs: number, bytesMax: number): Promise<Answer> {
+  async #fetch (signed: Request, request: string, sendingMs: number, bytesMax: number): Promise<S3Response> {
     const controller = new AbortController()
     const wait = (ms: number): { cancel (): void } => realEnvironment.setTimer(() => {
       controller.abort(new BucketError('ETIMEDOUT', `${this.#name} has sent nothing for ${secondsOf(ms)}: ${request}`))
@@ -231,7 +231,7 @@ function rootCauseOf (error: Error): NodeJS.ErrnoException {
 }
 
 /** Names only the host: the rest of a Location may hold a token. */
-function redirectOf ({ headers }: Answer, url: URL): string {
+function redirectOf ({ headers }: S3Response, url: URL): string {
   const location = headers.get('location')
   const to = location !== null && URL.canParse(location, url.href) ? ` to ${new URL(location, url).origin}` : ''
   return `Its redirect${to} is not followed: check the endpoint and the region`

@@ -1,7 +1,7 @@
 /** What `s3://bucket/prefix` means, in the API and in the command: the rest comes from the standard AWS variables. */
 import { createRequire } from 'node:module'
 import { isEndpoint } from './s3-address.ts'
-import { BucketError } from './s3-answer.ts'
+import { BucketError } from './s3-response.ts'
 import type { BucketOptions, Credentials } from './s3-client.ts'
 
 export type Variables = Readonly<Record<string, string | undefined>>

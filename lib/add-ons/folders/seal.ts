@@ -15,15 +15,15 @@ const DIGEST_BYTES = 32
 /** No writer makes more, so no reader allocates more. */
 const CONTENT_BYTES_MAX = 2 ** 30
 /** Twice as fast as deflate, and smaller. */
-const LEVEL = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
+const BROTLI_OPTIONS = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
 
 /** The result comes in pieces of that size, each of which takes a turn. */
 const CHUNK_BYTES = 2 ** 20
 /** Less takes less time here than through another thread. */
 const SMALL_BYTES = 16_384
 
-const compressApart = promisify(brotliCompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
-const expandApart = promisify(brotliDecompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
+const compressAsync = promisify(brotliCompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
+const decompressAsync = promisify(brotliDecompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
 
 /** A key for AES-256: 32 bytes, or 64 hex digits, also as the content of a text file. */
 export type Key = Uint8Array | string
@@ -49,8 +49,8 @@ export async function seal (
   name: string, content: Uint8Array, key: Uint8Array | null, format = 1
 ): Promise<Uint8Array> {
   const compressed = content.length <= SMALL_BYTES
-    ? brotliCompressSync(content, LEVEL)
-    : await compressApart(content, { ...LEVEL, chunkSize: CHUNK_BYTES })
+    ? brotliCompressSync(content, BROTLI_OPTIONS)
+    : await compressAsync(content, { ...BROTLI_OPTIONS, chunkSize: CHUNK_BYTES })
   const head = Buffer.from([...MAGIC, format, key === null ? 0 : ENCRYPTED])
   const parts = [head, compressed]
   if (key !== null) {
@@ -107,7 +107,7 @@ export async function unseal (
   }
   try {
     if (compressed.length <= SMALL_BYTES / 4) return brotliDecompressSync(compressed, { maxOutputLength })
-    return await expandApart(compressed, { maxOutputLength, chunkSize: CHUNK_BYTES })
+    return await decompressAsync(compressed, { maxOutputLength, chunkSize: CHUNK_BYTES })
   } catch (error) {
     if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE') {
       throw errorOf('large', `its content has more than ${maxOutputLength} bytes`, error)

@@ -9,7 +9,7 @@
 
 /** The calls on one subject that have not ended. */
 interface Subject {
-  readonly turns: Set<Turn>
+  readonly slots: Set<WriteSlot>
   last: Promise<unknown> | null
   /** The first call waits for code of the user. */
   isSuspended: boolean
@@ -18,7 +18,7 @@ interface Subject {
 }
 
 /** The place of one call in the order of writes. */
-export class Turn {
+export class WriteSlot {
   /** Null, or resolves when all earlier calls have ended or are suspended. Await it before you write. */
   earlier: Promise<unknown> | null = null
   #leave: (() => void) | null = null
@@ -28,7 +28,7 @@ export class Turn {
   constructor (order: CallOrder, subject: Subject) {
     this.#order = order
     this.#subject = subject
-    subject.turns.add(this)
+    subject.slots.add(this)
     if (!subject.isSuspended) this.#enter()
   }
 
@@ -40,18 +40,18 @@ export class Turn {
     if (typeof (pending as PromiseLike<Result> | undefined)?.then !== 'function') return pending as Result
     const subject = this.#subject
     subject.isSuspended = true
-    for (const turn of subject.turns) turn.#leave?.()
+    for (const slot of subject.slots) slot.#leave?.()
     for (const start of subject.reads) start()
     try {
       return await pending
     } finally {
       subject.isSuspended = false
-      for (const turn of subject.turns) turn.#enter()
+      for (const slot of subject.slots) slot.#enter()
     }
   }
 
   end (): void {
-    this.#subject.turns.delete(this)
+    this.#subject.slots.delete(this)
     this.#leave?.()
   }
 
@@ -68,15 +68,15 @@ export class CallOrder {
   readonly #subjects = new Map<string, Subject>()
 
   /** Gives a call its places before this returns. */
-  write<Result> (name: string, call: (turn: Turn) => Promise<Result>): Promise<Result> {
+  write<Result> (name: string, call: (slot: WriteSlot) => Promise<Result>): Promise<Result> {
     const subject = this.#subjects.get(name) ??
-      { turns: new Set(), last: null, isSuspended: false, reads: new Set() }
+      { slots: new Set(), last: null, isSuspended: false, reads: new Set() }
     this.#subjects.set(name, subject)
-    const turn = new Turn(this, subject)
+    const turn = new WriteSlot(this, subject)
     const result = subject.last?.then(() => call(turn)) ?? call(turn)
     const end = (): void => {
       turn.end()
-      if (subject.turns.size === 0) this.#subjects.delete(name)
+      if (subject.slots.size === 0) this.#subjects.delete(name)
       if (this.#subjects.size === 0) this.last = null
     }
     subject.last = result.then(end, end)

@@ -62,13 +62,13 @@ export async function conversionWarnings (field: IndexField, { name, value, text
 /** A date that meets other text was probably meant for another field, such as the one after the tenant. */
 export async function noDateWarnings (field: IndexField, text: string): Promise<Warning[]> {
   if ((periodOf(text)?.unit ?? 'year') === 'year') return []
-  const found = await field.oneOf('string')
+  const found = await field.anyOfType('string')
   if (found === undefined) return []
   const isDate = (other: IndexedValue | undefined): boolean => LEADING_DATE.test(String(other?.value))
   if (isDate(found)) return []
   // The values of an earlier field of a key cannot be searched by bounds.
   for (const range of field.takesBounds ? probesOf(text) : [{}]) if (isDate(await field.first(range))) return []
-  const remedy = field.isFollowed
+  const remedy = field.hasNextField
     ? `If the date is for a later field, give a value for ${field.name} first.`
     : 'Choose an index on the field that has the dates.'
   return [await field.warning(found, row => `A date was compared with ${field.name}, which seems to have no dates: ` +
@@ -85,7 +85,7 @@ export async function roundingWarnings (field: IndexField, value: number): Promi
 
 async function typeWarnings (field: IndexField, type: string): Promise<Warning[]> {
   for (const other of ORDERED_TYPES) {
-    const found = other === type ? undefined : await field.oneOf(other)
+    const found = other === type ? undefined : await field.anyOfType(other)
     if (found === undefined) continue
     return [await field.warning(found, row => `The bound is ${nameOfType(type)}, but ${field.name} is ` +
       `${nameOfType(other)} in ${row}. Values of another type are not compared with it.`)]

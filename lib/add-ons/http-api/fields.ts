@@ -12,7 +12,7 @@ type Read<Shape extends Fields> = { [Name in keyof Shape]: ReturnType<Shape[Name
 export function object<Shape extends Fields> (shape: Shape): Field<Read<Shape>> {
   const fields = Object.entries(shape)
   return (json, name) => {
-    if (typeof json !== 'object' || json === null || Array.isArray(json)) throw wrong(name, 'an object')
+    if (typeof json !== 'object' || json === null || Array.isArray(json)) throw fieldError(name, 'an object')
     const unknown = Object.keys(json).find(field => !Object.hasOwn(shape, field))
     if (unknown !== undefined) {
       throw new ReplicatorError(codes.protocol, `This node knows no field ${JSON.stringify(unknown.slice(0, 64))}`)
@@ -28,7 +28,7 @@ export function optional<Value> (read: Field<Value>): Field<Value | undefined> {
 
 export function list<Value> (read: Field<Value>, max: number = adminLimits.items): Field<Value[]> {
   return (json, name) => {
-    if (!Array.isArray(json)) throw wrong(name, 'an array')
+    if (!Array.isArray(json)) throw fieldError(name, 'an array')
     if (json.length > max) {
       throw new ReplicatorError(codes.tooLarge, `'${name}' has more than ${max} items`)
     }
@@ -41,28 +41,28 @@ export function bytes (json: unknown, name: string): Buffer {
   const { base64 } = Object(json) as { base64?: unknown }
   const read = typeof base64 === 'string' ? bytesOf(json as Bytes) : null
   // The decoder skips what it does not know.
-  if (read === null || read.toString('base64') !== base64) throw wrong(name, 'text, or like {"base64":"AA=="}')
+  if (read === null || read.toString('base64') !== base64) throw fieldError(name, 'text, or like {"base64":"AA=="}')
   return read
 }
 
 export function text (json: unknown, name: string): string {
-  if (typeof json !== 'string' || json === '') throw wrong(name, 'text')
+  if (typeof json !== 'string' || json === '') throw fieldError(name, 'text')
   return json
 }
 
 export function count (json: unknown, name: string): number {
-  if (!Number.isSafeInteger(json) || (json as number) < 1) throw wrong(name, 'a whole number from 1')
+  if (!Number.isSafeInteger(json) || (json as number) < 1) throw fieldError(name, 'a whole number from 1')
   return json as number
 }
 
 export function flag (json: unknown = false, name: string): boolean {
-  if (typeof json !== 'boolean') throw wrong(name, 'true or false')
+  if (typeof json !== 'boolean') throw fieldError(name, 'true or false')
   return json
 }
 
 export function oneOf<const Word extends string> (...words: Word[]): Field<Word> {
   return (json, name) => {
-    if (!words.includes(json as Word)) throw wrong(name, `one of ${words.join(', ')}`)
+    if (!words.includes(json as Word)) throw fieldError(name, `one of ${words.join(', ')}`)
     return json as Word
   }
 }
@@ -74,7 +74,7 @@ export function anyJson (json: unknown): unknown {
 
 /** The values of a row's key. One needs no array. */
 export function values (json: unknown, name: string): unknown[] {
-  if (json === undefined) throw wrong(name, 'given')
+  if (json === undefined) throw fieldError(name, 'given')
   return Array.isArray(json) ? json : [json]
 }
 
@@ -83,6 +83,6 @@ export function cursor (json: unknown, name: string): string | undefined {
   return json === undefined || json === null ? undefined : text(json, name)
 }
 
-export function wrong (name: string, wanted: string): ReplicatorError {
+export function fieldError (name: string, wanted: string): ReplicatorError {
   return new ReplicatorError(codes.protocol, `'${name}' must be ${wanted}`)
 }

@@ -81,14 +81,14 @@ export class IndexField {
   }
 
   /** Whether the key or the index has a further field. */
-  get isFollowed (): boolean {
+  get hasNextField (): boolean {
     const { table, index } = this.#target
     const fields = index === PRIMARY ? table.key : table.indexes.find(({ name }) => name === index)?.fields
     return this.#eq.length + 1 < (fields?.length ?? 1)
   }
 
   /** One value of this type, if there is any. */
-  async oneOf (type: OrderedType): Promise<IndexedValue | undefined> {
+  async anyOfType (type: OrderedType): Promise<IndexedValue | undefined> {
     if (!this.#ofType.has(type)) this.#ofType.set(type, await this.#find(type))
     return this.#ofType.get(type)
   }

@@ -1,7 +1,7 @@
 /** The operations of the route `write` on queues and their jobs. */
 import { stringifyDeep } from '../../base/deep-json.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { deleteDead, findDeath } from '../queue/deaths.ts'
+import { deleteDead, findDeath } from '../queue/dead-letters.ts'
 import { QueueDraft } from '../queue/draft.ts'
 import type { StoredJob } from '../queue/job.ts'
 import { parseJob, publicJob } from '../queue/job.ts'
@@ -68,10 +68,10 @@ export const runNow: OperationReader = (json, root) => {
   })
 }
 
-export const pause = switching('pause')
-export const resume = switching('resume')
+export const pause = pauseOrResume('pause')
+export const resume = pauseOrResume('resume')
 
-function switching (method: 'pause' | 'resume'): OperationReader {
+function pauseOrResume (method: 'pause' | 'resume'): OperationReader {
   return (json, root) => {
     const fields = object(queueFields)(json, 'operations')
     return onQueue(fields, root, async (context, within) => {

@@ -4,7 +4,7 @@ import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { declareWrite } from '../handle/declare-write.ts'
-import { deleteDead, listLatest } from '../queue/deaths.ts'
+import { deleteDead, listLatest } from '../queue/dead-letters.ts'
 import { QueueDraft } from '../queue/draft.ts'
 import { countJobs, isRegistered, queueNames } from '../queue/inspect.ts'
 import { getJob, listDead, listJobs } from '../queue/lookup.ts'
@@ -155,7 +155,7 @@ export const dead: Route = ({ replicator }, request) => {
   const { queue, sublevel, limit } = object({ ...queueFields, limit: optional(count) })(request, 'request')
   return {
     async * run () {
-      for await (const page of latestDeaths(new GuardedQueueStorage(replicator, queue, sublevel), limit)) {
+      for await (const page of latestDeadJobs(new GuardedQueueStorage(replicator, queue, sublevel), limit)) {
         yield page.map(job => ({ job }))
       }
       return {}
@@ -163,15 +163,15 @@ export const dead: Route = ({ replicator }, request) => {
   }
 }
 
-export const revive = changing(reviveOne, revivals)
-export const discard = changing(deleteDead, allDeaths)
+export const revive = deadJobRoute(reviveOne, revivals)
+export const discard = deadJobRoute(deleteDead, allDeadJobs)
 
 /** The jobs of one transaction, in order: by their id, or by their cursor if they have one. */
-type Step = Array<{ id: string, cursor?: string }>
+type JobBatch = Array<{ id: string, cursor?: string }>
 /** The steps of one array run at once. */
-type Selection = AsyncGenerator<Step[]>
+type Selection = AsyncGenerator<JobBatch[]>
 
-function changing (change: typeof deleteDead, selectAll: (storage: Storage) => Selection): Route {
+function deadJobRoute (change: typeof deleteDead, selectAll: (storage: Storage) => Selection): Route {
   return ({ replicator }, request) => {
     const shape = { ...queueFields, ids: optional(list(text)), all: flag }
     const { queue, sublevel, ids, all } = object(shape)(request, 'request')
@@ -188,7 +188,7 @@ function changing (change: typeof deleteDead, selectAll: (storage: Storage) => S
         for await (const chunk of chunks(storage)) {
           // After the first yield, an error has the outcome 'unknown', as some of these may commit.
           yield []
-          const results = await Promise.all(chunk.map(step => runStep(storage, step, change)))
+          const results = await Promise.all(chunk.map(batch => runBatch(storage, batch, change)))
           changed += chunk.flat().length - results.flat().length
           yield results.flat()
         }
@@ -199,29 +199,29 @@ function changing (change: typeof deleteDead, selectAll: (storage: Storage) => S
 }
 
 /** Resolves with a line for each skipped job. A step that exceeds `writeBytesMax` takes a transaction for each job. */
-async function runStep (storage: Storage, step: Step, change: typeof deleteDead): Promise<object[]> {
+async function runBatch (storage: Storage, batch: JobBatch, change: typeof deleteDead): Promise<object[]> {
   try {
     return await storage.transaction(async tx => {
       declareWrite(tx)
       const skipped: object[] = []
-      for (const { id, cursor = id } of step) {
+      for (const { id, cursor = id } of batch) {
         if (!await QueueDraft.apply(storage, tx, draft => change(draft, cursor))) skipped.push({ skipped: id })
       }
       return skipped
     })
   } catch (error) {
-    if (step.length === 1 || (error as ReplicatorError).code !== codes.tooLarge) throw error
+    if (batch.length === 1 || (error as ReplicatorError).code !== codes.tooLarge) throw error
     const skipped: object[] = []
-    for (const job of step) skipped.push(...await runStep(storage, [job], change))
+    for (const job of batch) skipped.push(...await runBatch(storage, [job], change))
     return skipped
   }
 }
 
-function latestDeaths (storage: Storage, limit = Infinity): AsyncGenerator<DeadJob[]> {
+function latestDeadJobs (storage: Storage, limit = Infinity): AsyncGenerator<DeadJob[]> {
   return pagesOf<DeadJob>(storage, limit, (last, count) => listDead(storage, last?.id, count))
 }
 
-async function * allDeaths (storage: Storage): Selection {
+async function * allDeadJobs (storage: Storage): Selection {
   const pages = pagesOf<FoundJob>(storage, Infinity, (last, count) => listJobs(storage, 'dead', last?.cursor, count))
   for await (const page of pages) yield page.map(job => [job])
 }
@@ -237,15 +237,15 @@ async function * revivals (storage: Storage): Selection {
   for await (const deaths of inRevivalOrder(scan)) {
     let next = 0
     do {
-      const steps = new Map<string | number, { jobs: Step, chars: number }>()
+      const batches = new Map<string | number, { jobs: JobBatch, chars: number }>()
       for (const { id, group = next, chars } of deaths.slice(next, next + PAGE_JOBS)) {
-        const step = steps.get(group) ?? { jobs: [], chars: 0 }
-        if ((step.chars += chars) > BATCH_CHARS && step.jobs.length > 0) break
-        step.jobs.push({ id })
-        steps.set(group, step)
+        const batch = batches.get(group) ?? { jobs: [], chars: 0 }
+        if ((batch.chars += chars) > BATCH_CHARS && batch.jobs.length > 0) break
+        batch.jobs.push({ id })
+        batches.set(group, batch)
         next++
       }
-      yield [...steps.values()].map(({ jobs }) => jobs)
+      yield [...batches.values()].map(({ jobs }) => jobs)
     } while (next < deaths.length)
   }
 }

@@ -3,7 +3,7 @@ import type { Bound } from './bound-warnings.ts'
 import type { QueryTarget } from './index-field.ts'
 import { IndexField } from './index-field.ts'
 import { periodOf, storedFormOf } from './times.ts'
-import { excerptOf, openTextOf } from './typed-values.ts'
+import { excerptOf, untaggedTextOf } from './typed-values.ts'
 
 const signs = { eq: '=', gt: '>', gte: '>=', lt: '<', lte: '<=', prefix: 'begins with' } as const
 
@@ -16,7 +16,7 @@ export function readAsOf (
   target: QueryTarget, given: readonly unknown[], eq: readonly unknown[], last: readonly Condition[] = []
 ): string | undefined {
   const equal = eq.map((value, i): Condition =>
-    ({ name: 'eq', value, text: typeof given[i] === 'string' ? given[i] : openTextOf(given[i]) }))
+    ({ name: 'eq', value, text: typeof given[i] === 'string' ? given[i] : untaggedTextOf(given[i]) }))
   const conditions = [...equal, ...last]
   if (!conditions.some(isConverted)) return undefined
   const parts = conditions.map((condition, i) =>

@@ -56,17 +56,17 @@ export async function * readPieces<Item extends object> (
  * a read reserves what the token's last reads suggest, and only a few run at once.
  */
 export class ReadLimiter {
-  readonly #turns: Semaphore
-  readonly #ofStore: ReadAccount
-  readonly #ofLog: ReadAccount
+  readonly #slots: Semaphore
+  readonly #storeAccount: ReadAccount
+  readonly #logAccount: ReadAccount
   readonly #idle: IdleReaders
   #expectedBytes = UNKNOWN_BYTES
 
   constructor (budget: ReadBudget, idle: IdleReaders, caller: Caller) {
     this.#idle = idle
-    this.#turns = new Semaphore(caller.rights === 'admin' ? adminLimits.requests : adminLimits.dataTokenReads)
-    this.#ofStore = new ReadAccount(budget, budget.groupOf(caller))
-    this.#ofLog = new ReadAccount(budget, budget.groupOf(caller))
+    this.#slots = new Semaphore(caller.rights === 'admin' ? adminLimits.requests : adminLimits.dataTokenReads)
+    this.#storeAccount = new ReadAccount(budget, budget.groupOf(caller))
+    this.#logAccount = new ReadAccount(budget, budget.groupOf(caller))
   }
 
   /** `signal` ends each wait for memory. With `isAbortable`, it also prevents the reads that have room. */
@@ -84,8 +84,8 @@ export class ReadLimiter {
   async #run (memory: RequestMemory, signal: AbortSignal, read: () => Promise<object[]>): Promise<object[]> {
     for (;;) {
       let release = (): void => {}
-      await new Promise<void>(resolve => { release = this.#turns.ask(resolve) })
-      const lines = await this.#ofStore.run(() => this.#expectedBytes, async () => {
+      await new Promise<void>(resolve => { release = this.#slots.acquire(resolve) })
+      const lines = await this.#storeAccount.run(() => this.#expectedBytes, async () => {
         if (memory.mustWait) return null
         const result = await read()
         this.#expectedBytes = Math.max(SMALL_BYTES, this.#expectedBytes >> 2, sizeOf(result))
@@ -99,7 +99,7 @@ export class ReadLimiter {
   #pacer (memory: RequestMemory, signal: AbortSignal): Pacer {
     let reserved: number | null = null
     const release = (): void => {
-      if (reserved !== null) this.#ofLog.release(reserved)
+      if (reserved !== null) this.#logAccount.release(reserved)
       reserved = null
     }
     return {
@@ -110,7 +110,7 @@ export class ReadLimiter {
         do {
           release()
           await memory.waitForRoom(signal)
-          reserved = await this.#ofLog.reserve(estimate)
+          reserved = await this.#logAccount.reserve(estimate)
         } while (memory.mustWait)
       }
     }

@@ -38,7 +38,7 @@ export function refuse (response: ServerResponse, status: number, error: Failure
   replyEarly(response, status, { ...headers, 'content-type': type, ...requiredHeaders[status] }, body)
 }
 
-export type Last = { end: object } | { error: Failure }
+export type LastLine = { end: object } | { error: Failure }
 
 /** Where the lines of a job go. A sink charges what it holds to the request. */
 export interface Sink {
@@ -47,7 +47,7 @@ export interface Sink {
   /** It may empty `lines`. */
   send (lines: object[], signal: AbortSignal): Promise<void>
   /** `isRefusal`: the error is that of the request, and would come again. */
-  end (last: Last, isRefusal?: boolean): void
+  end (last: LastLine, isRefusal?: boolean): void
 }
 
 /** The status of a whole reply, by the code of its error. */
@@ -60,7 +60,7 @@ export const statuses: Readonly<Record<string, number>> = {
 }
 
 /** For `?reply=json`: one JSON object, sent when the job has ended, so that the status tells how. */
-export class WholeReply implements Sink {
+export class BufferedReply implements Sink {
   readonly #response: ServerResponse
   readonly #memory: RequestMemory
   readonly #collection: Collection | undefined
@@ -99,7 +99,7 @@ export class WholeReply implements Sink {
     this.#tail = ''
   }
 
-  end (last: Last, isRefusal = false): void {
+  end (last: LastLine, isRefusal = false): void {
     if (this.#response.headersSent || this.#response.destroyed) return
     const status = 'end' in last ? 200 : statuses[last.error.code ?? ''] ?? (isRefusal ? 400 : 503)
     this.#flushTail()
@@ -195,7 +195,7 @@ export class Reply implements Sink {
     return { pieces, bytes: pieces.reduce((sum, { length }) => sum + length, 0) }
   }
 
-  end (last: Last): void {
+  end (last: LastLine): void {
     clearInterval(this.#heartbeat)
     if (!this.#isOpen) return
     // A client that does not read must not hold up a server that closes.

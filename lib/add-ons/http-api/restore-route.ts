@@ -4,12 +4,12 @@ import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { toJson } from '../archive/dump.ts'
 import { guardingBytes } from '../archive/hook-guard.ts'
 import { decodeKey } from '../table/keys.ts'
-import type { OldRow, Refusal } from '../table/restore-rows.ts'
+import type { BackupRow, Refusal } from '../table/restore-rows.ts'
 import { restoreRows } from '../table/restore-rows.ts'
 import { TableSteps } from '../table/steps.ts'
 import { storedTable, TemporaryStorage } from '../table/stored-table.ts'
 import { definitionsKeyOf } from '../table/table-prefixes.ts'
-import { bytes, count, flag, list, object, optional, wrong } from './fields.ts'
+import { bytes, count, flag, list, object, optional, fieldError } from './fields.ts'
 import type { Route } from './job.ts'
 import type { RefusedRow } from './protocol.ts'
 import { tableFields } from './scope.ts'
@@ -21,9 +21,9 @@ export const restore: Route = ({ replicator }, request, root) => {
   const { entries, overwrite, dryRun, ...fields } = readRequest(request, 'request')
   const prefix = root.prefix(fields.sublevel + fields.table)
   if (new Set(entries.map(({ key }) => key.toString('latin1'))).size < entries.length) {
-    throw wrong('entries', 'of different keys')
+    throw fieldError('entries', 'of different keys')
   }
-  const rows: OldRow[] = []
+  const rows: BackupRow[] = []
   const binary: RefusedRow[] = []
   for (const { key, value, ttlMs } of entries) {
     if (isUtf8(key) && isUtf8(value)) rows.push({ key: key.toString(), text: value.toString(), ttlMs })
@@ -34,7 +34,7 @@ export const restore: Route = ({ replicator }, request, root) => {
     async * run (signal) {
       const text = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
       const table = storedTable(prefix, await replicator.db.get(definitionsKeyOf(prefix), text), undefined)
-      const report = ([{ key }, { owner, ...refusal }]: readonly [OldRow, Refusal]): RefusedRow => {
+      const report = ([{ key }, { owner, ...refusal }]: readonly [BackupRow, Refusal]): RefusedRow => {
         const other = owner === undefined ? undefined : decodeKey(table.key, owner)
         return { storedKey: key, key: decodeKey(table.key, key), other, ...refusal }
       }

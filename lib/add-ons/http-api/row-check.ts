@@ -43,10 +43,10 @@ const limitNames: Readonly<Record<string, string>> = {
 }
 
 /** A linked list, so that a step into a value copies nothing. Null is the row. */
-type Place = { readonly parent: Place, readonly name: string } | null
+type PathNode = { readonly parent: PathNode, readonly name: string } | null
 
 interface Fault {
-  readonly place: Place
+  readonly place: PathNode
   /** The keyword of `schema` that the value has failed. */
   readonly keyword: string
   readonly schema: Description
@@ -55,7 +55,7 @@ interface Fault {
 interface Findings {
   readonly faults: Fault[]
   /** The times that have another form than the stored one. */
-  readonly times: Array<readonly [Place, string]>
+  readonly times: Array<readonly [PathNode, string]>
 }
 
 /** Gives the new times in `row` their stored form, and throws for its new faults. `before` is the row it replaces. */
@@ -86,7 +86,7 @@ class RowChecker {
 
   /** `before` is what `value` replaces; with undefined, all of `value` is checked. */
   check (
-    schema: Description, before: unknown, value: unknown, place: Place, found: Findings = { faults: [], times: [] }
+    schema: Description, before: unknown, value: unknown, place: PathNode, found: Findings = { faults: [], times: [] }
   ): Findings {
     this.#budget.spend(1)
     if (found.faults.length >= FAULTS_MAX || this.#equals(before, value)) return found
@@ -103,7 +103,7 @@ class RowChecker {
   }
 
   /** A field is read-only if any alternative says so. Elements of arrays and records may still come and go. */
-  findReadOnly (schemas: Description[], before: unknown, value: unknown, place: Place, faults: Fault[]): void {
+  findReadOnly (schemas: Description[], before: unknown, value: unknown, place: PathNode, faults: Fault[]): void {
     if (schemas.length === 0 || faults.length >= FAULTS_MAX || this.#equals(before, value)) return
     const all = flatten(schemas)
     this.#budget.spend(all.length)
@@ -121,7 +121,7 @@ class RowChecker {
     }
   }
 
-  #checkValue (schema: Description, value: unknown, place: Place, found: Findings): boolean {
+  #checkValue (schema: Description, value: unknown, place: PathNode, found: Findings): boolean {
     const { keywords, steps } = this.#keywordsOf(schema)
     if (schema.format !== undefined && typeof value === 'string' && value.length > FORMAT_LENGTH_MAX) {
       found.faults.push({ place, keyword: 'format', schema })
@@ -139,7 +139,7 @@ class RowChecker {
     return keyword === undefined
   }
 
-  #checkFields (schema: Description, before: unknown, value: Row, place: Place, found: Findings): void {
+  #checkFields (schema: Description, before: unknown, value: Row, place: PathNode, found: Findings): void {
     const { required = [], properties, additionalProperties } = schema
     const names = (properties ?? additionalProperties) === undefined ? [] : Object.keys(value)
     this.#budget.spend(required.length + names.length)
@@ -153,7 +153,7 @@ class RowChecker {
     }
   }
 
-  #checkElements (schema: Description, before: unknown, value: unknown[], place: Place, found: Findings): void {
+  #checkElements (schema: Description, before: unknown, value: unknown[], place: PathNode, found: Findings): void {
     // The position of an element of a tuple decides its type.
     const old = schema.prefixItems === undefined ? this.#oldElementsOf(before, value) : before
     for (const [i, element] of value.entries()) {
@@ -165,7 +165,7 @@ class RowChecker {
   }
 
   /** A field that stays as it is can still be wrong for another alternative, so only a faulty old value is excused. */
-  #checkAlternatives (alternatives: Description[], before: unknown, value: unknown, place: Place): Findings {
+  #checkAlternatives (alternatives: Description[], before: unknown, value: unknown, place: PathNode): Findings {
     const { schema, found } = this.#closest(alternatives, value, place)
     if (found.faults.length === 0) return found
     if (found.faults.some(fault => fault.place === place && isOtherKind(fault))) {
@@ -176,7 +176,7 @@ class RowChecker {
   }
 
   /** The first alternative that all of `value` fits, or else the one that was most likely meant. */
-  #closest (alternatives: Description[], value: unknown, place: Place): { schema: Description, found: Findings } {
+  #closest (alternatives: Description[], value: unknown, place: PathNode): { schema: Description, found: Findings } {
     const checked = new Map<Description, Findings>()
     // Nested alternatives multiply the work, so those that cannot fit are checked only if no other one does.
     for (const schema of alternatives) {
@@ -239,14 +239,14 @@ function isOtherKind ({ keyword }: Fault): boolean {
 }
 
 /** How unlikely it is that this alternative was meant. A field with one choice tells the kinds of an object apart. */
-function distanceOf ({ faults }: Findings, place: Place): number {
+function distanceOf ({ faults }: Findings, place: PathNode): number {
   const weightOf = (fault: Fault): number => fault.place === place && isOtherKind(fault)
     ? 10_000
     : fault.keyword === 'enum' && fault.schema.enum?.length === 1 ? 100 : 1
   return faults.reduce((sum, fault) => sum + weightOf(fault), 0)
 }
 
-function pathOf (place: Place): string[] {
+function pathOf (place: PathNode): string[] {
   return place === null ? [] : [...pathOf(place.parent), place.name]
 }
 

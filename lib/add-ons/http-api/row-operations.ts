@@ -8,7 +8,7 @@ import type { StoredTable } from '../table/stored-table.ts'
 import { rowKeyOf } from '../table/stored-table.ts'
 import { indexedField } from './described-fields.ts'
 import { timeFormWarnings } from './field-samples.ts'
-import { anyJson, count, flag, list, object, optional, text, values, wrong } from './fields.ts'
+import { anyJson, count, flag, list, object, optional, text, values, fieldError } from './fields.ts'
 import { assertRowParsable } from './guarded-snapshot.ts'
 import { assertKeysFit } from './json-memory.ts'
 import { inexactNumberOf } from './json-numbers.ts'
@@ -19,7 +19,7 @@ import { setAt } from './row-paths.ts'
 import type { Scope } from './scope.ts'
 import { tableFields } from './scope.ts'
 import { withStoredDigits } from './stored-digits.ts'
-import { assertTimesFree, sentTimesOf } from './taken-times.ts'
+import { assertTimesUnique, sentTimesOf } from './unique-times.ts'
 import { normalTimeOf } from './times.ts'
 import { setTypedFields, typedField } from './typed-fields.ts'
 import { typeOf } from './typed-values.ts'
@@ -40,9 +40,9 @@ const readPut = object({ ...insertFields, ifVersion, keepTtl: flag })
 type PutFields = ReturnType<typeof readPut>
 
 export const insert: OperationReader = (json, root) =>
-  putting({ ...object(insertFields)(json, 'operations'), ifVersion: null, keepTtl: false }, root)
+  putOperation({ ...object(insertFields)(json, 'operations'), ifVersion: null, keepTtl: false }, root)
 
-export const put: OperationReader = (json, root) => putting(readPut(json, 'operations'), root)
+export const put: OperationReader = (json, root) => putOperation(readPut(json, 'operations'), root)
 
 export const del: OperationReader = (json, root) => {
   const fields = object({ ...tableFields, key: values, ifVersion })(json, 'operations')
@@ -52,7 +52,7 @@ export const del: OperationReader = (json, root) => {
     async apply (context) {
       const { stored, table } = await context.table(prefix)
       const key = await withStoredTimes(context, stored, fields.key)
-      const json = await readIf(context, stored, rowKeyOf(stored, key), 'replace', fields.ifVersion)
+      const json = await readIfVersion(context, stored, rowKeyOf(stored, key), 'replace', fields.ifVersion)
       const before = parseRow(json)
       return {
         deleted: await table.del(key as never, { tx: context.tx }),
@@ -63,9 +63,9 @@ export const del: OperationReader = (json, root) => {
   }
 }
 
-function putting ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: PutFields, root: Scope): Operation {
+function putOperation ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: PutFields, root: Scope): Operation {
   if (!isObject(given)) throw invalidRow([{ message: 'It must be a JSON object' }])
-  if (keepTtl && ttlMs !== undefined) throw wrong('ttlMs', "left out with 'keepTtl'")
+  if (keepTtl && ttlMs !== undefined) throw fieldError('ttlMs', "left out with 'keepTtl'")
   const prefix = root.prefix(fields.sublevel + fields.table)
   for (const field of typed) root.countJson(field.text)
   return {
@@ -81,7 +81,7 @@ function putting ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: PutFiel
       const sentKey = decodeKey(stored.key, keyFor(stored, row, fields.key)) as unknown[]
       const key = await withStoredTimes(context, stored, sentKey)
       const rowKey = rowKeyOf(stored, key)
-      const json = await readIf(context, stored, rowKey, keepTtl ? 'update' : 'replace', fields.ifVersion)
+      const json = await readIfVersion(context, stored, rowKey, keepTtl ? 'update' : 'replace', fields.ifVersion)
       const before = parseRow(json)
       const sentTimes = sentTimesOf(opened, row)
       if (description !== undefined) {
@@ -94,7 +94,7 @@ function putting ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: PutFiel
         ? await table.update(key as never, () => row, { tx })
         : await table.put(row, { tx, ttlMs, ...stored.key === null && { key: rowKey } })
       if (after === undefined) throw conditionFailed('The row has expired')
-      await assertTimesFree(tx, opened, sentTimes, rowKey, before, after)
+      await assertTimesUnique(tx, opened, sentTimes, rowKey, before, after)
       const edited = before && fields.ifVersion !== undefined ? withStoredDigits(json as string, after) : undefined
       if (edited !== undefined) await replaceJson(context, opened, rowKey, edited.json)
       return {
@@ -130,7 +130,7 @@ function keyFor (table: StoredTable, row: Row, given: unknown[] | undefined): st
 }
 
 /** Throws unless the row has this version. */
-async function readIf (
+async function readIfVersion (
   context: WriteContext, table: StoredTable, key: string, use: keyof typeof oldRowCopies, version?: string | null
 ): Promise<string | undefined> {
   const json = await context.get(table.prefix + key)

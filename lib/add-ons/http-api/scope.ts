@@ -3,7 +3,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { scopedIdempotencyKey } from '../serve/rights.ts'
 import { sublevelPrefix } from '../../base/sublevel-prefix.ts'
 import { PREFIX_LENGTH_MAX } from '../table/table-prefixes.ts'
-import { bytes, optional, wrong } from './fields.ts'
+import { bytes, optional, fieldError } from './fields.ts'
 import { countValues } from './json-memory.ts'
 import { endOf } from './protocol.ts'
 import type { RequestMemory } from './request-memory.ts'
@@ -20,7 +20,7 @@ export function sublevel (json: unknown, name: string): string {
 /** The field `table`, read as the prefix of its rows. */
 function table (json: unknown, name: string): string {
   const prefix = typeof json === 'string' ? sublevelPrefix(json) : null
-  if (prefix === null) throw wrong(name, 'a name with characters from # to ~')
+  if (prefix === null) throw fieldError(name, 'a name with characters from # to ~')
   return prefix
 }
 
@@ -35,23 +35,23 @@ export type Bounds = Record<'prefix' | 'gt' | 'gte' | 'lt' | 'lte', Buffer | und
  */
 export class Scope {
   readonly #memory: RequestMemory
-  readonly #ofToken: string
+  readonly #tokenPrefix: string
   /** ASCII. */
   readonly #root: string
 
   /** `ofToken`: the prefix of the token's sublevel, with which `root` begins. */
-  constructor (memory: RequestMemory, ofToken: string, root = ofToken) {
+  constructor (memory: RequestMemory, tokenPrefix: string, root = tokenPrefix) {
     this.#memory = memory
-    this.#ofToken = ofToken
+    this.#tokenPrefix = tokenPrefix
     this.#root = root
   }
 
   /** `prefix`: the field `sublevel` of the request. */
   within (prefix: string): Scope {
-    return new Scope(this.#memory, this.#ofToken, this.#root + prefix)
+    return new Scope(this.#memory, this.#tokenPrefix, this.#root + prefix)
   }
 
-  get tokenPrefixLength (): number { return this.#ofToken.length }
+  get tokenPrefixLength (): number { return this.#tokenPrefix.length }
 
   /** The stored prefix of a sublevel, for an add-on. That copies it in front of each of its keys, so it is short. */
   prefix (ofSublevel: string): string {
@@ -88,7 +88,7 @@ export class Scope {
 
   /** An idempotency key belongs to the token's sublevel, as that of a client does. */
   idempotencyKey (key: string): string {
-    return scopedIdempotencyKey(this.#ofToken, key)
+    return scopedIdempotencyKey(this.#tokenPrefix, key)
   }
 
   /** All bounds hold together. An open end is left out, since to abstract-level `undefined` is a bound. */

@@ -2,13 +2,13 @@
 import { isObject } from '../table/keys.ts'
 import type { StoredTable } from '../table/stored-table.ts'
 import { counted } from '../monitor/format.ts'
-import { text, wrong } from './fields.ts'
+import { text, fieldError } from './fields.ts'
 import { assertRowParsable } from './guarded-snapshot.ts'
 import { quoteNumbers } from './json-numbers.ts'
 import type { Warning } from './protocol.ts'
 import { adminLimits } from './protocol.ts'
 import { childOf } from './row-paths.ts'
-import type { Visited } from './table-snapshot.ts'
+import type { ScannedEntry } from './table-snapshot.ts'
 import { excerptOf } from './typed-values.ts'
 
 const TEXT_LENGTH_MAX = 256
@@ -32,7 +32,7 @@ const UNDECOMPOSED = new RegExp(`[${Object.keys(plainLetters).join('')}]`, 'g')
 /** Reads the field `contains` or `field` of a request. */
 export function searchText (json: unknown, name: string): string {
   if (text(json, name).length <= TEXT_LENGTH_MAX) return json as string
-  throw wrong(name, `at most ${TEXT_LENGTH_MAX} characters long`)
+  throw fieldError(name, `at most ${TEXT_LENGTH_MAX} characters long`)
 }
 
 export class SearchStep {
@@ -64,7 +64,7 @@ export class SearchStep {
   }
 
   /** Whether the entry's row matches. An entry without a row counts as examined, too. */
-  examine ({ position, key, text }: Visited): boolean {
+  examine ({ position, key, text }: ScannedEntry): boolean {
     this.examined++
     this.#length += position.length + (text?.length ?? 0)
     if (text === undefined) return false

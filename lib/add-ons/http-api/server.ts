@@ -11,7 +11,7 @@ import { adminLimits, CONTENT_TYPE, TOKEN_HEADER } from './protocol.ts'
 import { IdleReaders } from './range-reader.ts'
 import { ReadLimiter } from './read-limiter.ts'
 import type { Sink } from './reply.ts'
-import { JSON_TYPE, refuse, Reply, statuses, WholeReply } from './reply.ts'
+import { JSON_TYPE, refuse, Reply, statuses, BufferedReply } from './reply.ts'
 import { MemoryPool, RequestMemory } from './request-memory.ts'
 import { dataRoutes, routes } from './routes.ts'
 import { Scope } from './scope.ts'
@@ -80,7 +80,7 @@ export class AdminServer {
       if (format !== null && collection === null) return deny(400, codes.protocol, 'This route replies only with lines')
       const reply = format === null
         ? new Reply(response, memory)
-        : new WholeReply(response, memory, collection ?? undefined)
+        : new BufferedReply(response, memory, collection ?? undefined)
       await this.#run(name, job, caller, from, reply, memory)
     } catch (error) {
       // The sender may take long to finish, and its body is not kept.

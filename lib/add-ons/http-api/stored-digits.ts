@@ -37,7 +37,7 @@ export function withStoredDigits (stored: string, row: Row): EditedJson | undefi
     if (isObject(value)) {
       return `{${Object.keys(value).map(name => `${JSON.stringify(name)}:${writeChild(name)}`).join(',')}}`
     }
-    if (typeof before === 'number' && typeof digits === 'string' && isEchoOf(before, value)) {
+    if (typeof before === 'number' && typeof digits === 'string' && isRoundTripOf(before, value)) {
       kept.add(digits)
       return digits
     }
@@ -57,7 +57,7 @@ export function withStoredDigits (stored: string, row: Row): EditedJson | undefi
 }
 
 /** `JSON.stringify()` writes null for a number beyond the range of a double. */
-function isEchoOf (before: number, value: unknown): boolean {
+function isRoundTripOf (before: number, value: unknown): boolean {
   return value === (Number.isFinite(before) ? before : null)
 }
 

@@ -11,7 +11,7 @@ import type { StoredTable } from '../table/stored-table.ts'
 import { assertIndex, assertWholeKey, rowKeyOf } from '../table/stored-table.ts'
 import { withSnapshot } from './data-routes.ts'
 import { topLevelFields } from './described-fields.ts'
-import { anyJson, count, cursor, flag, list, object, optional, text, values, wrong } from './fields.ts'
+import { anyJson, count, cursor, flag, list, object, optional, text, values, fieldError } from './fields.ts'
 import { GuardedSnapshot, GuardedStorage } from './guarded-snapshot.ts'
 import type { AdminNode, Route } from './job.ts'
 import { assertKeysFit } from './json-memory.ts'
@@ -20,11 +20,11 @@ import { JsonText, PIECE_SIZE } from './json-pieces.ts'
 import { adminLimits } from './protocol.ts'
 import { readAsOf } from './read-as.ts'
 import { readOne } from './read-limiter.ts'
-import { ReadState } from './read-state.ts'
+import { RequestSnapshot } from './request-snapshot.ts'
 import { sublevel, tableFields } from './scope.ts'
 import { SearchStep, searchText } from './search.ts'
 import { StepBudget } from './step-budget.ts'
-import type { TableSnapshot, Visited } from './table-snapshot.ts'
+import type { TableSnapshot, ScannedEntry } from './table-snapshot.ts'
 import { resolveKey, resolveQuery } from './typed-query.ts'
 import { versionOf } from './version.ts'
 
@@ -85,9 +85,9 @@ export const find: Route = (node, request, root) => {
     ...{ contains: optional(searchText), field: optional(searchText) }
   })(request, 'request')
   assertKeysFit(request)
-  if (all && limit !== undefined) throw wrong('limit', "left out with 'all'")
-  if (all && contains !== undefined) throw wrong('all', "left out with 'contains': a search reads in steps")
-  if (field !== undefined && contains === undefined) throw wrong('field', "left out without 'contains'")
+  if (all && limit !== undefined) throw fieldError('limit', "left out with 'all'")
+  if (all && contains !== undefined) throw fieldError('all', "left out with 'contains': a search reads in steps")
+  if (field !== undefined && contains === undefined) throw fieldError('field', "left out without 'contains'")
   const prefix = root.prefix(query.sublevel + query.table)
   return {
     collection: { field: 'rows' },
@@ -161,7 +161,7 @@ export const check: Route = (node, request, root) => {
 }
 
 /** A row that is too large to parse fails only the page that has it, and not the one that looks ahead at it. */
-function asFurtherRow (error: ReplicatorError): Visited {
+function asFurtherRow (error: ReplicatorError): ScannedEntry {
   if (error.code !== codes.tooLarge) throw error
   return { position: '', key: '', text: '' }
 }
@@ -175,6 +175,6 @@ function lineOf (table: StoredTable, key: string, json: string): object {
 async function readSnapshot<Result> (
   node: AdminNode, read: (snapshot: TableSnapshot) => Promise<Result>
 ): Promise<Result> {
-  const state = await ReadState.open(node, false)
+  const state = await RequestSnapshot.open(node, false)
   return await read(new GuardedSnapshot(node.kernel.db, state.options)).finally(() => state.close())
 }

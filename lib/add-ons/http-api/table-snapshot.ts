@@ -26,7 +26,7 @@ import { readOne } from './read-limiter.ts'
 const SEPARATOR = 0x21
 
 /** An entry of an index. It has no `text` if it leads to no row that has this entry. */
-export interface Visited {
+export interface ScannedEntry {
   readonly position: string
   readonly key: string
   readonly text: string | undefined
@@ -35,7 +35,7 @@ export interface Visited {
 /** This is no generator, because a suspended one would keep its last row in memory. */
 export interface IndexEntries {
   readonly reader: RangeReader<string>
-  next (): Promise<Visited | undefined>
+  next (): Promise<ScannedEntry | undefined>
 }
 
 export class TableSnapshot {
@@ -99,7 +99,7 @@ export class TableSnapshot {
     const options = { gte: Buffer.from(bounds.gte), lt: Buffer.from(bounds.lt), reverse: range.reverse }
     const reader = new RangeReader<string>(this.#db, { ...this.#state, ...options, valueEncoding: 'utf8' })
     const metaLength = metaPrefixOf(table.prefix).length
-    const next = async (): Promise<Visited | undefined> => {
+    const next = async (): Promise<ScannedEntry | undefined> => {
       const entry = range.isEmpty ? undefined : await reader.next()
       if (entry === undefined) return undefined
       const stored = Buffer.from(entry[0]).toString()

@@ -10,7 +10,7 @@ import { allows, fieldTypeAt } from './described-fields.ts'
 import type { Kind } from './field-samples.ts'
 import { kindsOf, SAMPLE_ROWS, warningAbout } from './field-samples.ts'
 import type { Field } from './fields.ts'
-import { list, object, wrong } from './fields.ts'
+import { list, object, fieldError } from './fields.ts'
 import { inexactNumberOf, whyInexact } from './json-numbers.ts'
 import type { TypedField, Warning } from './protocol.ts'
 import { setAt, valueAt } from './row-paths.ts'
@@ -24,7 +24,7 @@ const SAMPLE_STEPS = 10_000
 const JSON_TYPES = ['string', 'number', 'boolean', 'array', 'object']
 
 const anyText: Field<string> = (json, name) => {
-  if (typeof json !== 'string') throw wrong(name, 'text')
+  if (typeof json !== 'string') throw fieldError(name, 'text')
   return json
 }
 

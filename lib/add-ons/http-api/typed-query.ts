@@ -18,7 +18,7 @@ import {
   hasStoredForm, instantOf, MILLISECONDS, normalTimeOf, periodOf, storedFormOf, TIME_EXAMPLE
 } from './times.ts'
 import {
-  ambiguous, excerptOf, existing, meaningsOf, nameOfType, numberJsonOf, openTextOf, resemblesNumber,
+  ambiguous, excerptOf, existing, meaningsOf, nameOfType, numberJsonOf, untaggedTextOf, resemblesNumber,
   resolveTyped, typeOf, whyNoNumber
 } from './typed-values.ts'
 
@@ -82,7 +82,7 @@ function withLastTimeAsRange (target: QueryTarget, query: Query): Query {
   const last = query.eq.at(-1)
   const eq = query.eq.slice(0, -1)
   const hasBound = [...BOUND_NAMES, 'prefix' as const].some(name => query[name] !== undefined)
-  if (hasBound || instantOf(openTextOf(last)) === undefined || !new IndexField(target, eq).takesBounds) return query
+  if (hasBound || instantOf(untaggedTextOf(last)) === undefined || !new IndexField(target, eq).takesBounds) return query
   return { ...query, eq, gte: last, lte: last }
 }
 
@@ -95,7 +95,7 @@ async function resolveEqual (
     (await snapshot.positions(table, new QueryRange(table, index, query), 1)).length > 0
   const { eq } = await resolveTyped(table, index, { eq: all }, exists, (given, before) => {
     const field = new IndexField(target, before)
-    const text = openTextOf(given)
+    const text = untaggedTextOf(given)
     const time = field.described.format === 'date-time' ? normalTimeOf(text ?? given) : undefined
     const meanings = text === undefined ? meaningsOf(given) : declaredMeaningsOf(field, given)
     if (time !== undefined) return { meanings, otherwise: () => Promise.resolve(time) }
@@ -109,7 +109,7 @@ async function resolveBound (
   field: IndexField, name: Bound['name'], given: unknown, isEquality: boolean
 ): Promise<Bound> {
   const isDeclaredTime = field.described.format === 'date-time' && periodOf(given) !== undefined
-  const text = isDeclaredTime ? given as string : openTextOf(given)
+  const text = isDeclaredTime ? given as string : untaggedTextOf(given)
   if (text === undefined) {
     const [value] = meaningsOf(given)
     // A text that names its type is meant exactly so.
@@ -119,7 +119,7 @@ async function resolveBound (
   const found = meanings.length === 1
     ? meanings
     : await existing(meanings, async value =>
-      await (value === null ? field.first({}) : field.oneOf(typeOf(value) as OrderedType)) !== undefined)
+      await (value === null ? field.first({}) : field.anyOfType(typeOf(value) as OrderedType)) !== undefined)
   if (found.length > 1) throw ambiguous(given)
   const bound = { name, text, isTyped: !isDeclaredTime }
   const [spelt = meanings.length > 0 ? meanings[0] : text] = found
@@ -150,7 +150,7 @@ function declaredMeaningsOf ({ described, name }: IndexField, given: unknown): u
 
 async function hasOnlyNumbers (field: IndexField): Promise<boolean> {
   if (field.described.types !== undefined) return !allows(field.described, 'string')
-  return await field.oneOf('string') === undefined && await field.oneOf('number') !== undefined
+  return await field.anyOfType('string') === undefined && await field.anyOfType('number') !== undefined
 }
 
 /** For a field of numbers. A word stays text, unless the description rules that out. */
@@ -163,7 +163,7 @@ async function toNumber (field: IndexField, text: string, end: 'first' | 'last')
     throw invalidKey(`${field.name} has numbers, and ${whyNoNumber(text)}`)
   }
   const hasTimes = field.takesBounds && await field.first(MILLISECONDS) !== undefined
-  if (hasTimes || await field.oneOf('number') === undefined) return period[end]
+  if (hasTimes || await field.anyOfType('number') === undefined) return period[end]
   throw invalidKey(`${field.name} has numbers that are no times in milliseconds: give a number, not ${excerptOf(text)}`)
 }
 
@@ -199,7 +199,7 @@ async function dayWarnings (field: IndexField, text: string, { first, last }: Pe
   const isNumber = await hasOnlyNumbers(field)
   const found = field.takesBounds
     ? await field.first(isNumber ? { gt: first, lte: last } : { gt: text, lt: `${text}~` })
-    : await field.oneOf('string')
+    : await field.anyOfType('string')
   if (found === undefined || (!isNumber && periodOf(found.value)?.unit !== 'time')) return []
   return [await field.warning(found, row => `${field.name} has times, as in ${row}, and the day ${text} equals ` +
     'none of them. Give the whole time, or make the day the last condition of an index.')]

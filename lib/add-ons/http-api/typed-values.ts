@@ -22,7 +22,7 @@ const typeNames: Readonly<Record<string, string>> = {
 }
 
 /** What one value of `eq` may stand for. */
-export interface Reading {
+export interface Interpretations {
   readonly meanings: readonly unknown[]
   /** Gives the value if the only meaning is a string that the index does not have, or if there is no meaning. */
   readonly otherwise?: () => Promise<unknown>
@@ -38,7 +38,7 @@ export async function resolveTyped (
   index: string,
   query: { eq: readonly unknown[] },
   exists: (query: { eq: unknown[] }) => Promise<boolean>,
-  read = (given: unknown, _before: unknown[]): Reading => ({ meanings: meaningsOf(given) })
+  read = (given: unknown, _before: unknown[]): Interpretations => ({ meanings: meaningsOf(given) })
 ): Promise<{ eq: unknown[] }> {
   const canBeStored = (value: unknown): boolean =>
     index !== PRIMARY || typeof value === 'string' || (table.key !== null && isKeyValue(value))
@@ -85,7 +85,7 @@ export function excerptOf (text: string): string {
 }
 
 /** The text of `{ typed }`; undefined for a plain value, and for a text that names its type, as `17::number` does. */
-export function openTextOf (given: unknown): string | undefined {
+export function untaggedTextOf (given: unknown): string | undefined {
   return isObject(given) && typeof given.typed === 'string' && !TYPE_SUFFIX.test(given.typed) ? given.typed : undefined
 }
 

@@ -4,7 +4,7 @@ import { codes } from '../../base/errors.ts'
 export class Rejection extends Error {}
 
 /** Errors of the database that the mutation itself causes, so that a retry would meet them again. */
-const mistakes = new Set<unknown>([
+const permanentCodes = new Set<unknown>([
   codes.tooLarge, codes.reservedKey, codes.condition, codes.notANumber, codes.notSupported, codes.keyReused,
   codes.invalidRow, codes.invalidCursor,
   'LEVEL_INVALID_KEY', 'LEVEL_INVALID_VALUE', 'LEVEL_INVALID_PREFIX', 'LEVEL_DECODE_ERROR', 'LEVEL_HOOK_ERROR',
@@ -18,5 +18,5 @@ export function codeOf (error: unknown): unknown {
 /** Whether the error may pass. Only retries show whether it does. */
 export function isTransient (error: unknown): boolean {
   const code = codeOf(error)
-  return typeof code === 'string' && code.startsWith('LEVEL_') && !mistakes.has(code)
+  return typeof code === 'string' && code.startsWith('LEVEL_') && !permanentCodes.has(code)
 }

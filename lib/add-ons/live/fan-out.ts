@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { onAbort } from '../../base/wait.ts'
 import type { Item, Source } from './events.ts'
 import { encodeChanges, encodeEvent } from './events.ts'
-import type { Positions } from './positions.ts'
+import type { PositionCipher } from './positions.ts'
 import type { Range, Shape } from './shape.ts'
 import type { Stream } from './stream.ts'
 
@@ -38,11 +38,11 @@ interface SharedFeed {
  */
 export class FanOut {
   readonly #source: Source
-  readonly #positions: Positions
+  readonly #positions: PositionCipher
   readonly #feeds = new Map<string, SharedFeed>()
   #sent = 0
 
-  constructor (source: Source, positions: Positions) {
+  constructor (source: Source, positions: PositionCipher) {
     this.#source = source
     this.#positions = positions
   }

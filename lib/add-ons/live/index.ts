@@ -12,7 +12,7 @@ import { FanOut } from './fan-out.ts'
 import type { Answer } from './format.ts'
 import { FORMAT } from './format.ts'
 import { Mutations } from './mutations.ts'
-import { Positions } from './positions.ts'
+import { PositionCipher } from './positions.ts'
 import type { HttpRequest, NodeRequest } from './requests.ts'
 import { ConsumedBodyError, fromFetch, fromNode, readPush, watchedDevice } from './requests.ts'
 import type { Range, Shape, StreamOptions } from './shape.ts'
@@ -123,7 +123,7 @@ const readOptions = optionsOf<LiveOptions>()({
 class LiveStreams {
   readonly #source: Source
   readonly #settings: ReturnType<typeof readOptions>
-  readonly #positions: Positions
+  readonly #positions: PositionCipher
   readonly #fanOut: FanOut
   readonly #devices: Devices | undefined
   readonly #mutations: Mutations | undefined
@@ -142,7 +142,7 @@ class LiveStreams {
     const settings = readOptions(options ?? {})
     this.#settings = { ...settings, onError: (error: Error) => { void callOnError(settings.onError, error) } }
     this.#source = source
-    this.#positions = new Positions(this.#settings.secret)
+    this.#positions = new PositionCipher(this.#settings.secret)
     this.#fanOut = new FanOut(source, this.#positions)
     const { devices } = this.#settings
     if (devices !== undefined && handleOf(source).isEventual) {
@@ -207,7 +207,7 @@ class LiveStreams {
     if (shape.user !== '' && others.size >= streamsPerUserMax) return stream.end(429)
 
     this.#byUser.set(shape.user, others.add(stream))
-    if (++this.#size === 1) this.#timer = unrefTimer(setInterval(() => { void this.#beat() }, heartbeatMs))
+    if (++this.#size === 1) this.#timer = unrefTimer(setInterval(() => { void this.#heartbeat() }, heartbeatMs))
     const unlisten = signals.map(signal => signal && onAbort(signal, stream.abort))
     let status = 503
     try {
@@ -289,12 +289,12 @@ class LiveStreams {
   }
 
   /** A node that is cut off hears of no writes. Its clients must not take that for being up to date. */
-  async #beat (): Promise<void> {
+  async #heartbeat (): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true
     try {
       await this.#source.sync()
-      for (const stream of this.#streams()) stream.beat()
+      for (const stream of this.#streams()) stream.heartbeat()
     } catch (error) {
       for (const stream of this.#streams()) stream.abort()
       this.#report(error)

@@ -9,7 +9,7 @@ const POSITION_MAX = 1024
  * cluster writes, and a client could go back to values that were deleted before it had access. The tag is the IV, as in
  * SIV, so no nonce can repeat.
  */
-export class Positions {
+export class PositionCipher {
   readonly #tagKey: Buffer
   readonly #cipherKey: Buffer
 

@@ -53,7 +53,7 @@ export class Stream {
   }
 
   /** The node has just been found up to date. */
-  beat (): void {
+  heartbeat (): void {
     if (!this.#hasRoom) {
       if (++this.#stalledBeats > STALLED_BEATS_MAX) this.abort()
     } else if (this.#isStarted && !this.#isSending) this.#hasRoom = this.#sink.write(HEARTBEAT)

@@ -6,8 +6,8 @@ import { oneOf, optional, optionsOf, signal, unchecked } from '../../base/option
 import { abortable, onAbort, retry } from '../../base/wait.ts'
 import { handleOf } from '../handle/index.ts'
 import { assertName } from './name.ts'
-import type { Lockable, Replicated } from './place.ts'
-import { isClosed, isGone, isLeaving, pauseOf, Place } from './place.ts'
+import type { Lockable, Replicated } from './ticket.ts'
+import { isClosed, untilDeleted, isLeaving, pauseOf, LockTicket } from './ticket.ts'
 
 export type { Lockable, Replicated }
 
@@ -42,30 +42,30 @@ export class Lock {
   readonly token: number
   /** Aborts when the lock is released, or may be lost: in time, as long as this process runs on time. */
   readonly signal: AbortSignal
-  readonly #place: Place
+  readonly #ticket: LockTicket
   readonly #controller = new AbortController()
   /** The listeners of `signal` run in the async context of the holder. */
   readonly #context = captureContext()
 
   /** `owning`: aborts when what this node owns may be gone. The parameters are part of the released types. */
-  constructor (_replicator: Lockable, name: string, place: Place, token: number, owning: AbortSignal) {
+  constructor (_replicator: Lockable, name: string, ticket: LockTicket, token: number, owning: AbortSignal) {
     this.name = name
-    this.#place = place
+    this.#ticket = ticket
     this.token = token
     this.signal = this.#controller.signal
     onAbort(this.signal, onAbort(owning, () => { this.#lose() }))
-    void this.#watchPlace()
+    void this.#watchTicket()
   }
 
   /** Checks the clocks: right also just after this process was paused, when `signal` could not abort yet. */
   get held (): boolean {
-    return !this.signal.aborted && Place.ownerOf(this.#place).ownedMs > 0
+    return !this.signal.aborted && LockTicket.ownerOf(this.#ticket).ownedMs > 0
   }
 
   /** Passes the lock on. Resolves when that is done. */
   async release (): Promise<void> {
     this.#end('The lock was released')
-    await this.#place.leave()
+    await this.#ticket.leave()
   }
 
   async [asyncDispose] (): Promise<void> {
@@ -73,9 +73,9 @@ export class Lock {
   }
 
   /** Below level 3, a program may delete the entry. */
-  async #watchPlace (): Promise<void> {
+  async #watchTicket (): Promise<void> {
     try {
-      await isGone(this.#place, this.signal)
+      await untilDeleted(this.#ticket, this.signal)
     } catch {
       // The replicator has closed, or the lock is released.
     }
@@ -86,7 +86,7 @@ export class Lock {
     if (this.signal.aborted) return
     this.#end('The lock may be lost: its holder was cut off from the cluster, or has closed. Stop, and lock again')
     // If this gets through, the next caller need not wait for the end of this node.
-    this.#place.leave().catch(() => {})
+    this.#ticket.leave().catch(() => {})
   }
 
   #end (why: string): void {
@@ -95,14 +95,14 @@ export class Lock {
 }
 
 /** For each node or client: how many of its callers hold or wait for the lock of each name. */
-const linesOf = new WeakMap<Lockable, Map<string, number>>()
+const callerCounts = new WeakMap<Lockable, Map<string, number>>()
 
 /**
  * Waits until this node or client holds the lock of this name, also while the cluster is away. One caller in the
  * cluster holds it at a time, in the order of the calls. `await using` releases it; so does the end of its holder.
  */
 export async function acquire (replicator: Lockable, name: string, options: LockOptions = {}): Promise<Lock> {
-  return await stand(replicator, name, options, true) as Lock
+  return await requestLock(replicator, name, options, true) as Lock
 }
 
 /** The same, without waiting: null if another caller holds it, or waits for it. */
@@ -111,7 +111,7 @@ export async function tryAcquire (
   name: string,
   options: LockOptions = {}
 ): Promise<Lock | null> {
-  return await stand(replicator, name, options, false)
+  return await requestLock(replicator, name, options, false)
 }
 
 /**
@@ -146,13 +146,13 @@ export async function runOnOne<Result> (
   // Otherwise a loop around this call would spin after the close.
   const resolvesOnClose = ending === 'resolve' && !handle.isClosed
   let asked = !Object.hasOwn(options, 'onClose') ? options : { ...others, signal }
-  const takeTurn = async (): Promise<Turn<Result>> => {
+  const lockAndRun = async (): Promise<JobOutcome<Result>> => {
     const lock = await acquire(replicator, name, asked)
     // Others of this node may come to wait before the next turn.
     asked = { ...others, signal, queue: true }
     try {
       // The lock stays until the function has ended: no other node may begin before.
-      const turn = (closing?: AbortSignal): Promise<Turn<Result>> => runTurn(fn, lock, closing, signal)
+      const turn = (closing?: AbortSignal): Promise<JobOutcome<Result>> => runJob(fn, lock, closing, signal)
       return await (replicator.task?.(turn) ?? turn())
     } finally {
       const released = lock.release().catch(() => {})
@@ -161,7 +161,7 @@ export async function runOnOne<Result> (
     }
   }
   for (;;) {
-    const turn = await retry(takeTurn, { when: isLeaving, pause: pauseOf(replicator) }).catch((error: unknown) => {
+    const turn = await retry(lockAndRun, { when: isLeaving, pause: pauseOf(replicator) }).catch((error: unknown) => {
       if (resolvesOnClose && isClosed(error)) return { isOver: false, error: undefined, result: undefined }
       throw error
     })
@@ -178,11 +178,11 @@ interface Direct { readonly _isForwarded?: false }
 type Job<Result> = (signal: AbortSignal, lock: Lock) => Promise<Result>
 
 /** What the function came to. `isOver`: its signal had aborted by then. */
-type Turn<Result> = { isOver: boolean, error?: unknown } | { isOver: boolean, error?: never, result: Result }
+type JobOutcome<Result> = { isOver: boolean, error?: unknown } | { isOver: boolean, error?: never, result: Result }
 
-async function runTurn<Result> (
+async function runJob<Result> (
   fn: Job<Result>, lock: Lock, closing?: AbortSignal, signal?: AbortSignal
-): Promise<Turn<Result>> {
+): Promise<JobOutcome<Result>> {
   const over = new AbortController()
   const context = captureContext()
   const ends = [lock.signal, closing, signal].map(end => end && onAbort(end, () => {
@@ -202,27 +202,27 @@ async function runTurn<Result> (
   return { ...ending, isOver }
 }
 
-const passing = new Set<unknown>([codes.unreachable, codes.conflict, codes.withdrawn])
+const transientCodes = new Set<unknown>([codes.unreachable, codes.conflict, codes.withdrawn])
 
 /** The cluster is away, or was for so long that this node has lost its keys; or many want the lock. */
-function isPassing (replicator: Lockable, error: unknown): boolean {
+function isTransient (replicator: Lockable, error: unknown): boolean {
   const { code } = error as { code?: unknown }
-  return passing.has(code) || handleOf(replicator).isAway(error)
+  return transientCodes.has(code) || handleOf(replicator).isAway(error)
 }
 
 /** Retries while the cluster is away, if the caller `waits`. What else `ready()` rejects with, the next try tells. */
-function insist<Result> (
+function retryTransient<Result> (
   replicator: Lockable, waits: boolean, signal: AbortSignal | undefined, attempt: () => Promise<Result>
 ): Promise<Result> {
   const pause = (): Promise<unknown> => abortable(Promise.allSettled([replicator.ready()]), signal)
-  return retry(attempt, { when: error => waits && isPassing(replicator, error), pause, signal })
+  return retry(attempt, { when: error => waits && isTransient(replicator, error), pause, signal })
 }
 
 function abortedError (name: string, cause: unknown): Error {
   return abortError(`The wait for the lock ${JSON.stringify(name)} was aborted by its signal`, cause)
 }
 
-async function stand (
+async function requestLock (
   replicator: Lockable,
   name: string,
   options: LockOptions,
@@ -231,28 +231,29 @@ async function stand (
   handleOf(replicator).assertLockable()
   const { signal, queue = false } = readOptions(options)
   assertName(name, 'second')
-  const lines = linesOf.get(replicator) ?? new Map<string, number>()
-  linesOf.set(replicator, lines)
-  if (lines.has(name) && !queue) {
+  const counts = callerCounts.get(replicator) ?? new Map<string, number>()
+  callerCounts.set(replicator, counts)
+  if (counts.has(name) && !queue) {
     throw new ReplicatorError(
       codes.lockHeld,
       `This ${handleOf(replicator).isClient ? 'client' : 'node'} already holds the lock ${JSON.stringify(name)}, or ` +
         'waits for it. Release it first, or pass queue: true to wait behind it'
     )
   }
-  lines.set(name, (lines.get(name) ?? 0) + 1)
-  let isThere = true
+  counts.set(name, (counts.get(name) ?? 0) + 1)
+  let isCounted = true
   const forget = (): void => {
-    if (!isThere) return
-    isThere = false
-    const count = lines.get(name) ?? 0
-    if (count > 1) lines.set(name, count - 1)
-    else lines.delete(name)
+    if (!isCounted) return
+    isCounted = false
+    const count = counts.get(name) ?? 0
+    if (count > 1) counts.set(name, count - 1)
+    else counts.delete(name)
   }
   try {
     for (;;) {
-      const place = await insist(replicator, waits, signal, () => Place.take(replicator, name, signal, forget))
-      const lock = await comeFirst(replicator, name, place, signal, waits)
+      const ticket =
+        await retryTransient(replicator, waits, signal, () => LockTicket.take(replicator, name, signal, forget))
+      const lock = await waitUntilFirst(replicator, name, ticket, signal, waits)
       if (lock !== 'lost') return lock
     }
   } catch (error) {
@@ -263,35 +264,35 @@ async function stand (
 }
 
 /** 'lost': the place is gone. Null: it would have to wait. */
-async function comeFirst (
-  replicator: Lockable, name: string, place: Place, signal: AbortSignal | undefined, waits: boolean
+async function waitUntilFirst (
+  replicator: Lockable, name: string, ticket: LockTicket, signal: AbortSignal | undefined, waits: boolean
 ): Promise<Lock | 'lost' | null> {
   const handle = handleOf(replicator)
   const attempt = async (): Promise<Lock | 'lost' | null> => {
     for (;;) {
       handle.assertLocksPass()
-      const before = await place.before(signal)
+      const before = await ticket.before(signal)
       if (before === 'lost') return before
       if (before === 'none') {
         // All earlier holders had gone by this position, and this one has not: the next look shows it.
         const token = handle.position
-        const owning = await place.own(signal)
-        const isStill = await place.before(signal) === 'none' && owning?.aborted === false
-        if (isStill) return new Lock(replicator, name, place, token, owning)
+        const owning = await ticket.own(signal)
+        const isStill = await ticket.before(signal) === 'none' && owning?.aborted === false
+        if (isStill) return new Lock(replicator, name, ticket, token, owning)
       } else if (waits) {
-        await isGone(before, signal)
+        await untilDeleted(before, signal)
       } else {
-        await place.leave()
+        await ticket.leave()
         return null
       }
     }
   }
   try {
-    return await insist(replicator, waits, signal, attempt)
+    return await retryTransient(replicator, waits, signal, attempt)
   } catch (error) {
-    const left = place.leave().catch(() => {})
+    const left = ticket.leave().catch(() => {})
     // Where the cluster is away, nobody waits for that.
-    if (signal?.aborted !== true && !isPassing(replicator, error)) await left
+    if (signal?.aborted !== true && !isTransient(replicator, error)) await left
     throw error
   }
 }

@@ -14,7 +14,7 @@ export type RequestTls = TcpSettings
 /** Nothing has answered at an address, or only a proxy that reaches nothing behind it. */
 export class NoAnswerError extends Error {}
 
-const silenceCodes = new Set([
+const unreachableCodes = new Set([
   'ECONNREFUSED', 'ETIMEDOUT', 'EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'
 ])
 
@@ -22,11 +22,11 @@ const silenceCodes = new Set([
  * Asks a monitor for one of its files, and rejects with why that did not work, in a few words. The URL may have a user
  * and a password.
  */
-export async function askFor (url: URL, file: string, patienceMs: number, tls?: RequestTls): Promise<unknown> {
+export async function fetchFromMonitor (url: URL, file: string, timeoutMs: number, tls?: RequestTls): Promise<unknown> {
   const folder = withoutLogin(url)
   if (!folder.pathname.endsWith('/')) folder.pathname += '/'
   const secure = await tlsOptionsOf(url, tls)
-  const response = await request(new URL(file, folder), { headers: loginOf(url), ...secure }, patienceMs)
+  const response = await request(new URL(file, folder), { headers: loginOf(url), ...secure }, timeoutMs)
   const { statusCode = 0, statusMessage = '', headers } = response
   const answer = await text(response).catch(() => { throw new Error('its answer broke off') })
   if (statusCode === 404) throw new Error('there is no monitor')
@@ -58,19 +58,19 @@ export function hostOf ({ hostname }: URL): string {
 }
 
 /** `fetch()` would give up after five minutes without an answer, whatever its signal says. */
-async function request (url: URL, options: https.RequestOptions, patienceMs: number): Promise<IncomingMessage> {
+async function request (url: URL, options: https.RequestOptions, timeoutMs: number): Promise<IncomingMessage> {
   const { get } = url.protocol === 'https:' ? https : http
   return await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, { ...options, agent: false, signal: AbortSignal.timeout(patienceMs) }, resolve)
+    get(url, { ...options, agent: false, signal: AbortSignal.timeout(timeoutMs) }, resolve)
       // An answer may take an hour: long enough for a host to die, and for a firewall to forget the connection.
       .on('socket', socket => { socket.setKeepAlive(true, 10_000) })
       .on('error', reject)
   }).catch(({ message, code, cause }: NodeJS.ErrnoException) => {
     if ((cause as Error | undefined)?.name === 'TimeoutError') {
-      throw new NoAnswerError(`timeout after ${duration(patienceMs)}`)
+      throw new NoAnswerError(`timeout after ${duration(timeoutMs)}`)
     }
     const why = explainRequestError({ message: (cause as Error | undefined)?.message || message, code })
-    throw new (silenceCodes.has(code ?? '') ? NoAnswerError : Error)(why)
+    throw new (unreachableCodes.has(code ?? '') ? NoAnswerError : Error)(why)
   })
 }
 
@@ -107,7 +107,7 @@ export function readUrl (text: string): URL | null {
 }
 
 /** For people, what is no URL: without its login, in which a letter may be what is wrong. */
-export function describeWrong (text: string): string {
+export function describeInvalidUrl (text: string): string {
   const shown = text.replace(/^([a-z]+:\/\/)?.*@/s, '$1…@')
   return shown === text ? `'${text}'` : `'${shown}'. In a login, write # as %23, / as %2F and ? as %3F`
 }

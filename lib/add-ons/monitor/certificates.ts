@@ -2,7 +2,7 @@
 import type { TlsStats } from '../../../index.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
-import { like } from './like.ts'
+import { conformTo } from './conform.ts'
 
 /** A node's report on its certificate. */
 export interface OwnTls {
@@ -18,7 +18,7 @@ const noTls: OwnTls = { mode: '', expiresAt: 0, expiresSoon: false, renewalError
 
 /** The field of a node's report, from its `stats()` or from another monitor's answer. */
 export function describeTls (tls: TlsStats | OwnTls | null | undefined): { tls?: OwnTls } {
-  return tls == null ? {} : { tls: like(noTls, tls) }
+  return tls == null ? {} : { tls: conformTo(noTls, tls) }
 }
 
 export function remarksOnTls (name: string, tls: OwnTls | undefined, now = Date.now()): Remark[] {

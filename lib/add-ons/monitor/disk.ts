@@ -12,7 +12,7 @@ export interface Disk {
 
 const unknownDisk: Disk = { diskFree: 0, diskSize: 0 }
 /** Of each database whose disk is being asked. */
-const asked = new WeakMap<object, Promise<Disk>>()
+const pendingQueries = new WeakMap<object, Promise<Disk>>()
 
 /** The directory of a database, or of the root of a sublevel. Null if the store has none. */
 export function locationOf (db: { location?: unknown, db?: { location?: unknown } }): string | null {
@@ -25,14 +25,14 @@ export async function diskOf (db: object): Promise<Disk> {
   const path = locationOf(db)
   if (path === null) return unknownDisk
   // Each question may keep a thread that the database needs: one at a time is enough.
-  const answer = asked.get(db) ?? askDisk(path).finally(() => { asked.delete(db) })
-  asked.set(db, answer)
+  const answer = pendingQueries.get(db) ?? queryDisk(path).finally(() => { pendingQueries.delete(db) })
+  pendingQueries.set(db, answer)
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<Disk>(resolve => { timer = setTimeout(resolve, DISK_MS, unknownDisk) })
   return await Promise.race([answer, late]).finally(() => { clearTimeout(timer) })
 }
 
-async function askDisk (path: string): Promise<Disk> {
+async function queryDisk (path: string): Promise<Disk> {
   const disk = await diskSpaceOf(path).catch(() => null)
   return disk === null ? unknownDisk : { diskFree: disk.free, diskSize: disk.size }
 }

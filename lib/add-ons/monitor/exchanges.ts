@@ -1,7 +1,7 @@
 /** What a node reports of its own exchanges. */
 import type { ExchangeStats, LinkStats } from '../../../index.ts'
 import { duration } from './format.ts'
-import { like } from './like.ts'
+import { conformTo } from './conform.ts'
 
 /** An exchange may have thousands of inbound connections. */
 const LINKS_MAX = 5
@@ -86,7 +86,7 @@ export function describeExchange (stats: ExchangeStats, now: number): OwnExchang
     lagMs,
     silentMs: since(lastContactOf(stats)),
     errors,
-    error: inWords(error),
+    error: describeError(error),
     linkCount: links.length,
     connectedCount: links.filter(({ connected }) => connected).length,
     links: worst.map(({ site, to, connected, lastContact, lagMs, error }) => ({
@@ -94,7 +94,7 @@ export function describeExchange (stats: ExchangeStats, now: number): OwnExchang
       connected,
       silentMs: since(lastContact),
       lagMs,
-      error: inWords(error)
+      error: describeError(error)
     })),
     isAlone: direction !== 'push' && sites.length === 0 && links.some(({ kind }) => kind === 'folder'),
     siteCount: sites.length,
@@ -110,7 +110,7 @@ export function lastContactOf ({ links }: ExchangeStats): number | null {
   return links.reduce<number | null>((last, { lastContact: at }) => at === null ? last : Math.max(last ?? at, at), null)
 }
 
-function inWords (error: ExchangeStats['error']): string {
+function describeError (error: ExchangeStats['error']): string {
   if (error === null) return ''
   return `${error.message || 'an error'}${error.code === '' ? '' : ` (${error.code})`}`
 }
@@ -119,13 +119,13 @@ function inWords (error: ExchangeStats['error']): string {
 export function readExchanges (json: unknown): OwnExchange[] {
   const listOf = (given: unknown): Array<Record<string, unknown> | null> => Array.isArray(given) ? given : []
   return listOf(json).map(given => ({
-    ...like(noExchange, given),
-    links: listOf(given?.links).slice(0, LINKS_MAX).map(link => like(noLink, link)),
-    sites: listOf(given?.sites).slice(0, LINKS_MAX).map(site => like(noSite, site))
+    ...conformTo(noExchange, given),
+    links: listOf(given?.links).slice(0, LINKS_MAX).map(link => conformTo(noLink, link)),
+    sites: listOf(given?.sites).slice(0, LINKS_MAX).map(site => conformTo(noSite, site))
   }))
 }
 
 /** For people. */
-export function lastContactIn ({ silentMs }: { silentMs: number }): string {
+export function formatLastContact ({ silentMs }: { silentMs: number }): string {
   return silentMs < 0 ? 'none' : `${duration(silentMs)} ago`
 }

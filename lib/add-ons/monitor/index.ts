@@ -31,7 +31,7 @@ export type { QueueReport } from './queues.ts'
 export type { Registry } from './registry.ts'
 export type { NodeReport, Status } from './report.ts'
 export type { Archive, ArchiveStats, Self, Watched } from './self.ts'
-export type { Told } from './words.ts'
+export type { Told } from './event-log.ts'
 
 export interface MonitorOptions {
   /**
@@ -96,7 +96,7 @@ interface Reply {
 }
 
 /** Failures after which a restart helps, as soon as the cause is gone. After any other, a person has to decide. */
-const curable = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAKEN'])
+const restartableCodes = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAKEN'])
 
 /**
  * Shows a cluster to people and programs: a page at `/`, and `/status.json`, `/metrics`, `/livez`, `/readyz`. Without
@@ -157,17 +157,20 @@ export function monitor (
   if (admin !== null) replies.set('/admin/', async () => await (await import('../data-page/document.ts')).dataPage())
 
   return (request, response, next) => {
-    const [place = '', query = ''] = (request.url ?? '').split('?')
+    const [pathname = '', query = ''] = (request.url ?? '').split('?')
     const isRead = request.method === 'GET' || request.method === 'HEAD'
-    const isDataPage = isRead && place === `${prefix}/admin/` && request.headers.accept?.includes('text/html') === true
-    if (admin !== null && !isDataPage && place.startsWith(`${prefix}/admin/`)) {
-      return admin(place.slice(`${prefix}/admin/`.length), request, response)
+    const isDataPage =
+      isRead && pathname === `${prefix}/admin/` && request.headers.accept?.includes('text/html') === true
+    if (admin !== null && !isDataPage && pathname.startsWith(`${prefix}/admin/`)) {
+      return admin(pathname.slice(`${prefix}/admin/`.length), request, response)
     }
-    const reply = place.startsWith(prefix) ? replies.get(place.slice(prefix.length) || '/') : undefined
+    const reply = pathname.startsWith(prefix) ? replies.get(pathname.slice(prefix.length) || '/') : undefined
     if (reply === undefined && next !== undefined) return next()
     const answer = async (): Promise<Reply> => {
       // The location is relative, because a proxy may have removed a part of the path.
-      if (admin !== null && isRead && place === `${prefix}/admin`) return { ...plain(302, 'Found'), location: 'admin/' }
+      if (admin !== null && isRead && pathname === `${prefix}/admin`) {
+        return { ...plain(302, 'Found'), location: 'admin/' }
+      }
       if (reply === undefined) return plain(404, 'Not found')
       if (!isRead) return plain(405, 'Only GET')
       return await reply(new URLSearchParams(query))
@@ -196,7 +199,7 @@ function prefixOf (path: string): string {
 }
 
 function live ({ status, failure }: ReplicatorStats): Reply {
-  if (status === 'failed' && failure !== null && curable.has(failure.code)) {
+  if (status === 'failed' && failure !== null && restartableCodes.has(failure.code)) {
     return plain(503, `${failure.message} (${failure.code})`)
   }
   return plain(200, 'ok')

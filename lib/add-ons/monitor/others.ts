@@ -2,7 +2,7 @@
 import type { PeerStats, ReplicatorStats } from '../../../index.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import type { RequestTls } from './ask.ts'
-import { askFor, describeWrong, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
+import { fetchFromMonitor, describeInvalidUrl, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
 import type { MergedWrites } from './merged-writes.ts'
@@ -11,7 +11,7 @@ import type { Self } from './self.ts'
 import { readSelf } from './self.ts'
 
 /** How long another monitor may take to answer. */
-const PATIENCE_MS = 1000
+const REQUEST_TIMEOUT_MS = 1000
 
 /** In a URL of the option `others`, the host that stands for the host of each member. */
 export const EACH_HOST = '{host}'
@@ -37,7 +37,9 @@ export function readOthers (others: unknown): URL[] {
   return others.map(text => {
     const url = readUrl(text)
     if (url !== null) return url
-    throw new TypeError(`The option 'others' must have URLs like http://db2:9000, not ${describeWrong(String(text))}`)
+    throw new TypeError(
+      `The option 'others' must have URLs like http://db2:9000, not ${describeInvalidUrl(String(text))}`
+    )
   })
 }
 
@@ -89,7 +91,7 @@ function occupantOf ({ id, role }: Self, peers: readonly PeerStats[], before?: O
 async function askOne (address: URL, tls: RequestTls | undefined): Promise<Answer> {
   const url = withoutLogin(address).href
   try {
-    const json = await askFor(address, 'node.json', PATIENCE_MS, tls)
+    const json = await fetchFromMonitor(address, 'node.json', REQUEST_TIMEOUT_MS, tls)
     const self = readSelf(json)
     if (self === null) return { url, error: 'what answers there is no monitor' }
     return { url, self, mergedWrites: readMergedWrites(json) }
@@ -120,7 +122,7 @@ export function remarksOnAnswers (
     const { last } = answer
     // An observer never leaves, so one that is gone cannot be told from one that is down.
     if (last?.observer ?? isObserverGone) return false
-    return unchecked.every(member => last !== undefined && !maySucceed(member, last))
+    return unchecked.every(member => last !== undefined && !mayReplace(member, last))
   }
   const vacant = answers.filter(isVacant).map(({ url }) => url)
   const warnings = answers.filter(answer => !isVacant(answer)).flatMap(answer => warningOn(answer, stats) ?? [])
@@ -130,7 +132,7 @@ export function remarksOnAnswers (
 }
 
 /** Whether `member` may be the node `last`, or have taken its place. */
-function maySucceed ({ id, name, address }: PeerStats, last: Occupant): boolean {
+function mayReplace ({ id, name, address }: PeerStats, last: Occupant): boolean {
   if (id === last.id || name === last.name || address === null || last.address === null) return true
   return address.host === last.address.host && address.port === last.address.port
 }

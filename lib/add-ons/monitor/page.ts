@@ -3,7 +3,7 @@ import { describeAbsence } from './absence.ts'
 import { latencyChart, rateChart } from './chart.ts'
 import type { ExchangeReport } from './exchange-report.ts'
 import type { OwnLink } from './exchanges.ts'
-import { lastContactIn } from './exchanges.ts'
+import { formatLastContact } from './exchanges.ts'
 import { counted, decimal, duration, sinceOf, size, timeOf } from './format.ts'
 import type { Health, Remark } from './health.ts'
 import { worstOf } from './health.ts'
@@ -15,7 +15,7 @@ import type { NodeReport, Status } from './report.ts'
 import { isKnownToCoordinate } from './report.ts'
 import { describeLastScrub } from './scrub.ts'
 import type { Self } from './self.ts'
-import type { Told } from './words.ts'
+import type { Told } from './event-log.ts'
 
 const HEADLINE_MAX = 80
 const EVENTS_SHOWN = 20
@@ -210,7 +210,7 @@ ${name} <span class="tag">on ${node}</span> <span class="tag">site ${site}</span
 <p class="${health === 'good' ? 'soft' : health}">${state}</p>
 <dl>${[
   fact('lag', linkCount === 0 ? '–' : duration(lagMs)),
-  fact('last contact', lastContactIn(exchange)),
+  fact('last contact', formatLastContact(exchange)),
   fact('links connected', `${decimal(connectedCount)} of ${decimal(linkCount)}`),
   fact('keys', decimal(keys)),
   fact('conflicts', decimal(conflicts)),
@@ -235,7 +235,7 @@ ${name} ${tags.map(tag => html`<span class="tag">${tag}</span>`)}</h3>
 
 function sitesLine ({ sites, siteCount }: ExchangeReport): Html | null {
   if (sites.length === 0) return null
-  const heard = sites.map(site => `${site.site} ${site.silentMs < 0 ? 'before this start' : lastContactIn(site)}`)
+  const heard = sites.map(site => `${site.site} ${site.silentMs < 0 ? 'before this start' : formatLastContact(site)}`)
   const more = siteCount > sites.length ? `, and ${decimal(siteCount - sites.length)} more` : ''
   return html`<p class="link soft">last heard: ${heard.join(', ')}${more}</p>`
 }
@@ -244,7 +244,7 @@ function linkLine (link: OwnLink): Html {
   const { to, connected, lagMs, error } = link
   const trouble = error || (connected ? '' : 'not connected')
   return html`<p class="link">${to}<br><span class="soft">lag ${duration(lagMs)}, last contact ${
-    lastContactIn(link)}</span>${trouble === '' ? null : html`<br><span class="fair">${trouble}</span>`}</p>`
+    formatLastContact(link)}</span>${trouble === '' ? null : html`<br><span class="fair">${trouble}</span>`}</p>`
 }
 
 function fact (name: string, value: string): Html {

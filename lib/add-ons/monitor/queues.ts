@@ -38,7 +38,7 @@ const SLOW_MS = 250
 const REUSE_MS_MAX = 60_000
 
 const none: QueueCounts = { queues: [], error: '' }
-const counters = new WeakMap<object, Counter>()
+const counters = new WeakMap<object, JobCounter>()
 
 /** The queues of the whole database, and of the sublevels that its clients are confined to. */
 export async function * countQueues (
@@ -59,13 +59,13 @@ export async function * countQueues (
 /** Never rejects, nor waits for long: in an incident, the rest of the monitor matters more. */
 export async function queuesOf (watched: Watched): Promise<QueueCounts> {
   if (kernelOf(watched) === null || !('transaction' in watched)) return none
-  const counter = counters.get(watched) ?? new Counter(watched as unknown as Replicator)
+  const counter = counters.get(watched) ?? new JobCounter(watched as unknown as Replicator)
   counters.set(watched, counter)
   return await counter.read()
 }
 
 /** Runs one count at a time, for all scrapes and pages of a node. */
-class Counter {
+class JobCounter {
   readonly #replicator: Replicator
   #running: Promise<QueueCounts> | null = null
   #last = { counts: none, at: -Infinity, reuseMs: 0 }
@@ -120,14 +120,16 @@ async function within<Result> (ms: number, promise: Promise<Result>): Promise<Re
 
 /** They concern the application, so they do not change the cluster's health. */
 export function remarksOnQueues ({ queues, error, isPartial = false }: QueueCounts): Remark[] {
-  const tell = (found: readonly QueueReport[], what: string): Remark[] => {
+  const advise = (found: readonly QueueReport[], what: string): Remark[] => {
     const names = found.slice(0, 3).map(({ name, sublevel }) => quoted([...sublevel, name].join(' > '))).join(', ')
     return found.length === 0 ? [] : [advisory(`${what} in ${counted(found.length, 'queue')}, such as ${names}`)]
   }
   return [
     ...error === '' ? [] : [advisory(`The jobs of queues could not be counted: ${error}`)],
     ...isPartial ? [advisory(`Only the first ${counted(QUEUES_MAX, 'queue')} of each sublevel are watched`)] : [],
-    ...tell(queues.filter(({ oldestDueMs }) => oldestDueMs > OVERDUE_MS), `Jobs are over ${duration(OVERDUE_MS)} late`),
-    ...tell(queues.filter(({ dead }) => dead > 0), 'Jobs are dead')
+    ...advise(
+      queues.filter(({ oldestDueMs }) => oldestDueMs > OVERDUE_MS), `Jobs are over ${duration(OVERDUE_MS)} late`
+    ),
+    ...advise(queues.filter(({ dead }) => dead > 0), 'Jobs are dead')
   ]
 }

@@ -51,9 +51,9 @@ class Collector {
       throw new TypeError(`The option 'database' must be unique in a registry: '${source.database}' is in use`)
     }
     for (const metric of metricsOf(source)) this.#register(metric)
-    this.#place(source)
+    this.#assignLabel(source)
     source.replicator.on('ready', () => {
-      if (this.#displaced.has(source) && !this.#isTaken(source)) this.#place(source)
+      if (this.#displaced.has(source) && !this.#isTaken(source)) this.#assignLabel(source)
     })
   }
 
@@ -64,7 +64,7 @@ class Collector {
   }
 
   /** A source continues the series of the one that it follows: one of its name, of its store, or one that has ended. */
-  #place (source: Source): void {
+  #assignLabel (source: Source): void {
     const isNamed = source.database !== ''
     const rivals = this.#entries.filter(entry => {
       return isNamed ? entry.database === source.database : entry.source.database === ''

@@ -23,8 +23,8 @@ import type { Self, Watched } from './self.ts'
 import { statsOf } from './self.ts'
 import { remarkOnSlowMember } from './slow-members.ts'
 import { foldVacant } from './vacant-addresses.ts'
-import type { Told } from './words.ts'
-import { tell } from './words.ts'
+import type { Told } from './event-log.ts'
+import { describeEvents } from './event-log.ts'
 
 export type { Answer }
 
@@ -82,7 +82,7 @@ export interface Status {
 }
 
 /** Of its disk, a node should have so much left. */
-const FREE_MIN = 0.1
+const FREE_SHARE_MIN = 0.1
 /** A step of the store takes some milliseconds. */
 const BUSY_MAX_MS = 5000
 /** Members send several heartbeats a second. */
@@ -147,7 +147,7 @@ export function report (
     // An observer need not be connected with it.
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
     ...stats.slowMembers.map(slow => remarkOnSlowMember(nameOf(slow.id), slow)),
-    ...nodes.flatMap(remarksOn),
+    ...nodes.flatMap(remarksOnDisk),
     ...nodes.flatMap(({ name, self }) => remarksOnTls(name, self?.tls)),
     ...remarksOnDamage(stats.scrub.damage, selves.flatMap(({ id, status }) => status === 'failed' ? id : []), at),
     ...remarksOnScrubs(nodes),
@@ -173,7 +173,7 @@ export function report (
     observers: observers.map(({ id }) => nameOf(id)),
     observerLags: lagsOf(observers, stats.committed, nameOf),
     history: history.moments(merged),
-    events: [...vacant.told, ...tell(vacant.rest, nameOf)].sort((a, b) => a.at - b.at),
+    events: [...vacant.told, ...describeEvents(vacant.rest, nameOf)].sort((a, b) => a.at - b.at),
     stats: { ...stats, failure: plain(stats.failure), lastError: plain(stats.lastError) }
   }
 }
@@ -233,15 +233,15 @@ function summarize (
   if (status === 'opening') return { health: 'fair', text: `${name || 'This node'} is opening` }
   if (cluster === '') return { health: 'fair', text: `There is no cluster yet${because}` }
   const holding = nodes.filter(({ role }) => role === 'member')
-  const goesOn = holding.some(({ self }) => self?.status === 'ready')
+  const isAnyReady = holding.some(({ self }) => self?.status === 'ready')
   if (status !== 'ready') {
-    return { health: goesOn || role === 'observer' ? 'fair' : 'bad', text: `Writes on ${name} wait${because}` }
+    return { health: isAnyReady || role === 'observer' ? 'fair' : 'bad', text: `Writes on ${name} wait${because}` }
   }
   // Witnesses and observers are ready while they reach the coordinator. Whether writes go on, the members say.
   const reached = role === 'member' ? [] : holding.filter(({ live, connected }) => live && connected)
   const [first] = reached
   if (first?.self != null && reached.every(({ self }) => self !== null && self.status !== 'ready')) {
-    return { health: goesOn ? 'fair' : 'bad', text: `Writes on ${first.name} wait: ${first.self.why}` }
+    return { health: isAnyReady ? 'fair' : 'bad', text: `Writes on ${first.name} wait: ${first.self.why}` }
   }
   if (pause !== '') return { health: 'fair', text: `Writes on ${name} pause: ${pause}` }
   const paused = holding.find(({ self }) => self !== null && self.pause !== '')
@@ -252,7 +252,7 @@ function summarize (
       health: 'fair',
       text:
         `${live} of ${holding.length} members ${live === 1 ? 'is' : 'are'} live` +
-        (role === 'member' || goesOn ? '; writes go on' : '')
+        (role === 'member' || isAnyReady ? '; writes go on' : '')
     }
   }
   const waiting = holding.find(({ self }) => self?.status === 'notready')
@@ -267,11 +267,11 @@ function remarksOnWitness ({ name, role, health, state }: NodeReport): Remark[] 
     : [{ health: 'fair', text: `No vote from the witness ${name}: ${state}` }]
 }
 
-function remarksOn ({ name, self }: NodeReport): Remark[] {
+function remarksOnDisk ({ name, self }: NodeReport): Remark[] {
   if (self === null) return []
   const { diskFree, diskSize, diskBusyMs } = self
   return [
-    diskFree < FREE_MIN * diskSize
+    diskFree < FREE_SHARE_MIN * diskSize
       ? `The disk of ${name} is nearly full: ${size(diskFree)} of ${size(diskSize)} are free`
       : '',
     diskBusyMs > BUSY_MAX_MS ? `The disk of ${name} has been busy with one step for ${duration(diskBusyMs)}` : ''

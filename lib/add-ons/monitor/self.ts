@@ -6,7 +6,7 @@ import { diskOf } from './disk.ts'
 import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
 import type { History } from './history.ts'
-import { like } from './like.ts'
+import { conformTo } from './conform.ts'
 import type { OwnScrub } from './scrub.ts'
 import { COMPARING_LEVEL, describeScrub, noScrub } from './scrub.ts'
 
@@ -101,7 +101,7 @@ export interface Self {
   tls?: OwnTls
 }
 
-const nobody: Self = {
+const emptyReport: Self = {
   id: '',
   cluster: '',
   role: '',
@@ -153,8 +153,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
     medianMs: lastMinute?.medianMs ?? 0,
     p99Ms: lastMinute?.p99Ms ?? 0,
     archive: archived === undefined
-      ? nobody.archive
-      : like(nobody.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
+      ? emptyReport.archive
+      : conformTo(emptyReport.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),
     exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
     scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1),
     ...clients === undefined ? {} : { clients },
@@ -164,7 +164,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
 
 /** Reads the answer of another monitor. Null if it is none. */
 export function readSelf (json: unknown): Self | null {
-  const self = like(nobody, json)
+  const self = conformTo(emptyReport, json)
   // One that could not open its database has no id.
   if (self.status === '') return null
   const { exchanges, clients, tls } = json as Partial<Self>

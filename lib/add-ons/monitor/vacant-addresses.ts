@@ -4,7 +4,7 @@ import { codes } from '../../base/errors.ts'
 import { hostAndPort } from '../../base/host-and-port.ts'
 import { missingMembers } from './absence.ts'
 import { knowsAllMembers } from './others.ts'
-import type { Told } from './words.ts'
+import type { Told } from './event-log.ts'
 
 /**
  * Replaces the failed attempts to reach other addresses than those of the peers by one event, at the time of the first.

@@ -1,5 +1,5 @@
 /** Decides what becomes of a running job, and writes that. */
-import { outliveDeaths } from './deaths.ts'
+import { outliveDeaths } from './dead-letters.ts'
 import type { QueueDraft } from './draft.ts'
 import { isPermanent, stackOf, textOf } from './errors.ts'
 import type { StoredJob } from './job.ts'

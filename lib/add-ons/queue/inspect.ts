@@ -1,7 +1,7 @@
 /** Finds, counts and removes queues. Monitors use it too, so it imports neither workers nor the cron library. */
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import { idOfDeath, latestAmong, withPlace } from './deaths.ts'
+import { idOfDeath, latestAmong, withPlace } from './dead-letters.ts'
 import { FEW_JOBS, QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
 import { bandPrefix, idMark, parseJob } from './job.ts'

@@ -42,7 +42,7 @@ export function latenessAt (key: string): Lateness & { readonly tag?: string | u
 export class OldestDue {
   #oldest = Infinity
   /** By the prefix of its group, the place of each job that is next after a first one. */
-  readonly #seconds = new Map<string, string>()
+  readonly #secondJobs = new Map<string, string>()
   /** By the tag of its group, when a first job was due that runs or waits for a retry. */
   readonly #begun = new Map<string, number>()
 
@@ -54,7 +54,7 @@ export class OldestDue {
   onWaiting (place: string): void {
     const prefix = groupPrefixAt(place)
     const dueKey = dueKeyOf(place)
-    if (prefix !== undefined && place <= (this.#seconds.get(prefix) ?? place)) this.#seconds.set(prefix, place)
+    if (prefix !== undefined && place <= (this.#secondJobs.get(prefix) ?? place)) this.#secondJobs.set(prefix, place)
     if (dueKey === undefined) return
     this.onTime(timeOf(dueKey))
     this.#onMarked(dueKey, timingOf(dueKey) === 'corrected')
@@ -69,7 +69,7 @@ export class OldestDue {
    * at a place behind another is due.
    */
   async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
-    const seconds = new Map([...this.#seconds].map(([prefix, place]) => [tagOf(prefix), place]))
+    const seconds = new Map([...this.#secondJobs].map(([prefix, place]) => [tagOf(prefix), place]))
     const groups = [...this.#begun].filter(([tag]) => !hasAllGroups || seconds.has(tag)).sort((a, b) => a[1] - b[1])
     let oldest = this.#oldest
     for (const [i, [tag, since]] of groups.entries()) {

@@ -33,7 +33,7 @@ export interface Lease extends LeaseNotes {
 }
 
 /** A worker renews so often within `leaseMs`. */
-export const RENEWALS = 4
+export const RENEWALS_PER_LEASE = 4
 /** A lease with so many misses is revoked if it stays unchanged once more. */
 const MISSES_MAX = 2
 export const RETURNED_MAX = 32
@@ -60,8 +60,8 @@ export function overdueMsOf ({ leaseMs, renewedAt, logTime = renewedAt, stuckMs 
 }
 
 /** For how long another worker must see the lease unchanged before `challenge()`. The steps add up to `leaseMs`. */
-export function patienceOf ({ leaseMs, misses }: Lease): number {
-  return (misses === 0 ? RENEWALS - MISSES_MAX : 1) * leaseMs / RENEWALS
+export function challengeDelayOf ({ leaseMs, misses }: Lease): number {
+  return (misses === 0 ? RENEWALS_PER_LEASE - MISSES_MAX : 1) * leaseMs / RENEWALS_PER_LEASE
 }
 
 /**

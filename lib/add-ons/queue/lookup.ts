@@ -1,6 +1,6 @@
 /** Finds jobs by their id, and lists them by their state. */
-import type { Death } from './deaths.ts'
-import { findFinalDeath, listDeaths, listLatest } from './deaths.ts'
+import type { DeadLetter } from './dead-letters.ts'
+import { findFinalDeath, listDeaths, listLatest } from './dead-letters.ts'
 import { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
 import { dueKeyOf, isDying, parseJob, parseWaiting, publicJob, runningKeyMayHave } from './job.ts'
@@ -8,7 +8,7 @@ import type { Storage } from './storage.ts'
 import { isDueKey, isPlain, TEXT, timeOf, within } from './storage.ts'
 import type { DeadJob, FoundJob, JobState } from './types.ts'
 
-export interface Placed {
+export interface LocatedJob {
   readonly state: JobState
   /** The job's key within its sublevel; for a dead job, its cursor. */
   readonly place: string
@@ -24,7 +24,7 @@ const CANDIDATES_MAX = 64
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
 /** The waiting or running job that holds this id. The index does not lead to a running job of the plain band. */
-export async function findHolder (draft: QueueDraft, id: string): Promise<Placed | undefined> {
+export async function findHolder (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage } = draft
   await draft.load([storage.idKey(id), storage.successorKey(id)])
   const place = draft.loaded(storage.idKey(id)) ?? id
@@ -32,7 +32,7 @@ export async function findHolder (draft: QueueDraft, id: string): Promise<Placed
   return found?.job.id === id ? found : undefined
 }
 
-export async function findSuccessor (draft: QueueDraft, id: string): Promise<Placed | undefined> {
+export async function findSuccessor (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const place = await draft.get(draft.storage.successorKey(id))
   return place === undefined ? undefined : await read(draft, 'waiting', place)
 }
@@ -46,12 +46,12 @@ export async function isHeldUnindexed (draft: QueueDraft, id: string): Promise<b
   if (!isDueKey(id)) return false
   if (await findHolder(draft, id) !== undefined) return true
   const { handle: { db }, runningPrefix } = draft.storage
-  const keys = await searchInTurn(draft, () => db.keys<string>({ ...within(runningPrefix), ...TEXT }).all())
+  const keys = await queueSearch(draft, () => db.keys<string>({ ...within(runningPrefix), ...TEXT }).all())
   return await findAmongRunning(draft, id, keys) !== undefined
 }
 
 /** Runs a search when there is room for its iterator, so that a transaction can have any number of them at once. */
-export function searchInTurn<Found> (draft: QueueDraft, find: () => Promise<Found>): Promise<Found> {
+export function queueSearch<Found> (draft: QueueDraft, find: () => Promise<Found>): Promise<Found> {
   const searches = lastSearches.get(draft.tx) ?? []
   const earlier = searches.length < SEARCHES_MAX ? undefined : searches.shift()
   const search = Promise.allSettled([earlier]).then(find)
@@ -80,7 +80,7 @@ export async function listJobs (
 ): Promise<FoundJob[]> {
   if (state === 'dead') {
     const deaths = await storage.read(tx => listDeaths(new QueueDraft(storage, tx), after, limit))
-    return deaths.map(death => toFound(placedDeath(death)))
+    return deaths.map(death => toFound(locatedDeath(death)))
   }
   const beginsInDue = state === 'waiting' && isPlain(after ?? '')
   const prefixes = beginsInDue ? [storage.duePrefix, storage.waitingPrefix] : [storage[`${state}Prefix`]]
@@ -96,33 +96,33 @@ export async function listDead (storage: Storage, after: string | undefined, lim
 /** `after` is a cursor within the first of the prefixes. */
 function readPage (
   storage: Storage, state: JobState, prefixes: string[], after: string | undefined, limit: number
-): Promise<Placed[]> {
+): Promise<LocatedJob[]> {
   return storage.read(async tx => {
-    const page: Placed[] = []
+    const page: LocatedJob[] = []
     for (const [i, prefix] of prefixes.entries()) {
       const { gte, lt } = within(prefix)
       const start = i === 0 && after !== undefined ? { gt: prefix + after } : { gte }
       const entries = await storage.entries(tx, { ...start, lt, limit: limit - page.length })
-      for (const [key, text] of entries) page.push(toPlaced(state, key.slice(prefix.length), text))
+      for (const [key, text] of entries) page.push(toLocated(state, key.slice(prefix.length), text))
       if (page.length === limit) break
     }
     return page
   })
 }
 
-async function findEnded (draft: QueueDraft, id: string): Promise<Placed | undefined> {
+async function findEnded (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const [death, done] = await Promise.all([findFinalDeath(draft, id), read(draft, 'done', id)])
-  const dead = death && placedDeath(death)
+  const dead = death && locatedDeath(death)
   return done === undefined || (dead?.job.diedAt ?? 0) > (toFound(done).doneAt ?? 0) ? dead : done
 }
 
-async function findRunning (draft: QueueDraft, id: string): Promise<Placed | undefined> {
+async function findRunning (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage, tx } = draft
   return await findAmongRunning(draft, id, await storage.keysIn(tx, within(storage.runningPrefix)))
 }
 
 /** Finds a running job of the plain band. */
-async function findAmongRunning (draft: QueueDraft, id: string, keys: string[]): Promise<Placed | undefined> {
+async function findAmongRunning (draft: QueueDraft, id: string, keys: string[]): Promise<LocatedJob | undefined> {
   const { runningPrefix } = draft.storage
   const places = keys.map(key => key.slice(runningPrefix.length)).filter(runningKeyMayHave(id))
   while (places.length > 0) {
@@ -135,21 +135,21 @@ async function findAmongRunning (draft: QueueDraft, id: string, keys: string[]):
   return undefined
 }
 
-async function read (draft: QueueDraft, state: JobState, place: string): Promise<Placed | undefined> {
+async function read (draft: QueueDraft, state: JobState, place: string): Promise<LocatedJob | undefined> {
   const { storage } = draft
   const text = await draft.get(state === 'waiting' ? storage.keyAt(place) : storage[`${state}Prefix`] + place)
-  return text === undefined ? undefined : toPlaced(state, place, text)
+  return text === undefined ? undefined : toLocated(state, place, text)
 }
 
-function toPlaced (state: JobState, place: string, text: string): Placed {
+function toLocated (state: JobState, place: string, text: string): LocatedJob {
   return { state, place, job: state === 'waiting' ? parseWaiting(place, text) : parseJob(place, text) }
 }
 
-function placedDeath ({ cursor, job }: Death): Placed {
+function locatedDeath ({ cursor, job }: DeadLetter): LocatedJob {
   return { state: 'dead', place: cursor, job }
 }
 
-function toFound ({ state, place, job }: Placed): FoundJob {
+function toFound ({ state, place, job }: LocatedJob): FoundJob {
   const dueKey = state === 'waiting' ? dueKeyOf(place) : undefined
   const dueAt = dueKey === undefined ? job.dueAt : timeOf(dueKey)
   return { ...publicJob(job), state, cursor: place, ...dueAt !== undefined && { dueAt } }

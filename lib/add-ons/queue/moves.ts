@@ -5,16 +5,16 @@
  * - One job holds an id. Its *successor*, if it has one, is in no band until the holder has ended.
  * - A job that would wait again while it has a successor is replaced by that, as if it had been added a moment later.
  */
-import { putDeath, takeDeath } from './deaths.ts'
+import { putDeath, takeDeath } from './dead-letters.ts'
 import { QueueDraft } from './draft.ts'
-import { extendGroup, loadWithGroup } from './group-places.ts'
+import { extendGroup, loadWithGroup } from './group-sequences.ts'
 import type { StoredJob } from './job.ts'
 import {
   bandOf, bandPrefix, dueKeyOf, encodeWaiting, groupPrefix, isDying, mayBeDyingAt, parseJob, parseWaiting, PLAIN
 } from './job.ts'
 import type { Lateness } from './lateness.ts'
 import { latenessAt, latenessMark } from './lateness.ts'
-import type { Placed } from './lookup.ts'
+import type { LocatedJob } from './lookup.ts'
 import { findHolder, findSuccessor, isHeldUnindexed } from './lookup.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf, isPlain, timeOf, timingOf, within } from './storage.ts'
@@ -117,17 +117,17 @@ async function addToTaken (draft: QueueDraft, job: StoredJob): Promise<Added> {
     sequence = successor?.job.sequence ?? await extendGroup(draft, job.group)
     place = groupPrefix(job.group) + digitsOf(sequence)
   }
-  storage.putWaiting(draft, place, JSON.stringify(behind(storage, job, sequence, successor?.job)))
+  storage.putWaiting(draft, place, JSON.stringify(asBlocked(storage, job, sequence, successor?.job)))
   draft.put(storage.successorKey(id), place)
   if (holder === undefined || isPlain(holder.place)) draft.put(storage.watchKey(id), '')
   return { id, added: true, ...successor !== undefined && { replaced: true } }
 }
 
-async function replaceWaiting (draft: QueueDraft, { place, job: old }: Placed, job: StoredJob): Promise<void> {
+async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJob, job: StoredJob): Promise<void> {
   const { storage } = draft
   const dueKey = dueKeyOf(place)
   if (dueKey === undefined) {
-    if (old.group === job.group) return putHolder(draft, place, behind(storage, job, old.sequence, old))
+    if (old.group === job.group) return putHolder(draft, place, asBlocked(storage, job, old.sequence, old))
     storage.delWaiting(draft, place)
     return await enqueue(draft, job)
   }
@@ -163,7 +163,7 @@ function keyBeside (storage: Storage, { dueKey = '' }: StoredJob): string {
 }
 
 /** A job as it waits behind another. It counts as added when the one was that it replaces. */
-function behind (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
+function asBlocked (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
   if (job.dueAt !== undefined) return { ...job, sequence, dueKey: undefined }
   return { ...job, sequence, dueKey: replaced?.dueKey ?? digitsOf(storage.clock.now()) }
 }
@@ -177,7 +177,7 @@ export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void>
   const { storage } = draft
   const sequence = job.group === undefined ? undefined : await extendGroup(draft, job.group)
   if (sequence === undefined || sequence === 0) await putInBand(draft, { ...job, sequence })
-  else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), behind(storage, job, sequence))
+  else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), asBlocked(storage, job, sequence))
 }
 
 /** The first job of a group has gone. The next enters its band at the end, so groups take turns. */
@@ -266,7 +266,7 @@ export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: numb
   const { storage } = draft
   const successor = isDying(job) ? undefined : await findSuccessor(draft, job.id)
   if (successor !== undefined) {
-    withdraw(draft, successor)
+    deleteSuccessor(draft, successor)
     return await takeOver(draft, job, successor.job, delayMs === undefined)
   }
   const key =
@@ -275,7 +275,7 @@ export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: numb
 }
 
 /** Deletes a successor. */
-function withdraw (draft: QueueDraft, { place, job }: Placed): void {
+function deleteSuccessor (draft: QueueDraft, { place, job }: LocatedJob): void {
   draft.storage.delWaiting(draft, place)
   draft.del(draft.storage.successorKey(job.id))
 }
@@ -314,7 +314,7 @@ export async function cancel (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   const holder = await findHolder(draft, id)
   const successor = await findSuccessor(draft, id)
-  if (successor !== undefined) withdraw(draft, successor)
+  if (successor !== undefined) deleteSuccessor(draft, successor)
   if (holder?.state !== 'waiting' || isDying(holder.job)) return successor !== undefined
   storage.delWaiting(draft, holder.place)
   if (dueKeyOf(holder.place) === undefined) draft.del(storage.idKey(id))
@@ -325,7 +325,7 @@ export async function cancel (draft: QueueDraft, id: string): Promise<boolean> {
 /** Ends the delay or backoff of the jobs that wait with this id. False if there are none. */
 export async function runNow (draft: QueueDraft, id: string): Promise<boolean> {
   const found = [await findHolder(draft, id), await findSuccessor(draft, id)]
-  const waiting = found.filter((each): each is Placed => each?.state === 'waiting')
+  const waiting = found.filter((each): each is LocatedJob => each?.state === 'waiting')
   for (const { place } of waiting) await runNowAt(draft, place)
   return waiting.length > 0
 }

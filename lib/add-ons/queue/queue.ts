@@ -4,17 +4,17 @@ import {
 } from '../../base/options.ts'
 import { quoted } from '../../base/quoted.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { Turn } from '../handle/call-order.ts'
+import type { WriteSlot } from '../handle/call-order.ts'
 import { CallOrder, PerTransaction } from '../handle/call-order.ts'
 import { declareWrite } from '../handle/declare-write.ts'
 import type { Schema, Validation } from '../table/types.ts'
-import { deleteDead, idOfDeath, takeDeath } from './deaths.ts'
+import { deleteDead, idOfDeath, takeDeath } from './dead-letters.ts'
 import { QueueDraft } from './draft.ts'
 import type { Policy } from './endings.ts'
 import { DELAY_MS_MAX, invalidJob, stackOf, textOf } from './errors.ts'
 import { countJobs, removeQueue } from './inspect.ts'
 import type { StoredJob } from './job.ts'
-import { findHolder, getJob, listDead, listJobs, searchInTurn } from './lookup.ts'
+import { findHolder, getJob, listDead, listJobs, queueSearch } from './lookup.ts'
 import {
   addJob, addRevived, cancel, enqueue, isOnlyDying, loadAddition, loadToAdd, loadToEnqueue, runNow
 } from './moves.ts'
@@ -136,7 +136,7 @@ export class Queue<Payload = any, Input = Payload> {
       return { id: id ?? dueKey, added: true }
     }
     if (id === undefined) return await put(tx, encoding instanceof Promise ? await encoding : encoding)
-    return await this.#within(tx, id, encoding, async (tx, text, turn) => {
+    return await this.#runOrdered(tx, id, encoding, async (tx, text, turn) => {
       const keys = [storage.idKey(id), storage.successorKey(id), storage.deadPrefix + id]
       const [isHeld, hasSuccessor, hasDeaths] = await storage.has(tx, keys)
       const isTaken = hasSuccessor === true || (isHeld === true && !await isOnlyDying(new QueueDraft(storage, tx), id))
@@ -168,7 +168,7 @@ export class Queue<Payload = any, Input = Payload> {
     const { tx, timeZone, coalesce, replace, catchUpMs } = readSchedule(options)
     assertName(name, 'The name of a schedule')
     ticksOf({ cron, timeZone })
-    await this.#within(tx, name, this.#encode(payload), (tx, text) => {
+    await this.#runOrdered(tx, name, this.#encode(payload), (tx, text) => {
       const definition = { cron, timeZone, coalesce, payload: text === undefined ? undefined : JSON.parse(text) }
       const limits = { ...replace && { replace }, ...catchUpMs !== Infinity && { catchUpMs } }
       return putSchedule(this.#storage, tx, name, { ...definition, ...limits })
@@ -179,7 +179,7 @@ export class Queue<Payload = any, Input = Payload> {
   async unschedule (name: string, options: ChangeOptions = {}): Promise<boolean> {
     assertName(name, 'The name of a schedule')
     const storage = this.#storage
-    return await this.#within(readChange(options).tx, name, undefined, async tx => {
+    return await this.#runOrdered(readChange(options).tx, name, undefined, async tx => {
       const keys = [storage.scheduleKey(name), storage.stopwatchKey(name)]
       const [isThere = false] = await storage.has(tx, keys.slice(0, 1))
       if (isThere) await storage.write(tx, keys.map(key => ({ type: 'del', key })))
@@ -244,7 +244,7 @@ export class Queue<Payload = any, Input = Payload> {
    */
   revive (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
-      const job = await searchInTurn(search, () => takeDeath(search, id))
+      const job = await queueSearch(search, () => takeDeath(search, id))
       if (job === undefined) return false
       const added = await this.#move(search.tx, turn, draft => loadToAdd(draft, job), draft => addRevived(draft, job))
       if (added) await search.flush()
@@ -255,7 +255,7 @@ export class Queue<Payload = any, Input = Payload> {
   /** Deletes all dead jobs with this id, or the one with this cursor. False if there is none. */
   deleteDead (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
-      const isDeleted = await searchInTurn(search, () => deleteDead(search, id))
+      const isDeleted = await queueSearch(search, () => deleteDead(search, id))
       await turn?.earlier
       await search.flush()
       return isDeleted
@@ -265,7 +265,7 @@ export class Queue<Payload = any, Input = Payload> {
   /** Deletes a waiting job. False if there is none, as when it is running. */
   async cancel (id: string, options: ChangeOptions = {}): Promise<boolean> {
     assertName(id, 'An id')
-    return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
+    return await this.#runOrdered(readChange(options).tx, id, undefined, (tx, _, turn) =>
       this.#move(tx, turn, draft => findHolder(draft, id), draft => cancel(draft, id)))
   }
 
@@ -277,17 +277,17 @@ export class Queue<Payload = any, Input = Payload> {
    */
   async runNow (id: string, options: ChangeOptions = {}): Promise<boolean> {
     assertName(id, 'An id')
-    return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
+    return await this.#runOrdered(readChange(options).tx, id, undefined, (tx, _, turn) =>
       this.#move(tx, turn, draft => findHolder(draft, id), draft => runNow(draft, id)))
   }
 
   /** Calls on other ids change no death of this one, so `change` can search without waiting for them. */
   async #changeDead (
-    idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: Turn) => Promise<boolean>
+    idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>
   ): Promise<boolean> {
     const id = typeof idOrCursor === 'string' ? idOfDeath(idOrCursor) : idOrCursor
     assertName(id, 'An id')
-    return await this.#within(readChange(options).tx, id, undefined, (tx, _, turn) =>
+    return await this.#runOrdered(readChange(options).tx, id, undefined, (tx, _, turn) =>
       change(new QueueDraft(this.#storage, tx), turn))
   }
 
@@ -296,13 +296,13 @@ export class Queue<Payload = any, Input = Payload> {
     // In a group, a call keeps its turn while its schema runs. It gets the error when it has that turn.
     const keepsTurn = tx !== undefined && job.group !== undefined
     if (encoding instanceof Promise) encoding.catch(() => {})
-    return await this.#within(tx, job.id, keepsTurn ? undefined : encoding, (tx, _, turn) =>
+    return await this.#runOrdered(tx, job.id, keepsTurn ? undefined : encoding, (tx, _, turn) =>
       this.#addWith(tx, turn, job, isNew, encoding))
   }
 
   /** `isNew`: the id was generated for this job, so nothing is stored under it. */
   #addWith (
-    tx: Transaction, turn: Turn | undefined, job: StoredJob, isNew: boolean, encoding: Encoded
+    tx: Transaction, turn: WriteSlot | undefined, job: StoredJob, isNew: boolean, encoding: Encoded
   ): Promise<Added> {
     const load = (draft: QueueDraft): Promise<unknown> =>
       isNew ? loadToEnqueue(draft, job) : loadAddition(draft, job)
@@ -323,7 +323,7 @@ export class Queue<Payload = any, Input = Payload> {
    */
   async #move<Result>(
     tx: Transaction,
-    turn: Turn | undefined,
+    turn: WriteSlot | undefined,
     prefetch: (draft: QueueDraft) => Promise<unknown>,
     move: (draft: QueueDraft) => Promise<Result>
   ): Promise<Result> {
@@ -337,11 +337,11 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /** Runs a call on the job or schedule `name` once its payload is encoded, after the earlier ones of `tx`. */
-  async #within<Result>(
+  async #runOrdered<Result>(
     tx: Transaction | undefined,
     name: string,
     encoding: Encoded,
-    fn: (tx: Transaction, text: string | undefined, turn?: Turn) => Promise<Result>,
+    fn: (tx: Transaction, text: string | undefined, turn?: WriteSlot) => Promise<Result>,
     isEnsuring = false
   ): Promise<Result> {
     if (tx === undefined) {

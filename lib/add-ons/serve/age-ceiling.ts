@@ -7,7 +7,7 @@ import type { Serving } from '../../replicator/kernel/serving.ts'
 /** The coordinator's clock runs at most this much faster than that of this node. */
 const RATE_MAX = (1 + CLOCK_RATE_BOUND) / (1 - CLOCK_RATE_BOUND)
 /** An older sample is still safe, but too generous: a caller waits `PATIENCE_MS` for a new one. */
-const [FRESH_MS, PATIENCE_MS] = [500, 250]
+const [FRESH_MS, PROBE_WAIT_MS] = [500, 250]
 /** A caller waits as long as it can for a sample that replaces one of this age. Also the timeout of a probe. */
 const USABLE_MS = 30_000
 
@@ -44,7 +44,7 @@ export class AgeCeiling {
     let sample = this.#sample
     if (sample?.coordinator === coordinator && this.#elapsed(sample) <= USABLE_MS) {
       // The coordinator seems far away. A probe would come too late, and delay the caller's write by a round trip.
-      if (sample.age + this.#elapsed(sample) - this.#serving.age > PATIENCE_MS) return this.#ceilingBy(sample)
+      if (sample.age + this.#elapsed(sample) - this.#serving.age > PROBE_WAIT_MS) return this.#ceilingBy(sample)
     } else {
       const hasEnded = await this.#probe(deadline - this.#env.now())
       if (!hasEnded) throw new ReplicatorError(codes.timeout, 'The coordinator has not answered in time')
@@ -55,7 +55,7 @@ export class AgeCeiling {
     }
     const ceiling = this.#ceilingBy(sample)
     if (this.#elapsed(sample) <= FRESH_MS) return ceiling
-    await this.#probe(Math.min(PATIENCE_MS, (deadline - this.#env.now()) / 4))
+    await this.#probe(Math.min(PROBE_WAIT_MS, (deadline - this.#env.now()) / 4))
     const newest = this.#sample as Sample
     return newest === sample ? ceiling : this.#ceilingBy(newest)
   }

@@ -24,7 +24,7 @@ const EMPTY = new Uint8Array(0)
  * How many of a piece's `count` entries to read next, when it has so many with so many bytes. Not every store limits
  * the bytes of a read, so the reads grow only while the entries turn out to be small.
  */
-export function stepOf (count: number, entries: number, bytes: number, sizes: SizeEstimator): number {
+export function nextReadSize (count: number, entries: number, bytes: number, sizes: SizeEstimator): number {
   if (entries > 0) return Math.min(count - entries, Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries)))
   return count <= 2 * FIRST_ENTRIES && sizes.ofAny <= SMALL_BYTES ? count : Math.min(count, FIRST_ENTRIES)
 }
@@ -36,7 +36,7 @@ export async function readTextPiece (
   const entries: Array<[string, string]> = []
   try {
     for (let length = 0; entries.length < count;) {
-      const step = await iterator.nextv(stepOf(count, entries.length, length, sizes))
+      const step = await iterator.nextv(nextReadSize(count, entries.length, length, sizes))
       if (step.length === 0) break
       sizes.onRead(step.map(([key]) => key), step.map(([, value]) => value))
       for (const [key, value] of step) length += key.length + value.length
@@ -135,7 +135,7 @@ export class Cursor implements HeldResource {
     let lastKey: Uint8Array | undefined
     let bytes = 0
     while (entries.length < count && bytes < PIECE_BYTES) {
-      if (this.#ahead.length === 0) await this.#read(stepOf(count, entries.length, bytes, this.#sizes))
+      if (this.#ahead.length === 0) await this.#read(nextReadSize(count, entries.length, bytes, this.#sizes))
       const entry = this.#ahead.pop()
       if (entry === undefined) break
       const value = this.#source.hasValues ? entry[1] ?? EMPTY : EMPTY

@@ -10,7 +10,7 @@ const READS_MAX = 32
 const READ_BYTES_MAX = fixedLimits.clientBytes.value
 /** A turn of the event loop is slow if it goes on for so long after a read has ended. */
 const SLOW_TURN_MS = 10
-const REST_MS_MAX = 500
+const DELAY_MS_MAX = 500
 
 type Clock = Pick<Environment, 'now' | 'nextTurn' | 'setTimer'>
 
@@ -63,7 +63,9 @@ export class ReadBudget {
     this.#env.nextTurn(() => {
       this.#isDue = false
       const turnMs = this.#env.now() - since
-      if (turnMs > SLOW_TURN_MS) for (const each of this.answered) each.rest(this.#env, Math.min(turnMs, REST_MS_MAX))
+      if (turnMs > SLOW_TURN_MS) {
+        for (const each of this.answered) each.throttle(this.#env, Math.min(turnMs, DELAY_MS_MAX))
+      }
       this.answered.clear()
       while (this.waiting.size > 0) {
         const group = [...this.waiting].reduce((a, b) => b.reserved < a.reserved ? b : a)
@@ -97,7 +99,7 @@ export class ReadAccount {
   #reserved = 0
   #reads = 0
   #isPaused = false
-  #rest: Timer | null = null
+  #throttleTimer: Timer | null = null
   #error: Error | null = null
 
   constructor (budget: ReadBudget, group: Group) {
@@ -137,10 +139,10 @@ export class ReadAccount {
   }
 
   /** No read starts for so long. */
-  rest (env: Clock, ms: number): void {
-    this.#rest?.cancel()
-    this.#rest = env.setTimer(() => {
-      this.#rest = null
+  throttle (env: Clock, ms: number): void {
+    this.#throttleTimer?.cancel()
+    this.#throttleTimer = env.setTimer(() => {
+      this.#throttleTimer = null
       this.#enqueue()
     }, ms, false)
   }
@@ -168,7 +170,7 @@ export class ReadAccount {
   }
 
   #admissible (estimate: () => number): number | null {
-    if (this.#isPaused || this.#rest !== null || this.#reads >= READS_MAX) return null
+    if (this.#isPaused || this.#throttleTimer !== null || this.#reads >= READS_MAX) return null
     const bytes = Math.min(READ_BYTES_MAX, estimate())
     return this.#reserved + bytes <= CLIENT_BYTES_MAX ? bytes : null
   }

@@ -4,8 +4,8 @@ import type { TransactionView } from '../../database/transaction-view.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import { hiddenKey } from '../../replicator/kernel/hidden.ts'
 import { WireError } from '../../wire/bytes.ts'
-import type { ResultOf, Ticket, Yielded } from '../../wire/client-messages.ts'
-import { decode, nothingYielded, SLOTS_MAX, yielded } from '../../wire/client-messages.ts'
+import type { ResultOf, Ticket, WriteResult } from '../../wire/client-messages.ts'
+import { decode, emptyWriteResult, SLOTS_MAX, yielded } from '../../wire/client-messages.ts'
 import { encode, optional, struct, uint } from '../../wire/codec.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
@@ -41,7 +41,7 @@ export class Receipts {
   }
 
   /** The put of the receipt. Without `yielded`, it voids the ticket. */
-  put (ticket: Ticket, yielded?: Yielded): Operation {
+  put (ticket: Ticket, yielded?: WriteResult): Operation {
     const value = encode(receipt, { number: ticket.number, yielded })
     return { type: 'put', key: this.keyOf(ticket), value, lasts: RECEIPT_MS }
   }
@@ -58,7 +58,7 @@ export class Receipts {
    * before the client made the ticket. Its state then has a lower number in the receipt, which need not be read: it is
    * enough that the coordinator finds the receipt unchanged.
    */
-  async sign (view: TransactionView, ticket: Ticket, yielded: Yielded, precedesTicket = false): Promise<void> {
+  async sign (view: TransactionView, ticket: Ticket, yielded: WriteResult, precedesTicket = false): Promise<void> {
     // Either way, the receipt enters the read set.
     const stored = precedesTicket ? view.written(this.keyOf(ticket)) : await this.#read(view, ticket)
     this.assertValid(ticket, stored ?? undefined)
@@ -69,10 +69,10 @@ export class Receipts {
   async settle (view: TransactionView, ticket: Ticket): Promise<ResultOf<'settle'>> {
     const stored = await this.#read(view, ticket)
     const { number = 0, yielded } = stored === undefined ? {} : decode(receipt, stored)
-    if (number === ticket.number) return { is: yielded ? 'committed' : 'void', yielded: yielded ?? nothingYielded }
+    if (number === ticket.number) return { is: yielded ? 'committed' : 'void', yielded: yielded ?? emptyWriteResult }
     if (number < ticket.number) view.write([this.put(ticket)], 0, false)
     const isKnown = number < ticket.number && this.#host.serving.age - ticket.age <= SETTLE_MS
-    return { is: isKnown ? 'void' : 'forgotten', yielded: nothingYielded }
+    return { is: isKnown ? 'void' : 'forgotten', yielded: emptyWriteResult }
   }
 
   async #read (view: TransactionView, ticket: Ticket): Promise<Uint8Array | undefined> {

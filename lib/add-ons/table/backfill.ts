@@ -28,7 +28,7 @@ export interface Backfill {
   readonly mode: 'build' | 'repair' | 'report'
 }
 
-export interface Backfilled {
+export interface BackfillResult {
   /** Undefined if this was the last step. */
   last: string | undefined
   rows: number
@@ -46,9 +46,11 @@ export async function lastKeyOf (storage: TableStorage): Promise<string | undefi
   return (await storage.keys(undefined, 'rows', { reverse: true, limit: 1 }).all())[0]
 }
 
-export async function backfill (storage: TableStorage, tx: Transaction, job: Backfill): Promise<Backfilled> {
+export async function backfill (storage: TableStorage, tx: Transaction, job: Backfill): Promise<BackfillResult> {
   const { indexes, after, until, limit, mode } = job
-  const result: Backfilled = { last: undefined, rows: 0, size: 0, missing: 0, duplicates: [], invalid: [], valid: [] }
+  const result: BackfillResult = {
+    last: undefined, rows: 0, size: 0, missing: 0, duplicates: [], invalid: [], valid: []
+  }
   if (until === undefined) return result
   const range = { ...after === undefined ? {} : { gt: after }, lte: until, limit }
   const { entries: found, isCut } = await storage.scan(tx, 'rows', range)

@@ -5,7 +5,7 @@ import { sleep } from '../../base/wait.ts'
 import { nameOf } from '../../database/conditions.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { declareWrite } from '../handle/declare-write.ts'
-import type { Backfilled } from './backfill.ts'
+import type { BackfillResult } from './backfill.ts'
 import { backfill, lastKeyOf, LISTED_MAX } from './backfill.ts'
 import { indexNamed } from './definitions.ts'
 import { describeKey, TableError } from './errors.ts'
@@ -17,7 +17,7 @@ import { DEFINITIONS, entryAt, progressAt } from './storage.ts'
 import type { Duplicate, ReadyOptions } from './types.ts'
 
 /** How long a process leaves a build to another one before it looks at the progress again. */
-const WATCH_MS = 250
+const POLL_MS = 250
 /** A process takes a build over when it has stood still for so many times the duration of a step, within bounds. */
 const TAKEOVER = { steps: 12, minMs: 500, maxMs: 15_000 }
 
@@ -37,7 +37,7 @@ export function parseProgress (text: string | undefined): StoredProgress {
   return text === undefined ? { rows: 0 } : JSON.parse(text) as StoredProgress
 }
 
-interface Outcome {
+interface BuildStepResult {
   /** `'watching'`: another process has made the last step. */
   readonly state: 'ready' | 'building' | 'watching' | 'failed'
   readonly progress: StoredProgress
@@ -53,12 +53,12 @@ export async function build (storage: TableStorage, index: Index, { signal, onPr
   const { env } = storage.handle
   let seen = parseProgress((await storage.read(undefined, [progressAt(index.id)]))[0])
   const takeoverMs = ({ stepMs = 0 }: StoredProgress): number =>
-    Math.min(TAKEOVER.maxMs, TAKEOVER.minMs + TAKEOVER.steps * Math.max(stepMs, steps.lastMs))
+    Math.min(TAKEOVER.maxMs, TAKEOVER.minMs + TAKEOVER.steps * Math.max(stepMs, steps.lastStepMs))
   // When this process last saw that another one had made a step.
   let changedAt = seen.after === undefined ? -Infinity : env.now()
   steps.continueWith(seen.limit)
   for (;;) {
-    const step = { index, until, seen, stepMs: steps.lastMs, isWatching: env.now() < changedAt + takeoverMs(seen) }
+    const step = { index, until, seen, stepMs: steps.lastStepMs, isWatching: env.now() < changedAt + takeoverMs(seen) }
     const { state, progress, tooLarge } = await steps.run((tx, limit) => buildStep(storage, tx, { ...step, limit }))
     if (tooLarge !== undefined) throw tooLarge
     if (state === 'failed') {
@@ -73,7 +73,7 @@ export async function build (storage: TableStorage, index: Index, { signal, onPr
     if (state === 'ready') return
     if (state !== 'watching') continue
     steps.continueWith(progress.limit)
-    await sleep(env, WATCH_MS, signal)
+    await sleep(env, POLL_MS, signal)
   }
 }
 
@@ -88,7 +88,7 @@ interface BuildStep {
   readonly isWatching: boolean
 }
 
-async function buildStep (storage: TableStorage, tx: Transaction, step: BuildStep): Promise<Outcome> {
+async function buildStep (storage: TableStorage, tx: Transaction, step: BuildStep): Promise<BuildStepResult> {
   const { index, until, limit, seen, stepMs, isWatching } = step
   const [head, text] = await storage.read(tx, [DEFINITIONS, progressAt(index.id)])
   const definitions = storage.definitionsOf(head)
@@ -117,7 +117,7 @@ async function buildStep (storage: TableStorage, tx: Transaction, step: BuildSte
   return { state: 'ready', progress, size: done.size }
 }
 
-function failureOf ({ tooLarge, duplicates: [duplicate] }: Backfilled): StoredProgress['failure'] {
+function failureOf ({ tooLarge, duplicates: [duplicate] }: BackfillResult): StoredProgress['failure'] {
   if (tooLarge !== undefined) return { cause: 'size', keys: [tooLarge.key as string] }
   return duplicate && { cause: 'duplicates', keys: duplicate.keys }
 }
@@ -154,7 +154,9 @@ function droppedError (storage: TableStorage, { name }: Index): TableError {
 }
 
 /** Removes the definition, after which no write and no query uses the index. False if there is none. */
-export function undefine (storage: TableStorage, name: string, signal: AbortSignal | undefined): Promise<boolean> {
+export function removeDefinition (
+  storage: TableStorage, name: string, signal: AbortSignal | undefined
+): Promise<boolean> {
   return storage.transaction(async tx => {
     declareWrite(tx)
     const definitions = await storage.readDefinitions(tx)

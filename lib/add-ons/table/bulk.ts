@@ -9,7 +9,7 @@ import type { RowWrite } from './entry-plan.ts'
 import { TableError } from './errors.ts'
 import type { Index } from './keys.ts'
 import { hashOf } from './known-entries.ts'
-import { inListingTurn } from './listing-turns.ts'
+import { withListingSlot } from './listing-slots.ts'
 import type { Selection } from './selection.ts'
 import type { TableStorage } from './storage.ts'
 import { callsIn } from './table-calls.ts'
@@ -113,7 +113,7 @@ export class BulkWrite {
         if (last === undefined || this.#done === most) break
         if (selection.range.canRowsMove) {
           const delListed = (): Promise<number> => this.#delListed(selection, most, new Set(rejected))
-          return await inListingTurn(this.#storage.handle, this.#options.signal, delListed)
+          return await withListingSlot(this.#storage.handle, this.#options.signal, delListed)
         }
         selection.range.continueAfter(last)
       }
@@ -129,7 +129,7 @@ export class BulkWrite {
       const keys = listed.filter(key => !rejected.has(key))
       while (keys.length > 0) {
         const { examined } = await this.#commit(async (tx, limit) => {
-          const { matching, examined } = await selection.among(tx, keys.slice(0, limit), most - this.#done)
+          const { matching, examined } = await selection.matchKeys(tx, keys.slice(0, limit), most - this.#done)
           return { examined, writes: deletionsOf(matching) }
         })
         if (this.#done === most) return most

@@ -77,16 +77,18 @@ export async function planEntries (storage: TableStorage, tx: Transaction, reque
   const live = contested.length === 0 ? undefined : await liveEntries(storage, tx, indexes, contested)
 
   const plan: EntryPlan = { entries: [], owners: new Map(), consulted }
-  const isOfAnother = (entry: string, key: string): boolean =>
+  const isOwnedByOther = (entry: string, key: string): boolean =>
     ((plan.owners.has(entry) ? plan.owners : owners).get(entry) ?? key) !== key
   const write = (entry: string, isExclusive: boolean, key: string | undefined): void => {
     plan.entries.push([entry, key])
     if (isExclusive) plan.owners.set(entry, key)
   }
   for (const { key, before, removed, added } of differences) {
-    for (const [entry, { isExclusive }] of removed) if (!isOfAnother(entry, key)) write(entry, isExclusive, undefined)
+    for (const [entry, { isExclusive }] of removed) {
+      if (!isOwnedByOther(entry, key)) write(entry, isExclusive, undefined)
+    }
     for (const [entry, { index, terms, isExclusive }] of added) {
-      const isTaken = isOfAnother(entry, key) && (plan.owners.has(entry) || live?.has(entry) === true)
+      const isTaken = isOwnedByOther(entry, key) && (plan.owners.has(entry) || live?.has(entry) === true)
       if (!isTaken) write(entry, isExclusive, key)
       // A duplicate that was there before the index keeps its value, and stays writable.
       if (!isTaken || before.has(entry)) continue

@@ -56,7 +56,7 @@ export function equalsJson (value: unknown, json: unknown): boolean {
 }
 
 /** Whether two values differ at most in their type, case, spaces and punctuation, or are forms of one time. */
-export function isRespelled (a: unknown, b: unknown): boolean {
+export function isLooselyEqual (a: unknown, b: unknown): boolean {
   const lettersOf = (value: unknown): string =>
     [...leavesOf(value, '', [])].join().replace(/\\[nrt]|[^\p{L}\p{N}]/gu, '').toLowerCase()
   if (typeof a === 'number' && typeof b === 'number') return a === b

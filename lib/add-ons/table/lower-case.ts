@@ -4,7 +4,7 @@
  */
 
 /** The letters of Unicode 17.0 that change: `count` code points, `step` apart, to each of which `offset` is added. */
-const RUNS: ReadonlyArray<readonly [first: number, count: number, step: number, offset: number]> = [
+const RANGES: ReadonlyArray<readonly [first: number, count: number, step: number, offset: number]> = [
   [0x41, 26, 1, 32], [0xb5, 1, 1, 775], [0xc0, 23, 1, 32], [0xd8, 7, 1, 32], [0x100, 24, 2, 1], [0x132, 3, 2, 1],
   [0x139, 8, 2, 1], [0x14a, 23, 2, 1], [0x178, 1, 1, -121], [0x179, 3, 2, 1], [0x17f, 1, 1, -268], [0x181, 1, 1, 210],
   [0x182, 2, 2, 1], [0x186, 1, 1, 206], [0x187, 1, 1, 1], [0x189, 2, 1, 205], [0x18b, 1, 1, 1], [0x18e, 1, 1, 79],
@@ -47,9 +47,9 @@ const RUNS: ReadonlyArray<readonly [first: number, count: number, step: number, 
 
 let mapping: Map<string, string> | undefined
 
-function expandRuns (): Map<string, string> {
+function expandRanges (): Map<string, string> {
   const letters = new Map([['\u0130', 'i\u0307']])
-  for (const [first, count, step, offset] of RUNS) {
+  for (const [first, count, step, offset] of RANGES) {
     for (let code = first; code < first + count * step; code += step) {
       letters.set(String.fromCodePoint(code), String.fromCodePoint(code + offset))
     }
@@ -59,6 +59,6 @@ function expandRuns (): Map<string, string> {
 
 export function lowerCase (text: string): string {
   if (!/[\u0080-\uFFFF]/.test(text)) return text.toLowerCase()
-  const letters = mapping ??= expandRuns()
+  const letters = mapping ??= expandRanges()
   return text.replace(/[A-Z\u0080-\u{10FFFF}]/gu, letter => letters.get(letter) ?? letter)
 }

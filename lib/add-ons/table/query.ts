@@ -11,7 +11,7 @@ import { PRIMARY } from './definitions.ts'
 import { invalidKey, TableError } from './errors.ts'
 import { YEAR_10000 } from './json.ts'
 import { encodeKey, encodeTerm, isKeyValue, isTerm, KEY_VALUE, rangeOf, rangeOfType } from './keys.ts'
-import { folded } from './row-entries.ts'
+import { foldCase } from './row-entries.ts'
 import type { Term } from './types.ts'
 
 const BOUNDS = ['gt', 'gte', 'lt', 'lte', 'prefix'] as const
@@ -48,7 +48,7 @@ export function encodeGivenKey (fields: readonly string[] | null, given: readonl
 }
 
 function encodeGivenTerms (index: DeclaredIndex, given: readonly unknown[]): string {
-  const terms = [...given].map((value, i) => folded(index, index.fields[i] as string, asJson(value)))
+  const terms = [...given].map((value, i) => foldCase(index, index.fields[i] as string, asJson(value)))
   if (!terms.every(isTerm)) throw invalidKey('Each value in a query must be a string, number, boolean, Date or null')
   return (terms as Term[]).map(encodeTerm).join('')
 }
@@ -101,18 +101,18 @@ export class QueryRange {
         const start = isPrimary ? encode(values) : encode(values).slice(0, -1)
         // In a key, all strings follow the empty one, but they do not begin with its encoding.
         const end = isPrimary && term === '' ? undefined : successorOf(start)
-        this.#raise(start)
-        if (end !== undefined) this.#lower(end)
+        this.#raiseStart(start)
+        if (end !== undefined) this.#lowerEnd(end)
         continue
       }
       const limit = bound === 'gt' || bound === 'lte' ? endOf(values) : encode(values)
-      if (bound.startsWith('g')) this.#raise(limit)
-      else this.#lower(limit)
+      if (bound.startsWith('g')) this.#raiseStart(limit)
+      else this.#lowerEnd(limit)
       if (isPrimary || term === null) continue
       // As in SQL, `lt: 5` does not match null.
       const { gte, lt } = rangeOfType(term)
-      this.#raise(this.#prefix + gte)
-      this.#lower(this.#prefix + lt)
+      this.#raiseStart(this.#prefix + gte)
+      this.#lowerEnd(this.#prefix + lt)
     }
     this.#whole = { gte: this.gte, lt: this.lt }
     if (after != null) this.continueAfter(this.#positionOf(after))
@@ -129,8 +129,8 @@ export class QueryRange {
   }
 
   continueAfter (position: string): void {
-    if (this.reverse) this.#lower(position)
-    else this.#raise(`${position}\0`)
+    if (this.reverse) this.#lowerEnd(position)
+    else this.#raiseStart(`${position}\0`)
   }
 
   /** The checksum catches a damaged cursor, or one of another query. A forged one can only shrink the range. */
@@ -152,11 +152,11 @@ export class QueryRange {
     throw new TableError(codes.invalidCursor, message, { index: this.name })
   }
 
-  #raise (gte: string): void {
+  #raiseStart (gte: string): void {
     if (isBefore(this.gte, gte)) this.gte = gte
   }
 
-  #lower (lt: string): void {
+  #lowerEnd (lt: string): void {
     if (this.lt === undefined || isBefore(lt, this.lt)) this.lt = lt
   }
 }

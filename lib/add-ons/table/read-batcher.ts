@@ -8,7 +8,7 @@ const KEYS_MAX = 1024
 /** After a batch that takes longer, the limit halves: reads from the disk are quicker in several threads. */
 const SLOW_MS = 40
 /** A batch that takes longer may wait for a write to the key of one caller. */
-const PATIENCE_MS = 500
+const BATCH_TIMEOUT_MS = 500
 
 type Values<Value> = Array<Value | undefined>
 
@@ -41,7 +41,7 @@ export class ReadBatcher<Key, Value = string> implements BatchPolicy<readonly Ke
   together (lists: ReadonlyArray<readonly Key[]>): Promise<Array<Values<Value> | typeof ALONE>> {
     return new Promise((resolve, reject) => {
       const started = this.#env.now()
-      const timer = this.#env.setTimer(() => { resolve(lists.map(() => ALONE)) }, PATIENCE_MS)
+      const timer = this.#env.setTimer(() => { resolve(lists.map(() => ALONE)) }, BATCH_TIMEOUT_MS)
       void this.alone(joined(lists)).finally(() => {
         timer.cancel()
         const limit = this.#env.now() - started > SLOW_MS ? this.sizeMax / 2 : this.sizeMax * 2

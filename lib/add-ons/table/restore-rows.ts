@@ -14,7 +14,7 @@ import { STEP_SIZE } from './steps.ts'
 import type { TableStorage } from './storage.ts'
 import { entryAt } from './storage.ts'
 
-export interface OldRow {
+export interface BackupRow {
   readonly key: string
   readonly text: string
   readonly ttlMs: number | undefined
@@ -35,7 +35,7 @@ export interface RestoreStep {
   done: number
   written: number
   size: number
-  readonly refusals: Array<readonly [OldRow, Refusal]>
+  readonly refusals: Array<readonly [BackupRow, Refusal]>
 }
 
 /**
@@ -43,7 +43,7 @@ export interface RestoreStep {
  * writes nothing, so it finds no duplicates among the given rows themselves.
  */
 export async function restoreRows (
-  storage: TableStorage, tx: Transaction, given: readonly OldRow[], options: { overwrite: boolean, dryRun: boolean }
+  storage: TableStorage, tx: Transaction, given: readonly BackupRow[], options: { overwrite: boolean, dryRun: boolean }
 ): Promise<RestoreStep> {
   const [head, ...texts] = await storage.readRows(tx, given.map(({ key }) => key))
   const rows = given.slice(0, texts.length)
@@ -78,7 +78,7 @@ export async function restoreRows (
 
 /** Reads the rows' exclusive entries in one call. Those of arrays may be very many, and are left to each plan. */
 async function readOwners (
-  storage: TableStorage, tx: Transaction, indexes: readonly Index[], rows: readonly OldRow[]
+  storage: TableStorage, tx: Transaction, indexes: readonly Index[], rows: readonly BackupRow[]
 ): Promise<Owners> {
   const unique = indexes.filter(({ unique, each }) => unique && each === undefined)
   const entries = unique.length === 0
@@ -89,7 +89,7 @@ async function readOwners (
 }
 
 async function planRow (
-  storage: TableStorage, tx: Transaction, { key, text }: OldRow,
+  storage: TableStorage, tx: Transaction, { key, text }: BackupRow,
   read: Pick<PlanRequest, 'indexes' | 'owners' | 'stored'>
 ): Promise<EntryPlan | Refusal> {
   const fields = storage.declared.key

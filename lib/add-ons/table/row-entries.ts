@@ -13,7 +13,7 @@ export interface EntryBudget {
 }
 
 /** A value of this field, as the index compares it. */
-export function folded<Value> ({ lower }: IndexShape, field: string, value: Value): Value | string {
+export function foldCase<Value> ({ lower }: IndexShape, field: string, value: Value): Value | string {
   return lower !== undefined && typeof value === 'string' && lower.includes(field) ? lowerCase(value) : value
 }
 
@@ -44,7 +44,7 @@ function valueIn (element: unknown, path: string): unknown {
 }
 
 function valuesOf (index: IndexShape, row: Row): unknown[] {
-  return index.fields.map(field => folded(index, field, fieldOf(row, field)))
+  return index.fields.map(field => foldCase(index, field, fieldOf(row, field)))
 }
 
 /**
@@ -59,7 +59,7 @@ function tuplesOf (index: IndexShape, row: Row): Iterable<readonly [element: str
   const tuples = new Map<string, Term[]>()
   for (const element of elementsOf(row, index.each)) {
     const terms = paths.map((path, i) =>
-      path === null ? values[i] : folded(index, index.fields[i] as string, valueIn(element, path)))
+      path === null ? values[i] : foldCase(index, index.fields[i] as string, valueIn(element, path)))
     if (terms.every(isTerm)) tuples.set(terms.filter((_, i) => paths[i] !== null).map(encodeTerm).join(''), terms)
   }
   return tuples
@@ -144,7 +144,7 @@ export function entriesOnlyIn (
 ): Array<[string, Entry]> | undefined {
   const paths = index.each === undefined ? [] : elementPaths(index)
   const agreeOutsideElements = index.fields.every((field, i) => (paths[i] ?? null) !== null ||
-    folded(index, field, fieldOf(row, field)) === folded(index, field, fieldOf(other, field)))
+    foldCase(index, field, fieldOf(row, field)) === foldCase(index, field, fieldOf(other, field)))
   const shared = new Map(agreeOutsideElements ? tuplesOf(index, other) : [])
   const entries: Array<[string, Entry]> = []
   let bytes = 0
@@ -184,7 +184,7 @@ export class EntryMatcher {
     let at = entry.indexOf('/') + 1
     let lacksKey = index.unique
     for (const field of index.fields) {
-      const term = folded(index, field, fieldOf(row, field))
+      const term = foldCase(index, field, fieldOf(row, field))
       if (!isTerm(term)) return false
       const encoded = encodeTerm(term)
       if (entry.indexOf(encoded, at) !== at) return false

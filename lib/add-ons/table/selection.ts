@@ -3,7 +3,7 @@ import type { Row } from './keys.ts'
 import { parseRow } from './keys.ts'
 import type { QueryRange } from './query.ts'
 import type { Found, Match, RowReader } from './reader.ts'
-import type { StateReads } from './state-reads.ts'
+import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** The least and the most rows that a query with a filter reads at once. The most still take one round trip. */
 const SCAN_ROWS_MIN = 100
@@ -22,7 +22,7 @@ export interface SelectedPiece extends Selected {
   readonly isCut: boolean
 }
 
-export interface RowSteps {
+export interface RowCallbacks {
   /** Adds the schema's defaults to a row. */
   readonly complete: ((row: Row) => void | Promise<void>) | undefined
   readonly filter: ((row: any) => unknown) | undefined
@@ -32,23 +32,23 @@ export interface RowSteps {
 export class Selection {
   readonly range: QueryRange
   readonly #reader: RowReader
-  readonly #steps: RowSteps
+  readonly #callbacks: RowCallbacks
 
-  constructor (reader: RowReader, range: QueryRange, steps: RowSteps) {
+  constructor (reader: RowReader, range: QueryRange, steps: RowCallbacks) {
     this.range = range
     this.#reader = reader
-    this.#steps = steps
+    this.#callbacks = steps
   }
 
   /** Up to `limit` matches among at most `scanned` rows, from one read. It does not advance the range. */
   async piece (tx: Transaction | undefined, limit: number, scanned: number): Promise<SelectedPiece> {
-    const size = this.#steps.filter === undefined ? limit : scanned
+    const size = this.#callbacks.filter === undefined ? limit : scanned
     return await this.#select(await this.#reader.find(tx, this.range, size + 1, false), limit, size)
   }
 
   /** Up to `limit` matches among the first `size` rows of a read. */
   async #select ({ matches: found, isCut }: Found, limit: number, size: number): Promise<SelectedPiece> {
-    const { complete } = this.#steps
+    const { complete } = this.#callbacks
     if (complete !== undefined) await Promise.all(found.map(({ row }) => complete(row)))
     const matches: Match[] = []
     const rejected: string[] = []
@@ -65,8 +65,8 @@ export class Selection {
    * Reads until it has `limit` matches, or the filter has seen `scanLimit` rows. The rows that the first read asks for
    * are of one state, whatever their size: if they do not fit into that read, the page is read from a snapshot.
    */
-  async page (tx: StateReads | undefined, limit: number, scanLimit: number): Promise<Selected> {
-    if (this.#steps.filter === undefined) {
+  async page (tx: SnapshotReads | undefined, limit: number, scanLimit: number): Promise<Selected> {
+    if (this.#callbacks.filter === undefined) {
       return await this.#select(await this.#reader.find(tx, this.range, limit + 1, true), limit, limit)
     }
     const matches: Match[] = []
@@ -103,7 +103,7 @@ export class Selection {
   async * all (
     tx: Transaction | undefined, limit: number, size = SCAN_ROWS_MIN, onSuspend?: () => void
   ): AsyncGenerator<Match, void> {
-    const { complete, filter } = this.#steps
+    const { complete, filter } = this.#callbacks
     for (let left = limit; left > 0;) {
       const wanted = filter === undefined ? Math.min(left, size) : size
       const { matches: found, isCut } = await this.#reader.find(tx, this.range, wanted, false)
@@ -128,11 +128,11 @@ export class Selection {
   }
 
   /** Of as many of these keys as it has `examined`, the first `limit` whose rows match now. */
-  async among (
+  async matchKeys (
     tx: Transaction, keys: readonly string[], limit: number
   ): Promise<{ matching: string[], examined: number }> {
-    const { complete } = this.#steps
-    const { found, examined } = await this.#reader.among(tx, this.range, keys)
+    const { complete } = this.#callbacks
+    const { found, examined } = await this.#reader.matchKeys(tx, this.range, keys)
     if (complete !== undefined) await Promise.all(found.map(({ row }) => complete(row)))
     const matching: string[] = []
     for (const { key, row } of found) if (matching.length < limit && this.#passes(row)) matching.push(key)
@@ -143,12 +143,12 @@ export class Selection {
   async includes (tx: Transaction, key: string, text: string): Promise<boolean> {
     const row = parseRow(text)
     if (row === undefined || !await this.#reader.includes(tx, this.range, key, row)) return false
-    await this.#steps.complete?.(row)
+    await this.#callbacks.complete?.(row)
     return this.#passes(row)
   }
 
   #passes (row: Row): boolean {
-    const { filter } = this.#steps
+    const { filter } = this.#callbacks
     const result = filter === undefined || filter(row)
     // A promise would count as true, and `delMany()` would delete every row.
     if (typeof (result as PromiseLike<unknown> | undefined)?.then !== 'function') return Boolean(result)

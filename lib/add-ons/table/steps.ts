@@ -19,7 +19,7 @@ const transient = new Set<unknown>([
 /** Runs a job over a whole table as small transactions, with pauses that leave most of the time to other writers. */
 export class TableSteps {
   /** How long the last step took. */
-  lastMs = 0
+  lastStepMs = 0
   readonly #storage: TableStorage
   readonly #signal: AbortSignal | undefined
   readonly #pauseFactor: number
@@ -63,8 +63,8 @@ export class TableSteps {
       }, { signal })
     }, { when, pause: backoff(env, 50, 2000), signal })
     this.#isFirst = false
-    this.lastMs = Math.ceil(env.now() - started)
-    this.#pauseMs = Math.min(5000, this.lastMs * this.#pauseFactor)
+    this.lastStepMs = Math.ceil(env.now() - started)
+    this.#pauseMs = Math.min(5000, this.lastStepMs * this.#pauseFactor)
     const fitting = Math.ceil(this.#keys * STEP_SIZE / Math.max(1, result.size))
     this.#keys = Math.min(KEYS_MAX, fitting, runs > 1 || result.size === 0 ? this.#keys : this.#keys * 2)
     return result

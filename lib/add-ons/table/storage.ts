@@ -19,7 +19,7 @@ import { encodeDefinitions, parseDefinitions } from './definitions.ts'
 import type { Row } from './keys.ts'
 import { rangeOf } from './keys.ts'
 import type { EntryBudget } from './row-entries.ts'
-import type { StateReads } from './state-reads.ts'
+import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** A replicator or a client. */
 export interface TableOwner {
@@ -103,12 +103,12 @@ export class TableStorage {
   }
 
   /** One call of the database, and so one round trip of a client, whichever sublevels the keys are in. */
-  async read (tx: StateReads | undefined, addresses: readonly Address[]): Promise<Array<string | undefined>> {
+  async read (tx: SnapshotReads | undefined, addresses: readonly Address[]): Promise<Array<string | undefined>> {
     return addresses.length === 0 ? [] : await this.getMany<string>(tx, addresses, TEXT)
   }
 
   getMany<Value> (
-    tx: StateReads | undefined, addresses: readonly Address[], options: object
+    tx: SnapshotReads | undefined, addresses: readonly Address[], options: object
   ): Promise<Array<Value | undefined>> {
     const db = this.#parent
     const keys = addresses.map(address => this.#keyInParent(address))
@@ -123,7 +123,7 @@ export class TableStorage {
    * call that gets the definitions and some rows from one state.
    */
   async readRows (
-    tx: StateReads | undefined, keys: readonly string[],
+    tx: SnapshotReads | undefined, keys: readonly string[],
     withDefinitions: GetMany<Address> = (rows, options) => this.getMany(tx, [DEFINITIONS, ...rows], options)
   ): Promise<RowTexts> {
     if (keys.length === 0) return await this.read(tx, [DEFINITIONS]) as RowTexts
@@ -141,7 +141,7 @@ export class TableStorage {
     return [head, ...this.#rowReader.first(texts)]
   }
 
-  async readDefinitions (tx?: StateReads): Promise<Definitions | undefined> {
+  async readDefinitions (tx?: SnapshotReads): Promise<Definitions | undefined> {
     return this.definitionsOf((await this.read(tx, [DEFINITIONS]))[0])
   }
 
@@ -155,21 +155,21 @@ export class TableStorage {
   }
 
   /** The first entries of a range, within `READ_BYTES`. */
-  async scan (tx: StateReads | undefined, space: Space, range: KeyRange): Promise<BoundedEntries> {
+  async scan (tx: SnapshotReads | undefined, space: Space, range: KeyRange): Promise<BoundedEntries> {
     const [iterator, prefix] = this.#iterator(tx, space, range, IN_PIECES)
     const { entries, isCut } = await readEntries(iterator)
     return { entries: withoutPrefix(entries, prefix), isCut }
   }
 
   /** All entries up to the range's limit, whatever their size: only for a page that the caller has asked for. */
-  async scanPage (tx: StateReads | undefined, space: Space, range: KeyRange): Promise<BoundedEntries> {
+  async scanPage (tx: SnapshotReads | undefined, space: Space, range: KeyRange): Promise<BoundedEntries> {
     const [iterator, prefix] = this.#iterator(tx, space, range)
     return { entries: withoutPrefix(await iterator.all(), prefix), isCut: false }
   }
 
   /** Like `read()`, it asks the parent, because a sublevel would wrap the parent's iterator in a second one. */
   #iterator (
-    tx: StateReads | undefined, space: Space, range: KeyRange, more?: object
+    tx: SnapshotReads | undefined, space: Space, range: KeyRange, more?: object
   ): [AbstractIterator<AnyLevel, string, string>, prefix: string] {
     const level = this.level(space)
     // A sublevel that is not open has to defer or refuse the read itself.

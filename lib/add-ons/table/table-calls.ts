@@ -1,5 +1,5 @@
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { Turn } from '../handle/call-order.ts'
+import type { WriteSlot } from '../handle/call-order.ts'
 import { CallOrder, PerTransaction } from '../handle/call-order.ts'
 import type { Definitions } from './definitions.ts'
 import type { Owners } from './entry-plan.ts'
@@ -21,7 +21,7 @@ export class TableCalls {
   #lookup: { readonly place: unknown, readonly earlier: unknown } | undefined
   #lookups = 0
 
-  write<Result> (key: string, write: (turn: Turn) => Promise<Result>): Promise<Result> {
+  write<Result> (key: string, write: (turn: WriteSlot) => Promise<Result>): Promise<Result> {
     return this.#enter(() => this.#order.write(key, write))
   }
 

@@ -10,9 +10,9 @@ const NAMED_MAX = 20
 
 /** For a token whose own sublevel is a table. It has no name, since a token does not learn where its sublevel is. */
 export const OWN_TABLE_WARNING =
-  `This token's sublevel is a table, and its indexes were not updated. ${repair(['TABLE'])}`
+  `This token's sublevel is a table, and its indexes were not updated. ${repairHint(['TABLE'])}`
 export const UNKNOWN_TABLE_WARNING =
-  `If these keys are rows of a table, its indexes were not updated. ${repair(['TABLE'])}`
+  `If these keys are rows of a table, its indexes were not updated. ${repairHint(['TABLE'])}`
 
 export const metaPrefixOf = (prefix: string): string => prefix.slice(0, -1) + META_SUFFIX
 export const definitionsKeyOf = (prefix: string): string => `${metaPrefixOf(prefix)}definitions`
@@ -44,13 +44,13 @@ export class WrittenTables {
     if (found === null) return UNKNOWN_TABLE_WARNING
     const tables = prefixes.filter((_, i) => found[i])
     const lines = tables.slice(0, NAMED_MAX).map(sublevelNames)
-      .map(names => `The indexes of the table ${quoted(names.join(' > '))} were not updated. ${repair(names)}`)
+      .map(names => `The indexes of the table ${quoted(names.join(' > '))} were not updated. ${repairHint(names)}`)
     if (tables.length > NAMED_MAX) lines.push(`Further tables that need this repair: ${tables.length - NAMED_MAX}`)
     return lines.join('\n') || undefined
   }
 }
 
-function repair (names: readonly string[]): string {
+function repairHint (names: readonly string[]): string {
   const words = names.map(name => /^[\w./-]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`)
   const sublevels = words.slice(0, -1).map(word => ` --sublevel ${word}`).join('')
   return `Call its check(), or run: quorum-level tables NODE ${words.at(-1)}${sublevels} --repair`

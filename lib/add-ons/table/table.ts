@@ -1,6 +1,6 @@
 import { codes } from '../../base/errors.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
-import { build, deleteDropped, parseProgress, undefine } from './build.ts'
+import { build, deleteDropped, parseProgress, removeDefinition } from './build.ts'
 import { BulkWrite } from './bulk.ts'
 import { check } from './check.ts'
 import { hasAll } from './definitions.ts'
@@ -314,7 +314,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     if (typeof index !== 'string') throw new TypeError('drop() takes the name of an index')
     this.#writer.isDefined ||= hasAll(await this.#storage.readDefinitions(), this.#storage.declared)
     this.#writer.lostIndexes.onDrop(index)
-    const wasStored = await undefine(this.#storage, index, signal)
+    const wasStored = await removeDefinition(this.#storage, index, signal)
     await deleteDropped(this.#storage, signal)
     return wasStored
   }

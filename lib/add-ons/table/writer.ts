@@ -5,7 +5,7 @@ import { nameOf } from '../../database/conditions.ts'
 import type { Ttl } from '../../database/transaction-view.ts'
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { Turn } from '../handle/call-order.ts'
+import type { WriteSlot } from '../handle/call-order.ts'
 import { declareWrite } from '../handle/declare-write.ts'
 import { hasHooks } from '../handle/hooks.ts'
 import { checkEntries } from './check.ts'
@@ -36,7 +36,7 @@ export interface WriteCall extends TransactionOptions {
 }
 
 /** What a write has read. */
-interface State {
+interface ReadResult {
   readonly definitions: Definitions
   /** The JSON of each row. */
   readonly texts: ReadonlyArray<string | undefined>
@@ -45,9 +45,9 @@ interface State {
 }
 
 /** One call within its transaction. */
-interface Scope extends Pick<PlanRequest, 'toClean'> {
+interface CallContext extends Pick<PlanRequest, 'toClean'> {
   readonly tx: Transaction
-  readonly turn: Turn
+  readonly turn: WriteSlot
   readonly shared: TableCalls
 }
 
@@ -112,7 +112,7 @@ export class RowWriter {
     call: WriteCall, key: string, onlyIf?: (text: string) => boolean | Promise<boolean>,
     after: Promise<unknown> | null = null
   ): Promise<boolean> {
-    const del = async (scope: Scope): Promise<boolean> => {
+    const del = async (scope: CallContext): Promise<boolean> => {
       if (after !== null) await after
       const write = { key, row: undefined }
       const state = await this.#read(scope, [write])
@@ -148,7 +148,7 @@ export class RowWriter {
         : 'update() cannot change the key: delete the row, and insert another'
       throw invalidRow([{ message }])
     }
-    const create = async (turn: Turn): Promise<Row> => {
+    const create = async (turn: WriteSlot): Promise<Row> => {
       const given = await turn.suspend(change(undefined))
       if (given === undefined) throw invalidRow([{ message: 'The function of upsert() must return the new row' }])
       const input = this.#storage.declared.schema === undefined ? given : copyOf(given)
@@ -216,7 +216,7 @@ export class RowWriter {
     }
   }
 
-  async #put (scope: Scope, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row> {
+  async #put (scope: CallContext, key: string, row: Row, ttlMs: number | undefined, isInsert: boolean): Promise<Row> {
     const write = { key, row }
     const state = await this.#read(scope, [write])
     if (isInsert && state.texts[0] !== undefined) {
@@ -229,7 +229,8 @@ export class RowWriter {
 
   /** `mayShare`: the write calls no function of the user, so it cannot hold up others in a shared transaction. */
   async #run<Result>(
-    call: WriteCall, key: string, mayShare: boolean, write: (scope: Scope) => Promise<Result>, toClean: Index[] = []
+    call: WriteCall, key: string, mayShare: boolean, write: (scope: CallContext) => Promise<Result>,
+    toClean: Index[] = []
   ): Promise<Result> {
     const inOrder = (tx: Transaction): Promise<Result> => {
       declareWrite(tx)
@@ -248,7 +249,7 @@ export class RowWriter {
    * Reads the definitions, the rows, and the exclusive entries that the last known definitions give the new rows. Of
    * several puts, it reads the rows only as far as `readRows()` does.
    */
-  async #read ({ tx, turn, shared }: Scope, writes: readonly RowWrite[]): Promise<State> {
+  async #read ({ tx, turn, shared }: CallContext, writes: readonly RowWrite[]): Promise<ReadResult> {
     const storage = this.#storage
     const unique = storage.lastDefinitions?.indexes
       .filter(({ unique, each }) => unique && (each === undefined || writes.length === 1)) ?? []
@@ -273,7 +274,7 @@ export class RowWriter {
 
   /** Writes only after all checks, and resolves with the row as it is stored. */
   async #change (
-    scope: Scope, state: State, write: RowWrite, ttl: Ttl | null, rewritesAll: boolean
+    scope: CallContext, state: ReadResult, write: RowWrite, ttl: Ttl | null, rewritesAll: boolean
   ): Promise<Row | undefined> {
     const storage = this.#storage
     const { tx, turn, shared, toClean } = scope

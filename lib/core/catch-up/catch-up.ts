@@ -1,19 +1,19 @@
-import type { Application } from '../log/application.ts'
+import type { ApplyScheduler } from '../log/apply-scheduler.ts'
 import type { CoreConfig } from '../model/config.ts'
 import { CopyCheck } from './copy-check.ts'
-import type { Copying } from './copying.ts'
+import type { SnapshotInstaller } from './snapshot-installer.ts'
 import type { Input } from '../model/effects.ts'
 import type { MemberId } from '../model/entry.ts'
 import { DECODED_ENTRIES_MAX, lastPosition } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message, StatusMessage } from '../model/messages.ts'
 import { LEARNER_VERSION } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
-import type { Part } from '../model/part.ts'
-import { isBeyondPart, isInPart, skipToParts } from '../model/part.ts'
+import type { ReplicatedPrefix } from '../model/replicated-prefix.ts'
+import { isBeyondPrefix, isInPrefix, skipToPrefixes } from '../model/replicated-prefix.ts'
 import type { Peers } from '../members/peers.ts'
 import { allowsLocalRecords } from '../model/level.ts'
 import type { Unconfirmed } from '../model/unconfirmed.ts'
@@ -36,22 +36,22 @@ export interface Transfer {
 }
 
 type CatchUpParts = Readonly<{
-  ownViews: OwnViews
+  viewState: ViewState
   peers: Peers
-  health: Health
+  failureDetector: FailureDetector
   paceReports: PaceReports
   log: Log
-  application: Application
-  copying: Copying
+  applyScheduler: ApplyScheduler
+  installer: SnapshotInstaller
 }>
 
 /**
  * A digest reads all of the data. Another member gets this long for it, and at least this many times what ours takes.
  */
-const DIGEST_MS = 600_000
-const DIGEST_TIMES = 4
+const DIGEST_TIMEOUT_MS = 600_000
+const DIGEST_FACTOR = 4
 /** The patience for an answer doubles up to this many times the first. */
-const PATIENCE_TIMES_MAX = 64
+const TIMEOUT_FACTOR_MAX = 64
 
 interface Verification {
   /** The member whose data ours are compared with. Its role may change; its data at this position do not. */
@@ -75,22 +75,22 @@ export class CatchUp {
   /** The last copy that has begun in this run; a new object for each. */
   transfer: Transfer | null = null
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
-  readonly #health: Health
+  readonly #failureDetector: FailureDetector
   readonly #paceReports: PaceReports
   readonly #log: Log
-  readonly #application: Application
-  readonly #copying: Copying
+  readonly #applyScheduler: ApplyScheduler
+  readonly #installer: SnapshotInstaller
   readonly #announce: () => void
   /** How long an answer may take before another member is asked; at least so long. */
-  readonly #patienceMinMs: number
-  #patienceMs: number
+  readonly #timeoutMinMs: number
+  #timeoutMs: number
   /** No more is fetched while this many bytes wait to be applied. */
   readonly #tailBytesMax: number
-  readonly #follows: boolean
+  readonly #isObserver: boolean
   /** What a copy takes, in the order of the keys; null: all data. */
-  readonly #copiedParts: readonly Part[] | null
+  readonly #copiedPrefixes: readonly ReplicatedPrefix[] | null
   readonly #compares: boolean
   readonly #takesImages: boolean
   /** The last member that has given no image for this copy. */
@@ -110,11 +110,11 @@ export class CatchUp {
   #total = 0
   #copied = 0
   /** How many bytes are still to be copied; 0 if that is not known. */
-  #left = 0
+  #bytesLeft = 0
   #verifying: Verification | null = null
   readonly #check = new CopyCheck()
   /** How long the other digest may take. */
-  #digestMs = DIGEST_MS
+  #peerDigestTimeoutMs = DIGEST_TIMEOUT_MS
 
   /**
    * `observer`: there is always more to come, and it may hold only a part of the data. `announce`: tells the others
@@ -122,32 +122,32 @@ export class CatchUp {
    */
   constructor (
     host: Host,
-    { ownViews, peers, health, paceReports, log, application, copying }: CatchUpParts,
-    patienceMs: number,
+    { viewState, peers, failureDetector, paceReports, log, applyScheduler, installer }: CatchUpParts,
+    timeoutMs: number,
     { tailBytesMax, observer, copiedParts, compares, takesImages }:
     Pick<CoreConfig, 'tailBytesMax' | 'observer' | 'copiedParts' | 'compares' | 'takesImages'>,
     announce: () => void
   ) {
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
-    this.#health = health
+    this.#failureDetector = failureDetector
     this.#paceReports = paceReports
     this.#log = log
-    this.#application = application
-    this.#copying = copying
+    this.#applyScheduler = applyScheduler
+    this.#installer = installer
     this.#announce = announce
-    this.#follows = observer
-    this.#copiedParts = copiedParts
+    this.#isObserver = observer
+    this.#copiedPrefixes = copiedParts
     this.#compares = compares
     this.#takesImages = takesImages === true
-    this.#patienceMinMs = this.#patienceMs = patienceMs
+    this.#timeoutMinMs = this.#timeoutMs = timeoutMs
     this.#tailBytesMax = tailBytesMax
   }
 
   /** A node that has to begin with a copy has not, whatever it had of the view before. */
   get caughtUp (): boolean {
-    return this.#caughtUp && !this.#ownViews.mustCopy
+    return this.#caughtUp && !this.#viewState.mustCopy
   }
 
   /** It has not begun. */
@@ -161,10 +161,10 @@ export class CatchUp {
   }
 
   get progress (): Progress | null {
-    const { state: copy } = this.#copying
+    const { state: copy } = this.#installer
     if (this.#verifying !== null) {
       const { peer, position } = this.#verifying
-      return { phase: 'verify', done: this.#application.applied, total: position, source: peer }
+      return { phase: 'verify', done: this.#applyScheduler.applied, total: position, source: peer }
     }
     const source = this.#source
     if (source === null) return null
@@ -172,7 +172,7 @@ export class CatchUp {
       return {
         phase: 'copy',
         done: this.#copied,
-        total: copy.after !== null && this.#left === 0 && !this.#isImage ? 0 : this.#copied + this.#left,
+        total: copy.after !== null && this.#bytesLeft === 0 && !this.#isImage ? 0 : this.#copied + this.#bytesLeft,
         source
       }
     }
@@ -194,7 +194,7 @@ export class CatchUp {
 
   onDown (peer: MemberId): void {
     if (this.#verifying?.peer === peer) this.#verifying = null
-    if (this.#source === peer) this.#giveUp()
+    if (this.#source === peer) this.#switchSource()
   }
 
   /** More of a message has come from these peers: an answer that is arriving is not late, however slow the line is. */
@@ -203,18 +203,18 @@ export class CatchUp {
   }
 
   /** Called with each tick, and after everything that may be waited for. */
-  go (): void {
+  advance (): void {
     const { now } = this.#host
     const sources = this.#sources
-    if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#heardAt > this.#patienceMs) {
+    if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#heardAt > this.#timeoutMs) {
       // The others may be as slow: without more patience, no answer would ever come in time.
-      this.#patienceMs = Math.min(2 * this.#patienceMs, PATIENCE_TIMES_MAX * this.#patienceMinMs)
-      this.#giveUp()
+      this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_FACTOR_MAX * this.#timeoutMinMs)
+      this.#switchSource()
     }
     if (this.#verifying !== null && this.#isLate(this.#verifying)) {
-      if (this.#verifying.begun) this.#check.onLate(this.#verifying.peer)
+      if (this.#verifying.begun) this.#check.onDigestTimeout(this.#verifying.peer)
       this.#verifying = null
-      this.#giveUp()
+      this.#switchSource()
     }
     if (this.#waiting === 'fetch' && this.#paceReports.isLearner) this.#leaveSilentSource(sources)
     if (this.#waiting !== null) return
@@ -229,7 +229,7 @@ export class CatchUp {
     from: MemberId,
     { common, commonEpoch, committed, truncated, groups }: Message & { type: 'fetched' }
   ): void {
-    if (!this.#answers(from, 'fetch')) return
+    if (!this.#acceptResponse(from, 'fetch')) return
     const { tail } = this.#log
     const differs =
       !truncated &&
@@ -238,19 +238,19 @@ export class CatchUp {
       !tail.has({ position: common, epoch: commonEpoch })
     // An answer to an earlier request may tell of a log that was cut since, here or there.
     if (differs && common > Math.min(committed, this.#log.committed)) return
-    if (differs && this.#copying.complete) {
+    if (differs && this.#installer.complete) {
       this.#waiting = 'disk'
       this.#host.emit({ type: 'diverged', position: common, peer: from })
       return
     }
     if (truncated || differs) {
       // Keep the log: others may count on it since our promise.
-      if (this.#ownViews.isCountedOn) return
-      if (this.#passOverUnconfirmed(from)) return
+      if (this.#viewState.isCountedOn) return
+      if (this.#avoidUnconfirmed(from)) return
       this.#cause = truncated ? 'behind' : 'differs'
       // A copy that is under way fell too far behind, or is of other data: restart it, and drop the comparison.
       this.#verifying = null
-      this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#application.applied })
+      this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#applyScheduler.applied })
       return
     }
     // A source that is itself behind has nothing for us yet.
@@ -276,58 +276,60 @@ export class CatchUp {
       this.#log.append(group, () => {
         if (--left > 0) return
         if (this.#waiting === 'disk') this.#waiting = null
-        this.go()
+        this.advance()
       })
     }
     const through = Math.min(committed, last === undefined ? common : lastPosition(last))
     this.#log.commit(through, this.#viewThatCommitted(through, from))
-    this.#setCaughtUp(tail.end.position >= committed && this.#copying.complete)
+    this.#setCaughtUp(tail.end.position >= committed && this.#installer.complete)
     this.#fetchNext = groups.length > 0 && tail.end.position < committed
     // While the data are compared, or the source has nothing new, there is nothing else to do, and the next tick is
     // soon enough.
-    const { state: copy } = this.#copying
+    const { state: copy } = this.#installer
     // An observer or learner asks again at once: the source answers when there is more.
-    const isHeld = this.#follows || (this.#paceReports.isLearner && this.#peers.level(from) >= LEARNER_VERSION)
-    if (isHeld && copy === null && groups.length === 0) this.go()
-    if (copy !== null && this.#verifying === null && (groups.length > 0 || this.#log.committed >= copy.high)) this.go()
+    const isHeld = this.#isObserver || (this.#paceReports.isLearner && this.#peers.level(from) >= LEARNER_VERSION)
+    if (isHeld && copy === null && groups.length === 0) this.advance()
+    if (copy !== null && this.#verifying === null && (groups.length > 0 || this.#log.committed >= copy.high)) {
+      this.advance()
+    }
   }
 
   onSnapshot (from: MemberId, { type, ...snapshot }: Message & { type: 'snapshot' }): void {
-    if (!this.#answers(from, 'copy')) return
-    const { applied } = this.#application
+    if (!this.#acceptResponse(from, 'copy')) return
+    const { applied } = this.#applyScheduler
     // Applied entries are never undone.
-    if (snapshot.base.position < applied || !this.#copying.atRest || this.#ownViews.isCountedOn) return
-    this.transfer = { source: from, cause: this.#ownViews.mustCopy ? 'joins' : this.#cause }
+    if (snapshot.base.position < applied || !this.#installer.atRest || this.#viewState.isCountedOn) return
+    this.transfer = { source: from, cause: this.#viewState.mustCopy ? 'joins' : this.#cause }
     this.#copied = 0
     this.#imageless = null
     this.#isImage = false
     this.#check.forgetNotices()
     this.#verifying = null
     this.#waiting = 'disk'
-    this.#copying.begin(snapshot, () => { this.onRestored() })
+    this.#installer.begin(snapshot, () => { this.onRestored() })
   }
 
   onChunk (from: MemberId, { after, through, applied, high, left, entries }: Message & { type: 'chunk' }): void {
-    const { state: copy, atRest } = this.#copying
-    if (!this.#answers(from, 'copy')) return
+    const { state: copy, atRest } = this.#installer
+    if (!this.#acceptResponse(from, 'copy')) return
     // The answer to an earlier request may be older than what has been applied since.
     if (
       copy === null ||
       copy.after === null ||
       !sameBytes(this.#after(copy.after), after) ||
-      applied !== this.#application.applied ||
+      applied !== this.#applyScheduler.applied ||
       !atRest
     ) return
     this.#waiting = 'disk'
-    this.#left = left
+    this.#bytesLeft = left
     this.#check.onChunk(from, copy.after.length === 0)
     for (const [key, value] of entries) this.#copied += key.length + value.length
-    const parts = this.#parts
-    const end = through === null || parts?.every(part => isBeyondPart(part, through)) === true ? null : through
-    this.#copying.restore({
+    const parts = this.#prefixes
+    const end = through === null || parts?.every(part => isBeyondPrefix(part, through)) === true ? null : through
+    this.#installer.restore({
       after: copy.after,
       through: end,
-      entries: entries.filter(([key]) => parts?.some(part => isInPart(part, key)) ?? true),
+      entries: entries.filter(([key]) => parts?.some(part => isInPrefix(part, key)) ?? true),
       copy: { after: end, high: Math.max(copy.high, high) }
     })
     this.#fetchNext = true
@@ -336,16 +338,16 @@ export class CatchUp {
   onImaging ({ done, total }: Input & { type: 'imaging' }): void {
     this.#isImage = true
     this.#copied = done
-    this.#left = total - done
+    this.#bytesLeft = total - done
   }
 
   /** An image is like one chunk with all keys. */
   onImaged ({ from, image }: Input & { type: 'imaged' }): void {
-    this.#copying.onImaged(image?.high ?? null)
+    this.#installer.onImaged(image?.high ?? null)
     this.#isImage = image !== null
     if (image === null) {
       this.#imageless = from
-      this.#copied = this.#left = 0
+      this.#copied = this.#bytesLeft = 0
     } else {
       if (image.isUnconfirmed) this.#check.onUnconfirmed(from)
       this.#check.onChunk(from, true)
@@ -358,22 +360,22 @@ export class CatchUp {
 
   onRestored (): void {
     if (this.#waiting === 'disk') this.#waiting = null
-    this.go()
+    this.advance()
   }
 
   onVerifying (from: MemberId, position: number): void {
-    if (!this.#answers(from, 'verify')) return
-    if (position < this.#application.applied) return
+    if (!this.#acceptResponse(from, 'verify')) return
+    if (position < this.#applyScheduler.applied) return
     this.#verifying = { peer: from, position, at: this.#host.now, begun: false, ours: null, theirs: null }
     this.onApplied()
-    this.go()
+    this.advance()
   }
 
   /** The other member's digest. */
   onDigest (from: MemberId, message: Message & { type: 'digest' }): void {
     if (isUnconfirmedNotice(message)) return this.#check.onUnconfirmed(from)
     const { position, digest } = message
-    if (this.#waiting === 'verify' && this.#answers(from, 'verify')) {
+    if (this.#waiting === 'verify' && this.#acceptResponse(from, 'verify')) {
       // It is busy with another one, maybe for long. Without the log of that time, this copy would begin anew.
       this.#fetchNext = true
       return
@@ -384,30 +386,31 @@ export class CatchUp {
   }
 
   /** Our own digest. */
-  onDigested (position: number, digest: string): void {
+  onOwnDigest (position: number, digest: string): void {
     if (this.#verifying?.position !== position) return
     this.#verifying.ours = digest
-    this.#digestMs = Math.max(this.#digestMs, DIGEST_TIMES * (this.#host.now - this.#verifying.at))
+    this.#peerDigestTimeoutMs =
+      Math.max(this.#peerDigestTimeoutMs, DIGEST_FACTOR * (this.#host.now - this.#verifying.at))
     this.#compare()
   }
 
   /** Called after each apply, before the next one. */
   onApplied (): void {
     const verifying = this.#verifying
-    if (verifying?.begun === false && this.#copying.atRest && this.#application.applied === verifying.position) {
+    if (verifying?.begun === false && this.#installer.atRest && this.#applyScheduler.applied === verifying.position) {
       verifying.begun = true
       this.#host.emit({ type: 'digest', position: verifying.position })
     }
-    if (this.#source !== null) this.go()
+    if (this.#source !== null) this.advance()
   }
 
   /**
    * The log of an unconfirmed copy is short, and its data may be worse than ours. So this node does not give up its
    * data for them while another live member can be asked. Returns whether there is one.
    */
-  #passOverUnconfirmed (source: MemberId): boolean {
+  #avoidUnconfirmed (source: MemberId): boolean {
     const check = this.#check
-    if (!check.isUnconfirmed(source) || !this.#copying.complete) return false
+    if (!check.isUnconfirmed(source) || !this.#installer.complete) return false
     const isBetter = (id: MemberId): boolean => id !== this.#host.self && !check.isUnconfirmed(id)
     const better = this.#sources.find(isBetter)
     this.#source = better ?? source
@@ -416,7 +419,7 @@ export class CatchUp {
 
   /** A learner has callers waiting, so it does not wait for a silent source if another one answers. */
   #leaveSilentSource (sources: readonly MemberId[]): void {
-    const { slowness } = this.#health
+    const { slowness } = this.#failureDetector
     const answers = (id: MemberId): boolean => !slowness.isQuiet(id) && !slowness.isCutOff(id)
     const other = sources.find(answers)
     if (other === undefined || answers(this.#source ?? '')) return
@@ -435,17 +438,17 @@ export class CatchUp {
   /** Our own digest has no limit: it ends, or this node fails. The other member's gets twice as long each time. */
   #isLate ({ begun, at, ours }: Verification): boolean {
     if (begun && ours === null) return false
-    const isLate = this.#host.now - at > (begun ? this.#digestMs : this.#patienceMs)
-    if (isLate && begun) this.#digestMs *= 2
+    const isLate = this.#host.now - at > (begun ? this.#peerDigestTimeoutMs : this.#timeoutMs)
+    if (isLate && begun) this.#peerDigestTimeoutMs *= 2
     return isLate
   }
 
   #next (source: MemberId): void {
-    const { state: copy, atRest } = this.#copying
-    const { applied } = this.#application
+    const { state: copy, atRest } = this.#installer
+    const { applied } = this.#applyScheduler
     const { committed, tail } = this.#log
-    if (this.#ownViews.mustCopy) {
-      if (atRest && !this.#ownViews.isCountedOn) this.#ask(source, 'copy', { type: 'copy', after: null, applied })
+    if (this.#viewState.mustCopy) {
+      if (atRest && !this.#viewState.isCountedOn) this.#ask(source, 'copy', { type: 'copy', after: null, applied })
       return
     }
     if (tail.bytes > this.#tailBytesMax && applied < committed) return
@@ -462,10 +465,10 @@ export class CatchUp {
     }
     if (copy.after?.length === 0 && this.#takesImages && this.#imageless !== source) {
       this.#waiting = 'disk'
-      this.#copying.takeImage(source)
+      this.#installer.takeImage(source)
     } else if (copy.after !== null) {
       this.#ask(source, 'copy', { type: 'copy', after: this.#after(copy.after), applied })
-    } else if (this.#parts !== null || !this.#compares) {
+    } else if (this.#prefixes !== null || !this.#compares) {
       // No member has the digest of a part; and it would read all of its data for nothing.
       this.#waiting = 'disk'
       this.#finish()
@@ -474,9 +477,9 @@ export class CatchUp {
 
   /** All chunks are there: has the copy compared with one more member, or acts on what the comparisons have shown. */
   #conclude (): void {
-    const { applied } = this.#application
+    const { applied } = this.#applyScheduler
     const available = this.#sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))
-    const decision = this.#check.decide(available, this.#expected, this.#host.now, this.#patienceMinMs)
+    const decision = this.#check.decide(available, this.#expected, this.#host.now, this.#timeoutMinMs)
     if (decision.is === 'accept') {
       this.#waiting = 'disk'
       this.#finish()
@@ -485,21 +488,21 @@ export class CatchUp {
       this.#host.emit({ type: 'diverged', position: decision.position, peer: decision.peer })
     } else if (decision.is === 'verify' && this.#waiting === null) {
       this.#ask(this.#source = decision.peer, 'verify', { type: 'verify', applied })
-    } else if (decision.is === 'recopy' && this.#waiting === null && !this.#ownViews.isCountedOn) {
+    } else if (decision.is === 'recopy' && this.#waiting === null && !this.#viewState.isCountedOn) {
       this.#cause = 'differs'
       this.#ask(this.#source = decision.peer, 'copy', { type: 'copy', after: null, applied })
     }
   }
 
   /** Before its first stamp, a log has no expiry records, and a source of 0.1.0 would refuse a request for them. */
-  get #parts (): readonly Part[] | null {
-    const parts = this.#copiedParts
-    return parts !== null && this.#application.lineage.stamp.time === 0 ? parts.slice(0, 1) : parts
+  get #prefixes (): readonly ReplicatedPrefix[] | null {
+    const parts = this.#copiedPrefixes
+    return parts !== null && this.#applyScheduler.lineage.stamp.time === 0 ? parts.slice(0, 1) : parts
   }
 
   /** The key after which the next chunk begins. */
   #after (key: Uint8Array): Uint8Array {
-    return this.#parts === null ? key : skipToParts(this.#parts, key)
+    return this.#prefixes === null ? key : skipToPrefixes(this.#prefixes, key)
   }
 
   #compare (): void {
@@ -514,7 +517,7 @@ export class CatchUp {
   }
 
   #finish (): void {
-    this.#copying.finish(() => {
+    this.#installer.finish(() => {
       this.#verifying = null
       this.onRestored()
     }, this.#mark)
@@ -522,8 +525,8 @@ export class CatchUp {
 
   /** An observer never votes, and is nobody's source. */
   get #mark (): Unconfirmed | null {
-    const { knownView } = this.#ownViews
-    if (this.#follows || knownView === null || !allowsLocalRecords(knownView)) return null
+    const { knownView } = this.#viewState
+    if (this.#isObserver || knownView === null || !allowsLocalRecords(knownView)) return null
     return this.#check.markAmong(holders(knownView).filter(id => id !== this.#host.self))
   }
 
@@ -533,15 +536,15 @@ export class CatchUp {
     this.#host.send(source, message)
   }
 
-  #answers (from: MemberId, to: 'fetch' | 'copy' | 'verify'): boolean {
+  #acceptResponse (from: MemberId, to: 'fetch' | 'copy' | 'verify'): boolean {
     if (from !== this.#source || this.#waiting !== to) return false
     this.#waiting = null
-    const tookMs = Math.min(this.#host.now - this.#askedAt, PATIENCE_TIMES_MAX * this.#patienceMinMs / 2)
-    this.#patienceMs = Math.max(this.#patienceMinMs, 2 * tookMs)
+    const tookMs = Math.min(this.#host.now - this.#askedAt, TIMEOUT_FACTOR_MAX * this.#timeoutMinMs / 2)
+    this.#timeoutMs = Math.max(this.#timeoutMinMs, 2 * tookMs)
     return true
   }
 
-  #giveUp (): void {
+  #switchSource (): void {
     if (this.#waiting !== 'disk') this.#waiting = null
     const sources = this.#sources
     const others = sources.filter(id => id !== this.#source)
@@ -555,12 +558,12 @@ export class CatchUp {
     this.#announce()
   }
 
-  get #sources (): MemberId[] { return this.#peers.sources(this.#ownViews.knownView) }
+  get #sources (): MemberId[] { return this.#peers.sources(this.#viewState.knownView) }
 
   /** The live members that the sources reach. A member needs sessions with them anyway; an observer may get none. */
   get #expected (): MemberId[] {
-    const reached = this.#follows ? [] : this.#sources.flatMap(id => this.#peers.status(id)?.connected ?? [])
-    return this.#ownViews.knownView?.live.map(({ id }) => id).filter(id => reached.includes(id)) ?? []
+    const reached = this.#isObserver ? [] : this.#sources.flatMap(id => this.#peers.status(id)?.connected ?? [])
+    return this.#viewState.knownView?.live.map(({ id }) => id).filter(id => reached.includes(id)) ?? []
   }
 }
 

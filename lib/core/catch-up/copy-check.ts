@@ -53,7 +53,7 @@ export class CopyCheck {
   }
 
   /** A member's digest has not come in time. */
-  onLate (peer: MemberId): void { this.#late.add(peer) }
+  onDigestTimeout (peer: MemberId): void { this.#late.add(peer) }
 
   /** Two confirmed members agree with the copy, or one from which no part of it stems. */
   get isAccepted (): boolean { return hasIndependent(this.#mark, this.#split(this.#agreeing).confirmed) }
@@ -69,7 +69,7 @@ export class CopyCheck {
    * and are waited for until `patienceMs` have passed.
    */
   decide (
-    available: readonly MemberId[], expected: readonly MemberId[], now: number, patienceMs: number
+    available: readonly MemberId[], expected: readonly MemberId[], now: number, timeoutMs: number
   ): CopyDecision {
     if (this.isAccepted) return { is: 'accept' }
     const isUnasked = (peer: MemberId): boolean =>
@@ -78,7 +78,7 @@ export class CopyCheck {
     const independent = unasked.find(peer => this.#isIndependent(peer))
     if (independent !== undefined) return { is: 'verify', peer: independent }
     const isAnyExpected = expected.some(peer => isUnasked(peer) && !available.includes(peer))
-    if (isAnyExpected && now - (this.#waitingSince ??= now) < patienceMs) return { is: 'wait' }
+    if (isAnyExpected && now - (this.#waitingSince ??= now) < timeoutMs) return { is: 'wait' }
     if (unasked[0] !== undefined) return { is: 'verify', peer: unasked[0] }
 
     const [differing] = this.#differing

@@ -1,30 +1,30 @@
-import type { Application } from '../log/application.ts'
+import type { ApplyScheduler } from '../log/apply-scheduler.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { Message } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { PaceReports } from '../members/pace-reports.ts'
 import type { Peers } from '../members/peers.ts'
-import type { Standing } from './standing.ts'
+import type { Eligibility } from './eligibility.ts'
 import type { Submissions } from '../origin/submissions.ts'
 
 type LearnerParts = Readonly<{
-  ownViews: OwnViews
+  viewState: ViewState
   peers: Peers
-  health: Health
+  failureDetector: FailureDetector
   paceReports: PaceReports
   log: Log
-  application: Application
-  standing: Standing
+  applyScheduler: ApplyScheduler
+  eligibility: Eligibility
   catchUp: CatchUp
   submissions: Submissions
 }>
 
 /** A READ INDEX that has no answer after this long is also sent to another member. */
-const PATIENCE_MS = 500
+const RETRY_MS = 500
 /** No further READ INDEX is sent while this many answers wait for the log. */
 const ANSWERS_MAX = 2
 
@@ -41,9 +41,9 @@ export class Learner {
   /** The epoch in which this node submits; 0 if in none. */
   #epoch = 0
   /** The number of the last read that was called, and of the last that may be answered. */
-  #called = 0
+  #lastRead = 0
   #confirmed = 0
-  #question: { readonly number: number, readonly to: MemberId, readonly at: number } | null = null
+  #request: { readonly number: number, readonly to: MemberId, readonly at: number } | null = null
   #answers: Array<{ readonly number: number, readonly position: number }> = []
 
   constructor (host: Host, parts: LearnerParts) {
@@ -52,68 +52,68 @@ export class Learner {
   }
 
   /** This member is a learner, and its data are a state of the database. */
-  get isActive (): boolean { return this.#isActive && !this.#parts.standing.stopped }
+  get isActive (): boolean { return this.#isActive && !this.#parts.eligibility.stopped }
 
   /** The number of the last read that may be answered now. */
   get confirmed (): number { return this.isActive ? this.#confirmed : 0 }
 
   /** It follows the log, and its writes can commit. */
   get ready (): boolean {
-    const { ownViews: { knownView, minConsensus }, catchUp, peers, standing } = this.#parts
-    if (this.#epoch === 0 || knownView === null || !catchUp.caughtUp || !standing.fit) return false
+    const { viewState: { knownView, minConsensus }, catchUp, peers, eligibility } = this.#parts
+    if (this.#epoch === 0 || knownView === null || !catchUp.caughtUp || !eligibility.fit) return false
     const { live } = knownView
     return live.length > minConsensus && live.filter(({ id }) => peers.isUp(id)).length >= minConsensus
   }
 
-  onRead (number: number): void { this.#called = Math.max(this.#called, number) }
+  onRead (number: number): void { this.#lastRead = Math.max(this.#lastRead, number) }
 
   onIndex ({ number, position }: Message & { type: 'index' }): void {
     // An answer to an earlier question says nothing about the reads that were called since.
-    if (number !== this.#question?.number) return
-    this.#question = null
+    if (number !== this.#request?.number) return
+    this.#request = null
     this.#answers.push({ number, position })
   }
 
   /** After each input. */
   refresh (): void {
-    const { paceReports, standing } = this.#parts
+    const { paceReports, eligibility } = this.#parts
     if (!paceReports.isLearner && !this.#isActive) return
-    this.#isActive = paceReports.isLearner && standing.hasCopy
+    this.#isActive = paceReports.isLearner && eligibility.hasCopy
     if (this.#isActive) {
       this.#confirm()
-      this.#ask()
+      this.#requestIndex()
     } else {
-      this.#question = null
+      this.#request = null
       this.#answers = []
     }
     this.#connect()
   }
 
   #confirm (): void {
-    const { applied } = this.#parts.application
+    const { applied } = this.#parts.applyScheduler
     for (let first = this.#answers[0]; first !== undefined && applied >= first.position; first = this.#answers[0]) {
       this.#confirmed = first.number
       this.#answers.shift()
     }
   }
 
-  #ask (): void {
-    const { ownViews, peers, health } = this.#parts
+  #requestIndex (): void {
+    const { viewState, peers, failureDetector } = this.#parts
     const { now } = this.#host
-    const question = this.#question
-    if (this.#called === (this.#answers.at(-1)?.number ?? this.#confirmed)) return
+    const request = this.#request
+    if (this.#lastRead === (this.#answers.at(-1)?.number ?? this.#confirmed)) return
     if (this.#answers.length >= ANSWERS_MAX) return
-    const sources = peers.sources(ownViews.knownView).filter(id => !health.slowness.isCutOff(id))
-    if (question !== null && sources.includes(question.to) && now - question.at < PATIENCE_MS) return
-    const to = sources.find(id => id !== question?.to) ?? sources[0]
+    const sources = peers.sources(viewState.knownView).filter(id => !failureDetector.slowness.isCutOff(id))
+    if (request !== null && sources.includes(request.to) && now - request.at < RETRY_MS) return
+    const to = sources.find(id => id !== request?.to) ?? sources[0]
     if (to === undefined) return
     // The same number again, so that a late answer still counts.
-    this.#question = { number: question?.number ?? this.#called, to, at: now }
-    this.#host.send(to, { type: 'readIndex', number: this.#question.number })
+    this.#request = { number: request?.number ?? this.#lastRead, to, at: now }
+    this.#host.send(to, { type: 'readIndex', number: this.#request.number })
   }
 
   #connect (): void {
-    const { ownViews: { knownView: view, vow }, peers, log, submissions } = this.#parts
+    const { viewState: { knownView: view, vow }, peers, log, submissions } = this.#parts
     // Until the log ends in this epoch, writes in it may be cut. Those have to be submitted again before later ones.
     const submits = this.#isActive && view !== null && vow.epoch === view.epoch && log.tail.end.epoch === view.epoch &&
       peers.isUp(view.coordinator, view.coordinatorStart)

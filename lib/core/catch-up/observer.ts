@@ -1,27 +1,27 @@
-import type { Application } from '../log/application.ts'
+import type { ApplyScheduler } from '../log/apply-scheduler.ts'
 import type { CatchUp } from './catch-up.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Message } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
-import type { Standing } from './standing.ts'
+import type { Eligibility } from './eligibility.ts'
 import type { Submissions } from '../origin/submissions.ts'
 import type { View } from '../model/view.ts'
 
 type ObserverParts = Readonly<{
-  ownViews: OwnViews
+  viewState: ViewState
   peers: Peers
-  application: Application
-  standing: Standing
+  applyScheduler: ApplyScheduler
+  eligibility: Eligibility
   catchUp: CatchUp
   submissions: Submissions
 }>
 
 /** A question to a member that is not answered by then is asked again. */
-const PATIENCE_MS = 1000
+const RETRY_MS = 1000
 /** The members are told of a new position at most this often. */
-const REPORT_MS = 500
+const REPORT_INTERVAL_MS = 500
 
 /**
  * An observer's part: it is no member, catches up all the time, submits its writes to the coordinator, and asks members
@@ -35,7 +35,7 @@ export class Observer {
   /** Where it submits: the coordinator, or a member that passes on; null: nowhere. */
   #to: MemberId | null = null
   /** It had once caught up since it last was without a source. */
-  #follows = false
+  #isFollowing = false
   /**
    * Each `sync()` waits for a number: the highest that is waited for, the one asked for (0: none), and the highest
    * reached. No caller waits for the first: it is asked for at the start, before anything is submitted.
@@ -65,7 +65,7 @@ export class Observer {
 
   /** It follows the log, and there is a way to the coordinator. */
   get ready (): boolean {
-    return this.#follows && this.#epoch > 0 && this.#parts.standing.hasCopy
+    return this.#isFollowing && this.#epoch > 0 && this.#parts.eligibility.hasCopy
   }
 
   onUp (): void { this.#reported = null }
@@ -73,9 +73,9 @@ export class Observer {
   /** Tells the members how far the log is applied here, so that they can show the lag. Epoch 0 asks for no lease. */
   onTick (): void {
     const { now } = this.#host
-    const { application, standing, peers } = this.#parts
-    const applied = standing.hasCopy ? application.applied : 0
-    if (applied === this.#reported || now - this.#reportedAt < REPORT_MS) return
+    const { applyScheduler, eligibility, peers } = this.#parts
+    const applied = eligibility.hasCopy ? applyScheduler.applied : 0
+    if (applied === this.#reported || now - this.#reportedAt < REPORT_INTERVAL_MS) return
     this.#reported = applied
     this.#reportedAt = now
     for (const peer of peers.connected) this.#host.send(peer, { type: 'heartbeat', epoch: 0, sent: 0, applied })
@@ -92,18 +92,18 @@ export class Observer {
 
   /** After each input. */
   refresh (): void {
-    const { ownViews, standing: { hasCopy }, catchUp: { caughtUp } } = this.#parts
-    const { knownView, installedView: view } = ownViews
+    const { viewState, eligibility: { hasCopy }, catchUp: { caughtUp } } = this.#parts
+    const { knownView, installedView: view } = viewState
     // It has all that the log of this view began with. A restart without a connection is to know where it belongs.
     if (knownView !== null && hasCopy && caughtUp && view?.epoch !== knownView.epoch) {
-      ownViews.installedView = knownView
+      viewState.installedView = knownView
       this.#host.persist({ view: knownView })
     }
     if (knownView !== null && knownView.cluster !== this.#cluster) {
       this.#cluster = knownView.cluster
       this.#position = this.#askedOf = null
     }
-    this.#follows = this.#sources.length > 0 && (this.#follows || caughtUp)
+    this.#isFollowing = this.#sources.length > 0 && (this.#isFollowing || caughtUp)
     this.#askIndex()
     this.#submitTo(knownView)
   }
@@ -111,7 +111,7 @@ export class Observer {
   /** The coordinator takes writes once it has opened its view. */
   #submitTo (knownView: View | null): void {
     const { submissions } = this.#parts
-    const to = knownView === null || this.#reached === 0 ? null : this.#wayTo(knownView)
+    const to = knownView === null || this.#reached === 0 ? null : this.#routeTo(knownView)
     const epoch = knownView === null || to === null ? 0 : knownView.epoch
     if (to === this.#to && epoch === this.#epoch) return
     this.#epoch = epoch
@@ -121,7 +121,7 @@ export class Observer {
   }
 
   /** The coordinator, if it is connected, or a member that is connected with it: the same one as long as it is. */
-  #wayTo ({ epoch, coordinator, coordinatorStart }: View): MemberId | null {
+  #routeTo ({ epoch, coordinator, coordinatorStart }: View): MemberId | null {
     const { peers } = this.#parts
     if (peers.isUp(coordinator, coordinatorStart)) {
       return peers.status(coordinator)?.installed === epoch ? coordinator : null
@@ -134,21 +134,21 @@ export class Observer {
    * This process has not registered yet, and the log knows its start, or a later one: so its disk was put back to an
    * old image. What was written under that start, another process wrote.
    */
-  #isFromThePast (): boolean {
+  #hasStaleDisk (): boolean {
     const { self, start } = this.#host
-    return [...this.#parts.application.table.entries()].some(([, row]) => row.node === self && row.start >= start)
+    return [...this.#parts.applyScheduler.table.entries()].some(([, row]) => row.node === self && row.start >= start)
   }
 
   /** The members that it can ask. */
-  get #sources (): MemberId[] { return this.#parts.peers.sources(this.#parts.ownViews.knownView) }
+  get #sources (): MemberId[] { return this.#parts.peers.sources(this.#parts.viewState.knownView) }
 
   #askIndex (): void {
     const { now } = this.#host
-    const { applied } = this.#parts.application
+    const { applied } = this.#parts.applyScheduler
     const sources = this.#sources
     if (this.#position !== null && applied >= this.#position) {
       this.#position = this.#askedOf = null
-      if (this.#reached === 0 && this.#isFromThePast()) {
+      if (this.#reached === 0 && this.#hasStaleDisk()) {
         this.#wanted = 0
         return this.#host.emit({ type: 'denied', id: this.#host.self, why: 'stale' })
       }
@@ -157,7 +157,7 @@ export class Observer {
     const isUnderWay =
       this.#askedOf !== null &&
       sources.includes(this.#askedOf) &&
-      (this.#position !== null || now - this.#askedAt < PATIENCE_MS)
+      (this.#position !== null || now - this.#askedAt < RETRY_MS)
     if (this.#wanted === this.#reached || isUnderWay || sources.length === 0) return
     // The same question, if it has no answer yet: one may be on its way.
     if (this.#askedOf === null) this.#asked = this.#wanted

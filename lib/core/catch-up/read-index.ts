@@ -3,11 +3,11 @@ import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
 import type { LogClock } from '../members/log-clock.ts'
 import type { Peers } from '../members/peers.ts'
-import type { Standing } from './standing.ts'
+import type { Eligibility } from './eligibility.ts'
 
-type ReadIndexParts = Readonly<{ log: Log, standing: Standing, peers: Peers, clock: LogClock }>
+type ReadIndexParts = Readonly<{ log: Log, eligibility: Eligibility, peers: Peers, clock: LogClock }>
 
-interface Question {
+interface ReadIndexRequest {
   readonly number: number
   /** The end of the log at a moment when this node was current, after the question came; null until then. */
   position: number | null
@@ -23,42 +23,42 @@ interface Question {
 export class ReadIndexes {
   readonly #host: Host
   readonly #log: Log
-  readonly #standing: Standing
+  readonly #eligibility: Eligibility
   readonly #peers: Peers
   readonly #clock: LogClock
-  readonly #asked = new Map<MemberId, Question>()
+  readonly #requests = new Map<MemberId, ReadIndexRequest>()
 
-  constructor (host: Host, { log, standing, peers, clock }: ReadIndexParts) {
+  constructor (host: Host, { log, eligibility, peers, clock }: ReadIndexParts) {
     this.#host = host
     this.#log = log
-    this.#standing = standing
+    this.#eligibility = eligibility
     this.#peers = peers
     this.#clock = clock
   }
 
   onReadIndex (peer: MemberId, number: number): void {
     // A question that comes again goes on waiting for the same position: the end of the log may move on faster.
-    if (this.#asked.get(peer)?.number !== number) this.#asked.set(peer, { number, position: null, cuts: 0 })
+    if (this.#requests.get(peer)?.number !== number) this.#requests.set(peer, { number, position: null, cuts: 0 })
     this.answer()
   }
 
   onDown (peer: MemberId): void {
-    this.#asked.delete(peer)
+    this.#requests.delete(peer)
   }
 
   /** Answers what can be answered by now. */
   answer (): void {
-    if (this.#asked.size === 0) return
+    if (this.#requests.size === 0) return
     const { committed, end, cuts } = this.#log
-    const { isCurrent } = this.#standing
-    for (const [peer, question] of this.#asked) {
+    const { isCurrent } = this.#eligibility
+    for (const [peer, request] of this.#requests) {
       // After a cut of the log, wait for its new end.
-      if (isCurrent && (question.position === null || question.cuts !== cuts)) {
-        Object.assign(question, { position: end, cuts })
+      if (isCurrent && (request.position === null || request.cuts !== cuts)) {
+        Object.assign(request, { position: end, cuts })
       }
-      const { number, position } = question
-      if (position === null || question.cuts !== cuts || position > committed) continue
-      this.#asked.delete(peer)
+      const { number, position } = request
+      if (position === null || request.cuts !== cuts || position > committed) continue
+      this.#requests.delete(peer)
       // The log shows an observer only the age of the last write, which may be long ago.
       const clock = this.#peers.isObserver(peer) ? this.#clock.reading : null
       if (clock !== null) this.#host.send(peer, { type: 'heartbeat', epoch: 0, sent: 0, applied: 0, clock })

@@ -1,15 +1,15 @@
-import type { Application, EndOfLog } from '../log/application.ts'
-import type { IntakeLimits } from '../model/config.ts'
+import type { ApplyScheduler, EndOfLog } from '../log/apply-scheduler.ts'
+import type { SequencerLimits } from '../model/config.ts'
 import type { Group, MemberId } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
-import type { IntakeParts } from './intake.ts'
-import { Intake } from './intake.ts'
+import type { SequencerParts } from './sequencer.ts'
+import { Sequencer } from './sequencer.ts'
 import type { Log } from '../log/log.ts'
 import type { LogOutline, Message } from '../model/messages.ts'
 import type { Owners } from './owners.ts'
-import { Portions } from '../catch-up/portions.ts'
+import { CatchUpWindow } from '../catch-up/catch-up-window.ts'
 import type { View } from '../model/view.ts'
 import { commitPoint } from '../model/view.ts'
 
@@ -55,14 +55,14 @@ export class Coordinator {
   /** The end of the log with which the view was opened. */
   readonly openEnd: number
   /** Decides what enters the log. */
-  readonly intake: Intake
+  readonly sequencer: Sequencer
 
   readonly #host: Host
   readonly #log: Log
-  readonly #health: Health
-  readonly #application: Application
+  readonly #failureDetector: FailureDetector
+  readonly #applyScheduler: ApplyScheduler
   readonly #followers = new Map<MemberId, Follower>()
-  readonly #portions = new Portions()
+  readonly #window = new CatchUpWindow()
   /** The coordinator's own vote: the position up to which its log is fsynced. */
   #ownVote: number
   /** The commit point reached in this epoch; 0 at first. */
@@ -79,20 +79,20 @@ export class Coordinator {
    */
   constructor (
     host: Host,
-    parts: IntakeParts & { readonly health: Health },
+    parts: SequencerParts & { readonly failureDetector: FailureDetector },
     view: View,
     atEnd: EndOfLog,
     waitUntil: number,
-    limits: IntakeLimits,
+    limits: SequencerLimits,
     line: string,
     owners: Owners
   ) {
     this.#host = host
     this.#log = parts.log
-    this.#health = parts.health
-    this.#application = parts.application
+    this.#failureDetector = parts.failureDetector
+    this.#applyScheduler = parts.applyScheduler
     this.view = view
-    this.intake = new Intake(host, parts, view, atEnd, limits, line, owners)
+    this.sequencer = new Sequencer(host, parts, view, atEnd, limits, line, owners)
     this.#waitUntil = waitUntil
     this.openEnd = parts.log.end
     this.#ownVote = this.openEnd
@@ -154,13 +154,13 @@ export class Coordinator {
   /** Stops counting votes, because this node has promised a later epoch. */
   depose (): void {
     this.#deposed = true
-    this.intake.owners.leave(this.#host.awake)
+    this.sequencer.owners.pause(this.#host.awake)
   }
 
   onUp (peer: MemberId): void {
     // A peer that is not live learns that from the view.
     this.#host.send(peer, { type: 'view', view: this.view })
-    this.intake.reports.onUp(peer)
+    this.sequencer.reports.onUp(peer)
     const follower = this.#followers.get(peer)
     if (follower === undefined) return
     follower.state = 'asked'
@@ -177,10 +177,12 @@ export class Coordinator {
    * COMMIT for participants that lack one.
    */
   onTick (): void {
-    this.intake.onTick()
+    this.sequencer.onTick()
     this.#countVotes()
     const { end } = this.#log
-    this.#health.slowness.meter.onMissing(end, [...this.#behind(end), ...this.#ownVote < end ? [this.#host.self] : []])
+    this.#failureDetector.slowness.meter.onMissing(
+      end, [...this.#behind(end), ...this.#ownVote < end ? [this.#host.self] : []]
+    )
     for (const follower of this.#followers.values()) this.#announcesCommit ||= this.#needsCommit(follower, true)
   }
 
@@ -241,7 +243,7 @@ export class Coordinator {
       return
     }
 
-    if (end > follower.received || installed !== follower.installed) this.#health.onProgress(peer)
+    if (end > follower.received || installed !== follower.installed) this.#failureDetector.onProgress(peer)
     follower.received = Math.max(follower.received, end)
     if (follower.state === 'waiting' && end >= follower.next - 1) this.#sendMissing(peer, follower)
     if (!installed) return
@@ -249,7 +251,7 @@ export class Coordinator {
     follower.installed = true
     if (end > follower.vote) {
       follower.vote = end
-      this.#health.slowness.meter.onVote(peer, end)
+      this.#failureDetector.slowness.meter.onVote(peer, end)
       this.#countVotes()
     }
   }
@@ -259,7 +261,7 @@ export class Coordinator {
    * send that its origin is excluded each time, and the origin's return changes the view again.
    */
   onLateSubmit (node: MemberId, message: Message & { type: 'submit' }): void {
-    this.intake.onLateSubmit(node, message)
+    this.sequencer.onLateSubmit(node, message)
     this.flush(false)
   }
 
@@ -268,8 +270,8 @@ export class Coordinator {
    * participants that no PREPARE has told the commit point. `last`: the node is stopping, so only COMMITs are sent.
    */
   flush (last: boolean): void {
-    if (!last && !this.intake.empty && this.allFollow) {
-      this.intake.form(
+    if (!last && !this.sequencer.isEmpty && this.allFollow) {
+      this.sequencer.formGroups(
         group => {
           this.#append(group)
         },
@@ -290,7 +292,7 @@ export class Coordinator {
 
   /** Whether `flush()` has anything to do. */
   get needsFlush (): boolean {
-    if (this.#announcesCommit || !this.intake.empty) return true
+    if (this.#announcesCommit || !this.sequencer.isEmpty) return true
     for (const follower of this.#followers.values()) if (this.#needsCommit(follower, false)) return true
     return false
   }
@@ -301,7 +303,7 @@ export class Coordinator {
    */
   #needsCommit ({ state, sentCommit, lastSubmitted }: Follower, last: boolean): boolean {
     if (state !== 'streaming' || sentCommit >= this.#committed) return false
-    return last || this.#announcesCommit || lastSubmitted > sentCommit || this.#application.atRest
+    return last || this.#announcesCommit || lastSubmitted > sentCommit || this.#applyScheduler.atRest
   }
 
   /** The participants that do not follow yet, or have not voted up to this position. */
@@ -314,7 +316,7 @@ export class Coordinator {
   /** Phase 1: appends a group to the local log, and sends PREPARE while that is being fsynced. */
   #append (group: Group): void {
     const end = lastPosition(group)
-    const { meter } = this.#health.slowness
+    const { meter } = this.#failureDetector.slowness
     meter.onAppend(end)
     this.#log.append(group, () => {
       this.#ownVote = end
@@ -337,11 +339,11 @@ export class Coordinator {
     const { tail } = this.#log
     if (follower.next <= tail.base) {
       follower.state = 'loading'
-      const bytes = this.#portions.next(peer, this.#host.now)
+      const bytes = this.#window.next(peer, this.#host.now)
       this.#host.emit({ type: 'load', to: peer, from: follower.next, bytes })
       return
     }
-    this.#portions.end(peer)
+    this.#window.end(peer)
     tail.visit(follower.next - 1, group => {
       this.#sendPrepare(peer, follower, group)
       return true

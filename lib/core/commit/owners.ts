@@ -1,4 +1,4 @@
-import { longer } from '../members/leases.ts'
+import { withDrift } from '../members/leases.ts'
 import type { Silence } from '../model/messages.ts'
 import type { OriginTable } from '../model/origins.ts'
 import { owns } from '../model/origins.ts'
@@ -16,7 +16,7 @@ export class Owners {
   /** When the silence began of those that were reported. */
   readonly #reported: Map<number, number>
   /** When the view ended in which these were heard; null as long as it goes on. */
-  #left: number | null = null
+  #pausedAt: number | null = null
   /** Those whose end is on its way into the log. */
   readonly #ending = new Set<number>()
 
@@ -27,13 +27,13 @@ export class Owners {
   }
 
   /** This process leads no more. */
-  leave (now: number): void {
-    this.#left ??= now
+  pause (now: number): void {
+    this.#pausedAt ??= now
   }
 
   /** It leads again, and nobody has in between. That time does not count. */
-  goOn (now: number): Owners {
-    const away = now - (this.#left ?? now)
+  resume (now: number): Owners {
+    const away = now - (this.#pausedAt ?? now)
     const next = new Owners(this.#since + away, [...this.#reported].map(([origin, at]) => [origin, at + away]))
     for (const [origin, at] of this.#heard) next.#heard.set(origin, at + away)
     return next
@@ -52,7 +52,7 @@ export class Owners {
   }
 
   /** Those that were silent for too long. */
-  lost (table: OriginTable, now: number): number[] {
+  expired (table: OriginTable, now: number): number[] {
     const lost: number[] = []
     for (const origin of this.#ending) {
       const row = table.get(origin)
@@ -61,7 +61,7 @@ export class Owners {
       this.#heard.delete(origin)
     }
     for (const [origin, row] of table.entries()) {
-      if (owns(row) && !this.#ending.has(origin) && this.#silentMs(origin, now) > longer(row.sessionMs as number)) {
+      if (owns(row) && !this.#ending.has(origin) && this.#silentMs(origin, now) > withDrift(row.sessionMs as number)) {
         lost.push(origin)
       }
     }

@@ -1,4 +1,4 @@
-import type { Application } from '../log/application.ts'
+import type { ApplyScheduler } from '../log/apply-scheduler.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
@@ -19,7 +19,7 @@ export class Participant {
   readonly view: View
   readonly #host: Host
   readonly #log: Log
-  readonly #application: Application
+  readonly #applyScheduler: ApplyScheduler
   readonly #tailBytesMax: number
   readonly #onInstalled: (participant: Participant) => void
   #state: 'asked' | 'syncing' | 'installed' = 'asked'
@@ -39,7 +39,7 @@ export class Participant {
   /** `tailBytesMax`: votes are withheld while this many bytes wait to be applied. */
   constructor (
     host: Host,
-    { log, application }: { log: Log, application: Application },
+    { log, applyScheduler }: { log: Log, applyScheduler: ApplyScheduler },
     view: View,
     installed: boolean,
     tailBytesMax: number,
@@ -47,7 +47,7 @@ export class Participant {
   ) {
     this.#host = host
     this.#log = log
-    this.#application = application
+    this.#applyScheduler = applyScheduler
     this.#tailBytesMax = tailBytesMax
     this.#onInstalled = onInstalled
     this.view = view
@@ -154,7 +154,7 @@ export class Participant {
    */
   acknowledge (): void {
     const isBacklogged =
-      this.#log.tail.bytes >= this.#tailBytesMax && this.#log.committed > this.#application.applied
+      this.#log.tail.bytes >= this.#tailBytesMax && this.#log.committed > this.#applyScheduler.applied
     if (this.#durableEnd > this.#acknowledged && !isBacklogged) this.#sendAck()
   }
 

@@ -23,7 +23,7 @@ export class RecentWrites {
   /** Every write after this position is here. */
   #base: number
   /** How many bytes were gone through for ranges, since this began. */
-  looked = 0
+  scannedBytes = 0
   /**
    * The last position that touches a key: of the last `keysMax` keys or so, and of as many before. By its hash with a
    * sign, which V8 need not box.
@@ -39,22 +39,22 @@ export class RecentWrites {
     this.#base = this.#keysBase = this.#keysBaseBefore = base
     this.#bytesMax = bytesMax
     this.#keysMax = keysMax
-    for (const { first, entries } of groups) entries.forEach((entry, i) => { this.take(first + i, entry) })
+    for (const { first, entries } of groups) entries.forEach((entry, i) => { this.add(first + i, entry) })
   }
 
   /** The next entry has got its position. */
-  take (position: number, entry: Entry): void {
+  add (position: number, entry: Entry): void {
     if (entry.kind !== 'write') return
     const { body } = entry
     const operations = new Operations(body)
     const bytes = body.length + 32 * operations.count + 64
-    if (bytes > this.#bytesMax) this.#begin(position)
+    if (bytes > this.#bytesMax) this.#resetWrites(position)
     else {
       this.#writes.push({ position, bytes, body })
       this.#bytes += bytes
-      while (this.#bytes > this.#bytesMax) this.#forget()
+      while (this.#bytes > this.#bytesMax) this.#evictOldest()
     }
-    if (operations.count > this.#keysMax) return this.#beginKeys(position)
+    if (operations.count > this.#keysMax) return this.#resetKeys(position)
     while (operations.next()) this.#last.set(operations.keyHash, position)
     if (this.#last.size < this.#keysMax) return
     this.#lastBefore = this.#last
@@ -73,26 +73,26 @@ export class RecentWrites {
     for (let i = this.#writes.length - 1; i >= this.#head; i--) {
       const write = this.#writes[i] as Write
       if (write.position <= position) return false
-      this.looked += write.bytes
+      this.scannedBytes += write.bytes
       if (touches(write.body, isIn)) return true
     }
     return false
   }
 
   /** Nothing up to here is known, nor gone through: it is too much. */
-  #begin (position: number): void {
+  #resetWrites (position: number): void {
     this.#base = position
     this.#writes = []
     this.#head = this.#bytes = 0
   }
 
-  #beginKeys (position: number): void {
+  #resetKeys (position: number): void {
     this.#keysBase = this.#keysBaseBefore = position
     this.#last = new Map()
     this.#lastBefore = new Map()
   }
 
-  #forget (): void {
+  #evictOldest (): void {
     const { position, bytes } = this.#writes[this.#head] as Write
     // Its body may have megabytes, and its slot stays for a while.
     this.#writes[this.#head++] = null

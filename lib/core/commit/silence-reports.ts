@@ -87,7 +87,7 @@ export class SilenceReports {
 }
 
 /** The newest report that a live member has got. It is in memory only: without one, a coordinator counts anew. */
-export class SilenceNotes {
+export class ReceivedSilenceReport {
   readonly #host: Host
   #last: { readonly report: Message & { type: 'silent' }, readonly at: number } | null = null
 

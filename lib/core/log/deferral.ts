@@ -1,4 +1,4 @@
-import type { Application } from './application.ts'
+import type { ApplyScheduler } from './apply-scheduler.ts'
 import type { Group } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Log } from './log.ts'
@@ -16,37 +16,37 @@ export class Deferral {
   /** Entries up to this position are needed in the store, and are not deferred. */
   demanded = 0
   readonly #log: Log
-  readonly #application: Application
+  readonly #applyScheduler: ApplyScheduler
   readonly #bytesMax: number
   /** The position that was visible at the last tick. Entries up to it are not deferred any longer. */
   #due = 0
 
-  constructor ({ log, application }: { log: Log, application: Application }, bytesMax: number) {
+  constructor ({ log, applyScheduler }: { log: Log, applyScheduler: ApplyScheduler }, bytesMax: number) {
     this.#log = log
-    this.#application = application
+    this.#applyScheduler = applyScheduler
     this.#bytesMax = bytesMax
   }
 
   /** Whether more entries may become visible before they are applied. */
   get isOpen (): boolean {
-    return this.demanded <= this.#application.applied && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax
+    return this.demanded <= this.#applyScheduler.applied && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax
   }
 
   /** The groups that, on top of the store, make up the visible state, whether or not a running apply has landed. */
   get unapplied (): readonly Group[] {
-    const { visible, applied, at } = this.#application
+    const { visible, applied, at } = this.#applyScheduler
     if (visible === applied) return noGroups
     return this.#log.tail.after(applied).filter(group => lastPosition(group) <= Math.max(visible, at))
   }
 
-  onTick (): void { this.#due = this.#application.visible }
+  onTick (): void { this.#due = this.#applyScheduler.visible }
 
   /** Makes groups visible up to `through`, and passes them to `take`. Stops at one that changes more than the data. */
   reveal (through: number, take: (group: Group) => void): void {
-    this.#log.tail.visit(this.#application.visible, group => {
+    this.#log.tail.visit(this.#applyScheduler.visible, group => {
       const isPlain = group.entries.every(({ kind }) => kind === 'write' || kind === 'skip')
       if (!isPlain || lastPosition(group) > through) return false
-      this.#application.reveal(lastPosition(group))
+      this.#applyScheduler.reveal(lastPosition(group))
       take(group)
       return true
     })
@@ -54,7 +54,7 @@ export class Deferral {
 
   /** Whether the next apply, up to `through`, can wait. */
   defers (through: number): boolean {
-    const { visible, applied } = this.#application
+    const { visible, applied } = this.#applyScheduler
     return visible >= through && applied >= this.#due && this.#log.tail.bytes < this.#bytesMax
   }
 }

@@ -1,6 +1,6 @@
 import { skipWhile } from '../../base/binary-search.ts'
 import { assert } from '../../base/errors.ts'
-import type { Entry, Group, LogName } from '../model/entry.ts'
+import type { Entry, Group, EntryId } from '../model/entry.ts'
 import { emptyLog, groupBytes, lastPosition } from '../model/entry.ts'
 import type { LogOutline } from '../model/messages.ts'
 
@@ -13,12 +13,12 @@ export class LogTail {
   /** Groups before this index are dropped already (the array is compacted now and then). */
   #head = 0
   /** The last position of each epoch, oldest first. */
-  #runs: LogName[]
+  #runs: EntryId[]
   #base: number
   #bytes = 0
 
   /** `runs` outlines the whole log up to `base`; its last run must end there. */
-  constructor (base: number, runs: readonly LogName[]) {
+  constructor (base: number, runs: readonly EntryId[]) {
     this.#base = base
     this.#runs = [...runs]
     assert(this.end.position === base, 'the outline ends at the base')
@@ -29,7 +29,7 @@ export class LogTail {
     return this.#base
   }
 
-  get end (): LogName {
+  get end (): EntryId {
     return this.#runs[this.#runs.length - 1] ?? emptyLog
   }
 
@@ -95,7 +95,7 @@ export class LogTail {
   }
 
   /** The log begins anew, after this name. */
-  reset (name: LogName): void {
+  reset (name: EntryId): void {
     this.#groups = []
     this.#head = 0
     this.#bytes = 0
@@ -128,14 +128,14 @@ export class LogTail {
   }
 
   /** The name of the log up to a position, not before where it was truncated: what is before has lost its epoch. */
-  nameAt (position: number): LogName {
+  nameAt (position: number): EntryId {
     // The empty log has no epoch, whatever follows it.
     if (position === 0) return emptyLog
     return { position, epoch: this.#runs.find(run => run.position >= position)?.epoch ?? 0 }
   }
 
   /** Whether a log of this name is the beginning of this one. The same limit. */
-  has ({ position, epoch }: LogName): boolean {
+  has ({ position, epoch }: EntryId): boolean {
     return position <= this.end.position && this.nameAt(position).epoch === epoch
   }
 
@@ -155,7 +155,7 @@ export class LogTail {
    */
   common (other: LogOutline): number {
     for (let i = other.runs.length - 1; i >= 0; i--) {
-      const theirs = other.runs[i] as LogName
+      const theirs = other.runs[i] as EntryId
       const ours = this.#runs.find(run => run.epoch === theirs.epoch)
       if (ours !== undefined) {
         return Math.min(this.end.position, Math.max(other.base, Math.min(theirs.position, ours.position)))

@@ -1,12 +1,12 @@
 import { assert } from '../../base/errors.ts'
 import type { Recovered } from '../model/config.ts'
-import type { Group, LogName, Stamp } from '../model/entry.ts'
+import type { Group, EntryId, Stamp } from '../model/entry.ts'
 import { groupBytes, lastPosition } from '../model/entry.ts'
-import { Holdings } from './holdings.ts'
+import { ReplicationProgress } from './replication-progress.ts'
 import type { Host } from '../model/host.ts'
 import type { LogClock } from '../members/log-clock.ts'
 import { LogTail } from './log-tail.ts'
-import type { Pace } from '../members/pace.ts'
+import type { StallDetector } from '../members/stall-detector.ts'
 import { PendingKeys, PendingRanges } from './pending.ts'
 import { Retention } from './retention.ts'
 import type { Submissions } from '../origin/submissions.ts'
@@ -20,15 +20,15 @@ export class Log {
   readonly tail: LogTail
   readonly pending = new PendingKeys()
   readonly #ranges = new PendingRanges()
-  readonly holdings = new Holdings()
+  readonly progress = new ReplicationProgress()
   /** Whether the log holds every entry that this node has ever acknowledged. */
   intact: boolean
   readonly #host: Host
   readonly #clock: LogClock
   readonly #submissions: Submissions
-  readonly #pace: Pace
+  readonly #stallDetector: StallDetector
   readonly #retention: Retention
-  #base: LogName
+  #base: EntryId
   #durableEnd: number
   #committed: number
   #cuts = 0
@@ -36,7 +36,7 @@ export class Log {
   /** `isDecided`: every recovered entry is known to be committed. */
   constructor (
     host: Host,
-    { clock, submissions, pace }: { clock: LogClock, submissions: Submissions, pace: Pace },
+    { clock, submissions, stallDetector }: { clock: LogClock, submissions: Submissions, stallDetector: StallDetector },
     recovered: Recovered,
     bytesMax: number,
     isDecided: boolean
@@ -44,7 +44,7 @@ export class Log {
     this.#host = host
     this.#clock = clock
     this.#submissions = submissions
-    this.#pace = pace
+    this.#stallDetector = stallDetector
     this.intact = recovered.intact
     this.#base = recovered.base
     this.tail = new LogTail(recovered.applied, recovered.runs)
@@ -58,7 +58,7 @@ export class Log {
   }
 
   /** The position and epoch up to which the log is truncated. */
-  get base (): LogName { return this.#base }
+  get base (): EntryId { return this.#base }
   get end (): number { return this.tail.end.position }
   /** The position up to which the log is durable. */
   get durableEnd (): number { return this.#durableEnd }
@@ -101,7 +101,7 @@ export class Log {
   /** Advances the commit point. `view` is the one whose live members all hold `position`; null if unknown. */
   commit (position: number, view: View | null): void {
     assert(position <= this.end, 'what is committed is in the log')
-    if (view !== null) this.holdings.onCommit(position, view)
+    if (view !== null) this.progress.onCommit(position, view)
     if (position > this.#committed) this.#committed = position
     this.#submissions.onCommitted(position, view)
   }
@@ -117,11 +117,11 @@ export class Log {
   lastTouching (inRange: (key: Uint8Array) => boolean): number {
     return this.pending.empty
       ? 0
-      : this.#ranges.lastTouching(this.tail.after(this.tail.base), inRange, this.#pace.awake)
+      : this.#ranges.lastTouching(this.tail.after(this.tail.base), inRange, this.#stallDetector.awake)
   }
 
   /** Empties the log, which then continues after `base`, whose stamp is `stamp`. */
-  reset (base: LogName, stamp: Stamp): void {
+  reset (base: EntryId, stamp: Stamp): void {
     this.#clock.onCopy(stamp)
     this.tail.reset(base)
     this.pending.clear()

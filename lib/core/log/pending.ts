@@ -7,9 +7,9 @@ import { hashKey, Operations, touches } from '../model/operations.ts'
  * The keys of a write with more operations are gathered only when a caller reads. Then one key in 32 that it does not
  * touch has to wait for it, and so does every range.
  */
-const MANY = 100_000
+const LARGE_WRITE_OPS = 100_000
 /** No read has to index more than this. */
-const FRESH_BYTES_MAX = 4 * 1024 * 1024
+const UNINDEXED_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * The keys that entries between *applied* and the end of the log touch, each with the last such position. A read of
@@ -18,19 +18,19 @@ const FRESH_BYTES_MAX = 4 * 1024 * 1024
 export class PendingKeys {
   readonly #last = new HashTable()
   /** Writes with many operations, by position. */
-  readonly #large = new Map<number, KeyBits>()
+  readonly #large = new Map<number, LargeWriteFilter>()
   /** The newest groups with writes, by their first positions. Their keys are indexed only when a caller reads. */
-  readonly #fresh = new Map<number, Group>()
-  #freshBytes = 0
+  readonly #unindexed = new Map<number, Group>()
+  #unindexedBytes = 0
 
   get empty (): boolean {
-    return this.#fresh.size === 0 && this.#last.size === 0 && this.#large.size === 0
+    return this.#unindexed.size === 0 && this.#last.size === 0 && this.#large.size === 0
   }
 
   /** The position that a read of this key has to wait for; 0 if none. */
   position (key: Uint8Array): number {
     if (this.empty) return 0
-    if (this.#fresh.size > 0) this.#index()
+    if (this.#unindexed.size > 0) this.#index()
     const hash = hashKey(key)
     let last = this.#last.get(hash)
     for (const [position, keys] of this.#large) if (position > last && keys.mayHave(hash)) last = position
@@ -44,15 +44,15 @@ export class PendingKeys {
 
   mark (group: Group): void {
     if (!group.entries.some(isChange)) return
-    this.#fresh.set(group.first, group)
-    this.#freshBytes += groupBytes(group)
-    if (this.#freshBytes > FRESH_BYTES_MAX) this.#index()
+    this.#unindexed.set(group.first, group)
+    this.#unindexedBytes += groupBytes(group)
+    if (this.#unindexedBytes > UNINDEXED_BYTES_MAX) this.#index()
   }
 
   /** The group is applied. */
   release (group: Group): void {
-    if (this.#fresh.delete(group.first)) {
-      this.#freshBytes -= groupBytes(group)
+    if (this.#unindexed.delete(group.first)) {
+      this.#unindexedBytes -= groupBytes(group)
       return
     }
     for (const [position, operations] of writesOf(group)) {
@@ -67,19 +67,19 @@ export class PendingKeys {
   clear (): void {
     this.#last.clear()
     this.#large.clear()
-    this.#fresh.clear()
-    this.#freshBytes = 0
+    this.#unindexed.clear()
+    this.#unindexedBytes = 0
   }
 
   #index (): void {
-    for (const group of this.#fresh.values()) {
+    for (const group of this.#unindexed.values()) {
       for (const [position, operations] of writesOf(group)) {
-        if (operations.count > MANY) this.#large.set(position, new KeyBits(operations))
+        if (operations.count > LARGE_WRITE_OPS) this.#large.set(position, new LargeWriteFilter(operations))
         else while (operations.next()) this.#last.set(operations.keyHash, position)
       }
     }
-    this.#fresh.clear()
-    this.#freshBytes = 0
+    this.#unindexed.clear()
+    this.#unindexedBytes = 0
   }
 }
 
@@ -89,7 +89,7 @@ function isChange (entry: Entry): boolean {
 }
 
 /** The keys of a large write. */
-class KeyBits {
+class LargeWriteFilter {
   readonly #operations: Operations
   /** One for each hash, as far as there is room: 32 for a key. */
   #bits: Int32Array | null = null
@@ -116,15 +116,15 @@ class KeyBits {
 }
 
 /** So many operations are looked through for ranges in this time, in milliseconds. */
-const LOOKS_MAX = 100_000
-const LOOKS_MS = 50
+const SCAN_OPS_MAX = 100_000
+const SCAN_WINDOW_MS = 50
 
 /**
  * Finds what the read of a range has to wait for. Each time, it goes through all that is pending: so where that is
  * much, and read often, the rest waits for all of it, which is sooner.
  */
 export class PendingRanges {
-  #looks = 0
+  #scanned = 0
   #since = 0
 
   /**
@@ -132,19 +132,19 @@ export class PendingRanges {
    * may be a later one.
    */
   lastTouching (groups: readonly Group[], inRange: (key: Uint8Array) => boolean, awake: number): number {
-    if (awake - this.#since >= LOOKS_MS) {
+    if (awake - this.#since >= SCAN_WINDOW_MS) {
       this.#since = awake
-      this.#looks = 0
+      this.#scanned = 0
     }
     const last = groups[groups.length - 1]
-    if (last !== undefined && this.#looks > LOOKS_MAX) return lastPosition(last)
+    if (last !== undefined && this.#scanned > SCAN_OPS_MAX) return lastPosition(last)
     for (let i = groups.length - 1; i >= 0; i--) {
       const { first, entries } = groups[i] as Group
       for (let j = entries.length - 1; j >= 0; j--) {
         const entry = entries[j] as Entry
         if (entry.kind !== 'write') continue
-        this.#looks += new Operations(entry.body).count
-        if (this.#looks > LOOKS_MAX || touches(entry.body, inRange)) return first + j
+        this.#scanned += new Operations(entry.body).count
+        if (this.#scanned > SCAN_OPS_MAX || touches(entry.body, inRange)) return first + j
       }
     }
     return 0

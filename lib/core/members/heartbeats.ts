@@ -1,11 +1,11 @@
 import type { Durability } from './durability.ts'
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from './health.ts'
+import type { FailureDetector } from './failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import { LEASE_HELD_MS, Leases } from './leases.ts'
 import type { LogClock } from './log-clock.ts'
 import type { Message } from '../model/messages.ts'
-import type { OwnViews } from './own-views.ts'
+import type { ViewState } from './view-state.ts'
 import type { PaceReports } from './pace-reports.ts'
 import type { Peers } from './peers.ts'
 import { isLive, majority } from '../model/view.ts'
@@ -26,9 +26,9 @@ const MEASURE_MS = 1000
 const LATE_GRANTS_MAX = 10
 
 type HeartbeatParts = Readonly<{
-  ownViews: OwnViews
+  viewState: ViewState
   peers: Peers
-  health: Health
+  failureDetector: FailureDetector
   paceReports: PaceReports
   durability: Durability
   clock: LogClock
@@ -47,9 +47,9 @@ export class Heartbeats {
    */
   readonly lateGrants = new Map<MemberId, readonly number[]>()
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
-  readonly #health: Health
+  readonly #failureDetector: FailureDetector
   readonly #paceReports: PaceReports
   readonly #durability: Durability
   readonly #clock: LogClock
@@ -59,17 +59,17 @@ export class Heartbeats {
   /** The newest grant to each member that did not wait for a heartbeat: its epoch, and when it was sent. */
   readonly #granted = new Map<MemberId, { readonly epoch: number, readonly at: number }>()
   /** Grants that go with the next heartbeat. */
-  readonly #owed = new Map<MemberId, Message & { type: 'grant' }>()
+  readonly #deferredGrants = new Map<MemberId, Message & { type: 'grant' }>()
   /** Each member's newest grant to this node: the heartbeat that it answers, and how long after that it came. */
   readonly #answers = new Map<MemberId, { readonly sent: number, readonly ms: number }>()
   #sentAt = -Infinity
 
   constructor (host: Host, parts: HeartbeatParts, failureTimeoutMs: number) {
-    const { ownViews, peers, health, paceReports, durability, clock } = parts
+    const { viewState, peers, failureDetector, paceReports, durability, clock } = parts
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
-    this.#health = health
+    this.#failureDetector = failureDetector
     this.#paceReports = paceReports
     this.#durability = durability
     this.#clock = clock
@@ -95,7 +95,7 @@ export class Heartbeats {
 
   /** Drops the grant that is owed to this peer. Its next start has another clock, and could mistake it for its own. */
   onDown (peer: MemberId): void {
-    this.#owed.delete(peer)
+    this.#deferredGrants.delete(peer)
     this.lateGrants.delete(peer)
   }
 
@@ -112,31 +112,31 @@ export class Heartbeats {
     this.#applied.set(from, Math.max(applied, this.#applied.get(from) ?? 0))
     if (epoch === 0) {
       this.leases.release(from)
-      this.#owed.delete(from)
+      this.#deferredGrants.delete(from)
     }
     // After promising a later epoch, this node grants no lease in this one.
-    if (epoch === 0 || epoch < this.#ownViews.vow.epoch) return
+    if (epoch === 0 || epoch < this.#viewState.vow.epoch) return
     const { now } = this.#host
     const last = this.#granted.get(from)
     // A peer whose lease lasts for a while yet can wait for our next heartbeat: so two idle nodes send each other one
     // frame, not two.
-    const canWait = last?.epoch === epoch && now - last.at < MEASURE_MS && this.leases.holds(from, now)
+    const canWait = last?.epoch === epoch && now - last.at < MEASURE_MS && this.leases.hasHalfLeft(from, now)
     const { isLearner } = this.#paceReports
     const grant = { type: 'grant', epoch, sent } as const
     this.leases.grant(from, now)
-    this.#owed.set(from, grant)
+    this.#deferredGrants.set(from, grant)
     if (canWait && !isLearner) return
     this.#granted.set(from, { epoch, at: now })
     // A learner answers at once and with its next heartbeat, so that the peer can time the link: see `#timeLink()`.
     if (canWait) this.#host.send(from, grant)
-    else this.#pay(from)
+    else this.#flushGrant(from)
   }
 
   onGrant (from: MemberId, { epoch, sent }: Message & { type: 'grant' }): void {
-    const { installedView: view } = this.#ownViews
+    const { installedView: view } = this.#viewState
     if (view !== null && view.epoch === epoch && view.members.includes(from)) {
-      this.leases.hold(from, sent, majority(view.members) - 1)
-      this.#health.onRoundTrip(from, this.#host.now - sent)
+      this.leases.onGrant(from, sent, majority(view.members) - 1)
+      this.#failureDetector.onRoundTrip(from, this.#host.now - sent)
       this.#timeLink(from, sent)
       const ms = this.#host.now - sent
       if (ms < LEASE_HELD_MS) this.lateGrants.delete(from)
@@ -150,14 +150,14 @@ export class Heartbeats {
    */
   #timeLink (from: MemberId, sent: number): void {
     const first = this.#answers.get(from)
-    if (first?.sent === sent) this.#health.slowness.onProbe(from, first.ms)
+    if (first?.sent === sent) this.#failureDetector.slowness.onProbe(from, first.ms)
     else this.#answers.set(from, { sent, ms: this.#host.now - sent })
   }
 
   /** Whether consistent reads may be answered at this moment, as far as others are concerned. */
   lease (now: number, wall: number): LeaseState {
     const { self } = this.#host
-    const { installedView: view, vow } = this.#ownViews
+    const { installedView: view, vow } = this.#viewState
     // A witness needs none.
     if (view === null || vow.epoch !== view.epoch || !isLive(view, self)) return 'none'
     if (view.leaseFree) return 'free'
@@ -183,21 +183,21 @@ export class Heartbeats {
         applied: this.#durability.applied,
         ...reading === null ? {} : { clock: reading }
       })
-      this.#pay(peer)
+      this.#flushGrant(peer)
     }
   }
 
-  #pay (peer: MemberId): void {
-    const grant = this.#owed.get(peer)
+  #flushGrant (peer: MemberId): void {
+    const grant = this.#deferredGrants.get(peer)
     if (grant === undefined) return
-    this.#owed.delete(peer)
-    if (grant.epoch >= this.#ownViews.vow.epoch) this.#host.send(peer, grant)
+    this.#deferredGrants.delete(peer)
+    if (grant.epoch >= this.#viewState.vow.epoch) this.#host.send(peer, grant)
   }
 
   /** The epoch in which this node needs a lease; 0 if in none. */
   get #epoch (): number {
     const { self } = this.#host
-    const { installedView: view, vow } = this.#ownViews
+    const { installedView: view, vow } = this.#viewState
     // A witness needs no lease, and the others would have to wait for it.
     return view === null || view.leaseFree || vow.epoch !== view.epoch || !isLive(view, self) ? 0 : view.epoch
   }

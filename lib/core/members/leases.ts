@@ -3,12 +3,12 @@ import type { MemberId } from '../model/entry.ts'
 import type { LeaseLeft } from '../model/messages.ts'
 
 /** How long to wait, by this clock, for a lease that is `ms` long by another's. */
-export function longer (ms: number): number {
+export function withDrift (ms: number): number {
   return ms * (1 + CLOCK_RATE_BOUND)
 }
 
 /** No lease can have more than this left. */
-export const LEASE_LEFT_MAX_MS = Math.ceil(longer(LEASE_MS))
+export const LEASE_LEFT_MAX_MS = Math.ceil(withDrift(LEASE_MS))
 
 /** How long its holder uses a lease, from the moment at which it asked. */
 export const LEASE_HELD_MS = LEASE_MS * (1 - CLOCK_RATE_BOUND)
@@ -38,17 +38,17 @@ export class Leases {
   #asked: { readonly now: number, readonly earliest: number, readonly latest: number } | null = null
 
   constructor (now: number) {
-    this.#unknownUntil = now + longer(LEASE_MS)
+    this.#unknownUntil = now + withDrift(LEASE_MS)
   }
 
   /** This node grants a lease now. */
   grant (holder: MemberId, now: number): void {
     for (const [other, until] of this.#granted) if (until <= now) this.#granted.delete(other)
-    this.#granted.set(holder, now + longer(LEASE_MS))
+    this.#granted.set(holder, now + withDrift(LEASE_MS))
   }
 
   /** Whether it holds a lease of ours, and half of that is left. */
-  holds (holder: MemberId, now: number): boolean {
+  hasHalfLeft (holder: MemberId, now: number): boolean {
     return (this.#granted.get(holder) ?? 0) - now > LEASE_MS / 2
   }
 
@@ -58,7 +58,7 @@ export class Leases {
   }
 
   /** What may be left of leases that this node has granted. Those of an earlier start may be held by any member. */
-  left (now: number): LeaseLeft[] {
+  outstanding (now: number): LeaseLeft[] {
     const left: LeaseLeft[] = []
     const add = (holder: MemberId, until: number): void => {
       const ms = Math.ceil(until - now)
@@ -78,7 +78,7 @@ export class Leases {
   }
 
   /** A lease is granted that was asked for at `sent`. `others`: how many grants beside our own make a majority. */
-  hold (from: MemberId, sent: number, others: number): void {
+  onGrant (from: MemberId, sent: number, others: number): void {
     const beat = this.#beats.find(({ now }) => now === sent)
     if (beat === undefined || (this.#held.get(from)?.now ?? -1) >= sent) return
     this.#held.set(from, beat)

@@ -1,13 +1,18 @@
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from './health.ts'
+import type { FailureDetector } from './failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import type { PaceReport } from '../model/messages.ts'
-import { LEARNER_VERSION, ordinaryPace } from '../model/messages.ts'
-import type { OwnViews } from './own-views.ts'
-import type { Pace } from './pace.ts'
+import { LEARNER_VERSION, defaultPace } from '../model/messages.ts'
+import type { ViewState } from './view-state.ts'
+import type { StallDetector } from './stall-detector.ts'
 import type { Peers } from './peers.ts'
 
-type PaceReportParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health, pace: Pace }>
+type PaceReportParts = Readonly<{
+  viewState: ViewState
+  peers: Peers
+  failureDetector: FailureDetector
+  stallDetector: StallDetector
+}>
 
 /** Tells the other members, and this node's failure detector, how this member keeps up and whether it is a learner. */
 export class PaceReports {
@@ -22,8 +27,8 @@ export class PaceReports {
     this.#host = host
     this.#parts = parts
     this.#isDemotable = isDemotable
-    this.#report = { ...ordinaryPace, isDemotable }
-    parts.health.slowness.onReport(host.self, this.#report)
+    this.#report = { ...defaultPace, isDemotable }
+    parts.failureDetector.slowness.onReport(host.self, this.#report)
   }
 
   /**
@@ -39,27 +44,27 @@ export class PaceReports {
   }
 
   onUp (peer: MemberId): void {
-    if (!isSame(this.#report, ordinaryPace)) this.#tell(peer)
+    if (!isSame(this.#report, defaultPace)) this.#sendReport(peer)
   }
 
   /** Sends the report if it has changed. */
   update (): void {
-    const { pace: { pauseMs, hasSlowDisk }, health, peers } = this.#parts
+    const { stallDetector: { pauseMs, hasSlowDisk }, failureDetector, peers } = this.#parts
     const isDemotable = this.#isDemotable
     const report = { isDemotable, isLearner: isDemotable && this.#isDemoted(), pauseMs, hasSlowDisk }
     if (isSame(report, this.#report)) return
     this.#report = report
-    health.slowness.onReport(this.#host.self, report)
-    for (const peer of peers.connected) this.#tell(peer)
+    failureDetector.slowness.onReport(this.#host.self, report)
+    for (const peer of peers.connected) this.#sendReport(peer)
   }
 
   #isDemoted (): boolean {
-    const { ownViews: { isBehind, knownView: view }, peers, health } = this.#parts
+    const { viewState: { isBehind, knownView: view }, peers, failureDetector } = this.#parts
     return isBehind && view !== null && view.level > 1 && peers.level(view.coordinator) >= LEARNER_VERSION &&
-      health.upFor(view.coordinator) > this.#host.awake - this.#liveAt
+      failureDetector.upFor(view.coordinator) > this.#host.awake - this.#liveAt
   }
 
-  #tell (peer: MemberId): void {
+  #sendReport (peer: MemberId): void {
     if (this.#parts.peers.level(peer) >= LEARNER_VERSION) this.#host.send(peer, { type: 'pace', ...this.#report })
   }
 }

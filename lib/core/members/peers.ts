@@ -63,8 +63,8 @@ export class Peers {
 
   /** `level`: the newest that both sides know. */
   onUp (id: MemberId, start: number, observer = false, level = 1): void {
-    const untold = { wanted: 0, schema: firstSchema, status: null, silent: [], applied: null, fetched: 0 }
-    this.#peers.set(id, { start, up: true, observer, level, ...untold })
+    const defaults = { wanted: 0, schema: firstSchema, status: null, silent: [], applied: null, fetched: 0 }
+    this.#peers.set(id, { start, up: true, observer, level, ...defaults })
     this.#connected = null
   }
 
@@ -177,7 +177,7 @@ export class Peers {
   }
 
   /** Whether a connected peer says that this member is silent. */
-  misses (id: MemberId, member: MemberId): boolean {
+  reportsSilent (id: MemberId, member: MemberId): boolean {
     const peer = this.#peers.get(id)
     return peer?.up === true && peer.silent.includes(member)
   }
@@ -202,7 +202,7 @@ export class Peers {
 
   #reaches (a: MemberId, b: MemberId, self: MemberId): boolean {
     const misses = (one: MemberId, other: MemberId): boolean =>
-      one === self ? this.silent.includes(other) : this.misses(one, other)
+      one === self ? this.silent.includes(other) : this.reportsSilent(one, other)
     return this.#lists(a, b, self) && !misses(a, b) && !misses(b, a)
   }
 

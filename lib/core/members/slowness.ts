@@ -2,8 +2,8 @@ import type { MemberId } from '../model/entry.ts'
 import { LagMeter } from './lag.ts'
 import { LEASE_HELD_MS } from './leases.ts'
 import type { PaceReport } from '../model/messages.ts'
-import { ordinaryPace } from '../model/messages.ts'
-import type { Pace } from './pace.ts'
+import { defaultPace } from '../model/messages.ts'
+import type { StallDetector } from './stall-detector.ts'
 
 /** A member is silent after this long. A voter agrees a little sooner. */
 const SILENT_MS = 400
@@ -12,7 +12,7 @@ const QUIET_MS = 300
 const UNHEARD_MS = 150
 /** A member lags from this score on, if that is this many times the score of each member that would stay. */
 const SCORE_MS = 300
-const SCORE_TIMES = 3
+const SCORE_FACTOR = 3
 /** A coordinator also lags from this `starvedMs` on. Long rounds do not raise that, since its pauses cause them. */
 const STARVED_MS = 600
 /** A view change stops writes for about this many rounds, so a member is waited for that much longer. */
@@ -20,12 +20,12 @@ const CHANGE_ROUNDS = 5
 /** A round takes about this many turns of an event loop. */
 const ROUND_TURNS = 4
 /** A member is also waited for this many times as long as the members that would stay are paused themselves. */
-const PAUSE_TIMES = 2
+const PAUSE_FACTOR = 2
 /** A live member is named as slow for a pause of this length, if that is `SCORE_TIMES` longer than those of others. */
 const PAUSE_SHOWN_MS = 300
 /** A learner stays out for the first time, multiplied by the second on each repeat, and at most for the third. */
 const HOLD_MS = 3000
-const HOLD_TIMES = 4
+const HOLD_FACTOR = 4
 const HOLD_MAX_MS = 64_000
 /** A member is sending if a part of a large message has come within this time. Demoted, it would send that again. */
 const BUSY_MS = 1000
@@ -75,25 +75,31 @@ export interface Quorum {
 export class Slowness {
   readonly meter: LagMeter
   readonly #self: MemberId
-  readonly #pace: Pick<Pace, 'running' | 'lateMs'>
+  readonly #stallDetector: Pick<StallDetector, 'running' | 'lateMs'>
   readonly #roundTripOf: (id: MemberId) => number | null
   readonly #records = new Map<MemberId, SlownessRecord>()
   #quorum: Quorum = { live: [], needed: 0, leads: false }
   #recent: Array<{ readonly id: MemberId, readonly at: number }> = []
 
   /** `roundTripOf`: the shortest that was measured; null if none was. */
-  constructor (self: MemberId, pace: Pick<Pace, 'running' | 'lateMs'>, roundTripOf: (id: MemberId) => number | null) {
+  constructor (
+    self: MemberId,
+    stallDetector: Pick<StallDetector, 'running' | 'lateMs'>,
+    roundTripOf: (id: MemberId) => number | null
+  ) {
     this.#self = self
-    this.#pace = pace
+    this.#stallDetector = stallDetector
     this.#roundTripOf = roundTripOf
-    this.meter = new LagMeter(self, pace, id => this.#distanceOf(id))
+    this.meter = new LagMeter(self, stallDetector, id => this.#distanceOf(id))
   }
 
   // Observations.
 
   /** `reports`: the peer sends PACE whenever its report is not the ordinary one. */
   onUp (id: MemberId, reports: boolean): void {
-    Object.assign(this.#of(id), { report: reports ? ordinaryPace : null, symptom: null, heard: this.#pace.running })
+    Object.assign(
+      this.#of(id), { report: reports ? defaultPace : null, symptom: null, heard: this.#stallDetector.running }
+    )
   }
 
   onDown (id: MemberId): void {
@@ -106,7 +112,7 @@ export class Slowness {
   onHeard (id: MemberId, isBusy = false): void {
     const record = this.#records.get(id)
     if (record === undefined) return
-    record.heard = this.#pace.running
+    record.heard = this.#stallDetector.running
     if (!isBusy) return
     record.busyAt = record.heard
     // A large write is delayed before it has arrived, too.
@@ -116,7 +122,7 @@ export class Slowness {
   /** `isUnheard`: its STATUS marks this node as silent. */
   onStatus (id: MemberId, isUnheard: boolean): void {
     const record = this.#of(id)
-    record.unheardSince = isUnheard ? record.unheardSince ?? this.#pace.running : null
+    record.unheardSince = isUnheard ? record.unheardSince ?? this.#stallDetector.running : null
   }
 
   onReport (id: MemberId, report: PaceReport): void {
@@ -138,13 +144,13 @@ export class Slowness {
 
   /** `demoted`: the members that the view excludes although they can be reached. */
   onView (demoted: readonly MemberId[]): void {
-    const { running } = this.#pace
+    const { running } = this.#stallDetector
     this.meter.onView()
     for (const record of this.#records.values()) record.lags = false
     for (const id of demoted) {
       const record = this.#of(id)
       const isRepeated = running - record.demotedAt - record.holdMs <= MEMORY_MS
-      record.holdMs = isRepeated ? Math.min(HOLD_MAX_MS, HOLD_TIMES * record.holdMs) : HOLD_MS
+      record.holdMs = isRepeated ? Math.min(HOLD_MAX_MS, HOLD_FACTOR * record.holdMs) : HOLD_MS
       record.demotedAt = running
       record.demotions++
       this.#recent.push({ id, at: running })
@@ -153,7 +159,7 @@ export class Slowness {
 
   /** `lateMs`: of this tick. */
   onTick (quorum: Quorum, lateMs: number): void {
-    const { running } = this.#pace
+    const { running } = this.#stallDetector
     const { live, needed, leads } = quorum
     this.#quorum = quorum
     if (this.#recent.length > 0) this.#recent = this.#recent.filter(({ at }) => running - at < MEMORY_MS)
@@ -163,13 +169,13 @@ export class Slowness {
     const enough = Math.min(needed, live.length - 1)
     this.meter.onTick(live, needed, enough, lateMs)
     const ranked = live.map(id => ({ id, score: this.meter.scoreOf(id) })).sort((a, b) => a.score - b.score)
-    const least = SCORE_TIMES * (ranked[enough - 1]?.score ?? 0)
+    const least = SCORE_FACTOR * (ranked[enough - 1]?.score ?? 0)
     for (const [rank, { id }] of ranked.entries()) {
       const record = this.#of(id)
       // A verdict that flickered at its threshold would restart the proposal that acts on it.
       const share = record.lags ? 0.5 : 1
       const score = this.meter.scoreOf(id, running - record.busyAt <= BUSY_MS)
-      const isLate = rank >= enough && score >= share * Math.max(least, this.#patience(id, SCORE_MS))
+      const isLate = rank >= enough && score >= share * Math.max(least, this.#thresholdMs(id, SCORE_MS))
       const isStarved = id === this.#self && enough > 0 && this.meter.starvedMs >= share * this.#doubled(id, STARVED_MS)
       record.lags = (isLate || isStarved) && !this.#areOthersSlow(id)
     }
@@ -184,14 +190,15 @@ export class Slowness {
   isQuiet (id: MemberId): boolean { return this.#silentMs(id) >= QUIET_MS }
 
   isSilent (id: MemberId): boolean {
-    const patienceMs = (): number => this.#patience(id, SILENT_MS) + PAUSE_TIMES * this.#othersPauseMs(id)
+    const patienceMs = (): number => this.#thresholdMs(id, SILENT_MS) + PAUSE_FACTOR * this.#othersPauseMs(id)
     return this.isQuiet(id) && this.#silentMs(id) >= patienceMs()
   }
 
   /** It is silent, or does not hear this node. */
   isCutOff (id: MemberId): boolean {
     const since = this.#records.get(id)?.unheardSince ?? null
-    return this.isSilent(id) || (since !== null && this.#pace.running - since >= this.#patience(id, UNHEARD_MS))
+    return this.isSilent(id) ||
+      (since !== null && this.#stallDetector.running - since >= this.#thresholdMs(id, UNHEARD_MS))
   }
 
   /** It runs a release that has learners, and has a session. */
@@ -200,7 +207,7 @@ export class Slowness {
   isDemotable (id: MemberId): boolean { return this.#reportOf(id)?.isDemotable === true }
 
   /** It reports pauses, or a slow disk. */
-  hasSymptom (id: MemberId): boolean { return symptomOf(this.#reportOf(id) ?? ordinaryPace) !== null }
+  hasSymptom (id: MemberId): boolean { return symptomOf(this.#reportOf(id) ?? defaultPace) !== null }
 
   isLearner (id: MemberId): boolean { return this.#reportOf(id)?.isLearner === true }
 
@@ -212,9 +219,9 @@ export class Slowness {
     const { report, demotedAt, holdMs } = this.#of(id)
     if (report?.isLearner !== true) return false
     if (this.#hasSlowLink(id)) return true
-    const own = this.#reportOf(this.#self) ?? ordinaryPace
+    const own = this.#reportOf(this.#self) ?? defaultPace
     const isStillSlow = (report.pauseMs > 0 && own.pauseMs === 0) || (report.hasSlowDisk && !own.hasSlowDisk)
-    return this.#pace.running - demotedAt < (isStillSlow ? HOLD_MAX_MS : holdMs)
+    return this.#stallDetector.running - demotedAt < (isStillSlow ? HOLD_MAX_MS : holdMs)
   }
 
   /** Null unless the member is slow, or is a learner. */
@@ -224,7 +231,7 @@ export class Slowness {
     const { report, symptom, lags } = record
     if (this.#silentMs(id) >= SILENT_MS) return 'silent'
     if (report.isLearner) return symptom ?? 'network'
-    const isPausing = report.pauseMs >= PAUSE_SHOWN_MS && report.pauseMs > SCORE_TIMES * this.#othersPauseMs(id)
+    const isPausing = report.pauseMs >= PAUSE_SHOWN_MS && report.pauseMs > SCORE_FACTOR * this.#othersPauseMs(id)
     if (isPausing && this.#quorum.live.length > 1) return 'process'
     // Without a measured round trip, a distant member cannot be told from a slow one.
     return lags ? symptomOf(report) ?? (this.#roundTripOf(id) === null ? null : 'network') : null
@@ -243,20 +250,20 @@ export class Slowness {
 
   /** Its votes would lag. As for those, its distance does not count, nor does the load on this node. */
   #hasSlowLink (id: MemberId): boolean {
-    const limitMs = this.#distanceOf(id) + Math.max(this.meter.toleratedMs, ROUND_TURNS * this.#pace.lateMs)
+    const limitMs = this.#distanceOf(id) + Math.max(this.meter.toleratedMs, ROUND_TURNS * this.#stallDetector.lateMs)
     return this.#of(id).probes.filter(ms => ms > limitMs).length >= LATE_PROBES
   }
 
   #silentMs (id: MemberId): number {
     const record = this.#records.get(id)
-    return id === this.#self || record?.report == null ? 0 : this.#pace.running - record.heard
+    return id === this.#self || record?.report == null ? 0 : this.#stallDetector.running - record.heard
   }
 
   /** Too few of the other members are free of symptoms. Their slow disks do not excuse pauses of this one. */
   #areOthersSlow (id: MemberId): boolean {
     const { live, needed } = this.#quorum
     const isPausing = (this.#reportOf(id)?.pauseMs ?? 0) > 0
-    const symptoms = live.filter(other => other !== id).map(other => symptomOf(this.#reportOf(other) ?? ordinaryPace))
+    const symptoms = live.filter(other => other !== id).map(other => symptomOf(this.#reportOf(other) ?? defaultPace))
     const healthy = symptoms.filter(symptom => symptom === null || (symptom === 'disk' && isPausing))
     return healthy.length < Math.min(needed, symptoms.length)
   }
@@ -269,8 +276,8 @@ export class Slowness {
   }
 
   /** `ms`, plus what a view change would cost, which is much on loaded machines or far apart. */
-  #patience (id: MemberId, ms: number): number {
-    const transitMs = id === this.#self ? 0 : Math.max(ROUND_TURNS * this.#pace.lateMs, this.#distanceOf(id))
+  #thresholdMs (id: MemberId, ms: number): number {
+    const transitMs = id === this.#self ? 0 : Math.max(ROUND_TURNS * this.#stallDetector.lateMs, this.#distanceOf(id))
     return this.#doubled(id, ms + CHANGE_ROUNDS * Math.max(this.meter.roundMs, transitMs))
   }
 

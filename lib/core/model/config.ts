@@ -1,15 +1,15 @@
 import type { AutopilotConfig } from './autopilot.ts'
 import type { CopyState } from './effects.ts'
-import type { Group, LogName, MemberId } from './entry.ts'
+import type { Group, EntryId, MemberId } from './entry.ts'
 import type { KeyRow, RecentKeys } from './idempotency.ts'
 import type { Schema } from './level.ts'
 import type { Lineage } from './lineage.ts'
 import type { OriginRow } from './origins.ts'
-import type { Part } from './part.ts'
+import type { ReplicatedPrefix } from './replicated-prefix.ts'
 import type { Unconfirmed } from './unconfirmed.ts'
-import type { View, Vow } from './view.ts'
+import type { View, EpochPromise } from './view.ts'
 
-export interface ApplicationLimits {
+export interface ApplyLimits {
   /** How many origins the table keeps. */
   readonly originsMax: number
   /** How many keys of writes the table keeps at least. */
@@ -20,7 +20,7 @@ export interface ApplicationLimits {
   readonly applyBytesMax: number
 }
 
-export interface IntakeLimits {
+export interface SequencerLimits {
   /** A group takes entries up to this many bytes; a single larger entry makes a group of its own. */
   readonly groupBytesMax: number
   /** No group is formed while the entries that are not yet applied here take more than this. */
@@ -48,7 +48,7 @@ export interface SubmissionLimits {
   readonly registersLate: boolean
 }
 
-export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionLimits {
+export interface CoreConfig extends ApplyLimits, SequencerLimits, SubmissionLimits {
   readonly self: MemberId
   /** Deferred entries are applied at the next tick, or once they take this many bytes. 0: at once. */
   readonly deferredBytesMax: number
@@ -71,7 +71,7 @@ export interface CoreConfig extends ApplicationLimits, IntakeLimits, SubmissionL
   /** The versions of the application's data that this node can read and write. */
   readonly schema: Schema
   /** What an observer of a sublevel copies: its keys, and then their expiry records. Null: all data. */
-  readonly copiedParts: readonly Part[] | null
+  readonly copiedParts: readonly ReplicatedPrefix[] | null
   /** Its store can give a digest of one moment, to compare with that of another node. */
   readonly compares: boolean
   /** It tries to get an image before it asks for chunks. */
@@ -114,7 +114,7 @@ export interface LogMark {
 
 /** What was found on this node's disk. */
 export interface Recovered {
-  readonly vow: Vow
+  readonly vow: EpochPromise
   /** The newest view installed. */
   readonly view: View | null
   /** The newest view accepted. */
@@ -122,7 +122,7 @@ export interface Recovered {
   /** False: a crash of the machine may have taken the end of the log. */
   readonly intact: boolean
   /** The name of the log where it was truncated; (0, 0) if it never was. */
-  readonly base: LogName
+  readonly base: EntryId
   /** How the bytes of the log are spread; the last is its end. */
   readonly logMarks: readonly LogMark[]
   /** Null unless a copy is under way. */
@@ -131,7 +131,7 @@ export interface Recovered {
   readonly unconfirmed?: Unconfirmed
   readonly applied: number
   /** The outline of the log up to *applied*, `base` first if it was truncated. */
-  readonly runs: readonly LogName[]
+  readonly runs: readonly EntryId[]
   /** The log after *applied*. */
   readonly groups: readonly Group[]
   /** The table of origins at *applied*. */

@@ -1,11 +1,11 @@
 import type { AutopilotEffect } from './autopilot.ts'
-import type { Entry, Group, LogName, MemberId } from './entry.ts'
+import type { Entry, Group, EntryId, MemberId } from './entry.ts'
 import type { Denial, Message, SubmittedWrite } from './messages.ts'
 import type { KeyRow } from './idempotency.ts'
 import type { Lineage } from './lineage.ts'
 import type { OriginRow } from './origins.ts'
 import type { Unconfirmed } from './unconfirmed.ts'
-import type { View, Vow } from './view.ts'
+import type { View, EpochPromise } from './view.ts'
 
 /**
  * Something to be made durable, as one atomic step. Steps are executed in the order of their ids; several may be
@@ -14,15 +14,15 @@ import type { View, Vow } from './view.ts'
 export interface Persist {
   readonly groups: readonly Group[]
   /** The log up to this name is kept, and the rest is deleted, before `groups` are appended. */
-  readonly cut: LogName | null
-  readonly vow: Vow | null
+  readonly cut: EntryId | null
+  readonly vow: EpochPromise | null
   readonly accepted: View | null
   readonly view: View | null
   /** The log up to this name is not needed any more; the name is kept. */
-  readonly truncate: LogName | null
+  readonly truncate: EntryId | null
   /** A copy begins: the whole log is deleted, and the state of the replicator is this. The data follow in chunks. */
   readonly reset: {
-    readonly base: LogName
+    readonly base: EntryId
     readonly seeded: boolean
     readonly rows: ReadonlyArray<readonly [number, OriginRow]>
     readonly keys: ReadonlyArray<readonly [number, KeyRow]>

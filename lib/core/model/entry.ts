@@ -19,7 +19,7 @@ export const skipReasons = { withdrawn: 1, seeded: 2, repeated: 3, differs: 4, c
 export type SkipReason = keyof typeof skipReasons
 
 /** The origin of the coordinator's own writes: they delete keys that go by themselves. */
-export const NOBODY = 0
+export const SYSTEM_ORIGIN = 0
 
 /**
  * A position of the log. Entries hold results only: nothing is evaluated again when they are applied. `origin` is the
@@ -92,15 +92,15 @@ export function groupBytes (group: Group): number {
  * The name of an entry, and of the log up to it: one process makes all entries of an epoch, on the log with which
  * it opened it, so logs that share a name are equal up to it. The empty log is named (0, 0).
  */
-export interface LogName {
+export interface EntryId {
   readonly position: number
   readonly epoch: number
 }
 
-export const emptyLog: LogName = { position: 0, epoch: 0 }
+export const emptyLog: EntryId = { position: 0, epoch: 0 }
 
 /** Which of two logs goes on in a new view: the later epoch, then the longer one. */
-export function compareNames (a: LogName, b: LogName): number {
+export function compareEntryIds (a: EntryId, b: EntryId): number {
   return a.epoch - b.epoch || a.position - b.position
 }
 

@@ -34,7 +34,7 @@ export class Footprint {
 
   /** Takes time by the size of the smaller one. */
   overlaps (other: Footprint): boolean {
-    return this.#disturbs(other) || other.#disturbs(this) || meet(this.writes, other.writes)
+    return this.#writesReadsOf(other) || other.#writesReadsOf(this) || rangesOverlap(this.writes, other.writes)
   }
 
   add (other: Footprint): void {
@@ -45,8 +45,8 @@ export class Footprint {
   }
 
   /** It writes what the other reads. */
-  #disturbs (other: Footprint): boolean {
-    return intersect(this.#written, other.hashes) || meet(this.writes, other.ranges)
+  #writesReadsOf (other: Footprint): boolean {
+    return intersect(this.#written, other.hashes) || rangesOverlap(this.writes, other.ranges)
   }
 }
 
@@ -80,7 +80,7 @@ function intersect (a: ReadonlySet<number>, b: ReadonlySet<number>): boolean {
   return false
 }
 
-function meet (a: readonly KeyRange[], b: readonly KeyRange[]): boolean {
+function rangesOverlap (a: readonly KeyRange[], b: readonly KeyRange[]): boolean {
   const [few, many] = a.length < b.length ? [a, b] : [b, a]
   return few.some(([from, to]) => {
     const next = many[countWhile(many, ([, end]) => compareBytes(end, from) <= 0)]

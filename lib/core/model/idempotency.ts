@@ -17,7 +17,7 @@ export interface RecentKeys {
 export const COPIED_KEYS_MAX = 65_536
 
 /** Each new key removes at most this many old ones: after a rush, no write has to delete all of them. */
-const LEAVING_MAX = 8
+const EVICTIONS_MAX = 8
 
 interface Row {
   readonly position: number
@@ -31,17 +31,17 @@ interface Row {
  * The last `size` of them are a pure function of the log up to some position, the same on every node. For how long
  * others are remembered is up to each node.
  */
-export class KeyTable {
+export class IdempotencyTable {
   readonly #size: number
   readonly #recent: RecentKeys
-  readonly #before: KeyTable | undefined
+  readonly #parent: IdempotencyTable | undefined
   /** By key, in the order of the log. */
   readonly #rows = new Map<string, Row>()
   /**
    * Goes through them once: another iterator would first pass over all that have left, each time. Null before the first
    * has to leave: a map keeps all that have left behind an iterator that does not go on.
    */
-  #leaving: MapIterator<[string, Row]> | null = null
+  #evictionCursor: MapIterator<[string, Row]> | null = null
   #next: [string, Row] | null = null
   /** When this process took its first key: keys from before count as equally old. */
   #since: number | null = null
@@ -53,19 +53,19 @@ export class KeyTable {
     size: number,
     rows: Iterable<readonly [number, KeyRow]> = [],
     recent: RecentKeys = { max: size, ms: 0 },
-    before?: KeyTable
+    before?: IdempotencyTable
   ) {
     this.#size = size
     this.#recent = recent
-    this.#before = before
+    this.#parent = before
     for (const [position, { key, digest }] of rows) {
       this.#add(key, { position, digest }, this.excess)
-      if (this.#rows.size > recent.max) this.#leave(this.#first, this.excess)
+      if (this.#rows.size > recent.max) this.#evict(this.#oldest, this.excess)
     }
   }
 
   get (key: string): Row | undefined {
-    return this.#rows.get(key) ?? this.#before?.get(key)
+    return this.#rows.get(key) ?? this.#parent?.get(key)
   }
 
   /** The last `count` of them. */
@@ -81,10 +81,10 @@ export class KeyTable {
     gone ??= []
     const since = (this.#since ??= now)
     this.#add(row.key, { position, digest: row.digest, at: now }, gone)
-    for (let i = 0; i < LEAVING_MAX && this.#rows.size > this.#size; i++) {
-      const first = this.#first
+    for (let i = 0; i < EVICTIONS_MAX && this.#rows.size > this.#size; i++) {
+      const first = this.#oldest
       if (this.#rows.size <= this.#recent.max && now - (first[1].at ?? since) < this.#recent.ms) break
-      this.#leave(first, gone)
+      this.#evict(first, gone)
     }
   }
 
@@ -100,20 +100,20 @@ export class KeyTable {
     // A key that has left may come again, and its first row be left over: a row keeps its place in a map, so that one
     // goes before.
     const before = this.#rows.get(key)
-    if (before !== undefined) this.#leave([key, before], gone)
+    if (before !== undefined) this.#evict([key, before], gone)
     this.#rows.set(key, row)
   }
 
   /** There has to be one. */
-  get #first (): [string, Row] {
-    this.#leaving ??= this.#rows.entries()
+  get #oldest (): [string, Row] {
+    this.#evictionCursor ??= this.#rows.entries()
     while (this.#next === null || this.#rows.get(this.#next[0]) !== this.#next[1]) {
-      this.#next = this.#leaving.next().value as [string, Row]
+      this.#next = this.#evictionCursor.next().value as [string, Row]
     }
     return this.#next
   }
 
-  #leave ([key, { position }]: [string, Row], gone: number[]): void {
+  #evict ([key, { position }]: [string, Row], gone: number[]): void {
     this.#rows.delete(key)
     gone.push(position)
   }

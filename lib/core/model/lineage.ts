@@ -18,7 +18,7 @@ export interface Lineage {
 export const noLineage: Lineage = { stamp: noStamp, lines: [] }
 
 /** The lineage after these groups as well. Groups that it covers already may come again. */
-export function extend ({ stamp, lines }: Lineage, groups: Iterable<Group>): Lineage {
+export function extendLineage ({ stamp, lines }: Lineage, groups: Iterable<Group>): Lineage {
   for (const group of groups) {
     stamp = group.stamp ?? stamp
     const [entry] = group.entries

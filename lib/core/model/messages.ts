@@ -1,6 +1,6 @@
 import type { Expulsion } from './autopilot.ts'
 import { AUTOPILOT_VERSION } from './autopilot.ts'
-import type { Group, LogName, MemberId } from './entry.ts'
+import type { Group, EntryId, MemberId } from './entry.ts'
 import type { KeyRow } from './idempotency.ts'
 import type { Lineage } from './lineage.ts'
 import type { OriginRow } from './origins.ts'
@@ -95,7 +95,7 @@ export interface LeaseLeft {
   readonly ms: number
 }
 
-/** Tells the state of a member at its promise, see `lib/core/views/succession.ts`. */
+/** Tells the state of a member at its promise, see `lib/core/views/next-view.ts`. */
 export interface PromiseMessage {
   readonly type: 'promise'
   readonly epoch: number
@@ -112,7 +112,7 @@ export interface PromiseMessage {
   readonly caughtUp: boolean
   readonly minConsensus: number
   /** The end of its log, durable. */
-  readonly end: LogName
+  readonly end: EntryId
   /** Where its log begins: the last position that was truncated. */
   readonly base: number
   /** Everything up to here is committed, and in its log or its data. */
@@ -124,7 +124,7 @@ export interface PromiseMessage {
 export interface LogOutline {
   /** A position that is certainly committed. */
   readonly base: number
-  readonly runs: readonly LogName[]
+  readonly runs: readonly EntryId[]
 }
 
 /** An owner of keys that the coordinator has not answered for so long. */
@@ -160,7 +160,7 @@ export interface PaceReport {
 }
 
 /** What holds for a member that has sent no PACE in its session. */
-export const ordinaryPace: PaceReport = { isDemotable: true, isLearner: false, pauseMs: 0, hasSlowDisk: false }
+export const defaultPace: PaceReport = { isDemotable: true, isLearner: false, pauseMs: 0, hasSlowDisk: false }
 
 export type Message =
   | StatusMessage
@@ -275,7 +275,7 @@ export type Message =
   /** The beginning of a copy: the log name, and the tables of origins and keys with which it starts. */
   | {
     readonly type: 'snapshot'
-    readonly base: LogName
+    readonly base: EntryId
     readonly seeded: boolean
     readonly rows: ReadonlyArray<readonly [number, OriginRow]>
     readonly keys: ReadonlyArray<readonly [number, KeyRow]>
@@ -362,7 +362,7 @@ export const membersOnly: ReadonlySet<Message['type']> = new Set([
   'unrelayed'
 ])
 /** Observers may send only these: they take no part in agreement. */
-export const observersMay: ReadonlySet<Message['type']> = new Set([
+export const allowedFromObservers: ReadonlySet<Message['type']> = new Set([
   'status',
   'register',
   'submit',

@@ -110,9 +110,9 @@ export class Operations {
 }
 
 /** Whether a write touches a key for which `isSuch` holds. */
-export function touches (body: Uint8Array, isSuch: (key: Uint8Array) => boolean): boolean {
+export function touches (body: Uint8Array, matches: (key: Uint8Array) => boolean): boolean {
   const operations = new Operations(body)
-  while (operations.next()) if (isSuch(operations.key)) return true
+  while (operations.next()) if (matches(operations.key)) return true
   return false
 }
 

@@ -32,7 +32,7 @@ export interface Rejected {
  * What became of a write. `pending`: it has not entered the log, and may yet; `forgotten`: the table says nothing of it
  * (any more).
  */
-export type Fate = 'committed' | 'aborted' | 'pending' | 'forgotten'
+export type LoggedOutcome = 'committed' | 'aborted' | 'pending' | 'forgotten'
 
 /**
  * The table of origins: which numbers have entered the log, so that a write enters it once. A pure function of the log
@@ -65,7 +65,7 @@ export class OriginTable {
     return false
   }
 
-  fate (id: number, number: number): Fate {
+  fate (id: number, number: number): LoggedOutcome {
     const row = this.#rows.get(id)
     if (row === undefined) return 'forgotten'
     if (number > row.highest) return row.ended === true ? 'aborted' : 'pending'
@@ -77,7 +77,7 @@ export class OriginTable {
   }
 
   /** One more of its kind may own keys. */
-  hasRoom ({ observer }: OriginRow): boolean {
+  hasRoomForOwner ({ observer }: OriginRow): boolean {
     let owners = 0
     for (const row of this.#rows.values()) if (row.observer === observer && owns(row)) owners++
     return owners < this.#size / 2

@@ -38,7 +38,7 @@ export interface View {
 }
 
 /** A durable promise: nothing is done in epochs below `epoch` any more. */
-export interface Vow {
+export interface EpochPromise {
   readonly epoch: number
   /** The proposer; empty if the epoch was learned from others. */
   readonly to: MemberId
@@ -51,7 +51,7 @@ export interface Vow {
   readonly cluster: string
 }
 
-export const noVow: Vow = { epoch: 0, to: '', members: [], cluster: '' }
+export const noPromise: EpochPromise = { epoch: 0, to: '', members: [], cluster: '' }
 
 export function sameMembers (a: readonly MemberId[], b: readonly MemberId[]): boolean {
   return a.length === b.length && a.every((id, i) => id === b[i])
@@ -82,12 +82,12 @@ export function nameOf ({ members, names }: View, id: MemberId): string {
 }
 
 /** The first epoch of the member's unbroken liveness in this view; null if it is not live. */
-export function since (view: View, id: MemberId): number | null {
+export function liveSince (view: View, id: MemberId): number | null {
   return view.live.find(member => member.id === id)?.since ?? null
 }
 
 export function isLive (view: View, id: MemberId): boolean {
-  return since(view, id) !== null
+  return liveSince(view, id) !== null
 }
 
 /**
@@ -121,6 +121,8 @@ export function sameRoles (a: View, b: View): boolean {
 }
 
 /** Of the members of this view, all are there, or down for good. */
-export function isEverybody ({ members }: View, reachable: readonly MemberId[], forced: readonly MemberId[]): boolean {
+export function areAllAccountedFor (
+  { members }: View, reachable: readonly MemberId[], forced: readonly MemberId[]
+): boolean {
   return members.every(id => reachable.includes(id) || forced.includes(id))
 }

@@ -5,9 +5,9 @@ import type { Message } from '../model/messages.ts'
 import type { View } from '../model/view.ts'
 
 /** An owner renews its session this many times before that could end. */
-const RENEWALS = 10
+const RENEWALS_PER_TIMEOUT = 10
 /** Questions that can still be answered in time. */
-const ASKED_MAX = 32
+const SENT_RENEWALS_MAX = 32
 
 interface Instant {
   readonly now: number
@@ -24,7 +24,7 @@ export class Ownership {
   /** For how long this node may be silent; 0: it owns nothing. */
   #sessionMs = 0
   #origin = 0
-  #asked: Instant[] = []
+  #sent: Instant[] = []
   #answered: Instant | null = null
   #resigns = false
   #coordinator: MemberId | null = null
@@ -34,7 +34,7 @@ export class Ownership {
     this.#host = host
   }
 
-  get some (): boolean {
+  get isActive (): boolean {
     return this.#sessionMs > 0
   }
 
@@ -44,11 +44,11 @@ export class Ownership {
   begin (sessionMs: number): void {
     if (this.#sessionMs > 0) return
     this.#sessionMs = sessionMs
-    this.#ask()
+    this.#sendRenew()
   }
 
   /** For how long, in milliseconds, no other node can own this node's keys; 0: that may be over. */
-  left (now: number, wall: number): number {
+  remainingMs (now: number, wall: number): number {
     if (this.#answered === null || this.#resigns) return 0
     const slack = this.#sessionMs * CLOCK_RATE_BOUND
     const passed = Math.max(now - this.#answered.now, wall - this.#answered.wall)
@@ -60,51 +60,51 @@ export class Ownership {
   onOrigin (origin: number): void {
     if (origin === this.#origin) return
     this.#origin = origin
-    this.#asked = []
+    this.#sent = []
     this.#answered = null
-    this.#ask()
+    this.#sendRenew()
   }
 
   /** All of it is gone. */
   end (): void {
     this.#sessionMs = 0
     this.#resigns = false
-    this.#asked = []
+    this.#sent = []
     this.#answered = null
   }
 
   connect (coordinator: MemberId | null, epoch: number): void {
     this.#coordinator = coordinator
     this.#epoch = epoch
-    this.#ask()
+    this.#sendRenew()
   }
 
   onTick (): void {
     // Somebody may wait until it has given them up, and the coordinator may not have opened its view before.
-    if (this.#isDue || this.#resigns) this.#ask()
+    if (this.#isDue || this.#resigns) this.#sendRenew()
   }
 
   /** Browsers let a page that nobody looks at tick once a minute; but messages get through. */
   onInput (): void {
-    if (this.#isDue && !this.#resigns) this.#ask()
+    if (this.#isDue && !this.#resigns) this.#sendRenew()
   }
 
   get #isDue (): boolean {
-    const last = this.#asked[this.#asked.length - 1]
-    return last === undefined || this.#host.now - last.now >= this.#sessionMs / RENEWALS
+    const last = this.#sent[this.#sent.length - 1]
+    return last === undefined || this.#host.now - last.now >= this.#sessionMs / RENEWALS_PER_TIMEOUT
   }
 
   /** The answer may be for an observer to which only this member has a way. */
   onRenewed (message: Message & { type: 'renewed' }): void {
     const { node, origin, sent } = message
     if (node !== this.#host.self) return this.#host.send(node, message)
-    const instant = origin === this.#origin ? this.#asked.find(({ now }) => now === sent) : undefined
+    const instant = origin === this.#origin ? this.#sent.find(({ now }) => now === sent) : undefined
     if (instant !== undefined && instant.now > (this.#answered?.now ?? -1)) this.#answered = instant
   }
 
   /** The cluster goes on without this node, in this view: its keys go with it. */
   onRemoved ({ coordinator, epoch }: View): void {
-    if (!this.some || epoch === this.#epoch) return
+    if (!this.isActive || epoch === this.#epoch) return
     this.#resigns = true
     this.connect(coordinator, epoch)
   }
@@ -112,15 +112,15 @@ export class Ownership {
   /** This node gives up its keys: no other has to wait until it is missed. */
   resign (): void {
     this.#resigns = true
-    this.#ask()
+    this.#sendRenew()
   }
 
-  #ask (): void {
-    if (!this.some || this.#origin === 0 || this.#coordinator === null) return
+  #sendRenew (): void {
+    if (!this.isActive || this.#origin === 0 || this.#coordinator === null) return
     const { now, wall } = this.#host
     const sent = Math.floor(now)
-    if (this.#asked[this.#asked.length - 1]?.now !== sent) {
-      this.#asked = [...this.#asked.slice(1 - ASKED_MAX), { now: sent, wall }]
+    if (this.#sent[this.#sent.length - 1]?.now !== sent) {
+      this.#sent = [...this.#sent.slice(1 - SENT_RENEWALS_MAX), { now: sent, wall }]
     }
     this.#host.send(this.#coordinator, {
       type: 'renew',

@@ -1,7 +1,7 @@
 import type { MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Message, RelayedMessage } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 
 /**
@@ -10,20 +10,20 @@ import type { Peers } from '../members/peers.ts'
  */
 export class Relay {
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
   /** The observers whose messages were passed on, and to whom; also if that one had no session. */
   readonly #relayed = new Map<MemberId, MemberId>()
 
-  constructor (host: Host, { ownViews, peers }: { ownViews: OwnViews, peers: Peers }) {
+  constructor (host: Host, { viewState, peers }: { viewState: ViewState, peers: Peers }) {
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
   }
 
   onMessage (from: MemberId, message: Message): void {
     const { self } = this.#host
-    const { knownView } = this.#ownViews
+    const { knownView } = this.#viewState
     const start = this.#peers.start(from)
     // If the epoch is over, or not known here yet, the observer learns that by STATUS, and submits again.
     if (!isRelayed(message) || start === null) return
@@ -34,7 +34,7 @@ export class Relay {
 
   /** The coordinator has not taken something. */
   onUnrelayed (from: MemberId, node: MemberId): void {
-    if (this.#relayed.get(node) === from) this.#end(node, 'has to submit again what was not taken')
+    if (this.#relayed.get(node) === from) this.#disconnect(node, 'has to submit again what was not taken')
   }
 
   onDown (peer: MemberId): void {
@@ -46,10 +46,12 @@ export class Relay {
    * another view.
    */
   onUp (peer: MemberId): void {
-    for (const [node, to] of this.#relayed) if (to === peer) this.#end(node, 'has to submit again what may be lost')
+    for (const [node, to] of this.#relayed) {
+      if (to === peer) this.#disconnect(node, 'has to submit again what may be lost')
+    }
   }
 
-  #end (node: MemberId, reason: string): void {
+  #disconnect (node: MemberId, reason: string): void {
     this.#relayed.delete(node)
     this.#host.emit({ type: 'disconnect', peer: node, reason, isFault: false })
   }

@@ -4,7 +4,7 @@ import type { SubmittedWrite } from '../model/messages.ts'
 import { readBytes } from '../model/read-set.ts'
 
 /** What nobody waits for, and is not to happen. */
-export const nothing = {
+export const gapFiller = {
   ticket: null,
   write: { body: new Uint8Array(), kind: 'write' },
   deadline: 0,
@@ -36,7 +36,7 @@ export interface Submission {
 }
 
 /** By which its outcome can be asked for: the id may have changed since. */
-export function nameOf ({ origin, number }: Submission): string {
+export function writeIdOf ({ origin, number }: Submission): string {
   return `${origin}:${number}`
 }
 

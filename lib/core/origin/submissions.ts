@@ -4,9 +4,9 @@ import type { Entry, MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { SubmittedWrite } from '../model/messages.ts'
 import type { Ownership } from './ownership.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Submission } from './submission.ts'
-import { nameOf, nothing, sizeOf, whySkipped } from './submission.ts'
+import { writeIdOf, gapFiller, sizeOf, whySkipped } from './submission.ts'
 import type { View } from '../model/view.ts'
 
 /**
@@ -17,7 +17,7 @@ import type { View } from '../model/view.ts'
 export class Submissions {
   readonly #host: Host
   readonly #ownership: Ownership
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #limits: SubmissionLimits
   readonly #isObserver: boolean
   #id = 0
@@ -43,12 +43,12 @@ export class Submissions {
 
   constructor (
     host: Host,
-    { ownership, ownViews }: { ownership: Ownership, ownViews: OwnViews },
+    { ownership, viewState }: { ownership: Ownership, viewState: ViewState },
     config: SubmissionLimits & Pick<CoreConfig, 'observer'>
   ) {
     this.#host = host
     this.#ownership = ownership
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#limits = config
     this.#isObserver = config.observer
   }
@@ -144,7 +144,7 @@ export class Submissions {
     if (entry.kind === 'register') {
       if (entry.node === this.#host.self && entry.start === this.#host.start) {
         // The previous id has left the table, although `onForgotten()` has not been called yet.
-        if (this.#id !== 0) this.onForgotten()
+        if (this.#id !== 0) this.onEvicted()
         this.#open(position)
       }
       return
@@ -162,12 +162,12 @@ export class Submissions {
       if (number > entry.number) break
       if (number < entry.number) {
         // A higher number of ours came first: the log never takes this one any more.
-        this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: nameOf(submission) })
+        this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: writeIdOf(submission) })
       } else if (entry.kind === 'skip' && entry.reason !== 'repeated') {
         this.#settle(submission, {
           outcome: 'aborted',
           why: whySkipped(submission, entry.reason),
-          transaction: nameOf(submission)
+          transaction: writeIdOf(submission)
         })
       } else {
         // A 'repeated' skip counts as committed: the first write with its idempotency key is earlier in the log.
@@ -179,27 +179,27 @@ export class Submissions {
   /** Advances the assured position. `view` is the one whose live members all hold `position`; null if unknown. */
   onCommitted (position: number, view: View | null): void {
     // An observer receives only committed entries, and has no `minConsensus` of its own to wait for.
-    if (this.#isObserver || (view !== null && view.live.length > this.#ownViews.minConsensus)) {
+    if (this.#isObserver || (view !== null && view.live.length > this.#viewState.minConsensus)) {
       this.#assured = Math.max(this.#assured, position)
     }
   }
 
   /** Resolves the writes that are both visible and assured. */
-  tellAssured (visible: number): void {
+  resolveAssured (visible: number): void {
     const position = Math.min(this.#assured, visible)
-    let told = 0
+    let resolved = 0
     for (const { position: at, submission, repeated } of this.#unassured) {
       if (at > position) break
-      this.#tell(submission, repeated ? { outcome: 'committed', repeated } : { outcome: 'committed' })
-      told++
+      this.#notifyCaller(submission, repeated ? { outcome: 'committed', repeated } : { outcome: 'committed' })
+      resolved++
     }
-    if (told > 0) this.#unassured = this.#unassured.slice(told)
+    if (resolved > 0) this.#unassured = this.#unassured.slice(resolved)
   }
 
   /** Reports unassured writes as unknown: another cluster's data replace this node's, and may lack them. */
-  forsake (): void {
+  abandonUnassured (): void {
     for (const { submission } of this.#unassured.splice(0)) {
-      this.#tell(submission, { outcome: 'unknown', why: 'copied', transaction: nameOf(submission) })
+      this.#notifyCaller(submission, { outcome: 'unknown', why: 'copied', transaction: writeIdOf(submission) })
     }
   }
 
@@ -213,7 +213,7 @@ export class Submissions {
     // Writes under an id that has left the table may be hidden in the snapshot.
     if (this.#id !== 0 && this.#id !== id) {
       for (const submission of this.#undecided.values()) {
-        this.#settle(submission, { outcome: 'unknown', why: 'copied', transaction: nameOf(submission) })
+        this.#settle(submission, { outcome: 'unknown', why: 'copied', transaction: writeIdOf(submission) })
       }
       this.#close()
     }
@@ -226,10 +226,10 @@ export class Submissions {
         continue
       }
       // Its entry, if it has one, is not in this log.
-      this.#settle(submission, { outcome: 'unknown', why: 'copied', transaction: nameOf(submission) })
+      this.#settle(submission, { outcome: 'unknown', why: 'copied', transaction: writeIdOf(submission) })
     }
     if (ended) return this.#onEnded()
-    if (highest === null && this.#id !== 0) this.onForgotten()
+    if (highest === null && this.#id !== 0) this.onEvicted()
     // The requested id may have been assigned and evicted within the snapshot.
     if (this.#id === 0) this.#registerIfNeeded()
   }
@@ -238,18 +238,18 @@ export class Submissions {
   #onEnded (): void {
     for (const submission of this.#undecided.values()) {
       if (submission.write.sessionMs !== undefined) {
-        this.#settle(submission, { outcome: 'aborted', why: 'ended', transaction: nameOf(submission) })
+        this.#settle(submission, { outcome: 'aborted', why: 'ended', transaction: writeIdOf(submission) })
       }
     }
-    this.onForgotten()
+    this.onEvicted()
   }
 
   /** This origin's id has left the table, so nothing under it enters the log. Undecided writes start over. */
-  onForgotten (): void {
+  onEvicted (): void {
     const again: Submission[] = []
     for (const submission of this.#undecided.values()) {
       if (submission.withdrawn) {
-        this.#tell(submission, { outcome: 'aborted', why: 'timeout', transaction: nameOf(submission) })
+        this.#notifyCaller(submission, { outcome: 'aborted', why: 'timeout', transaction: writeIdOf(submission) })
       } else if (submission.ticket !== null) {
         again.push(submission)
       }
@@ -268,13 +268,13 @@ export class Submissions {
     this.#expire(now)
     for (const { submission } of this.#unassured) {
       if (now >= submission.deadline) {
-        this.#tell(submission, { outcome: 'unknown', why: 'timeout', transaction: nameOf(submission) })
+        this.#notifyCaller(submission, { outcome: 'unknown', why: 'timeout', transaction: writeIdOf(submission) })
       }
     }
     for (const submission of this.#undecided.values()) {
       if (submission.ticket === null) continue
       if (now >= submission.deadline) {
-        this.#tell(submission, { outcome: 'unknown', why: 'timeout', transaction: nameOf(submission) })
+        this.#notifyCaller(submission, { outcome: 'unknown', why: 'timeout', transaction: writeIdOf(submission) })
       }
       if (now >= submission.withdrawAt && !submission.withdrawn && !submission.logged) {
         submission.withdrawn = true
@@ -292,15 +292,15 @@ export class Submissions {
     const waiting = ends ? [...this.#seeds, ...this.#queue] : this.#queue
     this.#queue = []
     if (ends) this.#seeds = []
-    for (const submission of waiting) this.#tell(submission, { outcome: 'aborted', why, transaction: null })
+    for (const submission of waiting) this.#notifyCaller(submission, { outcome: 'aborted', why, transaction: null })
     for (const { submission } of this.#unassured) {
       if (!submission.seed || ends) {
-        this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })
+        this.#notifyCaller(submission, { outcome: 'unknown', why, transaction: writeIdOf(submission) })
       }
     }
     for (const submission of this.#undecided.values()) {
       if (submission.seed && !ends) continue
-      this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })
+      this.#notifyCaller(submission, { outcome: 'unknown', why, transaction: writeIdOf(submission) })
       // No caller waits for the write any more, so withdraw it.
       if (!submission.withdrawn && !submission.logged) {
         submission.withdrawn = true
@@ -346,7 +346,7 @@ export class Submissions {
     if (this.#id !== id) return
     while (this.#lastNumber < last && this.#undecided.size < this.#limits.windowWrites) {
       const number = ++this.#lastNumber
-      const submission = { ...nothing, origin: id, number }
+      const submission = { ...gapFiller, origin: id, number }
       this.#undecided.set(number, submission)
       this.#submit(submission)
     }
@@ -409,7 +409,7 @@ export class Submissions {
   }
 
   #settle (submission: Submission, settlement: Settlement): void {
-    this.#tell(this.#decided(submission), settlement)
+    this.#notifyCaller(this.#decided(submission), settlement)
   }
 
   #decided (submission: Submission): Submission {
@@ -418,7 +418,7 @@ export class Submissions {
     return submission
   }
 
-  #tell (submission: Submission, settlement: Settlement): void {
+  #notifyCaller (submission: Submission, settlement: Settlement): void {
     if (submission.ticket === null) return
     this.#host.emit({ type: 'settle', ticket: submission.ticket, settlement })
     submission.ticket = null
@@ -428,6 +428,8 @@ export class Submissions {
     const expired = this.#queue.filter(({ deadline }) => now >= deadline)
     if (expired.length === 0) return
     this.#queue = this.#queue.filter(({ deadline }) => now < deadline)
-    for (const submission of expired) this.#tell(submission, { outcome: 'aborted', why: 'timeout', transaction: null })
+    for (const submission of expired) {
+      this.#notifyCaller(submission, { outcome: 'aborted', why: 'timeout', transaction: null })
+    }
   }
 }

@@ -1,19 +1,25 @@
 import type { MemberId } from '../model/entry.ts'
 import type { EpochBound } from './epochs.ts'
 import { mayFound } from './founding.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import type { Message, StatusMessage } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Role } from './role.ts'
-import type { Standing } from '../catch-up/standing.ts'
+import type { Eligibility } from '../catch-up/eligibility.ts'
 import type { View } from '../model/view.ts'
 import { sameMembers } from '../model/view.ts'
 
-type AcceptorParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health, role: Role, standing: Standing }>
+type AcceptorParts = Readonly<{
+  viewState: ViewState
+  peers: Peers
+  failureDetector: FailureDetector
+  role: Role
+  eligibility: Eligibility
+}>
 
-interface Speaker {
+interface StatusSource {
   readonly status: StatusMessage
   /** This node's status has changed. */
   announce (): void
@@ -25,71 +31,72 @@ interface Speaker {
  */
 export class Acceptor {
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
-  readonly #health: Health
+  readonly #failureDetector: FailureDetector
   readonly #role: Role
-  readonly #standing: Standing
+  readonly #eligibility: Eligibility
   readonly #epochs: EpochBound
-  readonly #speaker: Speaker
+  readonly #announcer: StatusSource
 
   constructor (
-    host: Host, { ownViews, peers, health, role, standing }: AcceptorParts, epochs: EpochBound, speaker: Speaker
+    host: Host, { viewState, peers, failureDetector, role, eligibility }: AcceptorParts, epochs: EpochBound,
+    announcer: StatusSource
   ) {
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
-    this.#health = health
+    this.#failureDetector = failureDetector
     this.#role = role
-    this.#standing = standing
+    this.#eligibility = eligibility
     this.#epochs = epochs
-    this.#speaker = speaker
+    this.#announcer = announcer
   }
 
   onPropose (from: MemberId, message: Message & { type: 'propose' }): void {
-    const { vow, knownView } = this.#ownViews
+    const { vow, knownView } = this.#viewState
     const acceptable =
-      this.#standing.fit &&
+      this.#eligibility.fit &&
       message.epoch > vow.epoch &&
       message.epoch <= this.#epochs.proposalMax(vow) &&
       this.#mayPromise(from, message)
 
     if (!acceptable) {
       // Our status tells the proposer what it did not know.
-      this.#host.send(from, this.#speaker.status)
+      this.#host.send(from, this.#announcer.status)
       this.#host.send(from, { type: 'refuse', epoch: message.epoch })
       return
     }
 
     const { epoch, without } = message
-    if (from === knownView?.coordinator && without.includes(from)) this.#health.slowness.onStepDown(from)
+    if (from === knownView?.coordinator && without.includes(from)) this.#failureDetector.slowness.onStepDown(from)
     // Bound to a cluster of survivors, it stays so until a view is chosen: that may go on from one that they accepted.
-    const isBound = knownView === null || this.#ownViews.cluster === ''
+    const isBound = knownView === null || this.#viewState.cluster === ''
     const cluster = isBound && !message.recover ? vow.cluster : message.cluster
     this.#role.promise(
       { epoch, to: from, members: message.members, cluster },
       () => {
         // Another promise may have overtaken this one on its way to the disk.
-        if (this.#ownViews.vow.epoch !== epoch) return
-        if (from !== this.#host.self) this.#speaker.announce()
-        this.#host.send(from, { type: 'promise', epoch, ...this.#standing.testimony })
+        if (this.#viewState.vow.epoch !== epoch) return
+        if (from !== this.#host.self) this.#announcer.announce()
+        this.#host.send(from, { type: 'promise', epoch, ...this.#eligibility.promiseFields })
       }
     )
   }
 
   onAccept (from: MemberId, { view }: Message & { type: 'accept' }): void {
-    const { vow } = this.#ownViews
+    const { vow } = this.#viewState
     if (vow.epoch !== view.epoch || vow.to !== from) return
     // A founder is bound to those that it has promised to.
     if (vow.cluster === '' && !sameMembers(vow.members, view.members)) return
     this.#role.accept(view, () => {
-      if (this.#ownViews.vow.epoch === view.epoch) this.#host.send(from, { type: 'accepted', epoch: view.epoch })
+      if (this.#viewState.vow.epoch === view.epoch) this.#host.send(from, { type: 'accepted', epoch: view.epoch })
     })
   }
 
   onLead (from: MemberId, { view, waitMs, predecessor = view.epoch - 1 }: Message & { type: 'lead' }): void {
     const { self, start } = this.#host
-    const { vow, knownView } = this.#ownViews
+    const { vow, knownView } = this.#viewState
     // Only the process that promised, and only once.
     if (vow.epoch !== view.epoch || vow.to !== from) return
     if (view.coordinator !== self || view.coordinatorStart !== start) return
@@ -101,7 +108,7 @@ export class Acceptor {
     from: MemberId,
     { known: epoch, cluster, members, without, recover }: Message & { type: 'propose' }
   ): boolean {
-    const { knownView, recovering, mustCopy } = this.#ownViews
+    const { knownView, recovering, mustCopy } = this.#viewState
     // `recover()` has to be called on each of them.
     if (recover) return knownView !== null && members.includes(from) && sameMembers(members, recovering)
     // Only the first founder proposes: so it knows whether their vows can lead to a view.
@@ -109,7 +116,7 @@ export class Acceptor {
       return (
         epoch === 0 &&
         members[0] === from &&
-        mayFound(members, this.#host.self, this.#speaker.status, id => this.#peers.isUp(id))
+        mayFound(members, this.#host.self, this.#announcer.status, id => this.#peers.isUp(id))
       )
     }
     return (
@@ -117,17 +124,17 @@ export class Acceptor {
       cluster === knownView.cluster &&
       knownView.members.includes(from) &&
       !mustCopy &&
-      without.every(accused => this.#agrees(knownView, from, accused))
+      without.every(accused => this.#agreesToExclude(knownView, from, accused))
     )
   }
 
   /** Whether this member, too, would exclude the accused one. */
-  #agrees (knownView: View, from: MemberId, accused: MemberId): boolean {
+  #agreesToExclude (knownView: View, from: MemberId, accused: MemberId): boolean {
     const { self } = this.#host
     // The coordinator knows who keeps up.
     if (accused === self || from === self || from === knownView.coordinator) return true
-    if (!this.#health.isReachable(accused) || this.#health.verdict(accused) === 'stalled') return true
-    const { slowness } = this.#health
+    if (!this.#failureDetector.isReachable(accused) || this.#failureDetector.verdict(accused) === 'stalled') return true
+    const { slowness } = this.#failureDetector
     if (slowness.isDemotable(accused) && (slowness.isQuiet(accused) || slowness.lags(accused))) return true
     const live = knownView.live.map(({ id }) => id)
     const difference = this.#peers.reach(from, live, self) - this.#peers.reach(accused, live, self)

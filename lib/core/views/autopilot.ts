@@ -6,10 +6,10 @@ import { AUTOPILOT_VERSION } from '../model/autopilot.ts'
 import { MEMBERS_MAX } from '../model/constants.ts'
 import type { CoreConfig } from '../model/config.ts'
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import type { AutopilotMessage } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
 import { isLive, majority, nameOf } from '../model/view.ts'
@@ -17,7 +17,7 @@ import { isLive, majority, nameOf } from '../model/view.ts'
 /** No closing member is removed sooner: the signals of a full shutdown reach the nodes at slightly different times. */
 const CLOSING_MS = 300
 
-type AutopilotParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health }>
+type AutopilotParts = Readonly<{ viewState: ViewState, peers: Peers, failureDetector: FailureDetector }>
 
 /**
  * The part of autopilot that is in the core. It gathers what `autopilot-rules.ts` needs, and tells `Membership` which
@@ -60,7 +60,7 @@ export class CoreAutopilot {
 
   /** Closing members are about to be removed. That takes the promise of each live one, so none should end yet. */
   get awaitsLeaving (): boolean {
-    const { knownView } = this.#parts.ownViews
+    const { knownView } = this.#parts.viewState
     const { self } = this.#host
     if (knownView === null || !knownView.members.includes(self)) return false
     const { coordinator } = knownView
@@ -70,7 +70,7 @@ export class CoreAutopilot {
 
   /** What only a person or another node can change, for people; empty if there is nothing of that kind. */
   get waitingFor (): string {
-    const { ownViews: { knownView, joining }, peers } = this.#parts
+    const { viewState: { knownView, joining }, peers } = this.#parts
     if (knownView === null) return ''
     const namesake = joining === null ? null : namesakeOf(knownView, this.#name, this.#host.self)
     if (namesake !== null && this.#isSeen(knownView, namesake)) {
@@ -108,7 +108,7 @@ export class CoreAutopilot {
   onUp (peer: MemberId): void {
     this.onDown(peer)
     this.#absentMs.delete(peer)
-    this.#tell([peer])
+    this.#sendState([peer])
   }
 
   onDown (peer: MemberId): void {
@@ -125,12 +125,12 @@ export class CoreAutopilot {
   /** This node shuts down. */
   onClosing (): void {
     this.#closing.set(this.#host.self, this.#host.awake)
-    this.#tell(this.#parts.peers.connected)
+    this.#sendState(this.#parts.peers.connected)
   }
 
   /** An outage counts against nobody: absences grow only while this node `isReady`. */
   onTick (isReady: boolean): void {
-    const { knownView } = this.#parts.ownViews
+    const { knownView } = this.#parts.viewState
     const { awake } = this.#host
     const elapsedMs = isReady ? awake - this.#lastTick : 0
     this.#lastTick = awake
@@ -146,11 +146,11 @@ export class CoreAutopilot {
 
   /** This node has learned of a newer view, and has not told the others yet. */
   onLearned (before: View | null, view: View): void {
-    const { ownViews, peers } = this.#parts
+    const { viewState, peers } = this.#parts
     const { self } = this.#host
     const gone = before?.members.filter(id => !view.members.includes(id)) ?? []
     const statuses = before?.members.flatMap(id => peers.status(id) ?? []) ?? []
-    const asked = [ownViews, ...statuses].flatMap(({ removing }) => removing.map(({ id }) => id))
+    const asked = [viewState, ...statuses].flatMap(({ removing }) => removing.map(({ id }) => id))
     this.#merge(gone.filter(id => asked.includes(id)).map(id => ({ id, epoch: view.epoch })))
     for (const id of this.#absentMs.keys()) if (!view.members.includes(id)) this.#absentMs.delete(id)
     const dead = this.#dead
@@ -178,8 +178,8 @@ export class CoreAutopilot {
       id,
       isWitness: view.witnesses.includes(id),
       isLive: isLive(view, id),
-      isLearner: this.#parts.health.slowness.isLearner(id),
-      isReachable: id === self || (this.#parts.peers.isUp(id) && this.#parts.health.isReachable(id)),
+      isLearner: this.#parts.failureDetector.slowness.isLearner(id),
+      isReachable: id === self || (this.#parts.peers.isUp(id) && this.#parts.failureDetector.isReachable(id)),
       isClosing: this.#closing.has(id),
       wanted: id === self ? this.#config.members : this.#wanted.get(id) ?? 0,
       absentMs: this.#absentMs.get(id) ?? 0
@@ -188,15 +188,15 @@ export class CoreAutopilot {
 
   /** Adds these expulsions and those that members report, and passes on what is new. */
   #merge (seen: readonly Expulsion[]): void {
-    const members = this.#parts.ownViews.knownView?.members ?? []
+    const members = this.#parts.viewState.knownView?.members ?? []
     const merged = mergeExpulsions(this.#expulsions, seen, ...members.map(id => this.#reported.get(id) ?? []))
     if (JSON.stringify(merged) === JSON.stringify(this.#expulsions)) return
     this.#expulsions = merged
     this.#report('expel')
-    this.#tell(this.#parts.peers.connected)
+    this.#sendState(this.#parts.peers.connected)
   }
 
-  #tell (peers: readonly MemberId[]): void {
+  #sendState (peers: readonly MemberId[]): void {
     const message: AutopilotMessage =
       { type: 'autopilot', members: this.#config.members, closing: this.isClosing, expulsions: this.#expulsions }
     for (const peer of peers) if (this.#parts.peers.level(peer) >= AUTOPILOT_VERSION) this.#host.send(peer, message)

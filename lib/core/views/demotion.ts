@@ -1,20 +1,25 @@
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
 import type { StatusMessage } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
-import type { Standing } from '../catch-up/standing.ts'
+import type { Eligibility } from '../catch-up/eligibility.ts'
 import type { View } from '../model/view.ts'
-import { holders, isLive, majority, since } from '../model/view.ts'
+import { holders, isLive, majority, liveSince } from '../model/view.ts'
 
-type DemotionParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health, standing: Standing }>
+type DemotionParts = Readonly<{
+  viewState: ViewState
+  peers: Peers
+  failureDetector: FailureDetector
+  eligibility: Eligibility
+}>
 
 /** How many members stay live, unless they fail: each majority then has one of them, and each write has its disks. */
-export function liveNeeded (self: MemberId, { ownViews, peers }: Pick<DemotionParts, 'ownViews' | 'peers'>): number {
-  const view = ownViews.knownView as View
+export function liveNeeded (self: MemberId, { viewState, peers }: Pick<DemotionParts, 'viewState' | 'peers'>): number {
+  const view = viewState.knownView as View
   const minConsensusOf = (id: MemberId): number =>
-    id === self ? ownViews.statedMinConsensus : peers.status(id)?.minConsensus ?? 0
+    id === self ? viewState.statedMinConsensus : peers.status(id)?.minConsensus ?? 0
   return Math.max(majority(view.members), ...holders(view).map(id => minConsensusOf(id) + 1))
 }
 
@@ -38,8 +43,8 @@ export class Demotion {
 
   /** The live members to demote. A learner may take the place of one that is silent, but not of one that lags. */
   candidates (view: View): MemberId[] {
-    const { health: { slowness }, standing } = this.#parts
-    if (view.leaseFree || view.level === 1 || !standing.settledData) return []
+    const { failureDetector: { slowness }, eligibility } = this.#parts
+    if (view.leaseFree || view.level === 1 || !eligibility.settledData) return []
     const demotable = view.live.map(({ id }) => id).filter(id => slowness.isDemotable(id))
     const silent = demotable.filter(id => slowness.isCutOff(id))
     const slow = silent.length > 0
@@ -48,39 +53,39 @@ export class Demotion {
     if (slow.length === 0) return slow
     const rest = holders(view).filter(id => !slow.includes(id) && this.#keepsUp(id) &&
       (isLive(view, id) || (silent.length > 0 && this.#statusOf(id)?.caughtUp === true)))
-    return this.#canGoOn(view, rest) ? slow : []
+    return this.#areSufficient(view, rest) ? slow : []
   }
 
   /** The members that are not live, and are not to be admitted yet. None while the cluster needs one of them. */
   heldOut (view: View): MemberId[] {
-    const { health: { slowness }, ownViews, peers } = this.#parts
+    const { failureDetector: { slowness }, viewState, peers } = this.#parts
     const held = holders(view).filter(id => id !== this.#host.self && !isLive(view, id) &&
       (slowness.isHeldOut(id) || slowness.isCutOff(id)))
     if (held.length === 0) return held
     const slow = this.candidates(view)
     const staying = view.live.filter(({ id }) => !slow.includes(id) && this.#isAvailable(id))
-    const isRemoving = ownViews.removing.length > 0 || peers.statuses.some(([, { removing }]) => removing.length > 0)
+    const isRemoving = viewState.removing.length > 0 || peers.statuses.some(([, { removing }]) => removing.length > 0)
     return staying.length < this.liveNeeded || isRemoving ? held.filter(id => slowness.isCutOff(id)) : held
   }
 
   /** These are enough, and can all follow one survivor among them. An older release would undo a demotion. */
-  #canGoOn (view: View, rest: readonly MemberId[]): boolean {
-    const { health: { slowness }, peers } = this.#parts
+  #areSufficient (view: View, rest: readonly MemberId[]): boolean {
+    const { failureDetector: { slowness }, peers } = this.#parts
     const { self } = this.#host
     return rest.length >= this.liveNeeded &&
       rest.every(id => slowness.knowsLearners(id)) &&
-      rest.some(a => (this.#statusOf(a)?.installed ?? 0) >= (since(view, a) ?? Infinity) &&
+      rest.some(a => (this.#statusOf(a)?.installed ?? 0) >= (liveSince(view, a) ?? Infinity) &&
         rest.every(b => a === b || peers.areConnected(a, b, self)))
   }
 
   #isAvailable (id: MemberId): boolean {
-    const { health } = this.#parts
-    return id === this.#host.self || (health.isReachable(id) && health.verdict(id) !== 'stalled')
+    const { failureDetector } = this.#parts
+    return id === this.#host.self || (failureDetector.isReachable(id) && failureDetector.verdict(id) !== 'stalled')
   }
 
-  #keepsUp (id: MemberId): boolean { return this.#isAvailable(id) && !this.#parts.health.slowness.isQuiet(id) }
+  #keepsUp (id: MemberId): boolean { return this.#isAvailable(id) && !this.#parts.failureDetector.slowness.isQuiet(id) }
 
   #statusOf (id: MemberId): Pick<StatusMessage, 'caughtUp' | 'installed'> | null {
-    return id === this.#host.self ? this.#parts.standing.testimony : this.#parts.peers.status(id)
+    return id === this.#host.self ? this.#parts.eligibility.promiseFields : this.#parts.peers.status(id)
   }
 }

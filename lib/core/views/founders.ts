@@ -5,7 +5,7 @@ import { decideFounding } from './founding.ts'
 import { MEMBERS_MAX } from '../model/constants.ts'
 import type { Host } from '../model/host.ts'
 import type { Founding, StatusMessage } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Role } from './role.ts'
 import { sameMembers } from '../model/view.ts'
@@ -13,12 +13,12 @@ import { sameMembers } from '../model/view.ts'
 /**
  * A founder begins without the missing nodes when no other has come for this long, or three times the failure time-out.
  */
-const PATIENCE_MS = 10_000
+const BOOTSTRAP_WAIT_MS = 10_000
 
 export type FoundersConfig = Pick<CoreConfig, 'beginsWithout' | 'failureTimeoutMs' | 'seeds'>
 
 /** Whether the listed nodes that are there, this one included, will begin without the others. */
-export interface Beginning {
+export interface BootstrapStatus {
   readonly there: number
   readonly listed: number
   /** So many have to be there. */
@@ -35,77 +35,77 @@ export interface Beginning {
  */
 export class Founders {
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
   readonly #role: Role
   readonly #announce: () => void
   readonly #beginsWithout: boolean
   readonly #seeds: boolean
-  readonly #patienceMs: number
+  readonly #waitMs: number
   /** The listed nodes that are connected, and since when it is these. */
-  #there: readonly MemberId[] = []
+  #connected: readonly MemberId[] = []
   #since = 0
   /** This node founds without those that are missing. */
-  #isImpatient = false
+  #skipsMissing = false
 
   /** `announce`: tells the others that the status of this node has changed. */
   constructor (
     host: Host,
-    { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role },
+    { viewState, peers, role }: { viewState: ViewState, peers: Peers, role: Role },
     { beginsWithout, failureTimeoutMs, seeds = false }: FoundersConfig,
     announce: () => void
   ) {
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
     this.#role = role
     this.#beginsWithout = beginsWithout
     this.#seeds = seeds
-    this.#patienceMs = Math.max(PATIENCE_MS, 3 * failureTimeoutMs)
+    this.#waitMs = Math.max(BOOTSTRAP_WAIT_MS, 3 * failureTimeoutMs)
     this.#announce = announce
   }
 
   /** What this node states: it does not require nodes that it gives up. */
   get statement (): Founding | null {
-    const { founding } = this.#ownViews
+    const { founding } = this.#viewState
     if (founding === null) return null
-    const stated = this.#isImpatient ? { ...founding, required: this.#there, unresolved: 0 } : founding
+    const stated = this.#skipsMissing ? { ...founding, required: this.#connected, unresolved: 0 } : founding
     // A founder asks to be the seeder by requiring itself, which changes nothing for earlier releases.
     const asks = this.#seeds && stated.required.length < MEMBERS_MAX
     return asks ? { ...stated, required: [...stated.required, this.#host.self] } : stated
   }
 
   /** Null if no node is missing, or if this one does not begin without the others. */
-  get beginning (): Beginning | null {
-    const { founding, minConsensus } = this.#ownViews
+  get beginning (): BootstrapStatus | null {
+    const { founding, minConsensus } = this.#viewState
     if (founding === null || !this.#beginsWithout || founding.vowed.length > 0) return null
-    const there = this.#there.length + 1
+    const there = this.#connected.length + 1
     const listed = 1 + founding.required.length + founding.unresolved
     if (there === listed) return null
     // Those that are missing here may be together elsewhere: more than half of all are in one place only.
     const needed = Math.max(founding.founders, minConsensus + 1, Math.floor(listed / 2) + 1)
     const hasData =
-      founding.data !== '' || this.#there.some(id => (this.#peers.status(id)?.founding?.data ?? '') !== '')
-    return { there, listed, needed, hasData, leftMs: Math.max(0, this.#since + this.#patienceMs - this.#host.awake) }
+      founding.data !== '' || this.#connected.some(id => (this.#peers.status(id)?.founding?.data ?? '') !== '')
+    return { there, listed, needed, hasData, leftMs: Math.max(0, this.#since + this.#waitMs - this.#host.awake) }
   }
 
   /** Checks which nodes are there. Returns whether this node's statement has changed. */
-  look (): boolean {
-    const there = this.#ownViews.founding?.required.filter(id => this.#peers.isUp(id)) ?? []
+  refresh (): boolean {
+    const there = this.#viewState.founding?.required.filter(id => this.#peers.isUp(id)) ?? []
     // A peer that is no founder may know of a cluster.
     const areFounders = there.every(id => this.#peers.status(id)?.founding != null)
-    if (!areFounders || !sameMembers(there, this.#there)) this.#since = this.#host.awake
-    this.#there = there
+    if (!areFounders || !sameMembers(there, this.#connected)) this.#since = this.#host.awake
+    this.#connected = there
     const { beginning } = this
-    const was = this.#isImpatient
-    this.#isImpatient =
+    const was = this.#skipsMissing
+    this.#skipsMissing =
       beginning !== null && beginning.there >= beginning.needed && !beginning.hasData && beginning.leftMs === 0
-    return was !== this.#isImpatient
+    return was !== this.#skipsMissing
   }
 
   decide (founding: Founding): FoundingDecision {
     const { self } = this.#host
-    const { minConsensus } = this.#ownViews
+    const { minConsensus } = this.#viewState
     const statements = new Map<MemberId, FounderStatement>([
       [self, { ...founding, connected: this.#peers.connected, minConsensus }]
     ])
@@ -121,7 +121,7 @@ export class Founders {
    * is not bound to these founders, it never was, and the view that it proposed will never be.
    */
   onStatus (from: MemberId, { promised, founding }: StatusMessage): void {
-    const { vow, knownView } = this.#ownViews
+    const { vow, knownView } = this.#viewState
     const isBound = knownView === null && vow.cluster === '' && vow.members.length > 0
     if (
       !isBound ||
@@ -136,7 +136,7 @@ export class Founders {
   /** Abandons this node's proposal. As long as this node is not bound to it, it frees the founders that are. */
   giveUp (): void {
     const { self } = this.#host
-    const { vow } = this.#ownViews
+    const { vow } = this.#viewState
     if (vow.members.length > 0) return
     const bound = this.#peers.statuses.filter(([, { founding }]) => founding?.vowed[0] === self)
     const promised = Math.max(0, ...bound.map(([, status]) => status.promised))

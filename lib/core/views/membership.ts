@@ -2,13 +2,13 @@ import { ALL_OTHERS, MEMBERS_MAX } from '../model/constants.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Denial, Joining, Removal } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 import type { CoreAutopilot } from './autopilot.ts'
 import type { Role } from './role.ts'
-import type { Change } from './succession.ts'
+import type { Change } from './next-view.ts'
 import type { View } from '../model/view.ts'
-import { holders, isLive, majority, nameOf, since } from '../model/view.ts'
+import { holders, isLive, majority, nameOf, liveSince } from '../model/view.ts'
 
 /**
  * How the members of a cluster are to change, from what the nodes that are connected ask for: to join, to leave, to
@@ -17,14 +17,14 @@ import { holders, isLive, majority, nameOf, since } from '../model/view.ts'
  */
 export class Membership {
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
   readonly #role: Role
   readonly #autopilot: CoreAutopilot | null
   /** A member to be replaced has this long to be missed. */
-  readonly #patienceMs: number
+  readonly #replaceTimeoutMs: number
   /** Since when each node asks. */
-  readonly #since = new Map<MemberId, number>()
+  readonly #connectedAt = new Map<MemberId, number>()
   /** What was denied to each node since it asked: each is sent once. */
   readonly #denied = new Map<MemberId, Set<string>>()
   /** The peers with autopilot. Their `replaces` says that they have a member's name, not that the member is dead. */
@@ -32,26 +32,26 @@ export class Membership {
 
   constructor (
     host: Host,
-    { ownViews, peers, role }: { ownViews: OwnViews, peers: Peers, role: Role },
+    { viewState, peers, role }: { viewState: ViewState, peers: Peers, role: Role },
     failureTimeoutMs: number,
     autopilot: CoreAutopilot | null = null
   ) {
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
     this.#role = role
     this.#autopilot = autopilot
-    this.#patienceMs = 2 * failureTimeoutMs
+    this.#replaceTimeoutMs = 2 * failureTimeoutMs
   }
 
   onUp (peer: MemberId): void {
-    this.#since.set(peer, this.#host.awake)
+    this.#connectedAt.set(peer, this.#host.awake)
     this.#denied.delete(peer)
     this.#automatic.delete(peer)
   }
 
   forget (peer: MemberId): void {
-    this.#since.delete(peer)
+    this.#connectedAt.delete(peer)
     this.#denied.delete(peer)
     this.#automatic.delete(peer)
   }
@@ -67,7 +67,7 @@ export class Membership {
   }
 
   /** Null if nothing is asked for that is possible now. `isLeft`: the view is not led any more. */
-  change (knownView: View, isLeft: boolean, isReachable: (id: MemberId) => boolean): Change | null {
+  change (knownView: View, isLeaderless: boolean, isReachable: (id: MemberId) => boolean): Change | null {
     const { self } = this.#host
     const { leads, stable } = this.#role
     if (leads ? !stable : !(knownView.leaseFree && isLive(knownView, self))) return null
@@ -75,22 +75,22 @@ export class Membership {
     // Without a coordinator, the only change is to remove members that keep the others from having one, and to replace
     // them.
     if (!leads) for (const id of removals.keys()) if (isReachable(id)) removals.delete(id)
-    const add = this.#later(knownView, removals, this.#additions(knownView, removals, isReachable), isReachable)
+    const add = this.#deferRemovals(knownView, removals, this.#additions(knownView, removals, isReachable), isReachable)
     if (removals.size === 0 && add.length === 0) return null
     // A connected member is not down, whatever a person says: it may read, so wait for its promise.
     const forced = [...removals]
       .filter(([id, force]) => force && isLive(knownView, id) && !this.#isUp(id))
       .map(([id]) => id)
-    if (!leads && (forced.length === 0 || !(isLeft || knownView.coordinator === self))) return null
+    if (!leads && (forced.length === 0 || !(isLeaderless || knownView.coordinator === self))) return null
     // Every live member has to promise; one that does not answer is excluded first.
     if (!knownView.live.every(({ id }) => isReachable(id) || forced.includes(id))) return null
     return { of: knownView.epoch, add, remove: [...removals.keys()].sort(), forced }
   }
 
   /** The same members, without live ones that are away and, as a person says, gone for good; null if there are none. */
-  without (view: View): Change | null {
+  forcedExclusion (view: View): Change | null {
     const others = this.#peers.statuses.filter(([peer]) => view.members.includes(peer)).map(([, status]) => status)
-    const removals = [this.#ownViews, ...others].flatMap(({ removing }) => removing)
+    const removals = [this.#viewState, ...others].flatMap(({ removing }) => removing)
     const said = removals.filter(({ force }) => force).map(({ id }) => id)
     const replaced = this.#joiners(view).map(([, { joining }]) => memberOf(view, joining.replaces))
     const forced = view.live
@@ -115,18 +115,18 @@ export class Membership {
   /** The members to remove, and whether a person says that they are down. */
   #removals (knownView: View, isReachable: (id: MemberId) => boolean): Map<MemberId, boolean> {
     const removals = new Map<MemberId, boolean>()
-    const asked: Array<[MemberId, readonly Removal[]]> = [[this.#host.self, this.#ownViews.removing]]
+    const asked: Array<[MemberId, readonly Removal[]]> = [[this.#host.self, this.#viewState.removing]]
     for (const [peer, status] of this.#peers.statuses) {
       if (knownView.members.includes(peer)) asked.push([peer, status.removing])
     }
 
-    for (const [asker, wishes] of asked) {
-      for (const { id, force } of wishes) {
+    for (const [asker, requests] of asked) {
+      for (const { id, force } of requests) {
         if (!knownView.members.includes(id) || removals.get(id) === true || this.#wasDenied(asker, id)) continue
-        const why = this.#whyNot(knownView, [...removals.keys(), id], id, force)
+        const why = this.#whyNotRemove(knownView, [...removals.keys(), id], id, force)
         if (why !== null) this.#deny(asker, id, why)
         else if (
-          this.#mayGo(knownView, id, isReachable) &&
+          this.#mayRemove(knownView, id, isReachable) &&
           this.#canSpare(knownView, [...removals.keys(), id], force || !isLive(knownView, id), isReachable)
         ) { removals.set(id, force) }
       }
@@ -136,8 +136,8 @@ export class Membership {
     for (const id of this.#autopilot?.removals(knownView) ?? []) {
       const gone = [...removals.keys(), id]
       if (
-        this.#whyNot(knownView, gone, id, false) === null &&
-        this.#mayGo(knownView, id, isReachable) &&
+        this.#whyNotRemove(knownView, gone, id, false) === null &&
+        this.#mayRemove(knownView, id, isReachable) &&
         this.#canSpare(knownView, gone, !isLive(knownView, id), isReachable)
       ) removals.set(id, false)
     }
@@ -145,7 +145,7 @@ export class Membership {
   }
 
   /** A live member that does not answer is excluded first; except from a lease-free view, which excludes none. */
-  #mayGo (knownView: View, id: MemberId, isReachable: (id: MemberId) => boolean): boolean {
+  #mayRemove (knownView: View, id: MemberId, isReachable: (id: MemberId) => boolean): boolean {
     return !isLive(knownView, id) || isReachable(id) || knownView.leaseFree
   }
 
@@ -156,15 +156,15 @@ export class Membership {
   #canSpare (
     knownView: View,
     gone: readonly MemberId[],
-    fewer: boolean,
+    allowsFewer: boolean,
     isReachable: (id: MemberId) => boolean
   ): boolean {
     const { self } = this.#host
     const left = knownView.members.filter(id => !gone.includes(id))
     const live = knownView.live.map(({ id }) => id).filter(id => left.includes(id))
-    const sure = this.#sure(knownView, gone)
+    const sure = this.#survivorCount(knownView, gone)
     // One more disk can be lost at any time, as before; unless there is only one.
-    const enough = fewer ? 1 : Math.min(2, live.length)
+    const enough = allowsFewer ? 1 : Math.min(2, live.length)
     // If the coordinator goes, its followers have to be connected with one another: else the next view leaves some
     // behind.
     const isTogether =
@@ -173,18 +173,18 @@ export class Membership {
     return (
       left.filter(isReachable).length >= majority(left) &&
       sure >= enough &&
-      (fewer || (isTogether && !this.#asksForMore(live, live.length, others)))
+      (allowsFewer || (isTogether && !this.#asksForMore(live, live.length, others)))
     )
   }
 
   /** How many of the live members but these are sure to hold everything. */
-  #sure (knownView: View, gone: readonly MemberId[]): number {
+  #survivorCount (knownView: View, gone: readonly MemberId[]): number {
     const { self } = this.#host
-    const { testimony } = this.#ownViews
+    const { promiseFields } = this.#viewState
     const installed = (id: MemberId): number =>
-      id === self ? testimony.installed : (this.#peers.status(id)?.installed ?? 0)
+      id === self ? promiseFields.installed : (this.#peers.status(id)?.installed ?? 0)
     return knownView.live.filter(({ id }) => {
-      return !gone.includes(id) && installed(id) >= (since(knownView, id) ?? Infinity)
+      return !gone.includes(id) && installed(id) >= (liveSince(knownView, id) ?? Infinity)
     }).length
   }
 
@@ -192,14 +192,14 @@ export class Membership {
    * Where a single member would be left that is sure to hold everything, those that go wait until those that come are
    * sure as well. Meanwhile, no node joins under the name of one that stays, or beyond the bound.
    */
-  #later (
+  #deferRemovals (
     knownView: View,
     removals: Map<MemberId, boolean>,
     add: Change['add'],
     isReachable: (id: MemberId) => boolean
   ): Change['add'] {
     const going = [...removals.keys()].filter(id => isLive(knownView, id) && isReachable(id))
-    if (this.#sure(knownView, [...removals.keys()]) > 1) return add
+    if (this.#survivorCount(knownView, [...removals.keys()]) > 1) return add
     const coming = add.filter(({ name }) => name === '' || !going.some(id => nameOf(knownView, id) === name))
     if (!coming.some(({ witness }) => !witness) || knownView.members.length + coming.length > MEMBERS_MAX) return add
     for (const id of going) removals.delete(id)
@@ -210,13 +210,15 @@ export class Membership {
   #asksForMore (members: readonly MemberId[], count: number, others: number): boolean {
     return members.some(member => {
       const m =
-        member === this.#host.self ? this.#ownViews.statedMinConsensus : (this.#peers.status(member)?.minConsensus ?? 0)
+        member === this.#host.self
+          ? this.#viewState.statedMinConsensus
+          : (this.#peers.status(member)?.minConsensus ?? 0)
       return (m === ALL_OTHERS ? others : m) > count - 1
     })
   }
 
   /** Why `id` cannot be removed together with the others of `gone`. */
-  #whyNot (knownView: View, gone: readonly MemberId[], id: MemberId, force: boolean): Denial | null {
+  #whyNotRemove (knownView: View, gone: readonly MemberId[], id: MemberId, force: boolean): Denial | null {
     if (!knownView.live.some(member => !gone.includes(member.id))) return 'last'
     if (force) return null
     if (knownView.leaseFree && !this.#isUp(id)) return 'down'
@@ -252,7 +254,7 @@ export class Membership {
       if (replaced !== null) {
         // If two would replace the same member, only the first can.
         if (this.#isUp(replaced) || replacedHere.has(replaced)) continue
-        if (!this.#mayGo(knownView, replaced, isReachable)) continue
+        if (!this.#mayRemove(knownView, replaced, isReachable)) continue
         replacedHere.add(replaced)
         removals.set(replaced, true)
       }
@@ -270,7 +272,8 @@ export class Membership {
     add: ReadonlyArray<Change['add'][number]>
   ): Denial | null {
     if (replaced === '') return 'unknown'
-    if (replaced !== null && this.#isUp(replaced) && this.#host.awake - (this.#since.get(id) ?? 0) > this.#patienceMs) {
+    if (replaced !== null && this.#isUp(replaced) &&
+      this.#host.awake - (this.#connectedAt.get(id) ?? 0) > this.#replaceTimeoutMs) {
       return 'alive'
     }
     const isTaken = (name: string): boolean => name !== '' && name === joining.name

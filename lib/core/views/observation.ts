@@ -1,16 +1,16 @@
-import type { Observation } from '../members/health.ts'
+import type { Observation } from '../members/failure-detector.ts'
 import { liveNeeded } from './demotion.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { Host } from '../model/host.ts'
 import type { Log } from '../log/log.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 import type { Quorum } from '../members/slowness.ts'
 import type { Role } from './role.ts'
 import type { View } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 
-type ObservedParts = Readonly<{ ownViews: OwnViews, peers: Peers, role: Role, log: Log }>
+type ObservedParts = Readonly<{ viewState: ViewState, peers: Peers, role: Role, log: Log }>
 
 /** What the failure detector needs to know of the newest view: whether it can commit, and whom it waits for. */
 export function observe (host: Host, parts: ObservedParts, knownView: View): Observation {
@@ -34,9 +34,9 @@ export function isStranded (self: MemberId, peers: Peers, { coordinator, live, m
     live.some(({ id }) => id !== coordinator && !peers.haveSession(coordinator, id, self))
 }
 
-function stateOf ({ self }: Host, { ownViews, peers, role }: ObservedParts, knownView: View): Observation['view'] {
+function stateOf ({ self }: Host, { viewState, peers, role }: ObservedParts, knownView: View): Observation['view'] {
   const { epoch, members, coordinator, coordinatorStart } = knownView
-  if (ownViews.vow.epoch > epoch || members.some(id => (peers.status(id)?.promised ?? 0) > epoch)) return 'changing'
+  if (viewState.vow.epoch > epoch || members.some(id => (peers.status(id)?.promised ?? 0) > epoch)) return 'changing'
   if (role.coordinator !== null) return role.coordinator.allFollow && role.coordinator.waited ? 'open' : 'blocked'
   const isOpen = isLive(knownView, self)
     ? role.participant?.installed === true

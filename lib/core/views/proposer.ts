@@ -4,18 +4,18 @@ import type { Heartbeats } from '../members/heartbeats.ts'
 import type { Host } from '../model/host.ts'
 import type { PromiseMessage } from '../model/messages.ts'
 import { SILENT_VERSION } from '../model/messages.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
-import type { Preference } from '../members/preference.ts'
-import type { Change, FoundingView, Terms } from './succession.ts'
-import { succeed } from './succession.ts'
+import type { WriteLocality } from '../members/write-locality.ts'
+import type { Change, FoundingView, ClusterVersions } from './next-view.ts'
+import { nextView } from './next-view.ts'
 import type { View } from '../model/view.ts'
 import { isQuorum, sameMembers } from '../model/view.ts'
 
 /** A proposal that has led to nothing after so long, or twice the failure time-out, is made again. */
 const PROPOSAL_MS = 3000
 
-type ProposerParts = Readonly<{ ownViews: OwnViews, peers: Peers, heartbeats: Heartbeats, preference: Preference }>
+type ProposerParts = Readonly<{ viewState: ViewState, peers: Peers, heartbeats: Heartbeats, locality: WriteLocality }>
 export type ProposerConfig = Pick<CoreConfig, 'level' | 'wantedLevel' | 'schema' | 'failureTimeoutMs'>
 
 /** The view that is wanted. */
@@ -59,12 +59,12 @@ interface Proposal extends Plan {
  */
 export class Proposer {
   readonly #host: Host
-  readonly #ownViews: OwnViews
+  readonly #viewState: ViewState
   readonly #peers: Peers
   readonly #heartbeats: Heartbeats
-  readonly #preference: Preference
+  readonly #locality: WriteLocality
   readonly #config: ProposerConfig
-  readonly #patienceMs: number
+  readonly #timeoutMs: number
   readonly #onFailed: (why: string | null) => void
   #proposal: Proposal | null = null
   #lastEpoch = 0
@@ -76,17 +76,17 @@ export class Proposer {
   /** `onFailed`: a proposal has led to nothing; null: a member has refused. */
   constructor (
     host: Host,
-    { ownViews, peers, heartbeats, preference }: ProposerParts,
+    { viewState, peers, heartbeats, locality }: ProposerParts,
     config: ProposerConfig,
     onFailed: (why: string | null) => void
   ) {
     this.#host = host
-    this.#ownViews = ownViews
+    this.#viewState = viewState
     this.#peers = peers
     this.#heartbeats = heartbeats
-    this.#preference = preference
+    this.#locality = locality
     this.#config = config
-    this.#patienceMs = Math.max(PROPOSAL_MS, 2 * config.failureTimeoutMs)
+    this.#timeoutMs = Math.max(PROPOSAL_MS, 2 * config.failureTimeoutMs)
     this.#onFailed = onFailed
     this.wantedLevel = config.wantedLevel ?? 0
   }
@@ -99,11 +99,11 @@ export class Proposer {
 
   /** The highest epoch promised by this node, or any of these. */
   promisedBy (members: readonly MemberId[]): number {
-    return Math.max(this.#ownViews.vow.epoch, ...members.map(id => this.#peers.status(id)?.promised ?? 0))
+    return Math.max(this.#viewState.vow.epoch, ...members.map(id => this.#peers.status(id)?.promised ?? 0))
   }
 
   /** The newest level and version of the application's data that a node knows, and the level that it asks for. */
-  termsOf (id: MemberId): Terms {
+  versionsOf (id: MemberId): ClusterVersions {
     const { level, schema } = this.#config
     return id === this.#host.self
       ? { level, schema: schema.newest, wanted: this.wantedLevel }
@@ -118,7 +118,7 @@ export class Proposer {
     // Members that are not asked count, too: a higher promise of theirs would end the new view at once.
     const promised = Math.max(this.promisedBy([...asked, ...plan.members]), this.#lastEpoch)
     const proposal = this.#proposal
-    const underWay = proposal !== null && proposal.epoch >= promised && awake - proposal.at < this.#patienceMs &&
+    const underWay = proposal !== null && proposal.epoch >= promised && awake - proposal.at < this.#timeoutMs &&
       sameMembers(proposal.members, plan.members) && sameMembers([...proposal.starts.keys()], asked) &&
       asked.every(id => proposal.starts.get(id) === starts.get(id))
     if (underWay) return
@@ -160,13 +160,13 @@ export class Proposer {
   }
 
   onRefuse (from: MemberId, epoch: number): void {
-    if (this.#gathering(from, epoch) === null) return
+    if (this.#awaitingPromise(from, epoch) === null) return
     this.#proposal = null
     this.#onFailed(null)
   }
 
   onPromise (from: MemberId, message: PromiseMessage): void {
-    const proposal = this.#gathering(from, message.epoch)
+    const proposal = this.#awaitingPromise(from, message.epoch)
     if (proposal === null) return
     // A member that has forgotten what it had applied runs on an old copy of its disk.
     const intact = message.intact && message.end.position >= this.#heartbeats.appliedBy([from])
@@ -175,31 +175,31 @@ export class Proposer {
     proposal.stages.shift()
     if (proposal.stages.length > 0) return this.#ask(proposal)
 
-    const succession = succeed({
+    const result = nextView({
       epoch: proposal.epoch,
       founding: proposal.founding,
       change: proposal.change,
       recovery: proposal.recovery ? proposal : null,
-      preferred: this.#preference.member,
+      preferred: this.#locality.member,
       without: proposal.without,
       liveMin: proposal.liveMin ?? 0,
-      keepsLeases: this.#ownViews.keepsLeases,
+      keepsLeases: this.#viewState.keepsLeases,
       promises: proposal.promises,
       starts: proposal.starts,
       areConnected: (a, b) => this.#peers.areConnected(a, b, this.#host.self),
-      termsOf: id => this.termsOf(id)
+      versionsOf: id => this.versionsOf(id)
     })
-    const { view } = succession
+    const { view } = result
     if (view === null) {
       // Next time, its members are asked as well.
-      const { previous } = succession
-      if ((previous?.epoch ?? 0) > (this.#ownViews.knownView?.epoch ?? 0)) this.accepted = previous
+      const { previous } = result
+      if ((previous?.epoch ?? 0) > (this.#viewState.knownView?.epoch ?? 0)) this.accepted = previous
       this.#proposal = null
-      this.#onFailed(succession.why)
+      this.#onFailed(result.why)
       return
     }
     proposal.view = view
-    proposal.waitMs = succession.waitMs
+    proposal.waitMs = result.waitMs
     // Where members need those that they take in for a majority, they accept that when these have: if these die before,
     // the members go on without them, and else they would wait for them for good.
     const old = [...proposal.starts.keys()].filter(id => view.before.includes(id))
@@ -235,7 +235,7 @@ export class Proposer {
   }
 
   /** The proposal of this epoch, if it waits for the promise of this node. */
-  #gathering (from: MemberId, epoch: number): Proposal | null {
+  #awaitingPromise (from: MemberId, epoch: number): Proposal | null {
     const proposal = this.#proposal
     return proposal !== null && proposal.epoch === epoch && proposal.view === null && proposal.starts.has(from)
       ? proposal
@@ -243,7 +243,7 @@ export class Proposer {
   }
 
   #ask ({ stages: [ids = []], epoch, cluster, members, without, recovery }: Proposal): void {
-    const known = this.#ownViews.knownView?.epoch ?? 0
+    const known = this.#viewState.knownView?.epoch ?? 0
     for (const id of ids) {
       this.#host.send(id, { type: 'propose', epoch, known, cluster, members, without, recover: recovery })
     }

@@ -1,34 +1,34 @@
 import { assert } from '../../base/errors.ts'
 import type { CoreConfig } from '../model/config.ts'
 import { Coordinator } from '../commit/coordinator.ts'
-import type { Copying } from '../catch-up/copying.ts'
+import type { SnapshotInstaller } from '../catch-up/snapshot-installer.ts'
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Heartbeats } from '../members/heartbeats.ts'
 import type { Host } from '../model/host.ts'
-import type { IntakeParts } from '../commit/intake.ts'
-import { longer } from '../members/leases.ts'
+import type { SequencerParts } from '../commit/sequencer.ts'
+import { withDrift } from '../members/leases.ts'
 import { lineName } from '../model/lineage.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import { Owners } from '../commit/owners.ts'
 import { Participant } from '../commit/participant.ts'
-import type { Preference } from '../members/preference.ts'
-import { SilenceNotes } from '../commit/silence-reports.ts'
+import type { WriteLocality } from '../members/write-locality.ts'
+import { ReceivedSilenceReport } from '../commit/silence-reports.ts'
 import type { Submissions } from '../origin/submissions.ts'
-import type { View, Vow } from '../model/view.ts'
+import type { View, EpochPromise } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 
-type RoleParts = IntakeParts & Readonly<{
-  ownViews: OwnViews
-  copying: Copying
+type RoleParts = SequencerParts & Readonly<{
+  viewState: ViewState
+  installer: SnapshotInstaller
   submissions: Submissions
   heartbeats: Heartbeats
-  preference: Preference
-  health: Health
+  locality: WriteLocality
+  failureDetector: FailureDetector
 }>
 
 /** Tells other nodes and parts of changes. */
-interface Speaker {
+interface StatusAnnouncer {
   announce (): void
   onLearned (before: View | null, view: View): void
 }
@@ -39,14 +39,14 @@ interface Speaker {
  * promised a later one. See `spec/protocol.md`, "Views".
  */
 export class Role {
-  readonly silences: SilenceNotes
+  readonly silences: ReceivedSilenceReport
   readonly #host: Host
   readonly #parts: RoleParts
   readonly #config: CoreConfig
-  readonly #speaker: Speaker
+  readonly #announcer: StatusAnnouncer
   #coordinator: Coordinator | null = null
   /** The owners of keys as this process has heard of them in the last view that it has led. */
-  #heard: { readonly epoch: number, readonly owners: Owners } | null = null
+  #lastOwners: { readonly epoch: number, readonly owners: Owners } | null = null
   #participant: Participant | null = null
   /** The last view that this node was told to open. */
   #opening = 0
@@ -55,12 +55,12 @@ export class Role {
   /** See `memberAhead`. It outlasts the session, which that member closes. */
   #ahead: { readonly member: MemberId, readonly epoch: number } | null = null
 
-  constructor (host: Host, parts: RoleParts, config: CoreConfig, speaker: Speaker) {
+  constructor (host: Host, parts: RoleParts, config: CoreConfig, announcer: StatusAnnouncer) {
     this.#host = host
     this.#parts = parts
     this.#config = config
-    this.#speaker = speaker
-    this.silences = new SilenceNotes(host)
+    this.#announcer = announcer
+    this.silences = new ReceivedSilenceReport(host)
   }
 
   get coordinator (): Coordinator | null { return this.#coordinator }
@@ -79,27 +79,27 @@ export class Role {
    * the current epoch. That takes a disk which has lost writes, such as an old snapshot of a volume.
    */
   get memberAhead (): MemberId | null {
-    return this.#ahead?.epoch === this.#parts.ownViews.vow.epoch ? this.#ahead.member : null
+    return this.#ahead?.epoch === this.#parts.viewState.vow.epoch ? this.#ahead.member : null
   }
 
   /** Notes what FOLLOW or ALIGN tells of a member's commit point, and of the end of the coordinator's log. */
   compareLogs (member: MemberId, committed: number, end: number): void {
-    if (committed > end) this.#ahead = { member, epoch: this.#parts.ownViews.vow.epoch }
+    if (committed > end) this.#ahead = { member, epoch: this.#parts.viewState.vow.epoch }
     else if (this.#ahead?.member === member) this.#ahead = null
   }
 
   /** In a view with its coordinator, and with enough live members connected. */
   get isInView (): boolean {
-    const { ownViews, peers } = this.#parts
-    const view = this.#coordinator?.view ?? (this.#participant?.installed === true ? ownViews.installedView : null)
+    const { viewState, peers } = this.#parts
+    const view = this.#coordinator?.view ?? (this.#participant?.installed === true ? viewState.installedView : null)
     if (view === null) return false
     let live = 0
     for (const { id } of view.live) if (peers.isUp(id)) live++
-    return Math.min(live, this.#coordinator?.following ?? live) >= ownViews.minConsensus
+    return Math.min(live, this.#coordinator?.following ?? live) >= viewState.minConsensus
   }
 
   get opening (): boolean {
-    const { knownView, vow } = this.#parts.ownViews
+    const { knownView, vow } = this.#parts.viewState
     return this.#opening > (knownView?.epoch ?? 0) && this.#opening === vow.epoch
   }
 
@@ -113,52 +113,52 @@ export class Role {
       coordinator !== null &&
       (coordinator.allFollow || coordinator.view.leaseFree) &&
       coordinator.waited &&
-      (coordinator.view.seeder === null || this.#parts.application.seeded)
+      (coordinator.view.seeder === null || this.#parts.applyScheduler.seeded)
     )
   }
 
   /** Nothing is done in lower epochs any more. `then` runs when that is durable. */
-  promise (vow: Vow, then: () => void): void {
-    const { ownViews, standing } = this.#parts
-    assert(vow.epoch > ownViews.vow.epoch, 'promises rise')
-    ownViews.promisedWhole = true
-    ownViews.vow = vow
+  promise (vow: EpochPromise, then: () => void): void {
+    const { viewState, eligibility } = this.#parts
+    assert(vow.epoch > viewState.vow.epoch, 'promises rise')
+    viewState.promisedComplete = true
+    viewState.vow = vow
     this.leave()
     this.#host.persist({ vow }, () => {
-      ownViews.promisedWhole = standing.testimony.complete
+      viewState.promisedComplete = eligibility.promiseFields.complete
       then()
     })
   }
 
   accept (view: View, then: () => void): void {
-    this.#parts.ownViews.acceptedView = view
+    this.#parts.viewState.acceptedView = view
     this.#host.persist({ accepted: view }, then)
   }
 
   /** A view was chosen. */
   learn (view: View): void {
-    const { ownViews, preference } = this.#parts
-    const before = ownViews.knownView
-    if (!ownViews.learn(view)) return
-    this.#speaker.onLearned(before, view)
-    preference.onView(before, view, this.#host.now)
-    const { vow } = ownViews
+    const { viewState, locality } = this.#parts
+    const before = viewState.knownView
+    if (!viewState.learn(view)) return
+    this.#announcer.onLearned(before, view)
+    locality.onView(before, view, this.#host.now)
+    const { vow } = viewState
     if (view.epoch > vow.epoch) {
       this.promise({ epoch: view.epoch, to: '', members: view.members, cluster: view.cluster }, () => {})
     } else if (vow.cluster !== view.cluster) {
       // Its vow was to other founders: after a restart, it must not pass for a promise to join.
       const to = view.members.includes(this.#host.self) ? vow.to : ''
-      this.#host.persist({ vow: (ownViews.vow = { ...vow, to, cluster: view.cluster }) })
+      this.#host.persist({ vow: (viewState.vow = { ...vow, to, cluster: view.cluster }) })
     }
-    if (ownViews.removed) this.leave()
+    if (viewState.removed) this.leave()
     // It has nothing to install; but it has to know after a restart that it is a member.
     else if (this.#config.witness && view.members.includes(this.#host.self)) {
       this.#host.persist({ view }, () => {
-        ownViews.installedView = view
-        this.#speaker.announce()
+        viewState.installedView = view
+        this.#announcer.announce()
       })
     }
-    this.#speaker.announce()
+    this.#announcer.announce()
   }
 
   /**
@@ -167,19 +167,19 @@ export class Role {
    */
   open (view: View, waitMs: number, predecessor: number): void {
     // A node with half a copy cannot lead: the others will propose again.
-    if (!this.#parts.copying.complete || this.#opening >= view.epoch) return
-    const waitUntil = this.#host.now + longer(waitMs)
+    if (!this.#parts.installer.complete || this.#opening >= view.epoch) return
+    const waitUntil = this.#host.now + withDrift(waitMs)
     this.#opening = view.epoch
     // After `recover()`, the lost members may have led in between.
-    const ledLast = view.cluster === this.#parts.ownViews.knownView?.cluster ? predecessor : 0
+    const ledLast = view.cluster === this.#parts.viewState.knownView?.cluster ? predecessor : 0
     this.#knowsLeaseHolders = ledLast > 0
     // Tell no node of it before: if all that knew of a first view forgot it, the cluster could not go on from there.
     this.#host.persist({ view }, () => {
       this.learn(view)
       this.#enter(view)
-      const { ownViews, log, application, peers, submissions } = this.#parts
-      if (ownViews.vow.epoch !== view.epoch) return
-      const atEnd = application.atEnd(log.tail)
+      const { viewState, log, applyScheduler, peers, submissions } = this.#parts
+      if (viewState.vow.epoch !== view.epoch) return
+      const atEnd = applyScheduler.atEnd(log.tail)
       const line = lineName(this.#config.freshCluster, view.epoch)
       const coordinator = new Coordinator(
         this.#host,
@@ -194,8 +194,8 @@ export class Role {
       this.#coordinator = coordinator
       // A faulty member may have claimed this epoch first.
       this.#participant = null
-      this.#heard = { epoch: view.epoch, owners: coordinator.intake.owners }
-      this.#speaker.announce()
+      this.#lastOwners = { epoch: view.epoch, owners: coordinator.sequencer.owners }
+      this.#announcer.announce()
       for (const peer of peers.connected) coordinator.onUp(peer)
       submissions.connect(this.#host.self, view.epoch)
       this.onStatus()
@@ -218,18 +218,20 @@ export class Role {
   /** The coordinator of a view that this node has learned says that it has opened it. */
   follow (view: View): void {
     const { self } = this.#host
-    const { ownViews, copying, health } = this.#parts
-    const { knownView, vow } = ownViews
+    const { viewState, installer, failureDetector } = this.#parts
+    const { knownView, vow } = viewState
     // Without a promise of this very epoch, this node is not live in it.
-    if (knownView?.epoch !== view.epoch || vow.epoch !== view.epoch || !isLive(view, self) || !copying.complete) return
+    if (knownView?.epoch !== view.epoch || vow.epoch !== view.epoch || !isLive(view, self) || !installer.complete) {
+      return
+    }
     // An epoch has one coordinator, so only a faulty member claims this node's.
     if (this.leads) return
     const onInstalled = (participant: Participant): void => { this.#onInstalled(participant) }
-    const isInstalled = ownViews.installedView?.epoch === view.epoch
+    const isInstalled = viewState.installedView?.epoch === view.epoch
     const { tailBytesMax } = this.#config
     this.#participant = new Participant(this.#host, this.#parts, view, isInstalled, tailBytesMax, onInstalled)
     // The coordinator's time to make progress begins here.
-    health.onProgress(view.coordinator)
+    failureDetector.onProgress(view.coordinator)
   }
 
   /** A later epoch is promised, or this node stops. */
@@ -253,25 +255,25 @@ export class Role {
    */
   #ownersAfter (predecessor: number, waitUntil: number): Owners {
     const { now, awake } = this.#host
-    if (this.#heard?.epoch === predecessor) return this.#heard.owners.goOn(awake)
+    if (this.#lastOwners?.epoch === predecessor) return this.#lastOwners.owners.resume(awake)
     return new Owners(awake + Math.max(0, waitUntil - now), this.silences.of(predecessor))
   }
 
   #onInstalled (participant: Participant): void {
     const { view } = participant
-    const { ownViews, submissions } = this.#parts
-    if ((ownViews.installedView?.epoch ?? 0) < view.epoch) {
+    const { viewState, submissions } = this.#parts
+    if ((viewState.installedView?.epoch ?? 0) < view.epoch) {
       this.#enter(view)
-      this.#speaker.announce()
+      this.#announcer.announce()
     }
     // The step may have become durable after the session was lost, or after a later promise.
     if (this.#participant === participant) submissions.connect(view.coordinator, view.epoch)
   }
 
   #enter (view: View): void {
-    const { ownViews, health, heartbeats } = this.#parts
-    ownViews.installedView = view
-    if (view.coordinator !== this.#host.self) health.onProgress(view.coordinator)
+    const { viewState, failureDetector, heartbeats } = this.#parts
+    viewState.installedView = view
+    if (view.coordinator !== this.#host.self) failureDetector.onProgress(view.coordinator)
     heartbeats.onEntered()
   }
 }

@@ -1,8 +1,8 @@
 import { liveNeeded } from './demotion.ts'
 import type { MemberId } from '../model/entry.ts'
-import type { Health } from '../members/health.ts'
+import type { FailureDetector } from '../members/failure-detector.ts'
 import type { Host } from '../model/host.ts'
-import type { OwnViews } from '../members/own-views.ts'
+import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
 import { holders, isLive, majority } from '../model/view.ts'
@@ -14,7 +14,7 @@ const BROKEN_LEASE_FREE_MS = 600
 /** A member that has just connected to this node gets this long to connect to the others. */
 const CONNECTING_MS = 5000
 
-type TakeoverParts = Readonly<{ ownViews: OwnViews, peers: Peers, health: Health }>
+type TakeoverParts = Readonly<{ viewState: ViewState, peers: Peers, failureDetector: FailureDetector }>
 
 /**
  * **For progress only: nothing goes wrong if it is mistaken.** Finds out when this member should propose a view because
@@ -46,7 +46,9 @@ export class Takeover {
     const gained = installed === view.epoch ? this.#gain(view) : []
     this.#since = gained.length > 0 ? this.#since ?? awake : null
     const isDue = awake - (this.#since ?? awake) >= (view.leaseFree ? BROKEN_LEASE_FREE_MS : BROKEN_MS)
-    this.gained = isDue && gained.some(id => !this.#parts.health.isOnProbation(id) || isLive(view, id)) ? gained : []
+    this.gained = isDue && gained.some(id => !this.#parts.failureDetector.isOnProbation(id) || isLive(view, id))
+      ? gained
+      : []
   }
 
   /** Under this node, that member could be live and hold a lease. */
@@ -80,9 +82,9 @@ export class Takeover {
 
   /** It could be live under this node, and has had the time to make its connections. */
   #canFollow (view: View, id: MemberId): boolean {
-    const { peers, health } = this.#parts
+    const { peers, failureDetector } = this.#parts
     return this.#isLinked(id) && (isLive(view, id) || peers.status(id)?.caughtUp === true) &&
-      health.upFor(id) >= Math.min(CONNECTING_MS, this.#host.awake - this.#learnedAt)
+      failureDetector.upFor(id) >= Math.min(CONNECTING_MS, this.#host.awake - this.#learnedAt)
   }
 
   /** One end may report a session long after the other has closed it, so both count where both are known. */
@@ -96,7 +98,8 @@ export class Takeover {
 
   #isLinked (id: MemberId): boolean {
     const { self } = this.#host
-    const { peers, health } = this.#parts
-    return peers.areConnected(self, id, self) && health.verdict(id) === 'healthy' && !health.slowness.isQuiet(id)
+    const { peers, failureDetector } = this.#parts
+    return peers.areConnected(self, id, self) && failureDetector.verdict(id) === 'healthy' &&
+      !failureDetector.slowness.isQuiet(id)
   }
 }

@@ -4,19 +4,19 @@ import type { MemberId } from '../../core/model/entry.ts'
 import type { Environment } from '../../base/env.ts'
 import type { Address, Network, Session } from '../network.ts'
 import type { Resolver } from '../resolver.ts'
-import { bestOf, isAt, leadsHome } from '../whereabouts.ts'
+import { bestOf, isAt, isLocalHost } from '../peer-address.ts'
 import type { Settings } from '../../config/options.ts'
 import { isAddress } from '../../wire/handshake.ts'
 import { sameAddress } from '../../wire/identity.ts'
-import type { Place, Situation } from './dial-set.ts'
-import { ADDRESSES_MAX, distinct, keyOf, matters, toDial, toRemember } from './dial-set.ts'
+import type { KnownAddress, DialContext } from './dial-set.ts'
+import { ADDRESSES_MAX, distinct, keyOf, isMemberOrConnected, toDial, toRemember } from './dial-set.ts'
 import { Discovery } from './discovery.ts'
 import type { AddressPolicy } from './extensions.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
 
 /** What dialling an address has shown. */
-interface Result {
+interface DialResult {
   /** The node that answered there last. */
   readonly id: MemberId | null
   /** The node that answered there before that one. */
@@ -27,7 +27,7 @@ interface Result {
   readonly error: string
 }
 
-const untried: Result = { id: null, failedAt: 0, error: '' }
+const untried: DialResult = { id: null, failedAt: 0, error: '' }
 
 /**
  * Holds the sources of addresses, and derives from them what to dial, to store for the next run, and to advertise to
@@ -45,11 +45,11 @@ export class Addresses {
   #own: Address | null
   #configured: readonly Address[] = []
   #dns: readonly Address[] = []
-  #remembered: readonly Place[] = []
+  #remembered: readonly KnownAddress[] = []
   /** Where members and connected peers say they are. Dialled only after a restart. */
-  readonly #claims = new Map<MemberId, Address>()
+  readonly #claimedAddresses = new Map<MemberId, Address>()
   /** By address, as long as a source names it. */
-  readonly #results = new Map<string, Result>()
+  readonly #results = new Map<string, DialResult>()
   #failures = 0
   #hasConnected = false
   #awaitsDns: boolean
@@ -84,7 +84,7 @@ export class Addresses {
         this.#dns = addresses
         this.#awaitsDns &&= isResolving
         this.update()
-        if (this.#requiresDns) this.#tellPeers()
+        if (this.#requiresDns) this.#reportPeersToCore()
       },
       onError: error => { events.onError(error) }
     })
@@ -101,7 +101,7 @@ export class Addresses {
     this.#dialled = []
     if (policy?.start(stored, this.#configured, before, dialStored) === false) this.update()
     else dialStored()
-    this.#tellPeers()
+    this.#reportPeersToCore()
     this.#discovery.start()
   }
 
@@ -159,8 +159,8 @@ export class Addresses {
   /** Where a peer is, or was. */
   addressOf (id: MemberId): Address | null {
     const session = this.#links.get(id)?.session
-    if (session !== undefined) return this.#whereIs(session)
-    return bestOf([...this.#answeredAt(id), this.#claims.get(id) ?? null])
+    if (session !== undefined) return this.#bestAddressOf(session)
+    return bestOf([...this.#answeredAt(id), this.#claimedAddresses.get(id) ?? null])
   }
 
   /** Whether this is the last known address of a peer, even if another node answers there now. */
@@ -183,7 +183,7 @@ export class Addresses {
     this.#configured = configured
     if (!dial) return
     this.update()
-    this.#tellPeers()
+    this.#reportPeersToCore()
   }
 
   /** There is a connection. Of the peer's places, only those remain that it confirms. */
@@ -192,7 +192,7 @@ export class Addresses {
     this.#hasConnected = true
     this.#remembered = this.#remembered.filter(({ address, id }) => (id ?? this.#resultOf(address).id) !== peer.id)
     for (const address of this.#dialled ?? []) if (isAt(session, address)) this.#remember(address, peer.id)
-    for (const address of this.#answeredAt(peer.id)) this.#note(address, { failedAt: 0, error: '' })
+    for (const address of this.#answeredAt(peer.id)) this.#updateResult(address, { failedAt: 0, error: '' })
     this.#onLocated(link)
   }
 
@@ -205,19 +205,19 @@ export class Addresses {
   /** A node has answered there. */
   onResolve (address: Address, id: MemberId): void {
     const isNew = this.#resultOf(address).id !== id
-    if (isNew) this.#note(address, { formerId: this.#resultOf(address).id })
-    this.#note(address, { ...untried, id })
+    if (isNew) this.#updateResult(address, { formerId: this.#resultOf(address).id })
+    this.#updateResult(address, { ...untried, id })
     if (!isNew) return
     const link = this.#links.get(id)
     if (link !== undefined || id === this.#owner.id) this.#remember(address, id)
     if (link !== undefined) this.#onLocated(link)
     this.update()
-    this.#tellPeers()
+    this.#reportPeersToCore()
   }
 
   /** A peer has dialled this node there. */
   onDialledAs (address: Address): void {
-    const isBetter = this.#own === null || (leadsHome(this.#own.host) && !leadsHome(address.host))
+    const isBetter = this.#own === null || (isLocalHost(this.#own.host) && !isLocalHost(address.host))
     if (this.#isObserver || !isBetter) return
     this.#own = address
     this.update()
@@ -225,14 +225,14 @@ export class Addresses {
 
   onError (address: Address, error: Error): void {
     if (this.#dialled?.some(other => sameAddress(other, address)) !== true) return
-    this.#note(address, { error: reasonOf(error) })
+    this.#updateResult(address, { error: reasonOf(error) })
     if (this.#dns.some(other => sameAddress(other, address))) this.#discovery.refresh()
   }
 
   /** `failAfter` attempts in a row have failed there. Returns true if it had not failed before. */
   fail (address: Address): boolean {
     const isNew = this.#resultOf(address).failedAt === 0
-    this.#note(address, { failedAt: ++this.#failures })
+    this.#updateResult(address, { failedAt: ++this.#failures })
     this.update()
     this.#store()
     return isNew
@@ -242,7 +242,7 @@ export class Addresses {
   update (): void {
     const before = this.#dialled
     if (before === null) return
-    const situation = this.#situation
+    const situation = this.#dialContext
     const remembered = this.#remembered = toRemember(this.#remembered, situation)
     const advertised = [...this.#links.values()].flatMap(link => link.advertised)
     const after = toDial({ configured: this.#configured, dns: this.#dns, advertised, remembered }, situation)
@@ -253,11 +253,13 @@ export class Addresses {
     const places = remembered.map(({ address }) => address)
     const named = new Set([...after, ...this.#dns, ...advertised, ...places].map(keyOf))
     for (const key of this.#results.keys()) if (!named.has(key)) this.#results.delete(key)
-    for (const id of this.#claims.keys()) if (!matters(id, situation)) this.#claims.delete(id)
+    for (const id of this.#claimedAddresses.keys()) {
+      if (!isMemberOrConnected(id, situation)) this.#claimedAddresses.delete(id)
+    }
     this.#advertise(situation.sessions)
   }
 
-  get #situation (): Situation {
+  get #dialContext (): DialContext {
     return {
       self: this.#owner.id,
       own: this.#own,
@@ -268,13 +270,13 @@ export class Addresses {
   }
 
   /** Tells each peer, if that is news to it, where this node and all connected nodes but observers are. */
-  #advertise (sessions: Situation['sessions']): void {
-    const others = sessions.filter(({ peer }) => !peer.observer).map(session => this.#whereIs(session))
+  #advertise (sessions: DialContext['sessions']): void {
+    const others = sessions.filter(({ peer }) => !peer.observer).map(session => this.#bestAddressOf(session))
     const addresses = dialable([this.#own, ...others])
     const text = textOf(addresses)
     for (const link of this.#links.values()) {
-      if (link.told === text) continue
-      link.told = text
+      if (link.sentAddresses === text) continue
+      link.sentAddresses = text
       link.outbox.push({ type: 'addresses', addresses })
       this.#events.onOutput()
     }
@@ -283,8 +285,8 @@ export class Addresses {
   /** Stores for the next run where the others are. A node without connections keeps what it had. */
   #store (): void {
     if (this.#links.size === 0 || this.#policy?.beforeStore() === false) return
-    const places = toRemember(this.#remembered, this.#situation)
-    const addresses = dialable([...this.#claims.values(), ...places.map(({ address }) => address)])
+    const places = toRemember(this.#remembered, this.#dialContext)
+    const addresses = dialable([...this.#claimedAddresses.values(), ...places.map(({ address }) => address)])
     const text = textOf(addresses)
     if (text === this.#stored) return
     this.#stored = text
@@ -294,8 +296,8 @@ export class Addresses {
   /** More is known of where a connected peer is. */
   #onLocated (link: Link): void {
     const { session, session: { peer } } = link
-    const claim = peer.address === null ? null : this.#whereIs(session)
-    if (claim !== null) this.#claims.set(peer.id, claim)
+    const claim = peer.address === null ? null : this.#bestAddressOf(session)
+    if (claim !== null) this.#claimedAddresses.set(peer.id, claim)
     this.#store()
     if (link.address !== null) return
     link.address = bestOf([session.address, peer.address, ...this.#answeredAt(peer.id)])
@@ -315,7 +317,7 @@ export class Addresses {
    * Where others can dial a peer: where it says that it is, unless that leads each of them to itself, and a better way
    * is known.
    */
-  #whereIs ({ peer, address }: Pick<Session, 'address' | 'peer'>): Address | null {
+  #bestAddressOf ({ peer, address }: Pick<Session, 'address' | 'peer'>): Address | null {
     return bestOf([peer.address, address, ...this.#answeredAt(peer.id)])
   }
 
@@ -323,14 +325,14 @@ export class Addresses {
     return this.#dialled?.filter(address => this.#resultOf(address).id === id) ?? []
   }
 
-  #resultOf (address: Address): Result { return this.#results.get(keyOf(address)) ?? untried }
+  #resultOf (address: Address): DialResult { return this.#results.get(keyOf(address)) ?? untried }
 
-  #note (address: Address, fields: Partial<Result>): void {
+  #updateResult (address: Address, fields: Partial<DialResult>): void {
     this.#results.set(keyOf(address), { ...this.#resultOf(address), ...fields })
   }
 
   /** Tells the core who has answered at the configured addresses. */
-  #tellPeers (): void {
+  #reportPeersToCore (): void {
     const found = this.#requiresDns ? without(this.#dns, [this.#own]) : []
     const ids = [...this.#configured, ...found].map(address => this.#resultOf(address).id)
     const unanswered = this.#requiresDns ? this.#discovery.unanswered : 0

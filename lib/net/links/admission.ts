@@ -1,5 +1,5 @@
 import type { MemberId } from '../../core/model/entry.ts'
-import { isHeir } from '../../core/members/heirs.ts'
+import { isSuccessorCluster } from '../../core/members/successor-cluster.ts'
 import { isQuorum } from '../../core/model/view.ts'
 import type { Environment } from '../../base/env.ts'
 import type { ErrorCode } from '../../base/errors.ts'
@@ -8,11 +8,11 @@ import { fixedLimits } from '../../config/limits.ts'
 import type { Identity } from '../network.ts'
 import type { Settings } from '../../config/options.ts'
 import type { Sighting } from '../../store/layout.ts'
-import { Challenges } from './challenges.ts'
+import { LivenessChecks } from './liveness-checks.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
 import { isMember } from './owner.ts'
-import { Sightings, SIGHTINGS_MAX } from './sightings.ts'
+import { PeerIncarnations, INCARNATIONS_MAX } from './peer-incarnations.ts'
 
 /** As many sessions as a cluster can have other members. Beyond, only members get one. */
 const SESSIONS_MAX = fixedLimits.sessions.value
@@ -26,11 +26,11 @@ export class Admission {
   readonly #owner: LinkOwner
   readonly #links: ReadonlyMap<MemberId, Link>
   readonly #events: Pick<LinkEvents, 'onSighting'>
-  #sightings: Sightings
+  #incarnations: PeerIncarnations
   /** Of observers: there may be many, so they are not kept, and do not make those of members go. */
-  readonly #observerSightings = new Sightings(new Map(), () => {})
+  readonly #observerIncarnations = new PeerIncarnations(new Map(), () => {})
   readonly #env: Environment
-  readonly #challenges: Challenges
+  readonly #livenessChecks: LivenessChecks
   /** The nodes that have accepted this start of this node, each with its own start at the last time. No observers. */
   readonly #acceptedBy = new Map<MemberId, number>()
 
@@ -46,24 +46,24 @@ export class Admission {
     this.#hasSecret = settings.secrets.length > 0
     this.#observersMax = settings.observersMax
     this.#env = env
-    this.#challenges = new Challenges(env)
+    this.#livenessChecks = new LivenessChecks(env)
     this.#owner = owner
     this.#links = links
     this.#events = events
-    this.#sightings = this.#recall(new Map())
+    this.#incarnations = this.#loadIncarnations(new Map())
   }
 
   /** The peers seen in earlier runs. */
   remember (sightings: ReadonlyMap<MemberId, Sighting>): void {
-    this.#sightings = this.#recall(sightings)
+    this.#incarnations = this.#loadIncarnations(sightings)
   }
 
   /** A later start is no proof that the connected one is gone: it waits until that one has answered, or has not. */
   defers (peer: Identity, resume: () => void): boolean {
     const link = this.#links.get(peer.id)
-    const sightings = this.#sightingsOf(peer)
+    const sightings = this.#incarnationsOf(peer)
     if (link === undefined || peer.start <= link.session.peer.start || sightings.isStale(peer)) return false
-    this.#challenges.begin(link, hasAnswered => {
+    this.#livenessChecks.begin(link, hasAnswered => {
       if (hasAnswered) sightings.noteClone(peer)
       resume()
     })
@@ -72,7 +72,7 @@ export class Admission {
 
   onSession ({ session }: Link): void {
     const { peer } = session
-    const sightings = this.#sightingsOf(peer)
+    const sightings = this.#incarnationsOf(peer)
     // Not before: a clone that refuses this node in turn must leave no trace.
     sightings.note(peer)
     // A handshake does not prove that an earlier start still runs: it may have been sent before a crash.
@@ -81,18 +81,18 @@ export class Admission {
     this.#acceptedBy.delete(peer.id)
     this.#acceptedBy.set(peer.id, peer.start)
     const [oldest] = this.#acceptedBy.keys()
-    if (this.#acceptedBy.size > SIGHTINGS_MAX) this.#acceptedBy.delete(oldest as MemberId)
+    if (this.#acceptedBy.size > INCARNATIONS_MAX) this.#acceptedBy.delete(oldest as MemberId)
   }
 
   onClose (link: Link): void {
     const { peer } = link.session
-    this.#challenges.onClose(link)
-    this.#sightingsOf(peer).noteSession(peer, this.#env.now() - link.openedAt)
+    this.#livenessChecks.onClose(link)
+    this.#incarnationsOf(peer).noteSession(peer, this.#env.now() - link.openedAt)
   }
 
   /** Why a peer is not let in; null if it is. */
   judge (peer: Identity): ErrorCode | null {
-    const sightings = this.#sightingsOf(peer)
+    const sightings = this.#incarnationsOf(peer)
     const connected = this.#links.get(peer.id)?.session.peer ?? peer
     const mayBeOriginal = connected.start === peer.start && sightings.mayReinstate(peer)
     if (!mayBeOriginal && sightings.isStale(peer)) return codes.staleIdentity
@@ -100,7 +100,7 @@ export class Admission {
       cluster !== '' &&
       peer.cluster !== '' &&
       peer.cluster !== cluster &&
-      (isMember(this.#owner) || !isHeir(peer.cluster, cluster))
+      (isMember(this.#owner) || !isSuccessorCluster(peer.cluster, cluster))
     // Once this node belongs to a cluster, the one that it was to join does not count: recover() may have changed the
     // id.
     const { cluster, knownView } = this.#owner
@@ -129,14 +129,14 @@ export class Admission {
    * A node on an old disk may know none of those that are members by now. `isConfigured`: the user expects a node where
    * it is.
    */
-  believes (peer: Identity, isConfigured: boolean): boolean {
+  trustsRefusal (peer: Identity, isConfigured: boolean): boolean {
     const members = this.#owner.knownView?.members ?? []
     // The peer may itself be a clone.
     const connected = this.#links.get(peer.id)?.session.peer
-    if (this.#sightingsOf(peer).isStale(peer) || (connected ?? peer).start !== peer.start) return false
+    if (this.#incarnationsOf(peer).isStale(peer) || (connected ?? peer).start !== peer.start) return false
     // A node that accepted this start has met a clone since. That counts only if the clone has taken this node's place.
     const accepted = this.#acceptedBy.get(peer.id)
-    if (accepted !== undefined && (accepted !== peer.start || this.#isAtHome)) return false
+    if (accepted !== undefined && (accepted !== peer.start || this.#hasQuorum)) return false
     if (members.includes(peer.id)) return true
     // A node that is no member of any cluster may have met a clone first.
     if (peer.cluster === '' && members.some(id => this.#acceptedBy.has(id))) return false
@@ -146,11 +146,11 @@ export class Admission {
   /** Adds to an error what to do about it, where two clusters have met. */
   explain (error: Error): Error {
     const isMismatch = error instanceof ReplicatorError && error.code === codes.clusterMismatch
-    return isMismatch ? mismatchError(error, this.#isAtHome) : error
+    return isMismatch ? mismatchError(error, this.#hasQuorum) : error
   }
 
   /** This node is a member beside others, and with a majority of them. */
-  get #isAtHome (): boolean {
+  get #hasQuorum (): boolean {
     const { id: self, knownView } = this.#owner
     return (
       knownView !== null &&
@@ -160,23 +160,23 @@ export class Admission {
     )
   }
 
-  #sightingsOf ({ observer }: Identity): Sightings {
-    return observer ? this.#observerSightings : this.#sightings
+  #incarnationsOf ({ observer }: Identity): PeerIncarnations {
+    return observer ? this.#observerIncarnations : this.#incarnations
   }
 
-  #recall (sightings: ReadonlyMap<MemberId, Sighting>): Sightings {
-    return new Sightings(sightings, (peer, sighting) => {
+  #loadIncarnations (sightings: ReadonlyMap<MemberId, Sighting>): PeerIncarnations {
+    return new PeerIncarnations(sightings, (peer, sighting) => {
       this.#events.onSighting(peer, sighting)
     })
   }
 }
 
 /** One of the two is in the wrong place: hardly the one that is with others. */
-function mismatchError (cause: ReplicatorError, isAtHome: boolean): ReplicatorError {
+function mismatchError (cause: ReplicatorError, hasQuorum: boolean): ReplicatorError {
   return new ReplicatorError(
     codes.clusterMismatch,
     `${cause.message}. ` +
-      (isAtHome
+      (hasQuorum
         ? 'This node is with the members of its cluster: look at the other one'
         : "This node has belonged to another cluster, or the option 'cluster' of one of the two names another. " +
           'If the data of this node are to be kept, look at the other one. If not, have this one join that cluster: ' +

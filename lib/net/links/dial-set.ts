@@ -1,7 +1,7 @@
 import { fixedLimits } from '../../config/limits.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { Address, Session } from '../network.ts'
-import { isAt } from '../whereabouts.ts'
+import { isAt } from '../peer-address.ts'
 import { sameAddress } from '../../wire/identity.ts'
 
 // Which addresses a node dials. The rules are in `spec/wire.md`, "Addresses".
@@ -10,7 +10,7 @@ import { sameAddress } from '../../wire/identity.ts'
 export const ADDRESSES_MAX = fixedLimits.addresses.value
 
 /** Where a node was. `id` is null if that was in an earlier run, or if the last peer only advertised it. */
-export interface Place {
+export interface KnownAddress {
   readonly address: Address
   readonly id: MemberId | null
 }
@@ -23,11 +23,11 @@ export interface Sources {
   /** The last ADDRESSES message of each connected peer. */
   readonly advertised: readonly Address[]
   /** Newest first. */
-  readonly remembered: readonly Place[]
+  readonly remembered: readonly KnownAddress[]
 }
 
 /** What a node knows of its cluster and its connections. */
-export interface Situation {
+export interface DialContext {
   readonly self: MemberId
   readonly own: Address | null
   /** Of the newest known view; null if there is none. */
@@ -38,11 +38,11 @@ export interface Situation {
 }
 
 /** The addresses to dial. If there are too many, those that have failed take turns. */
-export function toDial ({ configured, dns, advertised, remembered }: Sources, situation: Situation): Address[] {
-  const { own, sessions, failedAt } = situation
-  const places = toRemember(remembered, situation)
+export function toDial ({ configured, dns, advertised, remembered }: Sources, context: DialContext): Address[] {
+  const { own, sessions, failedAt } = context
+  const places = toRemember(remembered, context)
   const learned = distinct([
-    ...places.filter(({ id }) => matters(id, situation)).map(({ address }) => address),
+    ...places.filter(({ id }) => isMemberOrConnected(id, context)).map(({ address }) => address),
     ...dns,
     // There may be no route from here to where a connected peer says it is.
     ...distinct(advertised).filter(address => !sessions.some(session => isAt(session, address))),
@@ -52,23 +52,23 @@ export function toDial ({ configured, dns, advertised, remembered }: Sources, si
 }
 
 /** The places that are still of use: one that has failed is kept only while a missing member may come back there. */
-export function toRemember (remembered: readonly Place[], situation: Situation): Place[] {
-  const { self, members, failedAt } = situation
-  const missing = members?.filter(id => id !== self && !isConnected(id, situation))
+export function toRemember (remembered: readonly KnownAddress[], context: DialContext): KnownAddress[] {
+  const { self, members, failedAt } = context
+  const missing = members?.filter(id => id !== self && !isConnected(id, context))
   const isAwaited = (id: MemberId | null): boolean =>
     missing === undefined || (id === null ? missing.length > 0 : missing.includes(id))
   return remembered
     .filter(({ address, id }) => id !== self && (failedAt(address) === 0 || isAwaited(id)))
-    .sort((a, b) => Number(matters(b.id, situation)) - Number(matters(a.id, situation)))
+    .sort((a, b) => Number(isMemberOrConnected(b.id, context)) - Number(isMemberOrConnected(a.id, context)))
     .slice(0, ADDRESSES_MAX)
 }
 
 /** Whether a node is a member or connected. */
-export function matters (id: MemberId | null, situation: Situation): boolean {
-  return id !== null && (situation.members?.includes(id) === true || isConnected(id, situation))
+export function isMemberOrConnected (id: MemberId | null, context: DialContext): boolean {
+  return id !== null && (context.members?.includes(id) === true || isConnected(id, context))
 }
 
-function isConnected (id: MemberId, { sessions }: Situation): boolean {
+function isConnected (id: MemberId, { sessions }: DialContext): boolean {
   return sessions.some(({ peer }) => peer.id === id)
 }
 

@@ -28,7 +28,7 @@ const DENIAL_MS = 30_000
 /** The codes with which DNS answers that a name has no records. Every other failure is no answer. */
 const denialCodes: readonly unknown[] = ['ENOTFOUND', 'ENODATA']
 
-interface Source {
+interface NameState {
   readonly name: PeerName
   addresses: readonly Address[]
   /** Why it could not be resolved the last time; empty if it could. */
@@ -44,7 +44,7 @@ export class Discovery {
   readonly #env: Environment
   readonly #resolver: Resolver
   readonly #events: DiscoveryEvents
-  readonly #sources: readonly Source[]
+  readonly #sources: readonly NameState[]
   #stopped = false
   #resolving = false
   #timer: Timer | null = null
@@ -109,7 +109,7 @@ export class Discovery {
 
   async #resolve (): Promise<void> {
     this.#resolving = true
-    this.#tellWhileResolving()
+    this.#reportWhileResolving()
     const results = await Promise.all(this.#sources.map(async source => await this.#lookUp(source)))
     this.#resolving = false
     if (this.#stopped) return
@@ -118,22 +118,22 @@ export class Discovery {
     const retryMs = Math.min(REFRESH_MS, RETRY_MS * 2 ** Math.max(0, this.#failures - 1))
     this.#notBefore = this.#env.now() + retryMs
     this.#arm(this.#failures === 0 ? REFRESH_MS : retryMs)
-    this.#tell()
+    this.#report()
   }
 
   /** A name may take long, if no DNS server answers. Those behind the others are needed now. */
-  #tellWhileResolving (): void {
+  #reportWhileResolving (): void {
     this.#timer = this.#env.setTimer(() => {
-      this.#tellWhileResolving()
-      this.#tell()
+      this.#reportWhileResolving()
+      this.#report()
     }, RETRY_MS)
   }
 
-  #tell (): void {
+  #report (): void {
     this.#events.onFound(this.#sources.flatMap(({ addresses }) => addresses), this.#resolving)
   }
 
-  async #lookUp (source: Source): Promise<boolean> {
+  async #lookUp (source: NameState): Promise<boolean> {
     try {
       // Ignore what cannot be dialled: other programs may know what to do with it.
       const addresses = (await this.#addressesOf(source)).filter(address => address.port > 0 && isAddress(address))
@@ -153,12 +153,12 @@ export class Discovery {
     }
   }
 
-  #noteAnswer (source: Source, isDenial: boolean): void {
+  #noteAnswer (source: NameState, isDenial: boolean): void {
     const now = this.#env.now()
     source.denials = isDenial ? { first: source.denials?.first ?? now, last: now } : null
   }
 
-  async #addressesOf (source: Source): Promise<Address[]> {
+  async #addressesOf (source: NameState): Promise<Address[]> {
     const { name } = source
     if ('srv' in name) {
       source.asking = new AbortController()

@@ -1,5 +1,5 @@
 import { isHidden, isReserved, RESERVED } from '../../store/keys.ts'
-import { isGoing } from '../../store/layout.ts'
+import { isExpiryKey } from '../../store/layout.ts'
 import { ByteWriter, WireError } from '../../wire/bytes.ts'
 import type { FlowMessage } from '../../wire/flow-messages.ts'
 import { flow, FLOW_VERSION } from '../../wire/flow-messages.ts'
@@ -125,7 +125,7 @@ function refuseReserved (body: Uint8Array): void {
 
 function refuseKey (key: Uint8Array): void {
   // But for what goes with the user's keys.
-  if (isLocal(key) && !isGoing(key)) throw new WireError('a copy of a reserved key')
+  if (isLocal(key) && !isExpiryKey(key)) throw new WireError('a copy of a reserved key')
 }
 
 /** The node's own records, which no write changes. */

@@ -25,7 +25,7 @@ export class Link {
   /** The addresses in the peer's last ADDRESSES message. */
   advertised: readonly Address[] = []
   /** Those in the last one that it was sent, as text. */
-  told = ''
+  sentAddresses = ''
   /** This node has ended the session. */
   isDropped = false
   /** The peer has said that it gives images. */
@@ -37,7 +37,7 @@ export class Link {
   readonly #env: Environment
   readonly #since: number
   /** When the last frame, or more of one, came, by this node's clock. */
-  #heard: number
+  #lastReceivedAt: number
   /** How much of the next frame, and how many pieces, had come at the last `receives()`. */
   #partial = 0
   #pieces = 0
@@ -64,21 +64,21 @@ export class Link {
     this.inbox = new Inbox(version, this.outbox, frameBytesMax)
     this.#env = env
     this.#since = env.wall()
-    this.#heard = this.openedAt = env.now()
+    this.#lastReceivedAt = this.openedAt = env.now()
   }
 
   /** A frame has come. */
   onFrame (body: Uint8Array): void {
     this.#bytesIn += body.length
-    this.#heard = this.#env.now()
+    this.#lastReceivedAt = this.#env.now()
   }
 
   /** Whether more of a message has come since the last call, but not yet all of it. */
-  receives (): boolean {
+  pollReceiving (): boolean {
     const { partial } = this.session
     const { pieces } = this.inbox
     const isReceiving = (partial > 0 && partial !== this.#partial) || pieces !== this.#pieces
-    if (isReceiving) this.#heard = this.#env.now()
+    if (isReceiving) this.#lastReceivedAt = this.#env.now()
     this.#partial = partial
     this.#pieces = pieces
     return isReceiving
@@ -88,7 +88,7 @@ export class Link {
     return {
       session: this.session,
       since: this.#since,
-      heardMs: Math.round(now - this.#heard),
+      heardMs: Math.round(now - this.#lastReceivedAt),
       bytesIn: this.#bytesIn,
       bytesOut: this.#bytesOut
     }

@@ -104,7 +104,7 @@ export class Links implements NetworkHandler {
 
   /** Peers from which more of a message has come since the last call, but not yet all of it. */
   receiving (): MemberId[] {
-    return [...this.#links].filter(([, link]) => link.receives()).map(([id]) => id)
+    return [...this.#links].filter(([, link]) => link.pollReceiving()).map(([id]) => id)
   }
 
   /** Connected peers that have been silent for longer than several heartbeats take. */
@@ -142,7 +142,7 @@ export class Links implements NetworkHandler {
    * Peers without which nothing commits have failed for good; for an observer, all that it knows. `founders`: so many
    * may found without those that have; 0: all are needed.
    */
-  isHopeless (minConsensus: number, founders = 0): boolean {
+  isQuorumUnreachable (minConsensus: number, founders = 0): boolean {
     const { reachable, failed } = this.reachable
     const { knownView } = this.#owner
     if (failed === 0) return false
@@ -232,7 +232,7 @@ export class Links implements NetworkHandler {
   onRefused (peer: Identity, code: ErrorCode, address: Address | null): void {
     debug('refused by %s: %s', peer.id.slice(0, 8), code)
     const isConfigured = address !== null && this.#addresses.isConfigured(address)
-    if (this.#admission.believes(peer, isConfigured)) this.#events.onRefused(code)
+    if (this.#admission.trustsRefusal(peer, isConfigured)) this.#events.onRefused(code)
   }
 
   onSession (session: Session): void {

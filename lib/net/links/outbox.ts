@@ -30,7 +30,7 @@ export const CHUNK_BYTES_MAX = fixedLimits.frameBytes.value - 4 * FRAME_BYTES
  * Only the newest of these counts: it takes the place of one that still waits. A node that catches up waits for one
  * answer at a time.
  */
-const newest: ReadonlySet<WireMessage['type']> = new Set([
+const latestOnlyTypes: ReadonlySet<WireMessage['type']> = new Set([
   'status',
   'refuse',
   'addresses',
@@ -48,7 +48,7 @@ const newest: ReadonlySet<WireMessage['type']> = new Set([
   'image'
 ])
 /** These carry data. */
-const bulky: ReadonlySet<WireMessage['type']> = new Set([
+const bulkTypes: ReadonlySet<WireMessage['type']> = new Set([
   'prepare',
   'submit',
   'withdraw',
@@ -86,13 +86,13 @@ export class LinkOutbox {
   /** Returns false for a message that is not taken. */
   push (message: WireMessage): boolean {
     if (message.type === 'chunk' && chunkBytes(message) > CHUNK_BYTES_MAX) return false
-    const isBulky = bulky.has(message.type)
+    const isBulky = bulkTypes.has(message.type)
     if (message.type === 'relay') {
       const bytes = relayBytes(message)
       if (this.#relayedBytes + bytes > RELAYED_BYTES_MAX) return false
       this.#relayedBytes += bytes
-    } else if (newest.has(message.type)) {
-      this.#forget(message)
+    } else if (latestOnlyTypes.has(message.type)) {
+      this.#dropSuperseded(message)
     } else if (!isBulky && this.#urgent.length >= URGENT_MAX) {
       this.#session.close(codes.queueFull)
       return false
@@ -159,11 +159,11 @@ export class LinkOutbox {
   }
 
   /** The notice of an unconfirmed copy is a DIGEST on the wire, but neither replaces the other. */
-  #forget (newer: WireMessage): void {
+  #dropSuperseded (newer: WireMessage): void {
     const { type } = newer
     const isOther = (message: WireMessage): boolean =>
       message.type !== type || isUnconfirmedNotice(message) !== isUnconfirmedNotice(newer)
-    if (bulky.has(type)) this.#bulk = this.#bulk.filter(isOther)
+    if (bulkTypes.has(type)) this.#bulk = this.#bulk.filter(isOther)
     else this.#urgent = this.#urgent.filter(isOther)
   }
 

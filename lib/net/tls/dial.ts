@@ -12,7 +12,7 @@ import { explainFailure } from '../diagnosis.ts'
 import { isSameHost } from '../host.ts'
 import type { Transport } from '../transport.ts'
 import { setNoDelay } from '../transport.ts'
-import { leadsHome } from '../whereabouts.ts'
+import { isLocalHost } from '../peer-address.ts'
 import type { Refusal } from './alerts.ts'
 import { alerts, encodeAlert, refusalOf } from './alerts.ts'
 import { nodeTls } from './config.ts'
@@ -68,7 +68,7 @@ export function tlsTransport (tcp: Transport, dialling: TlsDialling): Transport 
 export function namesOf (host: string, { peers, discovery, address }: NamedHosts): string[] {
   if (peers.some(peer => isSameHost(peer.host, host))) return [host]
   // A node that is given only its port calls itself localhost.
-  const own = address == null || leadsHome(address.host) ? [] : [address.host]
+  const own = address == null || isLocalHost(address.host) ? [] : [address.host]
   const named = [...discovery.flatMap(name => 'dns' in name ? name.dns : []), ...peers.map(peer => peer.host), ...own]
   return [...new Set([host, ...named])]
 }

@@ -33,9 +33,9 @@ export class MessageStream extends Duplex {
   #onSent: Callback | null = null
   #windowBytes = windowBytes
   /** Bytes that were sent and are not taken yet. */
-  #untaken = 0
+  #inFlightBytes = 0
   /** Bytes that came in and that the other side has not been told of. */
-  #untold = 0
+  #bytesToAck = 0
   #hasSentEnd = false
   #hasReceivedEnd = false
   #isEndRead = false
@@ -68,7 +68,7 @@ export class MessageStream extends Duplex {
   receive (message: unknown): void {
     if (this.destroyed || this.#lost !== null) return
     if (message instanceof Uint8Array && message.length > 0) this.#onBytes(message)
-    else if (typeof message === 'number') this.#onTaken(message)
+    else if (typeof message === 'number') this.#onAck(message)
     else if (message === null) this.#onEnd()
     else this.#fail('a message that is none of ours')
   }
@@ -83,9 +83,9 @@ export class MessageStream extends Duplex {
 
   override _read (): void {
     // Half a window at a time: the sender need not stop, and is not told of every message.
-    if (this.#untold < windowBytes / 2) return
-    const taken = this.#untold
-    this.#untold = 0
+    if (this.#bytesToAck < windowBytes / 2) return
+    const taken = this.#bytesToAck
+    this.#bytesToAck = 0
     this.#channel.send(taken)
   }
 
@@ -128,10 +128,10 @@ export class MessageStream extends Duplex {
     if (this.connecting || this.#onSent === null) return
     const { messageBytesMax = 64 * 1024 } = this.#channel
     let waiting = this.#unsent.reduce((sum, { length }) => sum + length, 0)
-    while (waiting > 0 && this.#untaken < this.#windowBytes && this.#lost === null) {
-      const bytes = this.#shift(Math.min(waiting, this.#windowBytes - this.#untaken, messageBytesMax))
+    while (waiting > 0 && this.#inFlightBytes < this.#windowBytes && this.#lost === null) {
+      const bytes = this.#shift(Math.min(waiting, this.#windowBytes - this.#inFlightBytes, messageBytesMax))
       waiting -= bytes.length
-      this.#untaken += bytes.length
+      this.#inFlightBytes += bytes.length
       this.#channel.send(bytes)
     }
     if (waiting > 0 && this.#lost === null) return
@@ -157,16 +157,16 @@ export class MessageStream extends Duplex {
   }
 
   #onBytes (bytes: Uint8Array): void {
-    this.#untold += bytes.length
+    this.#bytesToAck += bytes.length
     if (this.#hasReceivedEnd) this.#fail('bytes after the end')
-    else if (this.#untold > wideWindowBytes) this.#fail('more bytes than the window')
+    else if (this.#bytesToAck > wideWindowBytes) this.#fail('more bytes than the window')
     else this.push(bytes)
   }
 
-  #onTaken (count: number): void {
-    const isPossible = Number.isInteger(count) && count > 0 && count <= this.#untaken
+  #onAck (count: number): void {
+    const isPossible = Number.isInteger(count) && count > 0 && count <= this.#inFlightBytes
     if (!isPossible) return this.#fail('it has taken what was not sent')
-    this.#untaken -= count
+    this.#inFlightBytes -= count
     this.#send()
   }
 

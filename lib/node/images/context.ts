@@ -33,7 +33,7 @@ export interface ImageContext {
   readonly settings: Settings
   readonly core: () => Core
   /** Resolves when the files of earlier transfers are gone. No new ones may be made before. */
-  readonly tidied: () => Promise<void>
+  readonly cleanedUp: () => Promise<void>
   /** Checked after each step of the core, and each message. Its waits reject when the node ends. */
   readonly changed: Conditions
   readonly signal: AbortSignal

@@ -38,7 +38,7 @@ const table = checked(
 )
 const layout = struct({ sequence: uint, tables: list(table, TABLES_MAX, 'tables') })
 
-const step = anyOf<Request | Answer>({
+const bodyCodec = anyOf<Request | Answer>({
   open: message('open', 1, { id: uint, applied: uint }),
   read: message('read', 2, { id: uint, image: uint, table: uint, offset: uint }),
   keep: message('keep', 3, { applied: uint }),
@@ -50,14 +50,14 @@ const step = anyOf<Request | Answer>({
 
 export function encode (message: Request | Answer): Uint8Array {
   const writer = new ByteWriter(message.type === 'bytes' ? message.bytes.length + 32 : 64)
-  step.write(writer, message)
+  bodyCodec.write(writer, message)
   return writer.finish()
 }
 
 /** Throws a WireError unless all of the body is valid. */
 export function decode (body: Uint8Array): Request | Answer {
   const reader = new ByteReader(body)
-  const message = step.read(reader)
+  const message = bodyCodec.read(reader)
   reader.end()
   return message
 }

@@ -10,13 +10,13 @@ import type { Answer, Request } from './messages.ts'
 
 /** A node that is not ready after so many images takes entries, with which it follows the log as it goes. */
 const ATTEMPTS_MAX = 3
-const ANSWER_MS = 120_000
+const ANSWER_TIMEOUT_MS = 120_000
 /** A lost source is awaited for this many failure timeouts. */
 const RECONNECT_TIMEOUTS = 3
 /** The node's own reads and writes get this long to leave a moment in which none is under way. */
 const HOLD_MS = 10_000
 const HOLD_POLL_MS = 5
-const KEEP_MS = 1000
+const KEEPALIVE_MS = 1000
 
 type Call = Omit<Request & { type: 'open' }, 'id'> | Omit<Request & { type: 'read' }, 'id'>
 type Outcome = (Input & { type: 'imaged' })['image']
@@ -64,14 +64,16 @@ export class ImageReceiver {
     if (image === null) return
     const isReplaced = (): boolean => transfer !== this.#transfers
     const isOver = (): boolean => isReplaced() || core.ready || (core.complete && core.progress === null)
-    while (!await changed.until(isOver, { timeoutMs: KEEP_MS })) send(source, { type: 'keep', applied: core.applied })
+    while (!await changed.until(isOver, { timeoutMs: KEEPALIVE_MS })) {
+      send(source, { type: 'keep', applied: core.applied })
+    }
     if (!isReplaced()) send(source, { type: 'close' })
   }
 
   async #receive (source: MemberId, applied: number): Promise<Outcome> {
     const { host, database, warn } = this.#context
-    await this.#context.tidied()
-    const offer = await this.#ask(source, { type: 'open', applied })
+    await this.#context.cleanedUp()
+    const offer = await this.#request(source, { type: 'open', applied })
     if (offer?.type !== 'offer') return null
     this.#attempts++
     const staged = await StagedImage.create(database.location, database.Store, offer.layout)
@@ -80,7 +82,7 @@ export class ImageReceiver {
       await this.#check(source, applied, staged)
       const high = await staged.strip(applied)
       await this.#install(staged, high)
-      host.standing.disk?.onImage()
+      host.info.disk?.onImage()
       return { high, isUnconfirmed: offer.isUnconfirmed }
     } finally {
       await staged.remove(database.isOpen).catch((error: unknown) => {
@@ -98,7 +100,8 @@ export class ImageReceiver {
     host.input({ type: 'imaging', done, total })
     for (const [table, { size }] of tables.entries()) {
       for (let offset = 0; offset < size;) {
-        const results = await Promise.allSettled([this.#ask(source, { type: 'read', image, table, offset }), writing])
+        const results =
+          await Promise.allSettled([this.#request(source, { type: 'read', image, table, offset }), writing])
         for (const result of results) if (result.status === 'rejected') throw result.reason
         const answer = (results[0] as PromiseFulfilledResult<Answer | null>).value
         if (answer?.type !== 'bytes') throw new Error('its source has stopped giving it')
@@ -118,7 +121,7 @@ export class ImageReceiver {
     let keptAt = -Infinity
     const keep = (): void => {
       signal.throwIfAborted()
-      if (env.now() - keptAt < KEEP_MS) return
+      if (env.now() - keptAt < KEEPALIVE_MS) return
       keptAt = env.now()
       send(source, { type: 'keep', applied })
     }
@@ -148,7 +151,7 @@ export class ImageReceiver {
   }
 
   /** Asks again in each new session. Null if the source stays away, or does not answer. */
-  async #ask (peer: MemberId, request: Call): Promise<Answer | null> {
+  async #request (peer: MemberId, request: Call): Promise<Answer | null> {
     const { host: { links }, changed, settings, send, signal } = this.#context
     const core = this.#context.core()
     const call = this.#call = { peer, id: ++this.#lastId, answer: null as Answer | null }
@@ -160,7 +163,7 @@ export class ImageReceiver {
         const isLost = (): boolean => links.imageSession(peer) !== session
         const isOver = (): boolean => call.answer !== null || isLost() || core.agreement.statusOf(peer)?.fit === false
         send(peer, { ...request, id: call.id })
-        await changed.until(isOver, { timeoutMs: ANSWER_MS })
+        await changed.until(isOver, { timeoutMs: ANSWER_TIMEOUT_MS })
         if (!isLost()) break
       }
       return call.answer

@@ -53,7 +53,7 @@ export class ImageSource {
       const transfer = { request, start, image: null, offer: null, bytes: 0, applied: Infinity, lacksRoom: false }
       this.#transfers.set(peer, transfer)
       this.#context.track(this.#serve(peer, transfer))
-      this.#context.track(this.#watchRoom(peer, transfer))
+      this.#context.track(this.#watchDiskSpace(peer, transfer))
     } else if ('id' in request) {
       this.#context.send(peer, { type: 'refused', id: request.id })
     }
@@ -90,7 +90,7 @@ export class ImageSource {
   }
 
   /** Links keep the tables that compactions have replaced, so an image can grow to the size of the database. */
-  async #watchRoom (peer: MemberId, transfer: Transfer): Promise<void> {
+  async #watchDiskSpace (peer: MemberId, transfer: Transfer): Promise<void> {
     const { database, changed, warn } = this.#context
     const hasEnded = (): boolean => this.#transfers.get(peer) !== transfer
     while (!await changed.until(hasEnded, { timeoutMs: ROOM_CHECK_MS })) {
@@ -127,7 +127,7 @@ export class ImageSource {
     if (!this.#isTrusted || database.store.isShared === true || core.base.position > applied) return null
     this.#pin(transfer, applied)
     if (!await changed.until(() => core.applied >= applied, { timeoutMs: settings.failureTimeoutMs })) return null
-    await this.#context.tidied()
+    await this.#context.cleanedUp()
     // The mark may end while the image is taken, after repairs that the image lacks.
     const isUnconfirmed = core.unconfirmed !== null
     const image = transfer.image = await LinkedImage.take(database.location, database.store, IMAGE_BYTES_MIN)

@@ -18,7 +18,7 @@ export class ImageTransfers implements Images {
   readonly #source: ImageSource
   readonly #receiver: ImageReceiver
   readonly #ended = new AbortController()
-  #tidied: Promise<void> = Promise.resolve()
+  #cleanedUp: Promise<void> = Promise.resolve()
   readonly #work = new Set<Promise<void>>()
 
   constructor (host: ImageHost, database: ImageStore, settings: Settings, log: (message: string) => void) {
@@ -35,8 +35,8 @@ export class ImageTransfers implements Images {
       settings,
       signal,
       warn,
-      core: () => host.standing.core as Core,
-      tidied: () => this.#tidied,
+      core: () => host.info.core as Core,
+      cleanedUp: () => this.#cleanedUp,
       changed: new Conditions(host.env),
       send: (to, message) => { host.links.sendImage(to, encode(message)) },
       track: work => {
@@ -52,10 +52,10 @@ export class ImageTransfers implements Images {
 
   start (): void {
     if (!this.#context.core().complete) this.#receiver.onInterrupted()
-    this.#tidied = removeLeftoverImages(this.#context.database.location).catch((error: unknown) => {
+    this.#cleanedUp = removeLeftoverImages(this.#context.database.location).catch((error: unknown) => {
       this.#context.warn('The files of an earlier image could not be deleted', error)
     })
-    this.#context.track(this.#tidied)
+    this.#context.track(this.#cleanedUp)
   }
 
   take (from: MemberId, applied: number): void { this.#receiver.take(from, applied) }

@@ -3,7 +3,7 @@ import type { KeyRange } from '../../core/model/read-set.ts'
 import { replicatedRanges } from '../../store/keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
-import type { Step } from './comparer.ts'
+import type { RangeComparison } from './comparer.ts'
 import { STEP_BYTES } from './comparer.ts'
 import type { PassOptions, PassResult } from './passes.ts'
 import { PassPeers } from './passes.ts'
@@ -45,10 +45,10 @@ export class ComparedReader {
     return read
   }
 
-  async #step (range: KeyRange, oneStepBytes: number): Promise<Step | null> {
+  async #step (range: KeyRange, oneStepBytes: number): Promise<RangeComparison | null> {
     while (!this.#isAlone) {
-      const steps: Step[] = []
-      const onCounted = (_: Uint8Array, step: Step): void => { steps.push(step) }
+      const steps: RangeComparison[] = []
+      const onCounted = (_: Uint8Array, step: RangeComparison): void => { steps.push(step) }
       const pass = await this.#confirm({ ranges: [range], peers: this.#peers, oneStepBytes, onCounted })
       if (pass === null || steps[0] === undefined) this.#isAlone = true
       // The entries of a step that has outvoted this node are those from before the repair.

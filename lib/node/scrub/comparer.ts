@@ -8,17 +8,19 @@ import { NO_LINE } from '../../core/model/read-set.ts'
 import type { Agreeing } from '../../core/model/unconfirmed.ts'
 import { holders, majority } from '../../core/model/view.ts'
 import { CHUNK_BYTES_MAX } from '../../net/links/outbox.ts'
-import { goingIfSound, goingOperations } from '../../store/going.ts'
-import { isGoing, userKeyOf } from '../../store/layout.ts'
+import { tryDecodeExpiry, expiryOperations } from '../../store/expiry-tracker.ts'
+import { isExpiryKey, userKeyOf } from '../../store/layout.ts'
 import { storeError } from '../../store/store-error.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { DataEntry, RangeDigest, ScrubMessage } from '../../wire/scrub-messages.ts'
 import type { ScrubCalls } from './calls.ts'
 import type { Outvoted, VoteResult } from './entries.ts'
-import { align, areSameEntries, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote } from './entries.ts'
+import {
+  mergeJoin, areSameEntries, checksumOf, inRange, readEntries, replicatedParts, sizeOf, vote
+} from './entries.ts'
 import type { ScrubHost } from './host.ts'
-import type { Journal } from './journal.ts'
+import type { RepairJournal } from './journal.ts'
 import { RangeHistory } from './range-history.ts'
 import type { RepairCount } from './repair-count.ts'
 
@@ -28,7 +30,7 @@ const READ_ATTEMPTS = 3
 const READ_RETRY_MS = 100
 
 /** The result of comparing the first entries of a range. */
-export interface Step extends VoteResult {
+export interface RangeComparison extends VoteResult {
   /** The keys before this one were compared. */
   readonly end: Uint8Array
   /** This node's entries among them. */
@@ -46,7 +48,7 @@ export interface Step extends VoteResult {
 }
 
 /** This node's entries of one step. */
-interface Reading {
+interface LocalRead {
   readonly history: RangeHistory
   readonly entries: readonly DataEntry[]
   /** No entry is newer than this position. */
@@ -70,7 +72,7 @@ const unanimous: VoteResult = { outvoted: [], disputed: [] }
 export class Comparer {
   readonly #host: ScrubHost
   readonly #calls: ScrubCalls
-  readonly #journal: Journal
+  readonly #journal: RepairJournal
   readonly #repairs: RepairCount
   readonly #ended: AbortSignal
   readonly #histories = new Set<RangeHistory>()
@@ -79,7 +81,7 @@ export class Comparer {
   #last: Promise<unknown> = Promise.resolve()
 
   /** `ended` aborts when the node stops. */
-  constructor (host: ScrubHost, calls: ScrubCalls, journal: Journal, repairs: RepairCount, ended: AbortSignal) {
+  constructor (host: ScrubHost, calls: ScrubCalls, journal: RepairJournal, repairs: RepairCount, ended: AbortSignal) {
     this.#host = host
     this.#calls = calls
     this.#journal = journal
@@ -112,14 +114,16 @@ export class Comparer {
    * Compares the first entries of a range with these peers. Null if this node's data cannot be compared now. With
    * `bytes`, their cost is between that and twice as much, wherever a read of the store ends.
    */
-  step (range: KeyRange, peers: readonly MemberId[], timeoutMs: number, bytes?: number): Promise<Step | null> {
+  step (
+    range: KeyRange, peers: readonly MemberId[], timeoutMs: number, bytes?: number
+  ): Promise<RangeComparison | null> {
     const size: ReadSize = bytes === undefined ? [STEP_BYTES] : [2 * bytes, bytes]
-    return this.#inTurn(() => this.#read(range, size, own => this.#compare(own, peers, timeoutMs)))
+    return this.#serialize(() => this.#read(range, size, own => this.#compare(own, peers, timeoutMs)))
   }
 
   /** Lets the node serve its data again. A step of another pass that is repairing entries ends first. */
   endRepair (): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       if (!this.#host.isDamaged()) return
       await this.#journal.finish()
       this.#host.setDamaged(false)
@@ -127,9 +131,9 @@ export class Comparer {
   }
 
   /** Ends the report of the repairs so far. A step that is repairing entries ends first. */
-  acknowledgeRepairs (): Promise<void> { return this.#inTurn(() => this.#repairs.clear()) }
+  acknowledgeRepairs (): Promise<void> { return this.#serialize(() => this.#repairs.clear()) }
 
-  #inTurn<Result> (job: () => Promise<Result>): Promise<Result> {
+  #serialize<Result> (job: () => Promise<Result>): Promise<Result> {
     const result = this.#last.then(job)
     this.#last = Promise.allSettled([result])
     return result
@@ -150,12 +154,12 @@ export class Comparer {
     })
   }
 
-  async #compare (own: Reading, peers: readonly MemberId[], timeoutMs: number): Promise<Step | null> {
+  async #compare (own: LocalRead, peers: readonly MemberId[], timeoutMs: number): Promise<RangeComparison | null> {
     const { history } = own
-    let answers = await this.#ask(own, peers, false, timeoutMs)
+    let answers = await this.#requestDigests(own, peers, false, timeoutMs)
     const isEqual = await this.#areEqual(own, answers.digests.values())
     if (!isEqual) {
-      const second = await this.#ask(own, [...answers.digests.keys()], true, timeoutMs)
+      const second = await this.#requestDigests(own, [...answers.digests.keys()], true, timeoutMs)
       answers = { digests: second.digests, late: [...answers.late, ...second.late] }
     }
     const { self, knownView } = this.#core
@@ -185,7 +189,9 @@ export class Comparer {
   }
 
   /** Resolves with the digests whose position this node has reached. */
-  async #ask (own: Reading, peers: readonly MemberId[], withEntries: boolean, timeoutMs: number): Promise<Answers> {
+  async #requestDigests (
+    own: LocalRead, peers: readonly MemberId[], withEntries: boolean, timeoutMs: number
+  ): Promise<Answers> {
     const { history, high: position } = own
     const request = { type: 'compare', range: history.range, position, withEntries } as const
     const answers: Answers = { digests: new Map(), late: [] }
@@ -200,7 +206,7 @@ export class Comparer {
     return answers
   }
 
-  async #areEqual ({ history, entries }: Reading, digests: Iterable<RangeDigest>): Promise<boolean> {
+  async #areEqual ({ history, entries }: LocalRead, digests: Iterable<RangeDigest>): Promise<boolean> {
     let known: { state: readonly DataEntry[], checksum: number } | null = null
     for (const { position, end, checksum } of digests) {
       const state = history.at(position, entries, end)
@@ -215,7 +221,7 @@ export class Comparer {
     this.#host.setDamaged(true)
     const corrections = wrong.map(({ key, value }) => [key, value] as const)
     const overwritten: DataEntry[] = []
-    align([corrections, own], (key, [correction, entry]) => {
+    mergeJoin([corrections, own], (key, [correction, entry]) => {
       if (correction !== undefined && entry?.[1] !== undefined) overwritten.push([key, entry[1]])
     })
     await this.#journal.begin(history.range[0], overwritten)
@@ -226,7 +232,7 @@ export class Comparer {
       isWritten = true
       // A key that was written since the vote is right already, and newer.
       const written = history.changesUpTo(this.#core.applying).map(([key, value]) => [key, value] as const)
-      align([corrections, written], (key, [correction, write]) => {
+      mergeJoin([corrections, written], (key, [correction, write]) => {
         if (correction !== undefined && write === undefined) operations.push(...operationsFor(key, correction[1]))
       })
       return [...operations, this.#repairs.add(wrong.length)]
@@ -236,7 +242,7 @@ export class Comparer {
 
   /** Reads the first entries of a range, and records their changes for as long as `use` runs. */
   async #read<Result> (
-    range: KeyRange, size: ReadSize, use: (reading: Reading) => Promise<Result | null>
+    range: KeyRange, size: ReadSize, use: (reading: LocalRead) => Promise<Result | null>
   ): Promise<Result | null> {
     if (!this.canCompare) return null
     const history = new RangeHistory(this.#core, range)
@@ -305,6 +311,6 @@ function isAnswerTo ({ range, position }: { range: KeyRange, position: number },
 /** An expiry record comes with its entry in the expiry index. */
 function operationsFor (key: Uint8Array, value: Uint8Array | undefined): Operation[] {
   if (value === undefined) return [{ type: 'del', key }]
-  const going = isGoing(key) ? goingIfSound(value) : null
-  return going === null ? [{ type: 'put', key, value }] : goingOperations(userKeyOf(key), going)
+  const expiry = isExpiryKey(key) ? tryDecodeExpiry(value) : null
+  return expiry === null ? [{ type: 'put', key, value }] : expiryOperations(userKeyOf(key), expiry)
 }

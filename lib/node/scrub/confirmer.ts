@@ -2,14 +2,14 @@ import { sleep } from '../../base/wait.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { Agreeing, Unconfirmed } from '../../core/model/unconfirmed.ts'
 import { confirms } from '../../core/model/unconfirmed.ts'
-import type { Step } from './comparer.ts'
+import type { RangeComparison } from './comparer.ts'
 import type { Pace, ScrubHost } from './host.ts'
-import type { Jobs } from './jobs.ts'
-import type { Passes } from './passes.ts'
+import type { ScrubJobs } from './jobs.ts'
+import type { PassRunner } from './passes.ts'
 import { ALL_DATA } from './passes.ts'
 
 /** How often an unconfirmed node looks whether the members that could confirm it are connected. */
-const LOOK_MS = 1000
+const POLL_MS = 1000
 const ERROR_PAUSE_MS = 60_000
 
 export interface ConfirmerServices {
@@ -26,12 +26,12 @@ export interface ConfirmerServices {
  */
 export class Confirmer {
   readonly #host: ScrubHost
-  readonly #jobs: Jobs
-  readonly #passes: Passes
+  readonly #jobs: ScrubJobs
+  readonly #passes: PassRunner
   readonly #services: ConfirmerServices
   #isRunning = false
 
-  constructor (host: ScrubHost, jobs: Jobs, passes: Passes, services: ConfirmerServices) {
+  constructor (host: ScrubHost, jobs: ScrubJobs, passes: PassRunner, services: ConfirmerServices) {
     this.#host = host
     this.#jobs = jobs
     this.#passes = passes
@@ -48,7 +48,7 @@ export class Confirmer {
   async #run (): Promise<void> {
     const { timers, signal } = this.#jobs
     while (this.#mark !== null) {
-      await sleep(timers, LOOK_MS, signal)
+      await sleep(timers, POLL_MS, signal)
       if (!await this.#jobs.background(() => this.#attempt())) await sleep(timers, ERROR_PAUSE_MS, signal)
     }
     this.#isRunning = false
@@ -64,7 +64,7 @@ export class Confirmer {
       needs: 'majority',
       // The result of a pass does not count for a later copy, so such a pass need not wait anywhere.
       accepts: step => this.#mark !== mark || this.#accepts(mark, step),
-      patienceMs: Infinity,
+      retryForMs: Infinity,
       pace: this.#services.pace(),
       signal: this.#jobs.signal
     })
@@ -75,7 +75,7 @@ export class Confirmer {
   }
 
   /** The pass waits at a step that does not confirm the copy, so a dispute there is reported from here. */
-  #accepts (mark: Unconfirmed, { agreeing, disputed }: Step): boolean {
+  #accepts (mark: Unconfirmed, { agreeing, disputed }: RangeComparison): boolean {
     if (this.#confirms(mark, agreeing)) return true
     if (disputed.length > this.#passes.disputedKeys) this.#passes.setDisputed(disputed.length)
     return false

@@ -20,7 +20,7 @@ const JSON_BYTES_MAX = 32 * 1024
 /** Tells the peers of the damage in this node's files, and keeps what they tell. See `spec/scrub.md`, "Notices". */
 export class DamageNotices {
   readonly #host: ScrubHost
-  readonly #heard = new Map<MemberId, Notice>()
+  readonly #received = new Map<MemberId, Notice>()
   #stopped: DamageRecord[] = []
 
   constructor (host: ScrubHost) {
@@ -32,8 +32,8 @@ export class DamageNotices {
     const host = this.#host
     const view = host.core()?.knownView ?? null
     this.#forgetDeparted()
-    const peers = this.#heard.size === 0 ? [] : host.peers()
-    const heard = [...this.#heard].flatMap(([id, { setAside, stopped }]) => {
+    const peers = this.#received.size === 0 ? [] : host.peers()
+    const heard = [...this.#received].flatMap(([id, { setAside, stopped }]) => {
       const name = view?.members.includes(id) === true ? nameOf(view, id) : peers.find(peer => peer.id === id)?.name
       return reportsOf({ id, name: name ?? '' }, { setAside: unexpired(setAside, host.env.wall()), stopped })
     })
@@ -42,7 +42,7 @@ export class DamageNotices {
 
   /** A new session begins without a notice: the peer repeats what still holds. */
   onUp (peer: MemberId): void {
-    this.#heard.delete(peer)
+    this.#received.delete(peer)
     if (this.#host.setAsides().length > 0) this.#host.send(peer, encodeNotice(this.#own))
   }
 
@@ -63,7 +63,7 @@ export class DamageNotices {
     const notice = decodeNotice(message)
     if (notice === null) return
     this.#forgetDeparted()
-    this.#heard.set(from, notice)
+    this.#received.set(from, notice)
   }
 
   get #own (): Notice {
@@ -73,9 +73,9 @@ export class DamageNotices {
   }
 
   #forgetDeparted (): void {
-    if (this.#heard.size === 0) return
+    if (this.#received.size === 0) return
     const known = new Set([...this.#host.core()?.knownView?.members ?? [], ...this.#host.peers().map(({ id }) => id)])
-    for (const id of this.#heard.keys()) if (!known.has(id)) this.#heard.delete(id)
+    for (const id of this.#received.keys()) if (!known.has(id)) this.#received.delete(id)
   }
 }
 

@@ -2,7 +2,7 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { COPIED } from '../../store/copy.ts'
+import { REPLICATED_RANGES } from '../../store/copy.ts'
 import { damageRemedy } from '../../store/store-error.ts'
 import type { Store } from '../../store/store.ts'
 import { compareBytes, setU32 } from '../../wire/bytes.ts'
@@ -29,7 +29,7 @@ export function inRange ([from, to]: KeyRange, key: Uint8Array): boolean {
 
 /** The parts of a range that all replicas have in common, which excludes the node's own records. */
 export function replicatedParts ([from, to]: KeyRange): KeyRange[] {
-  return COPIED
+  return REPLICATED_RANGES
     .map(([gte, lt]): KeyRange => [compareBytes(from, gte) > 0 ? from : gte, compareBytes(to, lt) < 0 ? to : lt])
     .filter(part => compareBytes(...part) < 0)
 }
@@ -91,7 +91,7 @@ export async function checksumOf (entries: readonly DataEntry[], nextTurn: () =>
 }
 
 /** Calls `visit` for each key of several sorted lists, in order, with the item that each list has for it. */
-export function align<Item extends readonly [Uint8Array, ...unknown[]]> (
+export function mergeJoin<Item extends readonly [Uint8Array, ...unknown[]]> (
   lists: ReadonlyArray<readonly Item[]>, visit: (key: Uint8Array, items: Array<Item | undefined>) => void
 ): void {
   const next = lists.map(() => 0)
@@ -132,7 +132,7 @@ export function vote (
   const votes = members.map(id => !unconfirmed.has(id))
   const outvoted: Outvoted[] = []
   const disputed: Uint8Array[] = []
-  align([...replicas.values()], (key, entries) => {
+  mergeJoin([...replicas.values()], (key, entries) => {
     const values = entries.map(entry => entry?.[1])
     if (values.every(value => isSame(value, values[0]))) return
     const ballots = values.filter((_, i) => votes[i])

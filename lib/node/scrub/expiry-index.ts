@@ -1,7 +1,7 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { goingIfSound } from '../../store/going.ts'
+import { tryDecodeExpiry } from '../../store/expiry-tracker.ts'
 import type { ByteRange } from '../../store/keys.ts'
-import { encodeMark, goingEnd, goingStart, soonKey, userKeyOf } from '../../store/layout.ts'
+import { encodeMark, expiryEnd, expiryStart, expiryIndexKey, userKeyOf } from '../../store/layout.ts'
 import type { Store } from '../../store/store.ts'
 import { storeError } from '../../store/store-error.ts'
 import { compareBytes } from '../../wire/bytes.ts'
@@ -39,15 +39,15 @@ export async function checkExpiryIndex (host: ScrubHost, pace: Pace, signal: Abo
  */
 async function * restoreIndex (store: Store): AsyncGenerator<{ bytes: number, restored: number }> {
   // An iterator for each chunk: the caller pauses, and an old snapshot would show records that are long gone.
-  for (let range: ByteRange = { gte: goingStart, lt: goingEnd }; ;) {
+  for (let range: ByteRange = { gte: expiryStart, lt: expiryEnd }; ;) {
     let records: Array<[Uint8Array, Uint8Array]> = []
     for await (records of store.entries(range, CHECKED_RECORDS)) if (records.length > 0) break
     const last = records.at(-1)
     if (last === undefined) return
-    range = { gt: last[0], lt: goingEnd }
+    range = { gt: last[0], lt: expiryEnd }
     const indexed = records.flatMap(([record, value]) => {
-      const going = goingIfSound(value)
-      return going === null ? [] : [{ record, value, key: soonKey(going, userKeyOf(record)) }]
+      const expiry = tryDecodeExpiry(value)
+      return expiry === null ? [] : [{ record, value, key: expiryIndexKey(expiry, userKeyOf(record)) }]
     })
     const marks = await store.getMany(indexed.map(({ key }) => key))
     const lacking = indexed.filter((_, i) => marks[i] === undefined)

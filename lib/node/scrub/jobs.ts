@@ -4,7 +4,7 @@ import { backgroundTimers } from '../../base/wait.ts'
 import type { ScrubHost } from './host.ts'
 
 /** The asynchronous work of a scrubber. All of it ends with the node, and none of its pauses keeps a process alive. */
-export class Jobs {
+export class ScrubJobs {
   readonly timers: Pick<Environment, 'setTimer'>
   readonly #host: ScrubHost
   readonly #ending = new AbortController()

@@ -1,5 +1,5 @@
 import { isReserved } from '../../store/keys.ts'
-import { isGoing, repairKey, userKeyOf } from '../../store/layout.ts'
+import { isExpiryKey, repairKey, userKeyOf } from '../../store/layout.ts'
 import {
   decodeOverwritten, encodeOverwritten, encodeRepair, overwrittenKey, overwrittenNumber, overwrittenRange
 } from '../../store/scrub-records.ts'
@@ -41,7 +41,7 @@ interface Slot {
 type JournalHost = Pick<ScrubHost, 'env' | 'store' | 'fail'>
 
 /** Stores that a repair is under way, and the entries that it overwrites. Its writes must not overlap. */
-export class Journal {
+export class RepairJournal {
   /** The entries that were dropped to make room since this node's start. */
   droppedKeys = 0
   readonly #host: JournalHost
@@ -123,6 +123,6 @@ function slotOf (number: number, count: number, record: Uint8Array): Slot {
 }
 
 function describe ([key, value]: DataEntry, at: number): OverwrittenEntry {
-  if (isGoing(key)) return { at, kind: 'expiry', key: userKeyOf(key), value }
+  if (isExpiryKey(key)) return { at, kind: 'expiry', key: userKeyOf(key), value }
   return { at, kind: isReserved(key) ? 'hidden' : 'value', key, value }
 }

@@ -8,11 +8,11 @@ import { holders, majority } from '../../core/model/view.ts'
 import { HIDDEN_END } from '../../store/keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { ScrubCalls } from './calls.ts'
-import type { Comparer, Step } from './comparer.ts'
+import type { Comparer, RangeComparison } from './comparer.ts'
 import { costOf } from './entries.ts'
 import type { Pace, ScrubHost } from './host.ts'
-import type { Jobs } from './jobs.ts'
-import type { Journal } from './journal.ts'
+import type { ScrubJobs } from './jobs.ts'
+import type { RepairJournal } from './journal.ts'
 import { JOURNAL_BYTES } from './journal.ts'
 import { fullSpeed } from './pace.ts'
 import { Tally } from './tally.ts'
@@ -34,13 +34,13 @@ export interface PassOptions {
   /** `'majority'`: a step counts only with a majority of the members. `'anybody'`: with whoever is there. */
   readonly needs: 'majority' | 'anybody'
   /** A further condition for a step to count. */
-  readonly accepts?: (step: Step) => boolean
+  readonly accepts?: (step: RangeComparison) => boolean
   /** How long one step is repeated before the pass gives up. */
-  readonly patienceMs: number
+  readonly retryForMs: number
   readonly pace: Pace
   readonly signal: AbortSignal
   /** Called after each step that counts, with its first key. */
-  readonly onCounted?: (from: Uint8Array, step: Step) => void
+  readonly onCounted?: (from: Uint8Array, step: RangeComparison) => void
   /** Ends the run after the first step that counts, whose entries cost about this. At most `STEP_BYTES`. */
   readonly oneStepBytes?: number
   /** Makes several runs one pass. Default: a new one. */
@@ -64,22 +64,24 @@ export interface PassResult {
 }
 
 /** Runs passes of steps over the data, and acts on their verdicts. See `spec/scrub.md`, "Passes" and "Repair". */
-export class Passes {
+export class PassRunner {
   /** Entries that were repaired on this node. */
   repairedKeys = 0
   disputedKeys = 0
   readonly #host: ScrubHost
   readonly #comparer: Comparer
   readonly #calls: ScrubCalls
-  readonly #jobs: Jobs
-  readonly #journal: Journal
+  readonly #jobs: ScrubJobs
+  readonly #journal: RepairJournal
   #repair: Promise<boolean> | null = null
   /** What the current repair has yet to compare, if its last attempt could not finish. */
   #unrepaired: KeyRange[] = []
   #retry: Timer | null = null
   #reportedKeys = 0
 
-  constructor (host: ScrubHost, parts: { comparer: Comparer, calls: ScrubCalls, jobs: Jobs, journal: Journal }) {
+  constructor (
+    host: ScrubHost, parts: { comparer: Comparer, calls: ScrubCalls, jobs: ScrubJobs, journal: RepairJournal }
+  ) {
     this.#host = host
     this.#comparer = parts.comparer
     this.#calls = parts.calls
@@ -146,14 +148,14 @@ export class Passes {
     const all: KeyRange[] = [[start, ALL_DATA[1]], [ALL_DATA[0], start]]
     const ranges = this.#unrepaired.length > 0 ? this.#unrepaired : all.filter(range => compareBytes(...range) < 0)
     const [left, disputed]: [KeyRange[], KeyRange[]] = [[...ranges], []]
-    const told = new Set([self])
+    const notified = new Set([self])
     const beganAt = host.env.now()
     let pauseMs = REPAIR_PAUSE_MS
     try {
       const outcome = await this.#sweep({
         ranges,
         needs: 'majority',
-        patienceMs: host.settings.readTimeoutMs,
+        retryForMs: host.settings.readTimeoutMs,
         pace: fullSpeed,
         signal: this.#jobs.signal,
         onCounted (from, { end, disputed: keys }) {
@@ -163,8 +165,8 @@ export class Passes {
         }
       }, new Tally([]), (from, outvoted) => {
         for (const peer of outvoted) {
-          if (!told.has(peer)) host.send(peer, { type: 'check', id: 0, repairFrom: from })
-          told.add(peer)
+          if (!notified.has(peer)) host.send(peer, { type: 'check', id: 0, repairFrom: from })
+          notified.add(peer)
         }
       })
       if (outcome === 'done') pauseMs = Math.max(pauseMs, DISPUTE_PAUSE_FACTOR * (host.env.now() - beganAt))
@@ -203,7 +205,7 @@ export class Passes {
 
   /** `onStep` gets the first key of each step, and the members that it has outvoted. */
   async #sweep (
-    { ranges, needs, accepts, patienceMs, pace, signal, onCounted, oneStepBytes, peers: known }: PassOptions,
+    { ranges, needs, accepts, retryForMs, pace, signal, onCounted, oneStepBytes, peers: known }: PassOptions,
     tally: Tally,
     onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>) => Promise<void> | void
   ): Promise<PassResult['outcome']> {
@@ -243,7 +245,7 @@ export class Passes {
             continue
           }
         }
-        if (env.now() - since >= patienceMs) return 'stalled'
+        if (env.now() - since >= retryForMs) return 'stalled'
         await sleep(this.#jobs.timers, Math.min(RETRY_MS * 2 ** failures++, RETRY_MAX_MS), signal)
         peers = this.connected
       }
@@ -252,7 +254,7 @@ export class Passes {
   }
 
   /** Returns the members that the step has outvoted. */
-  #record (step: Step, counts: boolean, tally: Tally): Set<MemberId> {
+  #record (step: RangeComparison, counts: boolean, tally: Tally): Set<MemberId> {
     const self = this.#host.core()?.self
     this.repairedKeys += step.outvoted.filter(({ members }) => members.some(id => id === self)).length
     if (counts) tally.add(step)

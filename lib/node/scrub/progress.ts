@@ -4,9 +4,9 @@ import { allowsLocalRecords } from '../../core/model/level.ts'
 import { progressKey } from '../../store/layout.ts'
 import type { ProgressRecord } from '../../store/scrub-records.ts'
 import { decodeProgress, encodeProgress } from '../../store/scrub-records.ts'
-import { neglectError, storeError } from '../../store/store-error.ts'
+import { nonFatalError, storeError } from '../../store/store-error.ts'
 import type { ScrubHost } from './host.ts'
-import type { Jobs } from './jobs.ts'
+import type { ScrubJobs } from './jobs.ts'
 
 /** A change is stored within this time, or a tenth of the scrub interval if that is less. */
 const SAVE_MS = 60_000
@@ -18,11 +18,11 @@ export interface Instant {
 }
 
 /** How far this node's scrubs have come, across restarts. A crash loses the last changes, which are then repeated. */
-export class Progress {
+export class ScrubProgress {
   /** The background comparison that this node has begun and not finished. All keys before `next` were compared. */
   pass: { readonly began: Instant, readonly next: Uint8Array } | null = null
   readonly #host: ScrubHost
-  readonly #jobs: Jobs
+  readonly #jobs: ScrubJobs
   #since: Instant | null = null
   #tables: Instant | null = null
   #compared: Instant | null = null
@@ -30,7 +30,7 @@ export class Progress {
   #timer: Timer | null = null
   #saving: Promise<void> = Promise.resolve()
 
-  constructor (host: ScrubHost, jobs: Jobs) {
+  constructor (host: ScrubHost, jobs: ScrubJobs) {
     this.#host = host
     this.#jobs = jobs
   }
@@ -128,7 +128,7 @@ export class Progress {
   #onSaveFailed (cause: unknown): void {
     const what = 'The progress of a scrub could not be stored'
     if (!isShortage(cause)) return this.#host.fail(storeError(what, cause))
-    this.#host.report(neglectError(what, cause))
+    this.#host.report(nonFatalError(what, cause))
     if (!this.#jobs.signal.aborted) this.#saveSoon()
   }
 }

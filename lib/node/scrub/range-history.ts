@@ -3,12 +3,12 @@ import type { Group } from '../../core/model/entry.ts'
 import { lastPosition } from '../../core/model/entry.ts'
 import { Operations } from '../../core/model/operations.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { endOf } from '../../store/going.ts'
-import { encodeGoing, goingEnd, goingKey, goingStart } from '../../store/layout.ts'
+import { expiryFor } from '../../store/expiry-tracker.ts'
+import { encodeExpiry, expiryEnd, expiryKey, expiryStart } from '../../store/layout.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import { operationAt } from '../../wire/operations.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
-import { align, inRange } from './entries.ts'
+import { mergeJoin, inRange } from './entries.ts'
 
 /** The value is undefined for a deletion. */
 type Change = readonly [key: Uint8Array, value: Uint8Array | undefined, position: number]
@@ -64,7 +64,7 @@ export class RangeHistory {
     const last = entries[entries.length - 1]
     if (changes.length === 0 && (last === undefined || compareBytes(last[0], end) < 0)) return entries
     const merged: DataEntry[] = []
-    align<DataEntry | Change>([entries, changes], (key, [entry, change]) => {
+    mergeJoin<DataEntry | Change>([entries, changes], (key, [entry, change]) => {
       const value = (change ?? entry)?.[1]
       if (value !== undefined && compareBytes(key, end) < 0) merged.push([key, value])
     })
@@ -82,18 +82,18 @@ export class RangeHistory {
   /** Mirrors what an apply does to the data and to the expiry records. */
   #record ({ first, entries, stamp }: Group): void {
     const { range } = this
-    const hasExpiryRecords = compareBytes(range[0], goingEnd) < 0 && compareBytes(goingStart, range[1]) < 0
+    const hasExpiryRecords = compareBytes(range[0], expiryEnd) < 0 && compareBytes(expiryStart, range[1]) < 0
     for (const [i, entry] of entries.entries()) {
       if (entry.kind !== 'write') continue
       const before = this.#changes.length
       for (const operations = new Operations(entry.body); operations.next();) {
         const { key, isPut } = operations
         if (inRange(range, key)) this.#changes.push([key, isPut ? operations.value : undefined, first + i])
-        const record = hasExpiryRecords ? goingKey(key) : null
+        const record = hasExpiryRecords ? expiryKey(key) : null
         if (record === null || !inRange(range, record)) continue
         const operation = operationAt(operations)
         const lasts = operation.type === 'put' ? operation.lasts : undefined
-        const expiry = lasts === undefined ? undefined : encodeGoing(endOf(lasts, entry.origin, stamp?.age ?? 0))
+        const expiry = lasts === undefined ? undefined : encodeExpiry(expiryFor(lasts, entry.origin, stamp?.age ?? 0))
         this.#changes.push([record, expiry, first + i])
       }
       // A change is a view of its entry, and keeps all of that in memory.

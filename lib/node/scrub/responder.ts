@@ -1,7 +1,7 @@
 import type { MemberId } from '../../core/model/entry.ts'
 import type { RangeDigest, ScrubMessage, SelfCheck } from '../../wire/scrub-messages.ts'
 import type { ScrubHost } from './host.ts'
-import type { Jobs } from './jobs.ts'
+import type { ScrubJobs } from './jobs.ts'
 
 type Request = Extract<ScrubMessage, { type: 'compare' | 'check' }>
 
@@ -18,11 +18,11 @@ export class Responder {
   /** When a member last asked for a digest. */
   askedAt = -Infinity
   readonly #host: ScrubHost
-  readonly #jobs: Jobs
+  readonly #jobs: ScrubJobs
   readonly #services: Services
   readonly #open = new Map<MemberId, number>()
 
-  constructor (host: ScrubHost, jobs: Jobs, services: Services) {
+  constructor (host: ScrubHost, jobs: ScrubJobs, services: Services) {
     this.#host = host
     this.#jobs = jobs
     this.#services = services

@@ -17,13 +17,13 @@ import { Confirmer } from './confirmer.ts'
 import { DamageNotices } from './damage-notices.ts'
 import { checkExpiryIndex } from './expiry-index.ts'
 import type { Pace, ScrubHost, TableCount } from './host.ts'
-import { Jobs } from './jobs.ts'
-import { Journal } from './journal.ts'
+import { ScrubJobs } from './jobs.ts'
+import { RepairJournal } from './journal.ts'
 import { fullSpeed, paceOf } from './pace.ts'
 import type { PassOptions, PassResult } from './passes.ts'
-import { ALL_DATA, noMajorityError, Passes } from './passes.ts'
+import { ALL_DATA, noMajorityError, PassRunner } from './passes.ts'
 import type { Instant } from './progress.ts'
-import { Progress } from './progress.ts'
+import { ScrubProgress } from './progress.ts'
 import { RepairCount } from './repair-count.ts'
 import type { DamageReport, ScrubbedMember, ScrubReport, ScrubStats, ScrubSummary } from './report.ts'
 import { Responder } from './responder.ts'
@@ -31,7 +31,7 @@ import { Responder } from './responder.ts'
 /** The first scrub begins this long after the start, when the node has usually found its cluster. */
 const START_DELAY_MS = 1000
 /** Members that are due together begin this far apart. The first one's comparison then counts for all. */
-const TURN_MS = 300
+const STAGGER_MS = 300
 /** A peer that has sent no request for this long, plus the pause that the budget gives a step, leads no comparison. */
 const QUIET_MS = 1000
 /** A table's checksums cost far less than a comparison of as many bytes. */
@@ -62,13 +62,13 @@ export class Scrubber {
   /** Absent in a browser. */
   readonly notices?: DamageNotices
   readonly #host: ScrubHost
-  readonly #jobs: Jobs
+  readonly #jobs: ScrubJobs
   readonly #calls: ScrubCalls
   readonly #comparer: Comparer
-  readonly #passes: Passes
+  readonly #passes: PassRunner
   readonly #responder: Responder
-  readonly #journal: Journal
-  readonly #progress: Progress
+  readonly #journal: RepairJournal
+  readonly #progress: ScrubProgress
   readonly #repairs: RepairCount
   readonly #confirmer: Confirmer
   #startedAt = Infinity
@@ -84,13 +84,13 @@ export class Scrubber {
   constructor (host: ScrubHost) {
     this.#host = host
     this.notices = new DamageNotices(host)
-    const jobs = this.#jobs = new Jobs(host)
+    const jobs = this.#jobs = new ScrubJobs(host)
     const calls = this.#calls = new ScrubCalls(host, jobs.signal)
-    const journal = this.#journal = new Journal(host)
-    this.#progress = new Progress(host, jobs)
+    const journal = this.#journal = new RepairJournal(host)
+    this.#progress = new ScrubProgress(host, jobs)
     this.#repairs = new RepairCount(host)
     const comparer = this.#comparer = new Comparer(host, calls, journal, this.#repairs, jobs.signal)
-    this.#passes = new Passes(host, { comparer, calls, jobs, journal })
+    this.#passes = new PassRunner(host, { comparer, calls, jobs, journal })
     this.#responder = new Responder(host, jobs, {
       digest: async request => {
         // LevelDB may abort the process when it reads a damaged block.
@@ -104,7 +104,7 @@ export class Scrubber {
     this.#confirmer = new Confirmer(host, jobs, this.#passes, {
       checkTables: async () => this.#tables ?? await this.#checkTablesInBackground(),
       pace,
-      compareAll: () => this.#compareAll({ needs: 'majority', patienceMs: Infinity, pace: pace(), signal })
+      compareAll: () => this.#compareAll({ needs: 'majority', retryForMs: Infinity, pace: pace(), signal })
     })
   }
 
@@ -128,7 +128,7 @@ export class Scrubber {
   }
 
   /** The entries that repairs have overwritten on this node, oldest first. */
-  overwritten (): ReturnType<Journal['entries']> { return this.#journal.entries() }
+  overwritten (): ReturnType<RepairJournal['entries']> { return this.#journal.entries() }
 
   /** Ends the report of the entries that were repaired on this node. Resolves with false if there is none. */
   async acknowledgeRepairs (): Promise<boolean> {
@@ -193,7 +193,7 @@ export class Scrubber {
       const [at, startedAt] = [env.now(), env.wall()]
       const pace = this.#pace(1, 'requested', signal)
       const { outcome, tally } =
-        await this.#compareAll({ needs: 'anybody', patienceMs: settings.readTimeoutMs, pace, signal })
+        await this.#compareAll({ needs: 'anybody', retryForMs: settings.readTimeoutMs, pace, signal })
       this.#indexWaiters++
       await this.#indexCheck
       this.#indexWaiters--
@@ -235,8 +235,8 @@ export class Scrubber {
   async #confirm (options: ConfirmOptions, signal: AbortSignal | undefined): Promise<PassResult | null> {
     if (this.#passes.members.length === 0) return null
     return await this.#forCaller(signal, async signal => {
-      const patienceMs = this.#host.settings.readTimeoutMs
-      const pass = await this.#passes.run({ ...options, needs: 'anybody', patienceMs, pace: fullSpeed, signal })
+      const retryForMs = this.#host.settings.readTimeoutMs
+      const pass = await this.#passes.run({ ...options, needs: 'anybody', retryForMs, pace: fullSpeed, signal })
       const { outcome, tally } = pass
       if (tally.disputedKeys > 0) throw noMajorityError()
       if (outcome !== 'stalled' && !this.#host.isDamaged()) return pass
@@ -266,7 +266,7 @@ export class Scrubber {
       const isDone = await this.#jobs.background(async () => {
         this.#progress.onDue()
         if (env.now() >= tablesDue()) await this.#checkTablesInBackground()
-        if (env.now() < comparisonDue() || !await this.#isOwnTurn() || env.now() < comparisonDue()) return
+        if (env.now() < comparisonDue() || !await this.#shouldLead() || env.now() < comparisonDue()) return
         await this.#compareInBackground()
       })
       if (!isDone) await this.#pause(ERROR_PAUSE_MS, signal)
@@ -282,7 +282,7 @@ export class Scrubber {
     const began = pass?.began ?? { at: env.now(), startedAt: env.wall() }
     const options: Omit<PassOptions, 'ranges'> = {
       needs: 'majority',
-      patienceMs: Infinity,
+      retryForMs: Infinity,
       pace: this.#pace(1, 'background', signal),
       signal,
       onCounted: (_, { end }) => { progress.onStep(began, end) }
@@ -312,7 +312,7 @@ export class Scrubber {
   }
 
   /** False while this node is not in its cluster yet, or can leave the comparison to a member that leads one. */
-  async #isOwnTurn (): Promise<boolean> {
+  async #shouldLead (): Promise<boolean> {
     const { env, settings } = this.#host
     const core = this.#host.core()
     if (core?.knownView == null || (!core.observes && !core.knownView.members.includes(core.self))) return false
@@ -320,7 +320,7 @@ export class Scrubber {
     const isBehind = this.#comparison === null && this.#progress.comparisonAgeMs > settings.scrubIntervalMs
     if (isBehind || this.#progress.pass !== null) return true
     const rank = this.#passes.members.indexOf(core.self)
-    if (rank > 0) await this.#pause(rank * TURN_MS, this.#jobs.signal)
+    if (rank > 0) await this.#pause(rank * STAGGER_MS, this.#jobs.signal)
     const stepMs = 1000 * STEP_BYTES / (SHARE_WHILE_WRITING * settings.scrubBytesPerSecond)
     return env.now() - this.#responder.askedAt > QUIET_MS + stepMs
   }

@@ -1,9 +1,9 @@
 import type { MemberId } from '../../core/model/entry.ts'
 import { isReserved } from '../../store/keys.ts'
-import { isGoing, userKeyOf } from '../../store/layout.ts'
+import { isExpiryKey, userKeyOf } from '../../store/layout.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Findings } from '../../wire/scrub-messages.ts'
-import type { Step } from './comparer.ts'
+import type { RangeComparison } from './comparer.ts'
 import { sizeOf } from './entries.ts'
 
 const SAMPLES_MAX = 100
@@ -25,7 +25,7 @@ export class Tally {
     this.peers = peers
   }
 
-  add ({ compared, entries, outvoted, disputed }: Step): void {
+  add ({ compared, entries, outvoted, disputed }: RangeComparison): void {
     this.peers = this.peers.filter(peer => compared.includes(peer))
     this.#keys += entries.length
     this.#bytes += sizeOf(entries)
@@ -56,7 +56,7 @@ export class Tally {
 }
 
 function sample (samples: Uint8Array[], stored: Uint8Array): void {
-  const key = isGoing(stored) ? userKeyOf(stored) : stored
+  const key = isExpiryKey(stored) ? userKeyOf(stored) : stored
   if (samples.length < SAMPLES_MAX && !isReserved(key)) samples.push(new Uint8Array(key))
 }
 

@@ -21,7 +21,7 @@ import type { Settings } from '../../config/options.ts'
 import type { AutopilotStats } from '../stats.ts'
 import type { DamageRecord } from '../../store/damage.ts'
 import { damageIn, unexpired } from '../../store/damage.ts'
-import { neglectError, snapshotRemedy, storeError } from '../../store/store-error.ts'
+import { nonFatalError, snapshotRemedy, storeError } from '../../store/store-error.ts'
 import { DirectoryVolume } from './directory-volume.ts'
 import { MemoryVolume } from './memory-volume.ts'
 import { Probe } from './probe.ts'
@@ -33,7 +33,7 @@ import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 /** How often a node that has stopped looks at what its probe has heard. */
 const POLL_MS = 100
 /** A wait is reported when it has lasted this long. */
-const PATIENCE_MS = 2000
+const REPORT_DELAY_MS = 2000
 
 /** The runner, as autopilot needs it. */
 export interface AutopilotHost {
@@ -52,7 +52,7 @@ export interface AutopilotHost {
 }
 
 /** Why a node is restarted: to set its data aside, or to delete removed data for their room. */
-type Cure = AsideKind | 'full'
+type RestartReason = AsideKind | 'full'
 
 /** An observer has no option `autopilot`, but sets a damaged LevelDB aside in the same way. */
 export function needsAutopilot (db: AnyLevel, settings: Settings, internals: Internals): boolean {
@@ -82,7 +82,7 @@ export class Autopilot implements Restarter {
   #loading: Promise<void> | null = null
   #saving: Promise<void> = Promise.resolve()
   /** Why the store could not be opened, until the node has been told. */
-  #damage: unknown = null
+  #openError: unknown = null
   #restarting: Promise<void> = Promise.resolve()
   #isReleasing = false
   /** A node of this replicator has been a ready member. */
@@ -122,7 +122,7 @@ export class Autopilot implements Restarter {
     if (this.#state === null || setAsides.length === 0) return 0
     await this.#save({ ...this.#state, setAsides: undefined }).catch((error: unknown) => {
       this.#state &&= { ...this.#state, setAsides }
-      throw neglectError("Autopilot's state could not be stored", error)
+      throw nonFatalError("Autopilot's state could not be stored", error)
     })
     return setAsides.length
   }
@@ -144,17 +144,17 @@ export class Autopilot implements Restarter {
       await open()
       return true
     } catch (error) {
-      const cure = this.#cureFor(error)
+      const reason = this.#reasonFor(error)
       // Damage to autopilot's own files is no reason to set the store aside.
-      if (cure === null || (!isOpening && cure !== 'full')) throw this.#nameDamagedData(error as Error)
-      this.#damage = error
+      if (reason === null || (!isOpening && reason !== 'full')) throw this.#withDiskAdvice(error as Error)
+      this.#openError = error
       return false
     }
   }
 
   async prepare (): Promise<void> {
-    const damage = this.#damage
-    this.#damage = null
+    const damage = this.#openError
+    this.#openError = null
     if (damage !== null) {
       throw damage instanceof ReplicatorError ? damage : storeError('The database could not be opened', damage)
     }
@@ -175,10 +175,10 @@ export class Autopilot implements Restarter {
   restart (run: Run, error: ReplicatorError, hasRoom?: () => Promise<boolean>): ReplicatorError | null {
     const { node } = run
     this.remember(node)
-    const kind = this.#cureFor(error)
+    const kind = this.#reasonFor(error)
     const cannotReopen = this.#options === null && !this.#host.interception().isDetached && !this.reopener.canReopen
     if (kind === null || cannotReopen) {
-      this.#nameDamagedData(error)
+      this.#withDiskAdvice(error)
       return null
     }
     // If the restart fails, its error takes the place of this one.
@@ -188,13 +188,13 @@ export class Autopilot implements Restarter {
       .catch(async (cause: unknown) => {
         if (isFullDisk(cause) && !this.#canMakeRoom(cause)) {
           // The next node fails with this, and so waits for room. Its start takes up what is left undone.
-          this.#damage = storeError(FAILED, cause)
+          this.#openError = storeError(FAILED, cause)
           if (await run.replaceNetwork() && !run.stopping) run.replaceNode(this.prepare())
-          this.#damage = null
+          this.#openError = null
           return
         }
         await run.network.close()
-        node.failForGood(this.#nameDamagedData(cause === error ? error : storeError(FAILED, cause)))
+        node.failPermanently(this.#withDiskAdvice(cause === error ? error : storeError(FAILED, cause)))
       })
       .finally(() => { this.#waiting.check() })
     const message = `Autopilot is restarting this node, because ${reasons[kind]}: try again, or use another node`
@@ -209,7 +209,7 @@ export class Autopilot implements Restarter {
     this.#isReleasing = false
     this.#loading = null
     await this.#volume.unlock().catch((error: unknown) => {
-      this.#host.onError(neglectError("Autopilot's lock could not be released", error))
+      this.#host.onError(nonFatalError("Autopilot's lock could not be released", error))
     })
   }
 
@@ -265,7 +265,7 @@ export class Autopilot implements Restarter {
   }
 
   /** Null if this failure is left to a person. */
-  #cureFor (error: unknown): Cure | null {
+  #reasonFor (error: unknown): RestartReason | null {
     // An observer with a stale identity may share its database with a process that still runs.
     if (this.#options === null) return damageIn(error) !== null && !isStale(error) ? 'damaged' : null
     const state = this.#state
@@ -276,7 +276,7 @@ export class Autopilot implements Restarter {
   #canMakeRoom (error: unknown): boolean { return isFullDisk(error) && this.#volume.kept?.('removed') != null }
 
   /** Damaged data are evidence, so only a person deletes them for their room. */
-  #nameDamagedData<Failure extends Error> (error: Failure): Failure {
+  #withDiskAdvice<Failure extends Error> (error: Failure): Failure {
     if (isFullDisk(error)) error.message += this.fullDiskAdvice
     return error
   }
@@ -299,7 +299,7 @@ export class Autopilot implements Restarter {
   async #save (state: AutopilotState, isForced = false): Promise<void> {
     if (!isForced && JSON.stringify(state) === JSON.stringify(this.#state)) return
     this.#state = state
-    const saved = this.#saving.then(() => this.#outlastShortage(() => this.#volume.writeState(state)))
+    const saved = this.#saving.then(() => this.#retryOnShortage(() => this.#volume.writeState(state)))
     // The caller gets the error.
     this.#saving = saved.catch(() => {})
     await saved
@@ -307,17 +307,19 @@ export class Autopilot implements Restarter {
 
   #saveInBackground (state: AutopilotState): void {
     this.#save(state).catch((error: unknown) => {
-      this.#host.onError(neglectError("Autopilot's state could not be stored", error))
+      this.#host.onError(nonFatalError("Autopilot's state could not be stored", error))
     })
   }
 
   /** Rejects with `error` if the node is to stay out. */
-  async #restart (run: Run, kind: Cure, error: ReplicatorError, hasRoom?: () => Promise<boolean>): Promise<void> {
+  async #restart (
+    run: Run, kind: RestartReason, error: ReplicatorError, hasRoom?: () => Promise<boolean>
+  ): Promise<void> {
     // The node ends when its failure has been reported.
     await nextTurnOf(this.#host.env)
     await run.node.ended()
     if (this.#options === null) {
-      await this.#outlastShortage(() => this.#load())
+      await this.#retryOnShortage(() => this.#load())
       // An observer may have followed another cluster since it last stored one.
       const cluster = run.node.core?.knownView?.cluster ?? this.settings.cluster
       this.#state = { ...this.#state ?? emptyState, cluster, id: run.node.id }
@@ -333,8 +335,8 @@ export class Autopilot implements Restarter {
   /** Opens the store as a start does: the full disk may have hidden damage, or an unfinished move. */
   async #reopen (run: Run, makesRoom: boolean): Promise<void> {
     await this.#detach()
-    if (makesRoom) await this.#outlastShortage(() => this.#deleteRemoved())
-    await this.#outlastShortage(() => this.openStore(() => run.lock().then(() => this.reopener.open())))
+    if (makesRoom) await this.#retryOnShortage(() => this.#deleteRemoved())
+    await this.#retryOnShortage(() => this.openStore(() => run.lock().then(() => this.reopener.open())))
   }
 
   /** Repeats a step that a full disk has refused, without the removed data. */
@@ -354,8 +356,8 @@ export class Autopilot implements Restarter {
     await this.#withRoom(() => this.#save(state, true))
     const path = await this.#whileDetached(() => this.#withRoom(() => this.#setAside(kind)))
     const needsRoom =
-      kind === 'removed' && await this.#outlastShortage(async () => this.#volume.hasRoomForCopy?.()) === false
-    if (needsRoom) await this.#outlastShortage(() => this.#deleteRemoved())
+      kind === 'removed' && await this.#retryOnShortage(async () => this.#volume.hasRoomForCopy?.()) === false
+    if (needsRoom) await this.#retryOnShortage(() => this.#deleteRemoved())
     this.#reportSetAside(kind, needsRoom ? null : path, error)
   }
 
@@ -378,7 +380,7 @@ export class Autopilot implements Restarter {
 
   /** Resolves with null if the run stops first. */
   async #awaitVerdict (
-    run: Run, kind: Cure, error: ReplicatorError, hasRoom?: () => Promise<boolean>
+    run: Run, kind: RestartReason, error: ReplicatorError, hasRoom?: () => Promise<boolean>
   ): Promise<'set-aside' | 'expelled' | 'room' | null> {
     if (!await run.replaceNetwork()) return null
     const { settings, settings: { name } } = this
@@ -403,7 +405,7 @@ export class Autopilot implements Restarter {
         if (await hasRoom?.() === true) return 'room'
         if (verdict !== last) [last, since, isReported] = [verdict, env.now(), false]
         this.#describeWait = () => describeWait(verdict, error, probe.missing, isObserver)
-        if (!isReported && env.now() - since >= PATIENCE_MS) {
+        if (!isReported && env.now() - since >= REPORT_DELAY_MS) {
           isReported = true
           this.#report({ action: 'wait', member: { id: state.id, name }, message: this.#describeWait(), error })
         }
@@ -418,15 +420,15 @@ export class Autopilot implements Restarter {
   /** Closes the storage, does `work`, and opens the storage again. */
   async #whileDetached<Result> (work: () => Promise<Result>): Promise<Result> {
     await this.#detach()
-    const result = await this.#outlastShortage(work)
-    await this.#outlastShortage(() => this.reopener.open())
+    const result = await this.#retryOnShortage(work)
+    await this.#retryOnShortage(() => this.reopener.open())
     return result
   }
 
   async #detach (): Promise<void> {
     const { isDetached } = this.#host.interception()
     const close = (): Promise<void> => this.reopener.close()
-    if (!isDetached) await this.#outlastShortage(() => this.#volume.closeStore?.(close) ?? close())
+    if (!isDetached) await this.#retryOnShortage(() => this.#volume.closeStore?.(close) ?? close())
     await this.#host.directorySettled()
   }
 
@@ -453,9 +455,9 @@ export class Autopilot implements Restarter {
   }
 
   /** Repeats a step that fails for a shortage, until the database closes. */
-  #outlastShortage<Result> (step: () => Promise<Result>): Promise<Result> {
+  #retryOnShortage<Result> (step: () => Promise<Result>): Promise<Result> {
     const when = (error: Error): boolean => isShortage(error) && !this.#isReleasing
-    return retry(step, { when, pause: backoff(this.#host.env, POLL_MS, PATIENCE_MS) })
+    return retry(step, { when, pause: backoff(this.#host.env, POLL_MS, REPORT_DELAY_MS) })
   }
 
   #report (event: AutopilotEvent): void {
@@ -466,7 +468,7 @@ export class Autopilot implements Restarter {
 
 const FAILED = 'Autopilot could not set the data of this node aside'
 
-const reasons: Readonly<Record<Cure, string>> =
+const reasons: Readonly<Record<RestartReason, string>> =
   { damaged: 'its data are damaged', removed: 'it was removed from its cluster', full: 'its disk is full' }
 
 const isStale = (error: unknown): boolean => damageIn(error)?.code === codes.staleIdentity

@@ -10,7 +10,7 @@ import { diskSpaceOf } from '../../store/disk-space.ts'
 import { GUARD_FILES } from '../../store/leveldb/damage-detector.ts'
 import { restoreInfoLog } from '../../store/leveldb/lock.ts'
 import { parseName } from '../../store/segment.ts'
-import { makeDirectory, syncDirectory, unless, untilFree, writeSynced } from '../../store/system-files.ts'
+import { makeDirectory, syncDirectory, unless, retryIfBusy, writeSynced } from '../../store/system-files.ts'
 import { CacheOwner } from './cache-owner.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
@@ -83,7 +83,7 @@ export class DirectoryVolume implements Volume {
     else {
       const temporary = `${this.#stateFile}.new`
       await writeSynced(temporary, [`${JSON.stringify(state)}\n`])
-      await untilFree(() => fs.promises.rename(temporary, this.#stateFile))
+      await retryIfBusy(() => fs.promises.rename(temporary, this.#stateFile))
     }
     await syncDirectory(this.#own)
   }
@@ -118,7 +118,7 @@ export class DirectoryVolume implements Volume {
     await moveFiles(this.#location, partial, name => name === 'CURRENT')
     await dropOlder(whole, partial, isStoreFile)
     // No shortage may come after the rename: a repetition would replace the data by an empty set-aside.
-    await syncDirectory(this.#own, () => untilFree(() => fs.promises.rename(partial, whole)))
+    await syncDirectory(this.#own, () => retryIfBusy(() => fs.promises.rename(partial, whole)))
     return whole
   }
 
@@ -140,7 +140,7 @@ export class DirectoryVolume implements Volume {
   }
 
   async deleteRemoved (): Promise<void> {
-    for (const file of await this.#removedFiles()) await untilFree(() => fs.promises.unlink(file))
+    for (const file of await this.#removedFiles()) await retryIfBusy(() => fs.promises.unlink(file))
     const removed = path.join(this.#own, 'removed')
     for (const directory of [path.join(removed, LOG_DIRECTORY), removed]) {
       await unless(['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EEXIST'], fs.promises.rmdir(directory))
@@ -204,7 +204,7 @@ async function moveFiles (from: string, to: string, isWanted: (name: string) => 
   if (entries === undefined) return
   for (const { name } of entries.filter(entry => !entry.isDirectory() && isWanted(entry.name))) {
     const [source, target] = [path.join(from, name), path.join(to, name)]
-    await untilFree(() => fs.promises.rename(source, target)).catch(async (error: NodeJS.ErrnoException) => {
+    await retryIfBusy(() => fs.promises.rename(source, target)).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EXDEV') throw error
       await writeSynced(target, fs.createReadStream(source))
       await syncDirectory(to)
@@ -223,11 +223,11 @@ async function dropOlder (older: string, newer: string, isOurs: (name: string) =
   for (const entry of await fs.promises.readdir(older, { withFileTypes: true })) {
     const [source, target] = [path.join(older, entry.name), path.join(newer, entry.name)]
     if (entry.name === LOG_DIRECTORY && isOurs !== isNodeFile) await dropOlder(source, target, isNodeFile)
-    else if (!entry.isDirectory() && isOurs(entry.name)) await untilFree(() => fs.promises.unlink(source))
-    else await untilFree(() => fs.promises.rename(source, target))
+    else if (!entry.isDirectory() && isOurs(entry.name)) await retryIfBusy(() => fs.promises.unlink(source))
+    else await retryIfBusy(() => fs.promises.rename(source, target))
   }
   await syncDirectory(newer)
-  await untilFree(() => fs.promises.rmdir(older))
+  await retryIfBusy(() => fs.promises.rmdir(older))
 }
 
 function sharedError (): ReplicatorError {

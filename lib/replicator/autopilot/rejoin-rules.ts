@@ -1,6 +1,6 @@
 /** When a node that was removed, or is damaged, may set its data aside. Pure. See `spec/autopilot.md`. */
 import { codes } from '../../base/errors.ts'
-import { isHeir } from '../../core/members/heirs.ts'
+import { isSuccessorCluster } from '../../core/members/successor-cluster.ts'
 import type { Expulsion } from '../../core/model/autopilot.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { StatusMessage } from '../../core/model/messages.ts'
@@ -45,7 +45,7 @@ export type RejoinVerdict =
 
 export function decideRejoin (facts: RejoinFacts): RejoinVerdict {
   const { kind, name, state: { cluster, repairedAt }, statuses } = facts
-  const isOwn = (other: string): boolean => cluster === '' || other === cluster || isHeir(other, cluster)
+  const isOwn = (other: string): boolean => cluster === '' || other === cluster || isSuccessorCluster(other, cluster)
   // The wall clock may have been set back.
   const isTooSoon = kind === 'damaged' && facts.isStale !== true && repairedAt !== null &&
     Math.abs(facts.wall - repairedAt) < REPAIR_INTERVAL_MS

@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises'
 import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { batchesOf } from '../../database/batches.ts'
+import { writeStateOf } from '../../database/batches.ts'
 import { UNGATED } from '../../database/file-methods.ts'
 import { privateApi, rootOf } from '../../database/private-api.ts'
 import { RESERVED } from '../../store/keys.ts'
@@ -161,7 +161,7 @@ export class TableEraser {
     this.#waiter.assertRunning()
     const wasKept = keys.some(key => this.#written.has(idOf(key)))
     for (const key of [...absent, ...rewritten]) this.#written.add(idOf(key))
-    if (rewritten.length > 0) await batchesOf(rootOf(privateApi(this.#db))).guard?.rewrite(rewritten)
+    if (rewritten.length > 0) await writeStateOf(rootOf(privateApi(this.#db))).guard?.rewrite(rewritten)
     // Never empty: a batch also waits while the store is reopened, and `compactRange()` follows in the same turn.
     const deleted = [RESERVED, ...absent.map(key => key.subarray(this.#prefix.length))]
     await this.#store.batch(deleted.map(key => ({ type: 'del', key })), { sync: false })

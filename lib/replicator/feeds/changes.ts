@@ -1,9 +1,9 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { isRangeInPart } from '../../core/model/part.ts'
+import { isRangeInPrefix } from '../../core/model/replicated-prefix.ts'
 import type { Decoder } from '../../database/decoder.ts'
-import { decodedAt, decoderOf, namedIn } from '../../database/decoder.ts'
+import { decodedAt, decoderOf, databaseOptionOf } from '../../database/decoder.ts'
 import { codes, isReadTimeout, ReplicatorError } from '../../base/errors.ts'
 import { abortError } from '../../base/abort-error.ts'
 import type { Environment } from '../../base/env.ts'
@@ -15,14 +15,14 @@ import type { Trust } from '../../node/trust.ts'
 import { bounds, optionsOf, signal, sublevelOptions, unchecked } from '../../base/options.ts'
 import type { Settings } from '../../config/options.ts'
 import type { Store } from '../../store/store.ts'
-import type { Lasting, Operation } from '../../wire/operations.ts'
-import type { Followed, News, Pacer } from './follow.ts'
+import type { Lifetime, Operation } from '../../wire/operations.ts'
+import type { FeedSource, RawFeedItem, Pacer } from './follow.ts'
 import { follow } from './follow.ts'
-import { Hub } from './hub.ts'
+import { FeedHub } from './hub.ts'
 import { sitesIn } from './imports.ts'
-import type { Logged, Rest } from './log-feed.ts'
+import type { Logged, CaughtUp } from './log-feed.ts'
 import { followLog } from './log-feed.ts'
-import { decodePlace, encodePlace } from './place.ts'
+import { decodeFeedCursor, encodeFeedCursor } from './feed-cursor.ts'
 
 /** What `changes()` takes. Bounds and encodings are as for an iterator. */
 export interface ChangesOptions<K, V> {
@@ -95,14 +95,14 @@ export interface Piece<K, V> extends Placed {
 }
 
 /** What `log()` gives. `position`: where to go on after this item. */
-export type LogNews = Rest | Omit<Logged, 'place'> & { readonly line: string, position (): string }
+export type LogNews = CaughtUp | Omit<Logged, 'place'> & { readonly line: string, position (): string }
 
 export const readChangesOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
   ...sublevelOptions, ...bounds, valueEncoding: unchecked, since: unchecked, live: unchecked, signal
 })
 
 /** What the kernel may ask of a feed. */
-interface Raw {
+interface KernelFeedOptions {
   /** Replaces the range of the options, and may be hidden. */
   readonly range?: KeyRange | undefined
   /** The state is compared with the other members as it is read. Keys and values are not copied: do not change them. */
@@ -120,9 +120,9 @@ export type LazilyChanged<K, V> =
 
 interface Feed<K, V> {
   readonly node: Node
-  readonly news: AsyncGenerator<News[], void, void>
+  readonly news: AsyncGenerator<RawFeedItem[], void, void>
   /** Received, but not asked for yet. */
-  readonly ahead: News[]
+  readonly ahead: RawFeedItem[]
   readonly range: KeyRange
   readonly decoder: Decoder<K, V>
 }
@@ -146,7 +146,7 @@ export class Changes {
   readonly #nodeOf: () => Node
   readonly #opened: () => Promise<void>
   readonly #pieceBytes: number
-  #hub: { readonly node: Node, readonly hub: Hub } | null = null
+  #hub: { readonly node: Node, readonly hub: FeedHub } | null = null
 
   /** `opened`: resolves when the database does not open any more; rejects if it could not. */
   constructor (
@@ -172,10 +172,14 @@ export class Changes {
 
   /** Ends at once when its caller does, also while it waits. */
   follow<K, V> (
-    options: ChangesOptions<K, V>, raw?: Raw & { isLazy?: never }
+    options: ChangesOptions<K, V>, raw?: KernelFeedOptions & { isLazy?: never }
   ): AsyncIterableIterator<Changed<K, V> | Piece<K, V>>
-  follow<K, V> (options: ChangesOptions<K, V>, raw: Raw): AsyncIterableIterator<LazilyChanged<K, V> | Piece<K, V>>
-  follow<K, V> (options: ChangesOptions<K, V>, raw?: Raw): AsyncIterableIterator<LazilyChanged<K, V> | Piece<K, V>> {
+  follow<K, V> (
+    options: ChangesOptions<K, V>, raw: KernelFeedOptions
+  ): AsyncIterableIterator<LazilyChanged<K, V> | Piece<K, V>>
+  follow<K, V> (
+    options: ChangesOptions<K, V>, raw?: KernelFeedOptions
+  ): AsyncIterableIterator<LazilyChanged<K, V> | Piece<K, V>> {
     const { signal } = readChangesOptions(options)
     const controller = new AbortController()
     const isAborted = (): boolean => signal?.aborted === true
@@ -183,12 +187,12 @@ export class Changes {
     let unlisten = (): void => {}
     let isEnded = false
     /** Calls of `next()` that have not settled. */
-    let asking = 0
+    let pendingCalls = 0
     const end = async (): Promise<IteratorResult<never, undefined>> => {
       unlisten()
       isEnded = true
       // Else nothing waits, and an abort costs more than all the rest. So does the reason that it would make up.
-      if (asking > 0) controller.abort(null)
+      if (pendingCalls > 0) controller.abort(null)
       // The caller of the first `next()` got the error.
       await beginning?.then(({ news }) => news.return(), () => {})
       return { done: true, value: undefined }
@@ -209,7 +213,7 @@ export class Changes {
         const next = ahead.shift()
         if (raw?.pacer !== undefined) raw.pacer.buffered = ahead.length
         if (next !== undefined) {
-          const position = encodePlace(next.place, range)
+          const position = encodeFeedCursor(next.place, range)
           const item = decodedAt(position, () => toPublic(next, position, decoder, raw?.isLazy === true))
           since = position
           return item
@@ -223,7 +227,7 @@ export class Changes {
     return {
       [Symbol.asyncIterator] () { return this },
       next: async () => {
-        asking++
+        pendingCalls++
         try {
           const value = isEnded ? undefined : await next()
           if (value !== undefined && !isEnded) return { value }
@@ -233,7 +237,7 @@ export class Changes {
             throw error
           }
         } finally {
-          asking--
+          pendingCalls--
         }
         const ended = await end()
         if (isAborted()) throw abortError('The iteration was aborted by its signal', signal?.reason)
@@ -244,21 +248,21 @@ export class Changes {
   }
 
   async #begin<K, V> (
-    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal, raw?: Raw
+    { since, signal, live = true, ...options }: ChangesOptions<K, V>, stop: AbortSignal, raw?: KernelFeedOptions
   ): Promise<Feed<K, V>> {
-    let decoder = decoderOf<K, V>(namedIn(options) ?? this.#db, this.#db, options)
+    let decoder = decoderOf<K, V>(databaseOptionOf(options) ?? this.#db, this.#db, options)
     if (raw?.isCompared === true || raw?.givesViews === true) {
       decoder = { ...decoder, key: bytes => bytes as K, value: bytes => bytes as V }
     }
     const { range } = decoder
-    const place = since === undefined ? null : decodePlace(since, range)
-    if (!isRangeInPart(this.#part, range)) {
+    const place = since === undefined ? null : decodeFeedCursor(since, range)
+    if (!isRangeInPrefix(this.#part, range)) {
       throw new ReplicatorError(
         codes.notSupported,
         'This observer does not hold this range: follow it on a member'
       )
     }
-    const { node, ...followed } = await this.#followed(stop, live)
+    const { node, ...followed } = await this.#source(stop, live)
     const compared = raw?.isCompared === true ? node.scrubber.comparedReader(stop) : undefined
     const news = follow({ ...followed, compared, pacer: raw?.pacer }, raw?.range ?? range, place, stop, live)
     // The positions of a raw range are those of the whole database.
@@ -268,33 +272,33 @@ export class Changes {
   /** The log itself behind a `position` of the whole database. */
   async * log (since: string, isLocal: boolean): AsyncGenerator<LogNews, void, void> {
     const { range } = decoderOf(this.#db, this.#db, {})
-    const place = decodePlace(since, range)
+    const place = decodeFeedCursor(since, range)
     if (place === null || place.next !== null) return
-    for await (const news of followLog(await this.#followed(undefined, false, isLocal), place, isLocal)) {
+    for await (const news of followLog(await this.#source(undefined, false, isLocal), place, isLocal)) {
       if ('late' in news) yield news
       else {
         const { place, ...logged } = news
-        yield { ...logged, line: place.line, position: () => encodePlace(place, range) }
+        yield { ...logged, line: place.line, position: () => encodeFeedCursor(place, range) }
       }
     }
   }
 
   /** `insists`: until `signal` aborts, it waits for a cluster that is away; else it gives up like a read. */
-  async #followed (
-    signal: AbortSignal | undefined, insists: boolean, isLocal = false
-  ): Promise<Followed & { readonly node: Node }> {
-    const when = (error: Error): boolean => insists && isReadTimeout(error)
-    const insist = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
-    await insist(this.#opened)
+  async #source (
+    signal: AbortSignal | undefined, retries: boolean, isLocal = false
+  ): Promise<FeedSource & { readonly node: Node }> {
+    const when = (error: Error): boolean => retries && isReadTimeout(error)
+    const withRetry = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
+    await withRetry(this.#opened)
     // One that was closed gets another when it opens again.
     const node = this.#nodeOf()
     // Also where the run has stopped during a restart.
     if (node.isRestarting) throw node.stopError
     try {
-      if (!isLocal) await insist(async () => { await reachLevel(node, 'Changes', 2) })
+      if (!isLocal) await withRetry(async () => { await reachLevel(node, 'Changes', 2) })
     } catch (error) {
       if (!node.isRestarting) throw error
-      return await this.#followed(signal, insists, isLocal)
+      return await this.#source(signal, retries, isLocal)
     }
     return {
       node,
@@ -305,16 +309,16 @@ export class Changes {
         const wasRepaired = this.#trust.watchRepairs()
         return () => this.#trust.refusal === null && !wasRepaired()
       },
-      sync: () => insist(() => node.requests.sync()),
+      sync: () => withRetry(() => node.requests.sync()),
       lineAt: (position: number) => node.core === null ? null : lineAt(node.core.lineageApplied, position),
-      lastingIn: (range: KeyRange) => node.standing.lastingIn(range)
+      lastingIn: (range: KeyRange) => node.info.lifetimesIn(range)
     }
   }
 
   /** For what reads the log itself. */
-  hubOf (node: Node): Hub {
+  hubOf (node: Node): FeedHub {
     if (this.#hub?.node !== node) {
-      const hub = new Hub(node, this.#env, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax)
+      const hub = new FeedHub(node, this.#env, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax)
       this.#hub = { node, hub }
     }
     return this.#hub.hub
@@ -322,7 +326,7 @@ export class Changes {
 }
 
 function toPublic<K, V> (
-  news: News, position: string, decoder: Decoder<K, V>, isLazy: boolean
+  news: RawFeedItem, position: string, decoder: Decoder<K, V>, isLazy: boolean
 ): LazilyChanged<K, V> | Piece<K, V> {
   const { place, time } = news
   const placed: Placed = {
@@ -357,6 +361,6 @@ function toChange<K, V> (change: Operation, decoder: Decoder<K, V>): Change<K, V
   return { type: 'put', key, value: decoder.value(change.value, key), ...toLasts(change.lasts) }
 }
 
-function toLasts (lasts: Lasting | undefined): Lasts {
+function toLasts (lasts: Lifetime | undefined): Lasts {
   return lasts === undefined ? {} : lasts === 'owned' ? { ephemeral: true } : { ttlMs: lasts }
 }

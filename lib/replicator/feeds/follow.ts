@@ -7,16 +7,16 @@ import { isOneKey, replicatedRanges } from '../../store/keys.ts'
 import type { Store } from '../../store/store.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import { toHex } from '../../wire/hex.ts'
-import type { Lasting, Operation } from '../../wire/operations.ts'
-import type { Hub } from './hub.ts'
+import type { Lifetime, Operation } from '../../wire/operations.ts'
+import type { FeedHub } from './hub.ts'
 import { GapError } from './log-reader.ts'
-import type { Place } from './place.ts'
-import type { Touch } from './stretch.ts'
+import type { FeedCursor } from './feed-cursor.ts'
+import type { Touch } from './cached-log-span.ts'
 
-type DataEntry = readonly [key: Uint8Array, value: Uint8Array, lasts?: Lasting | undefined]
+type DataEntry = readonly [key: Uint8Array, value: Uint8Array, lasts?: Lifetime | undefined]
 
 /** What a feed gives, in bytes. */
-export type News = { readonly place: Place, readonly time: number } & (
+export type RawFeedItem = { readonly place: FeedCursor, readonly time: number } & (
   /** One write, as far as it touches the range; the key under which it was called, and all of it. */
   | { readonly changes: LazyList<Operation>, readonly key?: string | undefined, readonly body?: Uint8Array }
   /** From this key on, and before the next, the database is exactly this. */
@@ -33,9 +33,9 @@ export interface Pacer {
   onWait (): void
 }
 
-export interface Followed {
+export interface FeedSource {
   readonly pacer?: Pacer | undefined
-  readonly hub: Hub
+  readonly hub: FeedHub
   readonly store: Store
   /** About how much of the state comes at once. */
   readonly pieceBytes: number
@@ -46,7 +46,7 @@ export interface Followed {
   /** The name that the log has at an applied position; null if that is not known. */
   lineAt (position: number): string | null
   /** How long the expiring keys of a range last, by their hex digits. */
-  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>>
+  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>>
   /** The source of the state, in place of the store, for as long as it has a member to compare with. */
   readonly compared?: Pick<ComparedReader, 'read'> | undefined
 }
@@ -57,23 +57,23 @@ export interface Followed {
  * The caller empties each array, so that a suspended feed holds no data. `stop` ends a wait with LEVEL_ABORTED.
  */
 export async function * follow (
-  followed: Followed,
+  source: FeedSource,
   range: KeyRange,
-  since: Place | null,
+  since: FeedCursor | null,
   stop: AbortSignal,
   isLive = true
-): AsyncGenerator<News[], void, void> {
-  const { hub, watchTrust, sync, lineAt, pacer } = followed
+): AsyncGenerator<RawFeedItem[], void, void> {
+  const { hub, watchTrust, sync, lineAt, pacer } = source
   const watch = hub.watch(range)
   // Many short feeds of a quiet range, each after the last, shall not be left behind, either.
   watch.isLate = since !== null && since.first <= hub.applied
   let { resets } = hub
   /** The place after so many entries of the group that begins there, if that follows what was told. */
-  const at = (first: number, skip: number, next: Uint8Array | null): Place => {
+  const at = (first: number, skip: number, next: Uint8Array | null): FeedCursor => {
     if (resets !== hub.resets) throw new GapError()
     return { line: lineAt(first + skip - 1) ?? NO_LINE, first, skip, next }
   }
-  const isKnown = ({ line, first, skip }: Place): boolean =>
+  const isKnown = ({ line, first, skip }: FeedCursor): boolean =>
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 
   try {
@@ -81,7 +81,7 @@ export async function * follow (
     const next = since?.next ?? null
     let place = next !== null && (compareBytes(next, range[0]) < 0 || compareBytes(next, range[1]) > 0) ? null : since
     /** Where the log had a gap the last time. */
-    let gap: Place | null = null
+    let gap: FeedCursor | null = null
     if (place === null || !isKnown(place)) {
       await sync()
       if (place !== null && !isKnown(place)) place = null
@@ -95,16 +95,16 @@ export async function * follow (
         const last = isLive ? Infinity : hub.applied
         while (place.next !== null) {
           if (pacer !== undefined) await pacer.beforeRead()
-          const piece: Piece = await readPiece(followed, [place.next, range[1]])
+          const piece: Piece = await readPiece(source, [place.next, range[1]])
           if (!isTrusted()) {
             // Earlier pieces may be wrong too, and no repair is in the log: the state begins again.
             place = null
             throw new GapError()
           }
-          for await (const news of writesUpTo(piece.high, [range[0], place.next])) yield news
+          for await (const items of writesUpTo(piece.high, [range[0], place.next])) yield items
           const from: Uint8Array = place.next
           place = at(piece.high + 1, 0, piece.next)
-          hub.onTold(watch)
+          hub.onReported(watch)
           yield takePiece(piece, place, from)
         }
         for (;;) {
@@ -114,7 +114,7 @@ export async function * follow (
           if (touched === null || place.first > last) {
             place = at(Math.max(end + 1, place.first), 0, null)
             if (watch.isLate) {
-              hub.onTold(watch)
+              hub.onReported(watch)
               yield [{ place, time: hub.time, changes: NO_CHANGES }]
             }
             if (!isLive) return
@@ -123,7 +123,7 @@ export async function * follow (
             continue
           }
           if (touched > place.first) place = at(touched, 0, null)
-          for await (const news of writesUpTo(end, range)) yield news
+          for await (const items of writesUpTo(end, range)) yield items
         }
       } catch (error) {
         if (!(error instanceof GapError)) throw error
@@ -139,34 +139,34 @@ export async function * follow (
     }
 
     /** The writes in a range from the place to a position. Moves the place behind that. */
-    async function * writesUpTo (end: number, range: KeyRange): AsyncGenerator<News[], void, void> {
-      while ((place as Place).first <= end) {
-        const { first }: Place = place as Place
+    async function * writesUpTo (end: number, range: KeyRange): AsyncGenerator<RawFeedItem[], void, void> {
+      while ((place as FeedCursor).first <= end) {
+        const { first }: FeedCursor = place as FeedCursor
         if (pacer !== undefined) await pacer.beforeRead(() => hub.bytesFrom(first))
-        const news = takeWrites(await hub.touches(first, end, range))
-        if (news.length === 0) continue
-        hub.onTold(watch)
-        yield news
+        const items = takeWrites(await hub.touches(first, end, range))
+        if (items.length === 0) continue
+        hub.onReported(watch)
+        yield items
       }
     }
 
     /** Empties `touches`, and moves the place behind them. */
-    function takeWrites ({ touches, last }: { touches: Touch[], last: number }): News[] {
-      const { first, skip, next }: Place = place as Place
-      const news: News[] = []
+    function takeWrites ({ touches, last }: { touches: Touch[], last: number }): RawFeedItem[] {
+      const { first, skip, next }: FeedCursor = place as FeedCursor
+      const items: RawFeedItem[] = []
       place = at(last + 1, 0, next)
       for (const { group, index, changes } of touches.splice(0)) {
         if (group.first + index < first + skip) continue
         const entry = group.entries[index] as Entry
         const isLast = index + 1 === group.entries.length
-        news.push({
+        items.push({
           place: isLast ? at(lastPosition(group) + 1, 0, next) : at(group.first, index + 1, next),
           time: group.stamp?.time ?? 0,
           changes,
           ...entry.kind === 'write' ? { key: entry.key, body: entry.body } : null
         })
       }
-      return news
+      return items
     }
   } finally {
     hub.unwatch(watch)
@@ -189,7 +189,7 @@ interface Piece {
 }
 
 /** Moves the entries out of `piece`. */
-function takePiece (piece: Piece, place: Place, from: Uint8Array): News[] {
+function takePiece (piece: Piece, place: FeedCursor, from: Uint8Array): RawFeedItem[] {
   const { time, entries } = piece
   piece.entries = []
   return [{ place, time, from, entries }]
@@ -199,11 +199,11 @@ function takePiece (piece: Piece, place: Place, from: Uint8Array): News[] {
  * Writes go on while the store is read: what is found has some of them, and lacks others. The log has all writes of
  * that time: with them on top, it is the state after the last one.
  */
-async function readPiece (followed: Followed, [from, to]: KeyRange): Promise<Piece> {
-  const { hub, lastingIn, compared, pieceBytes } = followed
+async function readPiece (source: FeedSource, [from, to]: KeyRange): Promise<Piece> {
+  const { hub, lastingIn, compared, pieceBytes } = source
   const { applied, resets } = hub
   const { entries: stored, next, position = 0 }: Found = compareBytes(from, to) < 0
-    ? await compared?.read([from, to], pieceBytes) ?? await readEntries(followed, [from, to])
+    ? await compared?.read([from, to], pieceBytes) ?? await readEntries(source, [from, to])
     : { entries: [], next: null }
   const range: KeyRange = [from, next ?? to]
   const lasting = await lastingIn(range)
@@ -223,7 +223,7 @@ async function readPiece (followed: Followed, [from, to]: KeyRange): Promise<Pie
 
 /** The entries with their lifetimes, and with the changes on top. */
 function overlay (
-  entries: readonly DataEntry[], lasting: ReadonlyMap<string, Lasting>, changes: Array<Iterable<Operation>>
+  entries: readonly DataEntry[], lasting: ReadonlyMap<string, Lifetime>, changes: Array<Iterable<Operation>>
 ): readonly DataEntry[] {
   if (lasting.size === 0 && changes.length === 0) return entries
   const found = new Map<string, DataEntry>()
@@ -242,7 +242,7 @@ function overlay (
 }
 
 /** Reads about as many entries as a piece may have. `next`: the key after them, if there is one. */
-async function readEntries ({ store, pieceBytes }: Followed, [from, to]: KeyRange): Promise<Found> {
+async function readEntries ({ store, pieceBytes }: FeedSource, [from, to]: KeyRange): Promise<Found> {
   if (isOneKey(from, to)) {
     const value = await store.get(from)
     return { entries: value === undefined ? [] : [[new Uint8Array(from), value]], next: null }

@@ -9,8 +9,8 @@ import type { LogWatcher } from '../../node/log-watcher.ts'
 import type { Node } from '../../node/node.ts'
 import { GapError, LogReader } from './log-reader.ts'
 import { RangeIndex } from './range-index.ts'
-import { Slices } from './slices.ts'
-import type { Stretch, Touch } from './stretch.ts'
+import { FeedScheduler } from './feed-scheduler.ts'
+import type { CachedLogSpan, Touch } from './cached-log-span.ts'
 
 /** What one feed waits for. */
 export interface Watch {
@@ -21,21 +21,21 @@ export interface Watch {
   /** It has given no position for long: the log may leave it behind. */
   isLate: boolean
   /** How much had been written when it gave the last position. */
-  told: number
+  reportedAt: number
   readonly changed: Conditions
 }
 
 /** What all feeds of a node share. While there are none, the node does not know it. */
-export class Hub implements LogWatcher {
+export class FeedHub implements LogWatcher {
   readonly #node: Node
   readonly #reader: LogReader
   readonly #index = new RangeIndex<Watch>()
   readonly #watches = new Set<Watch>()
   /** Those that are not late, by what they have told, the oldest first. */
   readonly #timely = new Set<Watch>()
-  readonly #slices: Slices
+  readonly #scheduler: FeedScheduler
   readonly #env: Environment
-  readonly #reaching: PositionWaits
+  readonly #applyWaits: PositionWaits
   readonly #lateBytes: number
   /** How much was written while there were feeds. */
   #bytes = 0
@@ -54,8 +54,8 @@ export class Hub implements LogWatcher {
   constructor (node: Node, env: Environment, recentBytes: number, lateBytes: number) {
     this.#node = node
     this.#env = env
-    this.#reaching = new PositionWaits(env)
-    this.#slices = new Slices(env)
+    this.#applyWaits = new PositionWaits(env)
+    this.#scheduler = new FeedScheduler(env)
     this.#lateBytes = lateBytes
     this.#reader = new LogReader(async (first, bytesMax) => {
       const { applied } = this
@@ -84,7 +84,7 @@ export class Hub implements LogWatcher {
   get time (): number { return this.#node.core?.timeApplied ?? 0 }
 
   watch (range: KeyRange | null): Watch {
-    const watch = { range, touched: 0, isLate: false, told: this.#bytes, changed: new Conditions(this.#env) }
+    const watch = { range, touched: 0, isLate: false, reportedAt: this.#bytes, changed: new Conditions(this.#env) }
     if (range !== null) this.#index.add(range, watch)
     this.#watches.add(watch)
     this.#timely.add(watch)
@@ -105,8 +105,8 @@ export class Hub implements LogWatcher {
   }
 
   /** It has given a position. */
-  onTold (watch: Watch): void {
-    watch.told = this.#bytes
+  onReported (watch: Watch): void {
+    watch.reportedAt = this.#bytes
     watch.isLate = false
     this.#timely.delete(watch)
     this.#timely.add(watch)
@@ -122,7 +122,7 @@ export class Hub implements LogWatcher {
 
   /** The group that begins at this position. */
   group (first: number): Promise<Group> {
-    return this.#read(first, stretch => stretch.group(first) as Group)
+    return this.#read(first, span => span.group(first) as Group)
   }
 
   /**
@@ -130,20 +130,20 @@ export class Hub implements LogWatcher {
    * these groups end.
    */
   touches (first: number, end: number, range: KeyRange): Promise<{ touches: Touch[], last: number }> {
-    return this.#read(first, stretch => stretch.touches(first, end, range))
+    return this.#read(first, span => span.touches(first, end, range))
   }
 
   /** About how much of the log `touches()` covers from this position. */
   bytesFrom (first: number): number { return this.#reader.bytesFrom(first) }
 
-  async #read<Result> (first: number, read: (stretch: Stretch) => Result): Promise<Result> {
+  async #read<Result> (first: number, read: (span: CachedLogSpan) => Result): Promise<Result> {
     this.assertRunning()
     if (first <= this.base) throw new GapError()
     const resets = this.#resets
-    const stretch = await this.#reader.stretch(first)
+    const stretch = await this.#reader.spanAt(first)
     // Again after the stretch was sorted: all feeds that have waited for that go on at once.
     for (let sorting; ; await sorting) {
-      const turn = this.#slices.wait()
+      const turn = this.#scheduler.wait()
       if (turn !== null) await turn
       sorting = stretch.prepare()
       if (sorting === null) break
@@ -158,7 +158,7 @@ export class Hub implements LogWatcher {
     this.assertRunning()
     if (position <= this.applied) return
     this.#need(position)
-    await this.#reaching.reach(position)
+    await this.#applyWaits.reach(position)
   }
 
   #need (position: number): void {
@@ -193,11 +193,11 @@ export class Hub implements LogWatcher {
     }
     const last = groups[groups.length - 1]
     if (last === undefined) return
-    this.#reaching.advance(lastPosition(last))
+    this.#applyWaits.advance(lastPosition(last))
 
     for (const group of groups) this.#bytes += groupBytes(group)
     for (const watch of this.#timely) {
-      if (this.#bytes - watch.told < this.#lateBytes) break
+      if (this.#bytes - watch.reportedAt < this.#lateBytes) break
       this.#timely.delete(watch)
       watch.isLate = true
       this.#wake(watch)
@@ -220,13 +220,13 @@ export class Hub implements LogWatcher {
   }
 
   #wake ({ changed }: Watch): void {
-    if (changed.size > 0) this.#slices.run(() => { changed.check() })
+    if (changed.size > 0) this.#scheduler.run(() => { changed.check() })
   }
 
   onReset (): void {
     this.#resets++
     this.#reader.reset()
-    this.#reaching.rejectAll(new GapError())
+    this.#applyWaits.rejectAll(new GapError())
     for (const watch of this.#watches) {
       watch.touched = 0
       this.#wake(watch)
@@ -235,7 +235,7 @@ export class Hub implements LogWatcher {
 
   onStopped (error: Error): void {
     this.#error = error
-    this.#reaching.end(error)
+    this.#applyWaits.end(error)
     for (const watch of this.#watches) watch.changed.check()
   }
 }

@@ -1,8 +1,8 @@
 import type { Entry, Group } from '../../core/model/entry.ts'
 import { lastPosition } from '../../core/model/entry.ts'
-import type { Followed } from './follow.ts'
+import type { FeedSource } from './follow.ts'
 import { GapError } from './log-reader.ts'
-import type { Place } from './place.ts'
+import type { FeedCursor } from './feed-cursor.ts'
 
 /** A write as the log has it. */
 export interface LoggedWrite {
@@ -15,14 +15,14 @@ export interface LoggedWrite {
 
 /** The writes of one group. */
 export interface Logged {
-  readonly place: Place
+  readonly place: FeedCursor
   readonly number: number
   readonly time: number
   readonly writes: readonly LoggedWrite[]
 }
 
 /** The end of the log, so far. A reader that goes on later gets larger pieces. */
-export interface Rest {
+export interface CaughtUp {
   /** Resolves when the log is about to leave this feed behind. */
   readonly late: Promise<void>
 }
@@ -33,17 +33,17 @@ export interface Rest {
  * only if this node has not applied the log up to that place.
  */
 export async function * followLog (
-  { hub, sync, lineAt }: Pick<Followed, 'hub' | 'sync' | 'lineAt'>,
-  place: Place,
+  { hub, sync, lineAt }: Pick<FeedSource, 'hub' | 'sync' | 'lineAt'>,
+  place: FeedCursor,
   isLocal = false
-): AsyncGenerator<Logged | Rest, void, void> {
+): AsyncGenerator<Logged | CaughtUp, void, void> {
   const watch = hub.watch(null)
   if (isLocal) watch.touched = null
-  const isKnown = ({ line, first, skip }: Place): boolean =>
+  const isKnown = ({ line, first, skip }: FeedCursor): boolean =>
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 
   /** Where the log had a gap the last time. */
-  let gap: Place | null = null
+  let gap: FeedCursor | null = null
   try {
     for (;;) {
       // This feed forces no apply while it rests. A snapshot transfer meanwhile also touches the watch.
@@ -56,7 +56,7 @@ export async function * followLog (
       }
       try {
         for (const { applied } = hub; place.first <= applied;) {
-          const { first, skip }: Place = place
+          const { first, skip }: FeedCursor = place
           const group = await hub.group(first)
           // The reader has been at work while the data were replaced.
           if (watch.touched !== null) throw new GapError()
@@ -71,7 +71,7 @@ export async function * followLog (
         watch.touched = 0
         continue
       }
-      hub.onTold(watch)
+      hub.onReported(watch)
       yield { late: hub.wait(watch).catch(() => {}) }
     }
   } finally {

@@ -1,28 +1,28 @@
 import type { Group } from '../../core/model/entry.ts'
-import { Stretch } from './stretch.ts'
+import { CachedLogSpan } from './cached-log-span.ts'
 
 /** The log does not reach back so far, or goes on elsewhere. */
 export class GapError extends Error {}
 
 interface Request {
   readonly first: number
-  readonly resolve: (stretch: Stretch | undefined) => void
+  readonly resolve: (span: CachedLogSpan | undefined) => void
   readonly reject: (error: unknown) => void
 }
 
 const CHUNK_BYTES = 2 ** 20
 const CHUNKS = 8
 /** The newest groups are kept, and dropped, in about so many stretches. */
-const RECENT_STRETCHES = 16
+const RECENT_SPANS = 16
 
 /** Reads the log for all feeds: the newest groups from memory, and older ones once for all feeds. */
 export class LogReader {
   readonly #read: (first: number, bytesMax: number) => Promise<Group[]>
   readonly #recentBytesMax: number
   readonly #nextTurn: () => Promise<void>
-  #recent: Stretch[] = []
+  #recent: CachedLogSpan[] = []
   /** The last ones that were read from the disk. */
-  #chunks: Stretch[] = []
+  #chunks: CachedLogSpan[] = []
   /** Wait for a read from the disk. One is under way as long as there are any. */
   readonly #requests = new Set<Request>()
 
@@ -38,11 +38,13 @@ export class LogReader {
   take (groups: readonly Group[]): void {
     for (const group of groups) {
       const last = this.#recent.at(-1)
-      if (last?.last === group.first - 1 && last.bytes < this.#recentBytesMax / RECENT_STRETCHES) last.add(group)
-      else this.#recent.push(new Stretch([group], this.#nextTurn))
+      if (last?.last === group.first - 1 && last.bytes < this.#recentBytesMax / RECENT_SPANS) last.add(group)
+      else this.#recent.push(new CachedLogSpan([group], this.#nextTurn))
     }
-    let bytes = this.#recent.reduce((sum, stretch) => sum + stretch.bytes, 0)
-    while (bytes > this.#recentBytesMax && this.#recent.length > 1) bytes -= (this.#recent.shift() as Stretch).bytes
+    let bytes = this.#recent.reduce((sum, span) => sum + span.bytes, 0)
+    while (bytes > this.#recentBytesMax && this.#recent.length > 1) {
+      bytes -= (this.#recent.shift() as CachedLogSpan).bytes
+    }
   }
 
   /** Frees the memory. */
@@ -62,18 +64,18 @@ export class LogReader {
     return this.#cached(first)?.bytesFrom(first) ?? CHUNK_BYTES
   }
 
-  #cached (first: number): Stretch | undefined {
-    const has = (stretch: Stretch): boolean => stretch.first <= first && first <= stretch.last
+  #cached (first: number): CachedLogSpan | undefined {
+    const has = (span: CachedLogSpan): boolean => span.first <= first && first <= span.last
     return this.#recent.find(has) ?? this.#chunks.find(has)
   }
 
   /** One with the group that begins at this position, which is applied. Rejects with a GapError if that is gone. */
-  async stretch (first: number): Promise<Stretch> {
-    const stretch = this.#cached(first) ?? await new Promise((resolve, reject) => {
+  async spanAt (first: number): Promise<CachedLogSpan> {
+    const span = this.#cached(first) ?? await new Promise((resolve, reject) => {
       if (this.#requests.add({ first, resolve, reject }).size === 1) void this.#serve()
     })
-    if (stretch?.group(first) === undefined) throw new GapError()
-    return stretch
+    if (span?.group(first) === undefined) throw new GapError()
+    return span
   }
 
   /** One read at a time, from the lowest position: it may serve the others, too. */
@@ -86,9 +88,9 @@ export class LogReader {
         const groups = await this.#read(first, CHUNK_BYTES)
         // After a reset, this may be of a log that was replaced.
         if (chunks !== this.#chunks) continue
-        const stretch = groups.length === 0 ? undefined : new Stretch(groups, this.#nextTurn)
-        if (stretch !== undefined && chunks.push(stretch) > CHUNKS) chunks.shift()
-        for (const { resolve } of this.#served(first, Math.max(first, stretch?.last ?? 0))) resolve(stretch)
+        const span = groups.length === 0 ? undefined : new CachedLogSpan(groups, this.#nextTurn)
+        if (span !== undefined && chunks.push(span) > CHUNKS) chunks.shift()
+        for (const { resolve } of this.#served(first, Math.max(first, span?.last ?? 0))) resolve(span)
       } catch (error) {
         for (const { reject } of this.#served(first, first)) reject(error)
       }

@@ -5,7 +5,7 @@ import type { KernelParts } from './kernel-parts.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
-import { decodeGoing, decodeRow, goingKey, originKey } from '../../store/layout.ts'
+import { decodeExpiry, decodeRow, expiryKey, originKey } from '../../store/layout.ts'
 import { Transaction } from '../transactions/transaction.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
@@ -47,7 +47,7 @@ export class HiddenSpace {
     const { runner } = this.#parts
     if (runner.lifecycle.phase !== 'open') await runner.lifecycle.until('node')
     const body = encodeOperations(operations)
-    const { value: bytesMax } = fixedLimits[runner.node.standing.isObserver ? 'observerWriteBytes' : 'hiddenWriteBytes']
+    const { value: bytesMax } = fixedLimits[runner.node.info.isObserver ? 'observerWriteBytes' : 'hiddenWriteBytes']
     if (body.length > bytesMax) {
       const message = `A write of ${body.length} bytes exceeds the limit of ${bytesMax} for this kind of node`
       throw new ReplicatorError(codes.tooLarge, message, { outcome: 'aborted' })
@@ -97,8 +97,8 @@ export class HiddenSpace {
   /** The id of the node that owns an ephemeral key; null for any other key. */
   async ownerOf (key: Uint8Array): Promise<string | null> {
     const { store } = this.#parts.runner.interception
-    const record = await store.get(goingKey(key))
-    const going = record && decodeGoing(record)
+    const record = await store.get(expiryKey(key))
+    const going = record && decodeExpiry(record)
     const row = going?.by === 'owner' ? await store.get(originKey(going.at)) : undefined
     return row === undefined ? null : decodeRow(row).node
   }

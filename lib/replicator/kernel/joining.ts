@@ -14,6 +14,6 @@ export function joiningOf (owner: object): Joining | null {
   const parts = kernelParts.get(owner) ?? kernelParts.get((owner as { db?: object }).db as object)
   if (parts === undefined) return null
   const { runner, settings } = parts
-  if (runner.node.standing.knownView !== null || runner.lifecycle.phase === 'closed') return null
+  if (runner.node.info.knownView !== null || runner.lifecycle.phase === 'closed') return null
   return { newestSchema: settings.schema.newest, warn: message => { runner.notices.warn(message) } }
 }

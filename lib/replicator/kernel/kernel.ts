@@ -8,14 +8,14 @@ import { lineAt } from '../../core/model/lineage.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { decoderOf } from '../../database/decoder.ts'
 import type { Changed, Piece } from '../feeds/changes.ts'
-import { encodePlace } from '../feeds/place.ts'
+import { encodeFeedCursor } from '../feeds/feed-cursor.ts'
 import { HiddenSpace } from './hidden.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import type { Scrubber } from '../../node/scrub/scrubber.ts'
 import { HIDDEN_END } from '../../store/keys.ts'
-import { goingEnd, goingStart } from '../../store/layout.ts'
+import { expiryEnd, expiryStart } from '../../store/layout.ts'
 import { RawSnapshot } from './raw-snapshot.ts'
 import type { Lifecycle } from '../life/lifecycle.ts'
 import type { ObserverRecords } from '../../net/links/extensions.ts'
@@ -62,21 +62,21 @@ export class Kernel {
   /** The replicator is closed for good, not just its database. */
   get isClosed (): boolean { return this.#lifecycle.phase === 'closed' }
   get waitingFor (): string { return this.#runner.waitingFor }
-  get cluster (): string { return this.#runner.node.standing.cluster }
+  get cluster (): string { return this.#runner.node.info.cluster }
   get knownObservers (): ObserverRecords | undefined { return this.#runner.node.links.extensions?.observers }
 
   /** How many members hold data; 1 while that is not known. */
   get members (): number {
-    const view = this.#runner.node.standing.knownView
+    const view = this.#runner.node.info.knownView
     return view === null ? 1 : view.members.length - view.witnesses.length
   }
 
-  get schema (): number { return this.#runner.node.standing.knownView?.schema ?? this.settings.schema.oldest }
+  get schema (): number { return this.#runner.node.info.knownView?.schema ?? this.settings.schema.oldest }
 
   /** The applied position, if no acknowledged write lies beyond it; else null. */
   get currentPosition (): number | null {
-    const { core, standing } = this.#runner.node
-    return core !== null && standing.passes ? core.applied : null
+    const { core, info } = this.#runner.node
+    return core !== null && info.canReadDirectly ? core.applied : null
   }
 
   /** The point after which this node has the log, with its position for `replicator.log()`; null if it has no line. */
@@ -86,7 +86,7 @@ export class Kernel {
     const line = core === null ? null : lineAt(core.lineageApplied, number)
     if (line === null) return null
     const { range } = decoderOf(this.db, this.db, {})
-    return { line, number, since: encodePlace({ line, first: number + 1, skip: 0, next: null }, range) }
+    return { line, number, since: encodeFeedCursor({ line, first: number + 1, skip: 0, next: null }, range) }
   }
 
   /** Resolves with the position at which the node is ready, which is behind a founder's data. */
@@ -154,7 +154,7 @@ export class Kernel {
     if (this.#lifecycle.phase !== 'open') await abortable(this.#lifecycle.until('node'), checking)
     const { integrity, scrubber } = this.#runner.node
     await integrity.checkRanges(null, checking)
-    await scrubber.confirm([goingStart, goingEnd], checking)
+    await scrubber.confirm([expiryStart, expiryEnd], checking)
     return this.follow([new Uint8Array(0), HIDDEN_END], signal, true)
   }
 
@@ -171,7 +171,7 @@ export class Kernel {
         signal.throwIfAborted()
         const { isLate } = watch
         watch.touched = null
-        if (isLate) hub.onTold(watch)
+        if (isLate) hub.onReported(watch)
         return { isLate }
       }
     }

@@ -4,22 +4,22 @@ import { LazyList } from '../../base/lazy-list.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Core } from '../../core/core.ts'
 import type { Group } from '../../core/model/entry.ts'
-import { NOBODY } from '../../core/model/entry.ts'
+import { SYSTEM_ORIGIN } from '../../core/model/entry.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { NO_LINE, readHash } from '../../core/model/read-set.ts'
-import type { Hub } from '../feeds/hub.ts'
+import type { FeedHub } from '../feeds/hub.ts'
 import { isImport } from '../feeds/imports.ts'
 import { GapError } from '../feeds/log-reader.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import type { Node } from '../../node/node.ts'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Lasting, Operation } from '../../wire/operations.ts'
+import type { Lifetime, Operation } from '../../wire/operations.ts'
 
 export type Entry = [key: Uint8Array, value: Uint8Array]
 
 /** A place in the log: the group that begins at `first`, and how many of its changes are done. */
-interface LogPlace {
+interface GroupCursor {
   readonly line: string
   readonly first: number
   readonly done: number
@@ -53,7 +53,7 @@ export class RawSnapshot {
   /** True if no read returns anything newer than `position`. */
   readonly isExact: boolean
   hasCommitted = false
-  readonly #hub: Hub
+  readonly #hub: FeedHub
   readonly #parts: KernelParts
   readonly #node: Node
   readonly #signal: AbortSignal
@@ -91,12 +91,12 @@ export class RawSnapshot {
     return aheadMs > 0 && logTime > this.#parts.internals.env.wall() ? logTime - aheadMs : logTime
   }
 
-  placeAt (first: number, done = 0): LogPlace {
+  placeAt (first: number, done = 0): GroupCursor {
     return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
   }
 
   /** Whether this is a place of this log, also if it is truncated. */
-  knows ({ line, first }: LogPlace): boolean {
+  knows ({ line, first }: GroupCursor): boolean {
     return first - 1 <= this.position && this.placeAt(first).line === line
   }
 
@@ -108,7 +108,7 @@ export class RawSnapshot {
       for (const { group, index, changes } of touches) {
         const entry = group.entries[index]
         if (entry?.kind !== 'write' || isImport(entry.body)) continue
-        const own = changes.mapLazily(operation => ({ operation, isExpiry: entry.origin === NOBODY }))
+        const own = changes.mapLazily(operation => ({ operation, isExpiry: entry.origin === SYSTEM_ORIGIN }))
         if (writes.get(group)?.push(own) === undefined) writes.set(group, [own])
       }
       for (const [{ first, stamp }, lists] of writes) {
@@ -159,8 +159,8 @@ export class RawSnapshot {
   }
 
   /** The lifetimes of the keys that have one, by the hex digits of the key. */
-  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lasting>> {
-    return this.#node.standing.lastingIn(range)
+  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>> {
+    return this.#node.info.lifetimesIn(range)
   }
 
   /**

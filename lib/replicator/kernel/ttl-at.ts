@@ -1,15 +1,15 @@
 // Not a method of the kernel, which every page bundles.
 import type { AbstractSnapshot } from 'abstract-level'
 import type { ByteRange } from '../../store/keys.ts'
-import { decodeGoing, goingKey } from '../../store/layout.ts'
+import { decodeExpiry, expiryKey } from '../../store/layout.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 
 /** The time left to a key as a snapshot of the replicated `db` has it, at least 1; undefined if it has no TTL. */
 export async function ttlAt (db: object, key: Uint8Array, snapshot: object | undefined): Promise<number | undefined> {
   const { runner } = kernelParts.get(db) as KernelParts
-  const [record] = await runner.interception.store.getMany([goingKey(key)], snapshot as AbstractSnapshot | undefined)
-  const going = record && decodeGoing(record)
+  const [record] = await runner.interception.store.getMany([expiryKey(key)], snapshot as AbstractSnapshot | undefined)
+  const going = record && decodeExpiry(record)
   return going?.by === 'time' ? Math.max(1, Math.ceil(going.at - runner.gate.age)) : undefined
 }
 
@@ -17,7 +17,7 @@ export async function ttlAt (db: object, key: Uint8Array, snapshot: object | und
 export async function hasTtlsIn (db: object, records: ByteRange): Promise<boolean> {
   const { runner } = kernelParts.get(db) as KernelParts
   for await (const chunk of runner.interception.store.entries(records, 16)) {
-    if (chunk.some(([, record]) => decodeGoing(record).by === 'time')) return true
+    if (chunk.some(([, record]) => decodeExpiry(record).by === 'time')) return true
   }
   return false
 }

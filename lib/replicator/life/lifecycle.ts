@@ -7,8 +7,8 @@ import type { Interception } from '../../database/intercept.ts'
 import { refuse } from '../../node/refusal.ts'
 import { storeError } from '../../store/store-error.ts'
 import type { ReplicatorStatus } from '../stats.ts'
-import type { LifeEvent, Phase } from './life.ts'
-import { acceptsTasks, next, phaseOf } from './life.ts'
+import type { LifecycleEvent, Phase } from './lifecycle-state.ts'
+import { acceptsTasks, nextState, phaseOf } from './lifecycle-state.ts'
 import type { Run } from './run.ts'
 
 /** What a caller of `until()` waits for. */
@@ -47,7 +47,7 @@ export interface LifecycleHost {
 
 /**
  * The life cycle of a replicator: one `Run` for each opening of the database. It feeds what the database does into the
- * state machine of `life.ts`. Callers read `phase` to learn where it stands, and call `until()` to wait.
+ * state machine of `lifecycle-state.ts`. Callers read `phase` to learn where it stands, and call `until()` to wait.
  */
 export class Lifecycle implements DatabaseEvents {
   readonly #host: LifecycleHost
@@ -106,7 +106,7 @@ export class Lifecycle implements DatabaseEvents {
   async #untilDatabase (): Promise<void> {
     const { db } = this.#host
     const interception = this.#host.interception()
-    interception.look()
+    interception.checkOpened()
     // In a `postopen` hook, the database is open already, and `open()` would reject.
     if (db.status !== 'open' || !interception.isOpen) await db.open({ passive: true })
   }
@@ -167,7 +167,7 @@ export class Lifecycle implements DatabaseEvents {
   onCloseCalled (): Promise<unknown> | null {
     const run = this.#run
     this.#isCloseCalled = true
-    run.tasks.excuseCaller(closedError('database'))
+    run.tasks.detachCaller(closedError('database'))
     // Without tasks or hooks, the node stops as late as it can: when the storage closes.
     return this.#host.db.status === 'open' && run.hasWork ? run.drain('database') : run.drained
   }
@@ -186,9 +186,9 @@ export class Lifecycle implements DatabaseEvents {
   onStoreClosing (): Promise<void> { return this.#run.stop('database') }
 
   /** Sends an event of an opening. A stopped run never restarts, so a database that reopens gets a new one first. */
-  #sendOpening (event: LifeEvent): Run {
+  #sendOpening (event: LifecycleEvent): Run {
     const { life } = this.#run
-    if (life.is === 'stopped' && next(life, event) !== life) this.#run = this.#host.makeRun()
+    if (life.is === 'stopped' && nextState(life, event) !== life) this.#run = this.#host.makeRun()
     this.#run.send(event)
     return this.#run
   }

@@ -74,7 +74,7 @@ export class PageRestarter implements Restarter {
         if (run.stopping) return
         this.#replaced = null
         fitRemedy(cause, this.#host.settings)
-        node.failForGood(cause instanceof ReplicatorError ? cause : storeError('The node could not restart', cause))
+        node.failPermanently(cause instanceof ReplicatorError ? cause : storeError('The node could not restart', cause))
       })
       .finally(() => { this.#held.check() })
     return new ReplicatorError(codes.storeFailed, `Try again: ${reason}`, { cause: error })

@@ -4,9 +4,9 @@ import type { DiskRoom } from '../../store/files.ts'
 /** How long a restart is put off when the one before has not lasted. It doubles each time. */
 const DELAY_MS = { first: 500, max: 60_000 }
 /** A restart has lasted if the disk is not full again within this time. */
-const LASTING_MS = 60_000
+const STABLE_MS = 60_000
 /** If the free space was below this, and has grown by half of it, somebody has made room. */
-const SHORT_BYTES = 16 * 1024 * 1024
+const LOW_SPACE_BYTES = 16 * 1024 * 1024
 
 /** Decides when a node that has found its disk full starts again. See `spec/storage.md`, "A full disk". */
 export class RoomWatcher {
@@ -25,12 +25,12 @@ export class RoomWatcher {
   }
 
   /** The disk has refused a write. `isPatient`: only new room is a reason to restart soon. */
-  onFull (isPatient = false): void {
+  onFull (waitsLong = false): void {
     this.#fullAt = this.#env.now()
     this.#lowest = Infinity
-    const hasLasted = this.#fullAt - this.#restartedAt >= LASTING_MS
+    const hasLasted = this.#fullAt - this.#restartedAt >= STABLE_MS
     const delayMs = hasLasted ? 0 : Math.max(DELAY_MS.first, 2 * this.#delayMs)
-    this.#delayMs = isPatient ? DELAY_MS.max : Math.min(DELAY_MS.max, delayMs)
+    this.#delayMs = waitsLong ? DELAY_MS.max : Math.min(DELAY_MS.max, delayMs)
   }
 
   /** Whether to restart now. */
@@ -38,7 +38,7 @@ export class RoomWatcher {
     const room = this.#room()
     const free = await room?.free() ?? Infinity
     this.#lowest = Math.min(this.#lowest, free)
-    const hasGrown = this.#lowest < SHORT_BYTES && free >= this.#lowest + SHORT_BYTES / 2
+    const hasGrown = this.#lowest < LOW_SPACE_BYTES && free >= this.#lowest + LOW_SPACE_BYTES / 2
     if (!hasGrown && this.#env.now() < this.#fullAt + this.#delayMs) return false
     if (await room?.takesWrites() === false) return false
     if (hasGrown) this.#delayMs = 0

@@ -4,12 +4,12 @@ import type { CloseReason } from '../../base/errors.ts'
 import { closedError, codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
 import { Conditions } from '../../base/wait.ts'
 import type { ServedNetwork } from '../internals.ts'
-import type { NodeLife } from '../../node/node-events.ts'
+import type { NodeLifecycle } from '../../node/node-events.ts'
 import type { Node } from '../../node/node.ts'
 import type { ReplicatorStatus } from '../stats.ts'
 import type { Directory } from '../../store/files.ts'
-import type { Life, LifeEvent } from './life.ts'
-import { isStopping, next, refusalIn } from './life.ts'
+import type { LifecycleState, LifecycleEvent } from './lifecycle-state.ts'
+import { isStopping, nextState, refusalIn } from './lifecycle-state.ts'
 import type { Ports } from './ports.ts'
 import type { RestartableRun, Restarter } from './restarter.ts'
 import { Tasks } from './tasks.ts'
@@ -26,7 +26,7 @@ export interface RunHost {
   readonly hooks: ReadonlySet<{ readonly fn: () => unknown }>
   readonly restarter: Restarter | null
   makeNetwork (): ServedNetwork
-  makeNode (life: NodeLife, network: ServedNetwork): Node
+  makeNode (life: NodeLifecycle, network: ServedNetwork): Node
   /** `life` has changed: check `changed`. */
   onChange (): void
   onStopped (): void
@@ -37,7 +37,7 @@ export interface RunHost {
  * Owns what one opening of the database creates: the directory lock, the network with its ports, the node, and the
  * tasks on top. `next()` decides each transition; this does the work of each state.
  */
-export class Run implements NodeLife, RestartableRun {
+export class Run implements NodeLifecycle, RestartableRun {
   /** Both are replaced when the node is restarted. */
   network: ServedNetwork
   node: Node
@@ -45,7 +45,7 @@ export class Run implements NodeLife, RestartableRun {
   /** Checked whenever `life` or `status` changes. */
   readonly changed: Conditions
   readonly #host: RunHost
-  #life: Life = { is: 'waiting' }
+  #life: LifecycleState = { is: 'waiting' }
   #hasRestarted = false
   #locking: Promise<unknown> = Promise.resolve()
 
@@ -57,7 +57,7 @@ export class Run implements NodeLife, RestartableRun {
     this.node = host.makeNode(this, network)
   }
 
-  get life (): Life { return this.#life }
+  get life (): LifecycleState { return this.#life }
 
   get stopping (): boolean { return isStopping(this.#life) }
 
@@ -80,9 +80,9 @@ export class Run implements NodeLife, RestartableRun {
     return this.#host.hooks.size + this.tasks.count(false) + this.tasks.count(true) > 0
   }
 
-  send (event: LifeEvent): void {
+  send (event: LifecycleEvent): void {
     const before = this.#life
-    const life = this.#life = next(before, event)
+    const life = this.#life = nextState(before, event)
     this.#host.onChange()
     if (life.is !== before.is) this.#host.context(() => { this.#enter(life, before) })
   }
@@ -135,7 +135,7 @@ export class Run implements NodeLife, RestartableRun {
 
   /** Begins a graceful shutdown, or joins it. Null if there is nothing to wait for, else resolves when that is so. */
   drain (reason: CloseReason): Promise<unknown> | null {
-    this.tasks.excuseCaller(closedError(reason))
+    this.tasks.detachCaller(closedError(reason))
     this.send({ type: 'drain', reason })
     return this.drained
   }
@@ -159,7 +159,7 @@ export class Run implements NodeLife, RestartableRun {
     ports.bind(this.network, error => { this.#host.onError(error) }, env)
   }
 
-  #enter (life: Life, before: Life): void {
+  #enter (life: LifecycleState, before: LifecycleState): void {
     switch (life.is) {
       case 'running':
         if (before.is === 'drained') break

@@ -8,7 +8,7 @@ import type { LogFields } from '../../base/log-fields.ts'
 import { isFullDisk, isShortage } from '../../base/shortage.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import type { Settings } from '../../config/options.ts'
-import { batchesOf } from '../../database/batches.ts'
+import { writeStateOf } from '../../database/batches.ts'
 import type { Interception } from '../../database/intercept.ts'
 import { isLevelDb, privateApi, rootOf } from '../../database/private-api.ts'
 import type { Node } from '../../node/node.ts'
@@ -23,7 +23,7 @@ import { StoreReopener } from './store-reopener.ts'
 const PAUSE_MS = { first: 50, max: 2000 }
 const ROOM_POLL_MS = 500
 /** A node that has waited for room this long, or for `writeTimeoutMs`, reports a failure, and waits on. */
-const PATIENCE_MS = 30_000
+const REPORT_DELAY_MS = 30_000
 /** A restart waits for this many free descriptors: LevelDB skips a write-ahead log that it cannot open. */
 const SPARE_DESCRIPTORS = 32
 
@@ -71,7 +71,7 @@ export class ShortageRestarter implements Restarter {
   /** How many listeners the event `ready` had then. */
   #readyListeners = 0
   /** Why the store could not be opened, until the node has been told. */
-  #unopened: ReplicatorError | null = null
+  #openError: ReplicatorError | null = null
 
   /** Before the database is intercepted. */
   constructor (host: RestarterHost) {
@@ -89,20 +89,20 @@ export class ShortageRestarter implements Restarter {
       return await (this.#host.autopilot?.openStore(open) ?? open().then(() => true))
     } catch (error) {
       if (!isFullDisk(error) || !this.#canReopen) throw error
-      this.#unopened = storeError('The database could not be opened', error)
+      this.#openError = storeError('The database could not be opened', error)
       return false
     }
   }
 
   prepare (): Promise<void> | undefined {
-    const error = this.#unopened
-    this.#unopened = null
+    const error = this.#openError
+    this.#openError = null
     return error === null ? this.#host.autopilot?.prepare() : Promise.reject(error)
   }
 
   restart (run: RestartableRun, error: ReplicatorError): ReplicatorError | null {
     const { autopilot, env } = this.#host
-    if (error.code !== codes.storeFailed || !isPassing(error)) return autopilot?.restart(run, error) ?? null
+    if (error.code !== codes.storeFailed || !isTransient(error)) return autopilot?.restart(run, error) ?? null
     const isFull = isFullDisk(error)
     if (isFull) {
       const makingRoom = autopilot?.restart(run, error, () => this.#watcher.hasRoom()) ?? null
@@ -131,7 +131,7 @@ export class ShortageRestarter implements Restarter {
       .catch(async (cause: unknown) => {
         await run.network.close()
         this.#replaced = null
-        node.failForGood(cause instanceof ReplicatorError ? cause : storeError('The node could not restart', cause))
+        node.failPermanently(cause instanceof ReplicatorError ? cause : storeError('The node could not restart', cause))
       })
       .finally(() => {
         report?.cancel()
@@ -154,13 +154,13 @@ export class ShortageRestarter implements Restarter {
 
   async release (): Promise<void> {
     await this.#restarting
-    this.#replaced = this.#unopened = null
+    this.#replaced = this.#openError = null
     await this.#host.autopilot?.release()
   }
 
   /** After a failed write, LevelDB may refuse all later ones until it is reopened. */
   get #needsReopening (): boolean {
-    return batchesOf(rootOf(privateApi(this.#host.db))).failure !== null
+    return writeStateOf(rootOf(privateApi(this.#host.db))).failure !== null
   }
 
   get #canReopen (): boolean { return this.reopener?.canReopen === true && this.#host.interception().store.flushes }
@@ -175,9 +175,9 @@ export class ShortageRestarter implements Restarter {
     return env.setTimer(() => {
       if (run.stopping || run.node !== node || !node.isRestarting) return
       error.message += '. Left alone, it restarts by itself when there is room'
-      node.failForGood(error)
+      node.failPermanently(error)
       this.#held.check()
-    }, Math.max(0, this.#since + Math.min(PATIENCE_MS, settings.writeTimeoutMs) - env.now()))
+    }, Math.max(0, this.#since + Math.min(REPORT_DELAY_MS, settings.writeTimeoutMs) - env.now()))
   }
 
   async #restart (run: RestartableRun, node: Node, error: ReplicatorError): Promise<void> {
@@ -185,7 +185,7 @@ export class ShortageRestarter implements Restarter {
     await nextTurnOf(this.#host.env)
     await node.ended()
     // What was under way may have failed for another reason, such as an fsync.
-    const final = node.laterFailures.find(later => later.code !== codes.closed && !isPassing(later))
+    const final = node.laterFailures.find(later => later.code !== codes.closed && !isTransient(later))
     if (final !== undefined) throw final
     if (this.#needsReopening && !this.#canReopen) throw error
     let isFull = [error, ...node.laterFailures].some(isFullDisk)
@@ -202,7 +202,7 @@ export class ShortageRestarter implements Restarter {
         if (await run.replaceNetwork() && !run.stopping) run.replaceNode(this.prepare())
         return
       } catch (cause) {
-        if (!isPassing(cause)) throw cause
+        if (!isTransient(cause)) throw cause
         isFull = isFullDisk(cause)
         if (isFull) this.#watcher.onFull()
       }
@@ -274,7 +274,7 @@ function assertSpareDescriptors (): void {
   }
 }
 
-function isPassing (error: unknown): boolean { return isShortage(error) || isFullDisk(error) }
+function isTransient (error: unknown): boolean { return isShortage(error) || isFullDisk(error) }
 
 function rootCause (error: Error): Error {
   return error.cause instanceof Error ? rootCause(error.cause) : error

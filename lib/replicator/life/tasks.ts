@@ -65,7 +65,7 @@ export class Tasks {
    * The async stack trace tells which one that is, at no cost until now; an AsyncLocalStorage would slow down every
    * promise of the process, and leak into unrelated callbacks. Where the trace does not tell, the timeout applies.
    */
-  excuseCaller (why: Error): void {
+  detachCaller (why: Error): void {
     if (this.#running.size === 0) return
     const stack = wholeStack()
     for (const task of this.#running) {

@@ -116,7 +116,7 @@ export class CorrectedReads {
       const iterator = native.call._iterator(options.snapshot == null ? extended(options, { snapshot }) : options)
       if (iterator.cached === undefined) return holdUntilClosed(iterator, view)
       try {
-        watch.lookIfNeeded()
+        watch.readManifestIfNeeded()
       } catch (error) {
         this.#discard(iterator)
         throw error
@@ -144,7 +144,7 @@ export class CorrectedReads {
     const isMany = Array.isArray(keys)
     // A repeated read of many would see a later state. With its own snapshot, it need not be repeated.
     if (watch !== null && (!watch.isPlain(options) || (isMany && watch.ages.maySplit && options.snapshot == null))) {
-      return this.#careful(watch, read, keys, options)
+      return this.#slowRead(watch, read, keys, options)
     }
     const plain: Promise<Result | Result[]> = isMany ? read.many(keys, options) : read.one(keys, options)
     if (watch === null) return plain
@@ -153,7 +153,7 @@ export class CorrectedReads {
     const generation = options.snapshot == null ? watch.ages.open() : null
     return plain.then(result => {
       watch.onReleased(generation)
-      return since.next === null || !isFound(listOf(keys), since) ? result : this.#careful(watch, read, keys, options)
+      return since.next === null || !isFound(listOf(keys), since) ? result : this.#slowRead(watch, read, keys, options)
     }, (error: unknown) => {
       watch.onReleased(generation)
       throw error
@@ -161,7 +161,7 @@ export class CorrectedReads {
   }
 
   /** A closing database waits for this read, also after `release()`: LevelDB aborts if a snapshot is still open. */
-  async #careful<Result> (
+  async #slowRead<Result> (
     watch: StoreWatch, read: PointRead<Result>, keys: Data | Data[], options: PrivateOptions
   ): Promise<Result | Result[]> {
     const { root } = this.#native
@@ -191,7 +191,7 @@ export class CorrectedReads {
       const isOverridden = read.isOverridden()
       const misread = isOverridden && !isChecked ? await this.#misread(copies, options) : null
       const results = await (isChecked || isOverridden ? ask(copies) : read.seek(copies, options))
-      watch.lookIfNeeded()
+      watch.readManifestIfNeeded()
       if (misread === null && view?.answers == null && watch.healer.pending.size === 0) return results
 
       if (copies.some(key => watch.healer.isDisplaced(idOf(key)))) await watch.healer.heal()
@@ -230,7 +230,7 @@ export class CorrectedReads {
     if (wasMisread === true) return null
     const results = await ask([key])
     const [isMisread] = await this.#misread([key], options, isDeleted)
-    watch.look()
+    watch.readManifest()
     return isMisread === true || watch.tail.replaced !== replaced ? null : results
   }
 

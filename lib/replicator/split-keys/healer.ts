@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Batches } from '../../database/batches.ts'
+import type { SharedWriteState } from '../../database/batches.ts'
 import type { PrivateOperation } from '../../database/private-api.ts'
 import type { ManifestTail, Split } from '../../store/leveldb/manifest-tail.ts'
 import type { VersionLookup } from '../../store/leveldb/version-lookup.ts'
@@ -21,12 +21,12 @@ export interface Finding {
 export interface HealerHost {
   readonly versions: VersionLookup
   readonly native: NativeStore
-  readonly batches: Batches
+  readonly batches: SharedWriteState
   readonly tail: ManifestTail
   /** The open snapshots. */
   views (): Iterable<SnapshotView>
   /** Reads the MANIFEST's new records. */
-  look (): void
+  readManifest (): void
   /** Runs a call that can move the memtable to a table. */
   write (call: () => Promise<void>): Promise<void>
 }
@@ -108,7 +108,7 @@ export class Healer {
     for (const [id] of work) {
       const views = [...this.#host.views()].filter(view => view.answers?.has(id) !== true).map(view => view.retain())
       try {
-        const { value, answers } = await this.#judge(id, views)
+        const { value, answers } = await this.#resolveKey(id, views)
         views.forEach((view, i) => { view.setAnswer(id, answers[i] as Answer) })
         values.push(value)
       } finally {
@@ -120,7 +120,7 @@ export class Healer {
 
   async #rewrite (work: Work): Promise<void> {
     const { batches, native } = this.#host
-    await Promise.allSettled(batches.underWay)
+    await Promise.allSettled(batches.inFlight)
     const values = await this.#answer(work)
     const operations = work.map(([id], i): PrivateOperation => {
       const [key, value] = [keyOf(id), values[i]]
@@ -140,7 +140,7 @@ export class Healer {
   }
 
   /** Iterators are right about a key unless a compaction has dropped its deletion, and left an older version. */
-  async #judge (id: string, views: readonly SnapshotView[]): Promise<KeyState> {
+  async #resolveKey (id: string, views: readonly SnapshotView[]): Promise<KeyState> {
     const key = keyOf(id)
     const { seen, obsolete } = await this.#seekWithObsolete(id, views)
     const floor = Math.max(...obsolete.map(({ sequence }) => sequence))
@@ -174,7 +174,7 @@ export class Healer {
   async #obsoleteVersions (id: string): Promise<Version[] | null> {
     const { tail, versions } = this.#host
     const key = keyOf(id)
-    this.#host.look()
+    this.#host.readManifest()
     for (const split of [...this.#splitsOf(id)].sort((a, b) => b.olderSequence - a.olderSequence)) {
       if (tail.isInPlace(split)) continue
       await nextTurn()

@@ -1,7 +1,7 @@
 import type { Table } from '../../store/leveldb/manifest.ts'
 import type { Version } from '../../store/leveldb/versions.ts'
 import { tableVersions } from '../../store/leveldb/versions.ts'
-import type { Pace } from '../../store/store-guard.ts'
+import type { Throttle } from '../../store/store-guard.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { NativeStore, StoredValue } from './native-store.ts'
 import { bufferOf, BYTES, isSameValue } from './native-store.ts'
@@ -47,7 +47,7 @@ export function slicesOf (tables: Iterable<Table>, from: Uint8Array): Slice[] {
 
 /** Gives the keys of a slice, with this prefix, for which LevelDB's `get()` and its iterators disagree unnoticed. */
 export async function * misreadKeys (
-  host: ReadCheckHost, slice: Slice, prefix: Uint8Array, pace: Pace
+  host: ReadCheckHost, slice: Slice, prefix: Uint8Array, pace: Throttle
 ): AsyncGenerator<Misread[]> {
   yield * compareDeleted(host, slice, prefix, pace)
   yield * compareEntries(host, slice, prefix, pace)
@@ -55,7 +55,7 @@ export async function * misreadKeys (
 
 /** The keys that iterators show. */
 async function * compareEntries (
-  host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Pace
+  host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Throttle
 ): AsyncGenerator<Misread[]> {
   const { native } = host
   for (;;) {
@@ -82,7 +82,7 @@ async function * compareEntries (
  * give the candidates.
  */
 async function * compareDeleted (
-  host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Pace
+  host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Throttle
 ): AsyncGenerator<Misread[]> {
   const { native } = host
   const upper = (): Table[] => {

@@ -32,7 +32,7 @@ export class SnapshotView {
   /** By `idOf()` the key. */
   answers: Map<string, Answer> | null = null
   readonly #close: () => void
-  #users = 1
+  #refs = 1
   #onClosed: (() => void) | null = null
 
   /** Its maker is its first user. `close` is called when the last has released it. */
@@ -49,12 +49,12 @@ export class SnapshotView {
   }
 
   retain (): this {
-    this.#users++
+    this.#refs++
     return this
   }
 
   release (): void {
-    if (--this.#users > 0) return
+    if (--this.#refs > 0) return
     this.#close()
     this.#onClosed?.()
   }

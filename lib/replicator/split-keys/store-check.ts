@@ -4,7 +4,7 @@ import { TableChecker } from '../../store/leveldb/checker.ts'
 import { Damage } from '../../store/leveldb/format.ts'
 import type { TablesSummary } from '../../store/leveldb/manifest-tail.ts'
 import { corruptionError } from '../../store/store-error.ts'
-import type { Pace } from '../../store/store-guard.ts'
+import type { Throttle } from '../../store/store-guard.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { NativeStore } from './native-store.ts'
 import { idOf, isSameValue } from './native-store.ts'
@@ -58,7 +58,7 @@ export class StoreCheck {
   }
 
   /** Compares `get()` with iterators for all keys, and heals those that differ. The tables must have been checked. */
-  async compare (pace: Pace): Promise<void> {
+  async compare (pace: Throttle): Promise<void> {
     await this.#compareFrom(this.#part.prefix, (_, compare) => compare(pace))
   }
 
@@ -96,7 +96,7 @@ export class StoreCheck {
     if (needsCheck) watch.unchecked--
   }
 
-  async #check (from: Uint8Array, pace: Pace): Promise<void> {
+  async #check (from: Uint8Array, pace: Throttle): Promise<void> {
     const checker = new TableChecker(this.#location)
     const checked = new Set<number>()
     const isComplete = await this.#compareFrom(from, async ({ gte, lte }, compare) => {
@@ -115,7 +115,7 @@ export class StoreCheck {
 
   /** Calls `step` for each slice of this part from a key on. Each result says whether the comparison is plausible. */
   async #compareFrom (
-    from: Uint8Array, step: (slice: Slice, compare: (pace: Pace) => Promise<boolean>) => Promise<boolean>
+    from: Uint8Array, step: (slice: Slice, compare: (pace: Throttle) => Promise<boolean>) => Promise<boolean>
   ): Promise<boolean> {
     const watch = this.#watch
     const { prefix } = this.#part
@@ -124,17 +124,17 @@ export class StoreCheck {
       native: this.#native,
       withSnapshot: watch.withSnapshot.bind(watch),
       isCorrected (key, view) {
-        watch.look()
+        watch.readManifest()
         return watch.healer.pending.has(idOf(key)) || view.answers?.has(idOf(key)) === true
       },
       tables () {
         watch.assertOpen()
-        watch.look()
+        watch.readManifest()
         return watch.tail.tables.values()
       }
     }
     let count = 0
-    const compare = async (slice: Slice, pace: Pace): Promise<boolean> => {
+    const compare = async (slice: Slice, pace: Throttle): Promise<boolean> => {
       const keys = await this.#displacedKeys(host, slice, pace)
       if (keys === null) return false
       if (keys.length === 0) return true
@@ -157,7 +157,7 @@ export class StoreCheck {
   }
 
   /** The misread keys of a slice that the tables show to be displaced. Null, with a warning, if too many differ. */
-  async #displacedKeys (host: ReadCheckHost, slice: Slice, pace: Pace): Promise<Uint8Array[] | null> {
+  async #displacedKeys (host: ReadCheckHost, slice: Slice, pace: Throttle): Promise<Uint8Array[] | null> {
     const misread = new Set<string>()
     const displaced: Uint8Array[] = []
     for await (const entries of misreadKeys(host, slice, this.#part.prefix, pace)) {
@@ -169,8 +169,8 @@ export class StoreCheck {
         }
         await nextTurn()
         this.#watch.assertOpen()
-        const displacement = this.#watch.versions.displacement(key)
-        if (displacement !== null && isSameValue(displacement.newest.value, value)) displaced.push(key)
+        const inversion = this.#watch.versions.findInversion(key)
+        if (inversion !== null && isSameValue(inversion.newest.value, value)) displaced.push(key)
       }
     }
     return displaced

@@ -13,15 +13,15 @@ export function readSync (
   const view = watch.viewOf(options)
   const isChecked = options.snapshot == null ? watch.unchecked === 0 : view?.isChecked === true
   // Before the read, because a compaction can end a displacement that has misled it.
-  const displacement = isChecked ? null : watch.versions.displacement(bufferOf(key), watch.firstSequence)
+  const inversion = isChecked ? null : watch.versions.findInversion(bufferOf(key), watch.firstSequence)
   const result = native.call._getSync(key, options)
-  watch.lookIfNeeded()
-  if (displacement === null && view?.answers == null && watch.healer.pending.size === 0) return result
+  watch.readManifestIfNeeded()
+  if (inversion === null && view?.answers == null && watch.healer.pending.size === 0) return result
 
   const id = idOf(key)
   const answer = view?.answers?.get(id)
   const isDisplaced = watch.healer.isDisplaced(id)
-  if ((displacement === null && answer === undefined && !isDisplaced) || !native.sharesKeys) return result
+  if ((inversion === null && answer === undefined && !isDisplaced) || !native.sharesKeys) return result
 
   const readStored = (): StoredValue =>
     native.raw._getSync(bufferOf(key), { ...BYTES, snapshot: options.snapshot ?? null }) as StoredValue
@@ -51,10 +51,10 @@ export function readSync (
     return resultOf(stored)
   }
   if (isDisplaced && options.snapshot == null) return resultOf(watch.healer.valueOf(id))
-  if (isDisplaced || displacement === null) throw unanswerableError()
-  if (!isSameValue(stored, displacement.upper.value)) return resultOf(stored)
+  if (isDisplaced || inversion === null) throw unanswerableError()
+  if (!isSameValue(stored, inversion.upper.value)) return resultOf(stored)
   const newest = watch.versions.newest(bufferOf(key))
-  const isInEveryView = view !== undefined && newest?.sequence === displacement.newest.sequence
+  const isInEveryView = view !== undefined && newest?.sequence === inversion.newest.sequence
   if (options.snapshot != null && !isInEveryView) throw unanswerableError()
   return resultOf(newest?.value ?? undefined)
 }

@@ -66,9 +66,9 @@ export const DEADLINE_SHARE = 0.05
 /** A chain takes further calls for this long: then others have their turn. */
 export const SLICE_MS = 100
 /** A function may take twice as long as in its last run, and this much more. Then the others go on without it. */
-export const PATIENCE_MS = 50
+export const GRACE_MS = 50
 /** It may never take more than this share of the time that the others have by default. */
-const PATIENCE_SHARE = 0.75
+const WAIT_SHARE_MAX = 0.75
 
 const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOptions)
 
@@ -115,7 +115,7 @@ export class Call implements TimeLimit {
   /** When its function has begun; Infinity while that does not run. */
   runningSince = Infinity
   /** It may be submitted in a group with others. */
-  joins = true
+  mayGroup = true
   /** Calls a function in the async context of the caller. A node captures it only for a further run. */
   context: Context = fn => fn()
   /** A write with its key is in the log already: its function does not run again. */
@@ -153,7 +153,7 @@ export class Call implements TimeLimit {
     this.deadline = this.calledAt + timeoutMs
     this.#waitingFor = waitingFor
     this.hasOwnTimeout = options?.timeoutMs !== undefined
-    this.#timer = new DeadlineTimer(env, this, timeoutMs, () => { this.end(this.lateError()) })
+    this.#timer = new DeadlineTimer(env, this, timeoutMs, () => { this.end(this.timeoutError()) })
     this.#unlisten = signal === undefined
       ? null
       : onAbort(signal, () => {
@@ -179,8 +179,8 @@ export class Call implements TimeLimit {
   }
 
   /** How long other calls wait for the next run of its function. */
-  patienceMs (defaultTimeoutMs: number): number {
-    return Math.min(2 * this.ranMs + PATIENCE_MS, PATIENCE_SHARE * defaultTimeoutMs)
+  allowanceMs (defaultTimeoutMs: number): number {
+    return Math.min(2 * this.ranMs + GRACE_MS, WAIT_SHARE_MAX * defaultTimeoutMs)
   }
 
   /**
@@ -193,7 +193,7 @@ export class Call implements TimeLimit {
   }
 
   /** The error for when its time is over. See `spec/protocol.md`, "Contention". */
-  lateError (): ReplicatorError {
+  timeoutError (): ReplicatorError {
     const count = this.#conflicts
     const reason = this.#waitingFor()
     const after = count === 0 ? '' : ` after ${count} conflict${count === 1 ? '' : 's'}`
@@ -205,12 +205,12 @@ export class Call implements TimeLimit {
     return new ReplicatorError(isContended ? codes.conflict : codes.timeout, what + advice, { outcome: 'aborted' })
   }
 
-  assertGoing (): void {
+  assertActive (): void {
     if (this.#interruption !== null) throw this.#interruption
   }
 
   /** From now on, only `reject` is told when the call is over. */
-  interrupts (reject: (error: Error) => void): void {
+  onInterrupt (reject: (error: Error) => void): void {
     this.#interrupt = reject
     if (this.#interruption !== null) reject(this.#interruption)
   }
@@ -218,7 +218,7 @@ export class Call implements TimeLimit {
   /** The promise, unless the call is over before: then `onOver` is told at once. */
   within<T>(promise: Promise<T>, onOver: () => void = () => {}): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.interrupts(error => {
+      this.onInterrupt(error => {
         onOver()
         reject(error)
       })

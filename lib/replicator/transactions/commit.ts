@@ -3,7 +3,7 @@ import type { ReadSet } from '../../core/model/read-set.ts'
 import { NO_LINE } from '../../core/model/read-set.ts'
 import { readsAt } from '../../database/read-tracker.ts'
 import { DEADLINE_SHARE } from './call.ts'
-import type { CallResult, Moment, TransactionsHost } from './run.ts'
+import type { CallResult, ReadSnapshot, TransactionsHost } from './run.ts'
 import { TransactionRun } from './run.ts'
 
 /** Runs that share one entry of the log. */
@@ -17,7 +17,7 @@ interface Entry {
 }
 
 /** For these, one run of a group may be refused, or all together be too much: then each tries by itself. */
-const ofOne = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeout])
+const retryAloneCodes = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeout])
 
 /**
  * Submits runs that were made one on the result of the other, in one round trip. The first entry has the reads of all,
@@ -25,18 +25,18 @@ const ofOne = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeou
  * entry of its own. Gives the ending of each run; null: it has to run again.
  */
 export function commit (
-  host: TransactionsHost, runs: readonly TransactionRun[], moment: Moment, claimMs: number
+  host: TransactionsHost, runs: readonly TransactionRun[], state: ReadSnapshot, claimMs: number
 ): Array<Promise<CallResult | null>> {
-  const { entries, free } = toEntries(host, runs, moment)
+  const { entries, free } = toEntries(host, runs, state)
   const endings = free.map(run => end(run, run.result))
   if (entries.length === 0) return endings
-  const reads = readsAt(runs.slice(free.length).map(({ view }) => view.reads), moment, claimMs)
+  const reads = readsAt(runs.slice(free.length).map(({ view }) => view.reads), state, claimMs)
   const byRun = new Map<TransactionRun, Promise<CallResult | null>>()
   entries.forEach((entry, i) => {
     const own: ReadSet = i === 0 ? reads : { line: NO_LINE, position: 0, keys: [], ranges: [], favourMs: 0 }
     const linked = entries.length === 1 ? own : { ...own, link: { number: host.nextLink(), follows: i > 0 } }
     const submitted = host.submit(TransactionRun.operationsOf(entry.writers), entry.key, linked, entry.deadline)
-    for (const run of entry.writers) byRun.set(run, endWriter(host, run, submitted, moment, runs.length > 1))
+    for (const run of entry.writers) byRun.set(run, endWriter(host, run, submitted, state, runs.length > 1))
     for (const run of entry.readers) byRun.set(run, endReader(run, submitted))
   })
   return [...endings, ...runs.slice(free.length).map(run => byRun.get(run) as Promise<CallResult | null>)]
@@ -44,7 +44,7 @@ export function commit (
 
 /** `free`: the first runs, if they write nothing. What a snapshot shows was all there at one moment. */
 function toEntries (
-  host: TransactionsHost, runs: readonly TransactionRun[], moment: Moment
+  host: TransactionsHost, runs: readonly TransactionRun[], state: ReadSnapshot
 ): { entries: Entry[], free: TransactionRun[] } {
   const now = host.env.now()
   const entries: Entry[] = []
@@ -54,7 +54,7 @@ function toEntries (
     // One that has thrown has not taken effect, and may be called again.
     const key = 'error' in run.result ? '' : idempotencyKey
     const last = entries.at(-1)
-    const standsAlone = moment.snapshot !== null && !isStaleWrite(host, run)
+    const standsAlone = state.snapshot !== null && !isStaleWrite(host, run)
     const isReader = !run.writes && !isRepeated && (standsAlone || (last !== undefined && key === ''))
     if (isReader) (last?.readers ?? free).push(run)
     else if (key === '' && last?.key === '' && isNear(deadline - now, last.deadline - now)) {
@@ -76,7 +76,7 @@ function isNear (leftMs: number, otherMs: number): boolean {
 }
 
 async function endWriter (
-  host: TransactionsHost, run: TransactionRun, submitted: Promise<boolean>, moment: Moment, isShared: boolean
+  host: TransactionsHost, run: TransactionRun, submitted: Promise<boolean>, state: ReadSnapshot, isShared: boolean
 ): Promise<CallResult | null> {
   try {
     if (!await submitted) return await end(run, run.result)
@@ -85,9 +85,9 @@ async function endWriter (
   } catch (error) {
     const { code, outcome } = error as Partial<ReplicatorError>
     if (error instanceof ReplicatorError && error.code === codes.conflict) {
-      if (moment.isOfThisView) run.call.onConflict(host.healthCheck())
+      if (state.isOfThisView) run.call.onConflict(host.healthCheck())
       run.call.hasLoggedConflict = true
-    } else if (isShared && outcome === 'aborted' && ofOne.has(code)) run.call.joins = false
+    } else if (isShared && outcome === 'aborted' && retryAloneCodes.has(code)) run.call.mayGroup = false
     else return await end(run, { error })
     return run.discard()
   }

@@ -2,7 +2,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { assertOptions } from '../../base/options.ts'
 import type { Condition } from '../../database/conditions.ts'
 import { conditionOf } from '../../database/conditions.ts'
-import { keyBytesOf, namedIn } from '../../database/decoder.ts'
+import { keyBytesOf, databaseOptionOf } from '../../database/decoder.ts'
 import { assertEncoded, copyData } from '../../database/formats.ts'
 import type { PrivateEncoding } from '../../database/private-api.ts'
 import { privateApi } from '../../database/private-api.ts'
@@ -75,7 +75,7 @@ function prepare (
   // replicator.put() and del() make their options an operation, so a misspelt name may resemble one of the call.
   assertOptions(operation, allOptions)
   assertOptions(operation, operationOptions[type])
-  const db: AnyLevel = namedIn(operation) ?? namedIn(defaults) ?? whole
+  const db: AnyLevel = databaseOptionOf(operation) ?? databaseOptionOf(defaults) ?? whole
   const all: Conditional<any, any> & PutOptions & { key: unknown, value?: unknown } = { ...defaults, ...operation }
   const bytes = keyBytesOf(db, whole, all.key, all.keyEncoding)
   const level = privateApi(db)

@@ -7,23 +7,23 @@ import { hasExtras, NO_LINE, PROBE_POSITION, readBytes } from '../../core/model/
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Overlay } from '../../database/overlay.ts'
 import type { HeldOverlay } from '../../database/unapplied.ts'
-import { STORE_ONLY, Unapplied } from '../../database/unapplied.ts'
+import { STORE_ONLY, UnappliedWrites } from '../../database/unapplied.ts'
 import { reachLevel } from '../../node/reach-level.ts'
 import type { Node } from '../../node/node.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import type { Settings } from '../../config/options.ts'
 import { WRITE_ITEMS_MAX } from '../../wire/bytes.ts'
-import type { Lasting, Operation } from '../../wire/operations.ts'
+import type { Lifetime, Operation } from '../../wire/operations.ts'
 import { encodeOperations, OPERATIONS_MAX } from '../../wire/operations.ts'
 import type { Internals } from '../internals.ts'
-import type { Moment } from './run.ts'
-import { Silence } from './silence.ts'
+import type { ReadSnapshot } from './run.ts'
+import { OutageTimer } from './outage-timer.ts'
 import { Transactions } from './transactions.ts'
 
 const storeOnly: object = { [STORE_ONLY]: true }
 
 /** The newest state, for all transactions that begin while it is that. */
-class SharedMoment implements Moment {
+class SharedSnapshot implements ReadSnapshot {
   readonly core: Core | null
   readonly snapshot: AbstractSnapshot | null
   readonly overlay: Overlay | null
@@ -32,7 +32,7 @@ class SharedMoment implements Moment {
   readonly #node: Node
   readonly #held: HeldOverlay | null
   readonly #epoch: number | undefined
-  #users = 0
+  #refs = 0
 
   constructor (node: Node, snapshot: AbstractSnapshot | null, held: HeldOverlay | null) {
     const { core } = node
@@ -48,16 +48,16 @@ class SharedMoment implements Moment {
 
   get isNewest (): boolean {
     return (
-      this.#users > 0 &&
-      this.position > this.#node.standing.repairedAt &&
+      this.#refs > 0 &&
+      this.position > this.#node.info.repairedAt &&
       this.core?.visible === this.position &&
       lineAt(this.core.lineageApplied, this.position) === this.line
     )
   }
 
   get isCurrent (): boolean {
-    const { standing } = this.#node
-    return this.isNewest && (standing.passes || (this.core?.end === this.position && standing.readable))
+    const { info } = this.#node
+    return this.isNewest && (info.canReadDirectly || (this.core?.end === this.position && info.readable))
   }
 
   get isOfThisView (): boolean {
@@ -65,12 +65,12 @@ class SharedMoment implements Moment {
   }
 
   take (): this {
-    this.#users++
+    this.#refs++
     return this
   }
 
   release (): Promise<void> | null {
-    if (--this.#users > 0) return null
+    if (--this.#refs > 0) return null
     this.#held?.release()
     return this.snapshot?.close() ?? null
   }
@@ -82,10 +82,10 @@ export function transactionsOf (
 ): Transactions {
   const { writeTimeoutMs, writeBytesMax, part } = settings
   const hasSnapshots = db.supports.explicitSnapshots === true
-  const unapplied = new Unapplied(() => nodeOf().core?.unapplied ?? [])
-  const silence = new Silence(env)
+  const unapplied = new UnappliedWrites(() => nodeOf().core?.unapplied ?? [])
+  const outage = new OutageTimer(env)
   const epochOf = (): number | undefined => nodeOf().core?.installedView?.epoch
-  let newest: SharedMoment | null = null
+  let newest: SharedSnapshot | null = null
   let links = 0
   return new Transactions({
     db,
@@ -99,14 +99,14 @@ export function transactionsOf (
     sync (isKeyed) {
       const node = nodeOf()
       const waiting = node.requests.isLogVisible ? null : reachLevel(node, 'Transactions', 2)
-      if (!isKeyed || !node.standing.isObserver) return waiting && silence.watch(waiting, Infinity)
+      if (!isKeyed || !node.info.isObserver) return waiting && outage.watch(waiting, Infinity)
       // An earlier call under this key may have taken effect, and an observer not know it yet.
-      return silence.watch(Promise.all([waiting, node.requests.sync()]).then(() => {}), Infinity)
+      return outage.watch(Promise.all([waiting, node.requests.sync()]).then(() => {}), Infinity)
     },
-    moment () {
+    takeSnapshot () {
       const node = nodeOf()
       if (newest?.core !== node.core || !newest.isNewest) {
-        newest = new SharedMoment(node, hasSnapshots ? db.snapshot(storeOnly) : null, unapplied.hold())
+        newest = new SharedSnapshot(node, hasSnapshots ? db.snapshot(storeOnly) : null, unapplied.hold())
       }
       return newest.take()
     },
@@ -119,7 +119,7 @@ export function transactionsOf (
     waitingFor: () => nodeOf().waitingFor,
     healthCheck () {
       const epoch = epochOf()
-      return call => epochOf() === epoch && !silence.covers(call)
+      return call => epochOf() === epoch && !outage.covers(call)
     },
     nextLink: () => ++links,
     async probe ({ hashes, ranges, writes }, favourMs, deadline) {
@@ -130,7 +130,7 @@ export function transactionsOf (
       // Without a claim, it just tries. What else is wrong, the transaction itself finds out.
       const items = hashes.size + ranges.length + writes.length
       if (items >= WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
-      const probed = silence.watch(node.requests.probe(reads, deadline), deadline)
+      const probed = outage.watch(node.requests.probe(reads, deadline), deadline)
       return await probed.then(() => true, (error: ReplicatorError) => error.code !== codes.conflict)
     },
     async submit (operations, idempotencyKey, given, deadline) {
@@ -158,11 +158,11 @@ export function transactionsOf (
       const submitted = nodeOf().requests.transact(
         body,
         idempotencyKey,
-        operations.some(({ type, lasts }: { type: string, lasts?: Lasting }) => type === 'put' && lasts === 'owned'),
+        operations.some(({ type, lasts }: { type: string, lasts?: Lifetime }) => type === 'put' && lasts === 'owned'),
         reads,
         deadline
       )
-      return await silence.watch(submitted, deadline)
+      return await outage.watch(submitted, deadline)
     }
   })
 }

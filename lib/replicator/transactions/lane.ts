@@ -2,9 +2,9 @@ import { nextTurnOf, sleep } from '../../base/wait.ts'
 import { Footprint } from '../../core/model/footprint.ts'
 import { Overlay } from '../../database/overlay.ts'
 import type { Call } from './call.ts'
-import { PATIENCE_MS, SLICE_MS } from './call.ts'
+import { GRACE_MS, SLICE_MS } from './call.ts'
 import { commit } from './commit.ts'
-import type { CallResult, Moment, TransactionsHost } from './run.ts'
+import type { CallResult, ReadSnapshot, TransactionsHost } from './run.ts'
 import { begin, TransactionRun } from './run.ts'
 
 /** A call that has to run again. */
@@ -32,7 +32,7 @@ export interface LaneHost {
 }
 
 /** After so many runs, a call runs again only in its turn. */
-const RUNS_FREE = 4
+const OPTIMISTIC_ATTEMPTS = 4
 const POLL_MS_MAX = 20
 const [GROUP_MIN, GROUP_MAX] = [64, 1000]
 
@@ -49,7 +49,7 @@ export class Lane {
   readonly #host: TransactionsHost
   #queue: Waiting[] = []
   /** Calls that have left since the footprint was made. */
-  #left = 0
+  #dequeued = 0
   #groupMax = GROUP_MIN
   /** What the coordinator holds for this lane. */
   #claim: Footprint | null = null
@@ -78,11 +78,11 @@ export class Lane {
     let [count, hasLostTurn] = [0, false]
     while (this.#sort() > 0) {
       const { call } = this.#queue[0] as Waiting
-      const isDue = this.#queue.slice(0, this.#groupMax).some(({ call }) => call.attempts >= RUNS_FREE)
+      const isDue = this.#queue.slice(0, this.#groupMax).some(({ call }) => call.attempts >= OPTIMISTIC_ATTEMPTS)
       // A probe costs a round trip, so a function that is quicker just tries. After a turn that ended in a conflict,
       // the claim stands already, and a coordinator of 0.2.0 would take a probe for its end.
       const asks: boolean = !hasLostTurn && (isDue || call.ranMs > this.#lanes.tripMs)
-      const claimed = asks ? await this.#awaitTurn() : null
+      const claimed = asks ? await this.#awaitClaim() : null
       const [runs, ended] = await this.#round(claimed)
       count = runs
       hasLostTurn = asks && runs > 0 && ended === 0
@@ -97,12 +97,12 @@ export class Lane {
   #sort (): number {
     const { length } = this.#queue
     this.#queue = this.#queue.filter(({ call }) => !call.isOver).sort((a, b) => a.age - b.age)
-    this.#left += length - this.#queue.length
+    this.#dequeued += length - this.#queue.length
     return this.#queue.length
   }
 
   /** Resolves with the count up to which the calls that have entered are covered by the claim. */
-  async #awaitTurn (): Promise<number> {
+  async #awaitClaim (): Promise<number> {
     const { env } = this.#host
     for (const since = env.now(); ;) {
       const { call } = this.#queue[0] as Waiting
@@ -125,43 +125,43 @@ export class Lane {
       first.resolve({ error: begun.reason })
       return [0, 0]
     }
-    const moment = begun.value
-    first.call.interrupts(error => { first.resolve({ error }) })
+    const state = begun.value
+    first.call.onInterrupt(error => { first.resolve({ error }) })
     const group = new Map<TransactionRun, Waiting>()
     const apart: Array<Promise<unknown>> = []
-    await this.#fill(group, apart, moment, claimed)
+    await this.#fill(group, apart, state, claimed)
     this.#cutAtAborted(group)
-    const ended = await this.#commit(group, moment, claimed !== null)
-    void Promise.all(apart).then(() => moment.release())
+    const ended = await this.#commit(group, state, claimed !== null)
+    void Promise.all(apart).then(() => state.release())
     return [group.size, ended]
   }
 
   /** Runs calls until the group is full. `apart` gets the ends of those that have run, and are not in it. */
   async #fill (
-    group: Map<TransactionRun, Waiting>, apart: Array<Promise<unknown>>, moment: Moment, claimed: number | null
+    group: Map<TransactionRun, Waiting>, apart: Array<Promise<unknown>>, state: ReadSnapshot, claimed: number | null
   ): Promise<void> {
     const { env, writeBytesMax } = this.#host
     const known = claimed ?? this.#lanes.next()
-    const until = env.now() + SLICE_MS + this.#patienceMs(this.#queue[0]?.call)
-    const [writes, keys] = [new Overlay(moment.overlay), new Set<string>()]
+    const until = env.now() + SLICE_MS + this.#allowanceMs(this.#queue[0]?.call)
+    const [writes, keys] = [new Overlay(state.overlay), new Set<string>()]
     let bytes = 0
     for (let taken = 0; taken < this.#groupMax && 2 * bytes < writeBytesMax; taken++) {
       const [next] = this.#queue
       // A later call must see what was acknowledged before it.
-      if (next === undefined || (next.entered > known && (claimed !== null || !moment.isCurrent))) return
+      if (next === undefined || (next.entered > known && (claimed !== null || !state.isCurrent))) return
       const { call } = next
-      const fits = call.joins && !keys.has(call.idempotencyKey) && env.now() + this.#patienceMs(call) <= until
+      const fits = call.mayGroup && !keys.has(call.idempotencyKey) && env.now() + this.#allowanceMs(call) <= until
       if (taken > 0 && !fits) return
       this.#queue.shift()
-      this.#left++
+      this.#dequeued++
       if (call.isOver) continue
-      const [{ ranMs }, patienceMs] = [call, this.#patienceMs(call)]
-      const run = call.context(() => new TransactionRun(call, this.#host, moment, writes))
-      const isInTime = await run.endsWithin(patienceMs)
+      const [{ ranMs }, allowanceMs] = [call, this.#allowanceMs(call)]
+      const run = call.context(() => new TransactionRun(call, this.#host, state, writes))
+      const isInTime = await run.endsWithin(allowanceMs)
       if (!isInTime || call.isOver || call.isRepeated) {
         // Until now, it may have waited for a call behind it: only the time from here on shows that it needs more.
-        const excusedMs = isInTime ? 0 : patienceMs - ranMs
-        apart.push(this.#finishApart(next, run, call.isRepeated || group.size === 0 ? moment : null, excusedMs))
+        const excusedMs = isInTime ? 0 : allowanceMs - ranMs
+        apart.push(this.#finishApart(next, run, call.isRepeated || group.size === 0 ? state : null, excusedMs))
         if (isInTime) continue
         return
       }
@@ -169,7 +169,7 @@ export class Lane {
       if (call.idempotencyKey !== '') keys.add(call.idempotencyKey)
       bytes += run.view.bytes
       group.set(run, next)
-      if (!call.joins) return
+      if (!call.mayGroup) return
     }
   }
 
@@ -186,7 +186,9 @@ export class Lane {
   }
 
   /** `moment`: null if the run may have seen writes that never happen. If it must run again, it does so last. */
-  async #finishApart (waiting: Waiting, run: TransactionRun, moment: Moment | null, excusedMs: number): Promise<void> {
+  async #finishApart (
+    waiting: Waiting, run: TransactionRun, state: ReadSnapshot | null, excusedMs: number
+  ): Promise<void> {
     try {
       await run.done
     } catch (error) {
@@ -195,11 +197,11 @@ export class Lane {
     const [{ call }, { env }] = [run, this.#host]
     call.ranMs -= excusedMs
     const claimMs = this.#claimMs(call)
-    const [ending] = moment === null || call.isOver ? [run.discard()] : commit(this.#host, [run], moment, claimMs)
+    const [ending] = state === null || call.isOver ? [run.discard()] : commit(this.#host, [run], state, claimMs)
     waiting.age = this.#lanes.next()
     let last: CallResult | TransactionRun = await ending ?? run
     // If it awaits a call on the same keys, it can never commit in its turn, but may between those of others.
-    for (const until = env.now() + PATIENCE_MS; last instanceof TransactionRun && env.now() + call.ranMs < until;) {
+    for (const until = env.now() + GRACE_MS; last instanceof TransactionRun && env.now() + call.ranMs < until;) {
       last = await this.#lanes.runAlone(call, false).catch((error: unknown) => ({ error }))
     }
     if (last instanceof TransactionRun) this.#lanes.enter(waiting, last)
@@ -207,12 +209,12 @@ export class Lane {
   }
 
   /** Resolves with how many have ended. */
-  async #commit (group: Map<TransactionRun, Waiting>, moment: Moment, hasTurn: boolean): Promise<number> {
+  async #commit (group: Map<TransactionRun, Waiting>, state: ReadSnapshot, hasClaim: boolean): Promise<number> {
     const [runs, waiting] = [[...group.keys()], [...group.values()]]
     if (runs[0] === undefined) return 0
     const { env } = this.#host
     const submitted = env.now()
-    const endings = await Promise.all(commit(this.#host, runs, moment, this.#claimMs(runs[0].call)).map(
+    const endings = await Promise.all(commit(this.#host, runs, state, this.#claimMs(runs[0].call)).map(
       (ending, i) => ending.then(ending => {
         if (ending !== null) waiting[i]?.resolve(ending)
         return ending
@@ -225,28 +227,28 @@ export class Lane {
     }
     if (ended === runs.length) this.#groupMax = Math.min(GROUP_MAX, Math.max(GROUP_MIN, 2 * ended))
     else if (ended > 0) this.#groupMax = 2 * ended
-    else if (hasTurn) {
+    else if (hasClaim) {
       // Plain writes have changed what one of them reads. It must not hold up the others.
       this.#groupMax = Math.ceil(runs.length / 2)
       if (runs.length === 1) (waiting[0] as Waiting).age = this.#lanes.next()
     }
     // Other keys of ended calls must go: they would draw the next calls of the same callers into the lane, for good.
-    if (this.#left + GROUP_MIN >= this.#queue.length) {
+    if (this.#dequeued + GROUP_MIN >= this.#queue.length) {
       this.footprint = union([...waiting.filter((_, i) => endings[i] === null), ...this.#queue])
       this.footprint.add(contended(waiting))
-      this.#left = 0
+      this.#dequeued = 0
     }
     runs.forEach((run, i) => { if (endings[i] === null) this.#lanes.enter(waiting[i] as Waiting, run) })
     return ended
   }
 
-  #patienceMs (call: Call | undefined): number {
-    return call?.patienceMs(this.#host.timeoutMs) ?? 0
+  #allowanceMs (call: Call | undefined): number {
+    return call?.allowanceMs(this.#host.timeoutMs) ?? 0
   }
 
   /** For how long a group that begins with this call needs the keys. */
   #claimMs (call: Call): number {
-    return Math.ceil(SLICE_MS + this.#patienceMs(call) + 2 * this.#lanes.tripMs + POLL_MS_MAX)
+    return Math.ceil(SLICE_MS + this.#allowanceMs(call) + 2 * this.#lanes.tripMs + POLL_MS_MAX)
   }
 }
 

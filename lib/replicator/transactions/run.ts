@@ -4,7 +4,7 @@ import { codes, isReadTimeout, notWritten, ReplicatorError } from '../../base/er
 import { Footprint, rangesOf } from '../../core/model/footprint.ts'
 import type { ReadSet } from '../../core/model/read-set.ts'
 import type { Operation } from '../../wire/operations.ts'
-import type { Part } from '../../core/model/part.ts'
+import type { ReplicatedPrefix } from '../../core/model/replicated-prefix.ts'
 import { ReadTracker } from '../../database/read-tracker.ts'
 import { Overlay } from '../../database/overlay.ts'
 import { TransactionView } from '../../database/transaction-view.ts'
@@ -14,7 +14,7 @@ import type { HeapBudget } from './heap-budget.ts'
 import { Transaction } from './transaction.ts'
 
 /** A state of the database, and what the log calls it. */
-export interface Moment {
+export interface ReadSnapshot {
   /** Null where the store has none: then what is read may be newer, and of several states. */
   readonly snapshot: AbstractSnapshot | null
   /** The committed writes that belong to this state, and may be missing from the snapshot. */
@@ -38,7 +38,7 @@ export interface TransactionsHost {
   readonly backlogMax: number
   readonly heapBudget?: (() => HeapBudget) | undefined
   /** What an observer holds of the data; null: all. */
-  readonly part: Part | null
+  readonly part: ReplicatedPrefix | null
   /** Its states may lack acknowledged writes, unless the call has an idempotency key. */
   readonly isObserver?: boolean
   /**
@@ -46,7 +46,7 @@ export interface TransactionsHost {
    * `moment()` tells what to read. `isKeyed`: it may be called again.
    */
   sync (isKeyed: boolean): Promise<void> | null
-  moment (): Moment
+  takeSnapshot (): ReadSnapshot
   /** Only an observer needs this: see `Node.startsOffline()`. */
   startsOffline? (timeoutMs: number): Promise<boolean>
   /** The log has a write with this key already. */
@@ -67,19 +67,19 @@ export interface TransactionsHost {
 export type CallResult = { readonly value: unknown } | { readonly error: unknown }
 
 /** Resolves with the state that a run of this call may read. */
-export async function begin (host: TransactionsHost, call: Call): Promise<Moment> {
-  for (let isThere = false; !isThere;) {
+export async function begin (host: TransactionsHost, call: Call): Promise<ReadSnapshot> {
+  for (let isSynced = false; !isSynced;) {
     try {
       const waiting = host.sync(call.idempotencyKey !== '')
       if (waiting !== null) await call.within(waiting)
-      isThere = true
+      isSynced = true
     } catch (error) {
       // A read gives up sooner than this call.
       if (call.isOver || !isReadTimeout(error)) throw notWritten(error)
     }
   }
-  call.assertGoing()
-  return host.moment()
+  call.assertActive()
+  return host.takeSnapshot()
 }
 
 /** One run of the function of a transaction. */

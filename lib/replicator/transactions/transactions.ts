@@ -58,7 +58,7 @@ export class Transactions implements LaneHost {
   next (): number { return ++this.#count }
 
   enter (waiting: Waiting, run: TransactionRun): void {
-    waiting.call.interrupts(error => { waiting.resolve({ error }) })
+    waiting.call.onInterrupt(error => { waiting.resolve({ error }) })
     if (waiting.call.isOver) return
     waiting.footprint = run.footprint
     const [lane = this.#newLane(), ...others] = this.#lanesOf(run)
@@ -67,8 +67,8 @@ export class Transactions implements LaneHost {
   }
 
   async runAlone (call: Call, isFirst: boolean): Promise<CallResult | TransactionRun> {
-    const moment = await begin(this.host, call)
-    const run = call.context(() => new TransactionRun(call, this.host, moment, moment.overlay))
+    const state = await begin(this.host, call)
+    const run = call.context(() => new TransactionRun(call, this.host, state, state.overlay))
     try {
       await run.done
       const { isEnsuring, writes } = run.view
@@ -78,11 +78,11 @@ export class Transactions implements LaneHost {
         return run.discard() ?? run
       }
       const submitted = this.host.env.now()
-      const ending = await commit(this.host, [run], moment, 0)[0] ?? null
+      const ending = await commit(this.host, [run], state, 0)[0] ?? null
       if (ending === null) this.tripMs = this.host.env.now() - submitted
       return ending ?? run
     } finally {
-      const releasing = moment.release()
+      const releasing = state.release()
       if (releasing !== null) await releasing
     }
   }

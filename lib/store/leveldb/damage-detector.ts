@@ -5,8 +5,8 @@ import type { DataChunk } from '../copy.ts'
 import { readStoredState } from '../recovery.ts'
 import { parseName } from '../segment.ts'
 import type { Store } from '../store.ts'
-import { corruptionError, damageRemedy, neglectError } from '../store-error.ts'
-import type { KeptRecords, Pace, StoreGuard, TableCheck } from '../store-guard.ts'
+import { corruptionError, damageRemedy, nonFatalError } from '../store-error.ts'
+import type { KeptRecords, Throttle, StoreGuard, TableCheck } from '../store-guard.ts'
 import { nodeFiles } from '../system-files.ts'
 import { TableChecker } from './checker.ts'
 import { DamageMarker, FIRST_MANIFEST } from './damage-marker.ts'
@@ -62,7 +62,7 @@ export class DamageDetector implements StoreGuard {
     this.#transfers = new CheckedTransfers(this.#checker)
     const wasInspected = isOpen && this.#isInspected
     this.#isInspected = false
-    await this.#judge(async () => {
+    await this.#asCorruption(async () => {
       await this.#assertNotMarked(isOpen)
       const tables = await this.#checker.survey()
       if (tables === null) return
@@ -119,8 +119,8 @@ export class DamageDetector implements StoreGuard {
     if (this.#watermark.raise(records)) this.#saveWatermark()
   }
 
-  checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Pace): Promise<TableCheck | null> {
-    return this.#judge(async () => {
+  checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Throttle): Promise<TableCheck | null> {
+    return this.#asCorruption(async () => {
       if (store.hasForeignFiles === true) return null
       const all = await (ranges === null ? this.#checker.survey() : this.#checker.tables())
       if (all === null) return null
@@ -137,7 +137,7 @@ export class DamageDetector implements StoreGuard {
   }
 
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk> {
-    return this.#judge(() => this.#transfers.readChunk(store, peer, after, bytesMax))
+    return this.#asCorruption(() => this.#transfers.readChunk(store, peer, after, bytesMax))
   }
 
   get markedError (): ReplicatorError | null {
@@ -222,7 +222,7 @@ export class DamageDetector implements StoreGuard {
     }
   }
 
-  async #judge<Result> (check: () => Promise<Result>): Promise<Result> {
+  async #asCorruption<Result> (check: () => Promise<Result>): Promise<Result> {
     try {
       return await check()
     } catch (error) {
@@ -236,7 +236,7 @@ export class DamageDetector implements StoreGuard {
 
   #write (what: string, write: () => Promise<void>): void {
     this.#writing = this.#writing.then(write).catch((error: unknown) => {
-      this.#host.onError(neglectError(what, error))
+      this.#host.onError(nonFatalError(what, error))
     })
   }
 }

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { readdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { syncDirectory, unless, untilFree, writeSynced } from '../system-files.ts'
+import { syncDirectory, unless, retryIfBusy, writeSynced } from '../system-files.ts'
 
 /** The MANIFEST of a database that this opening has created. */
 export const FIRST_MANIFEST = 'MANIFEST-000002'
@@ -33,7 +33,7 @@ export class DamageMarker {
    * opening has created the database, in a directory without tables.
    */
   async read (isCreated: () => Promise<boolean>): Promise<string | null> {
-    const finding = await untilFree(async () => this.#find())
+    const finding = await retryIfBusy(async () => this.#find())
     if (finding === null) return null
     if (finding.applies === 'yes' || (finding.applies === 'unless created' && !await isCreated())) return finding.reason
     await unlink(this.path)

@@ -1,7 +1,7 @@
 // Compares the offer of an image with its tables. See `spec/images.md`, "The check of the offer".
 import fs from 'node:fs/promises'
 import { compareBytes } from '../../wire/bytes.ts'
-import type { Pace } from '../store-guard.ts'
+import type { Throttle } from '../store-guard.ts'
 import { RecordCursor, Damage } from './format.ts'
 import { sequenceOf, SUFFIX_BYTES } from './internal-key.ts'
 import type { ImageLayout, ImageTable } from './manifest-writer.ts'
@@ -21,7 +21,7 @@ interface TableFile extends ImageTable {
 export async function checkLayout (
   layout: ImageLayout,
   pathOf: (index: number) => string,
-  pace: Pace
+  pace: Throttle
 ): Promise<number> {
   const runs = sortedRuns(layout.tables.map((table, index) => ({ ...table, path: pathOf(index) })))
     .map((tables, rank) => new SortedRun(tables, rank, pace))
@@ -92,7 +92,7 @@ class SortedRun {
   #key = new Uint8Array(256)
   #keyLength = 0
 
-  constructor (tables: readonly TableFile[], rank: number, pace: Pace) {
+  constructor (tables: readonly TableFile[], rank: number, pace: Throttle) {
     this.rank = rank
     this.#blocks = this.#read(tables, pace)
   }
@@ -139,7 +139,7 @@ class SortedRun {
   async close (): Promise<void> { await this.#blocks.return() }
 
   /** Pauses at the first entry of each block, and must be resumed at its last. */
-  async * #read (tables: readonly TableFile[], pace: Pace): AsyncGenerator<undefined, void> {
+  async * #read (tables: readonly TableFile[], pace: Throttle): AsyncGenerator<undefined, void> {
     for (const { path, size, bounds } of tables) {
       const file = await fs.open(path)
       try {

@@ -2,7 +2,7 @@ import fs from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Store } from '../store.ts'
 import { unless } from '../system-files.ts'
-import { nameOf, twice } from './checker.ts'
+import { nameOf, retryOnce } from './checker.ts'
 import { Damage, readAt } from './format.ts'
 import { highestNumber, makeImageDirectory, removeImageDirectory } from './image-files.ts'
 import type { Table } from './manifest.ts'
@@ -30,12 +30,12 @@ export class LinkedImage implements ImageLayout {
    */
   static async take (location: string, store: Store, bytesMin: number): Promise<LinkedImage | null> {
     const manifest = new Manifest(location)
-    await twice(() => manifest.update())
+    await retryOnce(() => manifest.update())
     if (!manifest.isKnown || bytesOf([...manifest.tables.values()]) < bytesMin) return null
     const log = await highestNumber(location, '.log')
     for (let attempts = 0; manifest.log <= log; attempts++) {
       if (attempts === ATTEMPTS_MAX || !await store.flush()) return null
-      await twice(() => manifest.update())
+      await retryOnce(() => manifest.update())
     }
     const image = new LinkedImage(await makeImageDirectory(location))
     let isTaken = false
@@ -60,7 +60,7 @@ export class LinkedImage implements ImageLayout {
     if (table === undefined || offset >= table.size) return null
     const file = await fs.open(this.#pathOf(table.number))
     try {
-      if (!this.#checked.has(index) && !await twice(() => checkTable(file, table.size, () => {}))) return null
+      if (!this.#checked.has(index) && !await retryOnce(() => checkTable(file, table.size, () => {}))) return null
       this.#checked.add(index)
       return await readAt(file, Buffer.allocUnsafeSlow(Math.min(bytesMax, table.size - offset)), offset)
     } catch (error) {
@@ -87,7 +87,7 @@ export class LinkedImage implements ImageLayout {
         this.sequence = manifest.sequence
         return true
       }
-      await twice(() => manifest.update())
+      await retryOnce(() => manifest.update())
       const lost = missing.find(({ number }) => manifest.tables.has(number))
       if (lost !== undefined) throw new Damage(`${nameOf(lost.number)} is missing`)
     }

@@ -19,7 +19,7 @@ export interface Split {
 }
 
 /** What the MANIFEST has gained since the last call of `read()`. */
-export interface ManifestNews {
+export interface ManifestChanges {
   /** Without those whose two tables the next compaction of either has taken together. */
   readonly splits: Split[]
   /** Whether a compaction has ended. If not, a memtable was written to a table. */
@@ -74,7 +74,7 @@ export class ManifestTail {
   }
 
   /** Null if there is no new record, which takes one system call. */
-  read (): ManifestNews | null {
+  read (): ManifestChanges | null {
     if (!this.isReadable || fs.readSync(this.#fd, probe, 0, 1, this.#end) === 0) return null
     const before = this.#end
     const splits = new Map<number, Split>()

@@ -1,7 +1,7 @@
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
-import { unless, untilFree } from '../system-files.ts'
+import { unless, retryIfBusy } from '../system-files.ts'
 import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
 import { userKeyOf } from './internal-key.ts'
 
@@ -71,7 +71,7 @@ export class Manifest {
       this.#end = 0
     }
     if (name === '' || !this.isKnown) return
-    const file = await unless(['ENOENT'], untilFree(() => open(join(this.#location, name))))
+    const file = await unless(['ENOENT'], retryIfBusy(() => open(join(this.#location, name))))
     if (file === undefined) {
       // Each opening of the database names a new MANIFEST in CURRENT, and then deletes the old one.
       if (await this.#readCurrent() !== name) return await this.#update()
@@ -102,7 +102,7 @@ export class Manifest {
   }
 
   async #readCurrent (): Promise<string> {
-    const current = await unless(['ENOENT'], untilFree(() => readFile(join(this.#location, 'CURRENT'), 'latin1')))
+    const current = await unless(['ENOENT'], retryIfBusy(() => readFile(join(this.#location, 'CURRENT'), 'latin1')))
     if (current !== undefined && !/^MANIFEST-\d+\n$/.test(current)) throw new Damage('CURRENT names no MANIFEST')
     return current?.trimEnd() ?? ''
   }

@@ -1,6 +1,6 @@
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { named, unless, untilFree } from '../system-files.ts'
+import { withPath, unless, retryIfBusy } from '../system-files.ts'
 
 const READ_BYTES = 1024 * 1024
 
@@ -9,7 +9,7 @@ const READ_BYTES = 1024 * 1024
  * before LevelDB opens: that skips what it cannot read, and then deletes the log.
  */
 export async function assertReadableLogs (location: string): Promise<void> {
-  const names = await unless(['ENOENT', 'ENOTDIR'], untilFree(() => readdir(location))) ?? []
+  const names = await unless(['ENOENT', 'ENOTDIR'], retryIfBusy(() => readdir(location))) ?? []
   for (const name of names) {
     // Another process may still have the database, and delete a log meanwhile.
     if (/^\d+\.log$/.test(name)) await unless(['ENOENT'], readToEnd(join(location, name)))
@@ -17,14 +17,14 @@ export async function assertReadableLogs (location: string): Promise<void> {
 }
 
 async function readToEnd (path: string): Promise<void> {
-  const file = await untilFree(() => open(path))
+  const file = await retryIfBusy(() => open(path))
   try {
     const buffer = Buffer.allocUnsafe(READ_BYTES)
     for (let position = 0, length = READ_BYTES; length > 0; position += length) {
       length = (await file.read(buffer, 0, READ_BYTES, position)).bytesRead
     }
   } catch (error) {
-    throw named(error, path)
+    throw withPath(error, path)
   } finally {
     await file.close()
   }

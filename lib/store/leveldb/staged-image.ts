@@ -6,8 +6,10 @@ import { Digest } from '../digest.ts'
 import { syncHandle } from '../file-handles.ts'
 import type { ByteRange } from '../keys.ts'
 import { HIDDEN, HIDDEN_END, RESERVED } from '../keys.ts'
-import { appliedKey, copyKey, decodeApplied, encodeCopy, goingStart, partKey, repairKey, soonRange } from '../layout.ts'
-import type { Pace } from '../store-guard.ts'
+import {
+  appliedKey, copyKey, decodeApplied, encodeCopy, expiryStart, partKey, repairKey, expiryIndexRange
+} from '../layout.ts'
+import type { Throttle } from '../store-guard.ts'
 import { syncDirectory, writeSynced } from '../system-files.ts'
 import { CheckedMarker } from './checked-marker.ts'
 import { nameOf } from './checker.ts'
@@ -29,7 +31,7 @@ export type LevelDbClass = new (location: string, options: object) => Database
 
 /** The records that belong to one node: all of the reserved space but the data, and the expiry index made of them. */
 const LOCAL: readonly ByteRange[] =
-  [{ gte: RESERVED, lt: goingStart }, { gte: soonRange[1], lt: HIDDEN }, { gte: HIDDEN_END }]
+  [{ gte: RESERVED, lt: expiryStart }, { gte: expiryIndexRange[1], lt: HIDDEN }, { gte: HIDDEN_END }]
 
 /**
  * An image at its receiver, which is built beside the store and then takes its place. Call the methods in their order
@@ -76,7 +78,7 @@ export class StagedImage {
   }
 
   /** Writes the MANIFEST. Throws a `Damage` instead if the tables contradict the layout that was offered. */
-  async writeManifest (pace: Pace): Promise<void> {
+  async writeManifest (pace: Throttle): Promise<void> {
     const sequence = await checkLayout(this.#layout, index => this.#at(nameOf(index + 1)), pace)
     const { name, bytes } = manifestOf({ tables: this.#layout.tables, sequence }, 1)
     await fs.writeFile(this.#at(name), bytes)

@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { compareBytes } from '../../wire/bytes.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
-import type { Pace } from '../store-guard.ts'
+import type { Throttle } from '../store-guard.ts'
 import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
 import { isBefore, userKeyOf } from './internal-key.ts'
 import { uncompress } from './snappy.ts'
@@ -28,7 +28,7 @@ interface Block {
  * Checks the checksum of every block of a complete table: data, Bloom filter and indexes. Throws a `Damage` for the
  * first that fails. Returns false, without a verdict, for an index with an unknown compression.
  */
-export async function checkTable (file: FileHandle, size: number, pace: Pace): Promise<boolean> {
+export async function checkTable (file: FileHandle, size: number, pace: Throttle): Promise<boolean> {
   const reader = new TableReader(file, size, pace)
   const { metaIndex, index } = await readFooter(reader, size)
   const filters = await reader.contents(metaIndex)
@@ -44,7 +44,7 @@ export async function checkTable (file: FileHandle, size: number, pace: Pace): P
  * The decompressed data blocks of a table, in the order of their keys. Each is valid until the next is read. The table
  * must have passed `checkTable()`: the checksums of these blocks are not computed again.
  */
-export async function * dataBlocks (file: FileHandle, size: number, pace: Pace): AsyncGenerator<Uint8Array, void> {
+export async function * dataBlocks (file: FileHandle, size: number, pace: Throttle): AsyncGenerator<Uint8Array, void> {
   const reader = new TableReader(file, size, pace)
   const { index } = await readFooter(reader, size)
   for (const block of blocksIn(known(await reader.contents(index)))) {
@@ -202,11 +202,11 @@ function * pairsIn (block: Uint8Array): Generator<Pair> {
 class TableReader {
   readonly #file: FileHandle
   readonly #buffer: Uint8Array
-  readonly #pace: Pace
+  readonly #pace: Throttle
   #start = 0
   #filled: Uint8Array = new Uint8Array(0)
 
-  constructor (file: FileHandle, size: number, pace: Pace) {
+  constructor (file: FileHandle, size: number, pace: Throttle) {
     this.#file = file
     this.#buffer = new Uint8Array(Math.min(size, READ_BYTES))
     this.#pace = pace

@@ -12,7 +12,7 @@ import { logVersions, openTable, tableVersions, versionOf } from './versions.ts'
 const CACHED_INDEX_BYTES_MAX = 4 * 1024 * 1024
 
 /** Two versions of a key, of which the older lies on a higher level. */
-export interface Displacement {
+export interface VersionInversion {
   /** The version that `get()` finds. */
   readonly upper: Version
   readonly newest: Version
@@ -55,7 +55,7 @@ export class VersionLookup {
   }
 
   /** Null if the versions up to this sequence number lie in the right order. */
-  displacement (key: Uint8Array, sequenceMax = Infinity): Displacement | null {
+  findInversion (key: Uint8Array, sequenceMax = Infinity): VersionInversion | null {
     const versions = this.#read(key, sequenceMax, () => {
       const tables = this.#candidates(key, sequenceMax)
       return tables.filter(({ level }) => level > 0).length > 1 ? tables : []

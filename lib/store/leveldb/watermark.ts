@@ -2,7 +2,7 @@ import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { KeptRecords } from '../store-guard.ts'
-import { unless, untilFree } from '../system-files.ts'
+import { unless, retryIfBusy } from '../system-files.ts'
 
 const records = ['vow', 'accepted', 'view'] as const
 
@@ -101,7 +101,7 @@ export class Watermark {
 
   async save (): Promise<void> {
     const json = JSON.stringify(this.#mark)
-    await untilFree(() => writeFile(this.#path, `${json}\n${checksumOf(json)}\n`))
+    await retryIfBusy(() => writeFile(this.#path, `${json}\n${checksumOf(json)}\n`))
   }
 
   async remove (): Promise<void> {

@@ -8,16 +8,16 @@ import { quoted, quotedAddress } from '../../base/quoted.ts'
 import { onAbort } from '../../base/wait.ts'
 import { readAddress } from '../../net/read-peers.ts'
 import type { TlsSource } from '../../config/tls-source.ts'
-import { command, durationOf, interruption, UsageError } from './command.ts'
+import { command, durationOf, shutdownSignal, UsageError } from './command.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 import type { Output } from './output.ts'
-import { doubtAbout, secretFormsOf, secretHint, textOf } from './secret.ts'
+import { secretWarning, secretFormsOf, secretHint, textOf } from './secret.ts'
 import { inFlagTerms, tlsOf, tlsOptions } from './tls.ts'
 
 const HOUR_MS = 3_600_000
 /** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
-const PATIENCE_MS = 5000
+const STANDBY_NOTICE_MS = 5000
 /** How long the other nodes have to accept a secret that one has refused. */
 const REFUSAL_MS = 2000
 const PEER = /^\[?([^[\]/\\]+)\]?:(\d{1,5})$/
@@ -44,9 +44,9 @@ export const archive = command({
     const [peers, tls] = [nodes.flatMap(readNodes), tlsOf(flags)]
     const retention = age === undefined ? {} : { keepMs: readAge(age) }
     const [key, forms, folder] = [keyOf(), await secretFormsOf(secretFile), await checkedFolderOf(text)]
-    const doubt = forms[0] && doubtAbout(textOf(forms[0]), secretFile ?? 'QUORUM_LEVEL_SECRET')
+    const doubt = forms[0] && secretWarning(textOf(forms[0]), secretFile ?? 'QUORUM_LEVEL_SECRET')
     if (doubt !== undefined) output.note(doubt)
-    const stop = interruption()
+    const stop = shutdownSignal()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const plan = { text, data, peers, tls, folder, options: { key, ...retention } }
@@ -120,20 +120,20 @@ async function follow (
     // On the way out after another error, that one is the cause.
     closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
     const refused = hasOtherForm ? [refusalOf(replicator, () => isAccepted)] : []
-    const isThere = await Promise.race([kept.flush().then(() => true), stopped, failed, ...refused])
-    if (isThere === 'refused') return isThere
+    const flushed = await Promise.race([kept.flush().then(() => true), stopped, failed, ...refused])
+    if (flushed === 'refused') return flushed
     const stats = kept.stats()
-    if (isThere === true) {
+    if (flushed === true) {
       // It goes on, whether or not anybody can read this.
       await output
-        .tell(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
+        .print(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
         .catch(() => {})
     }
     const waits = unrefTimer(setTimeout(() => {
       const { running, error } = kept.stats()
-      if (running || error !== null || isThere !== true) return
+      if (running || error !== null || flushed !== true) return
       output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
-    }, PATIENCE_MS))
+    }, STANDBY_NOTICE_MS))
     await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
     // An observer lags: what was acknowledged before the signal belongs into the archive.
     const doubt = replicator.status === 'ready'

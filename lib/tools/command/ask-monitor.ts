@@ -1,5 +1,5 @@
 import type { RequestTls } from '../../add-ons/monitor/ask.ts'
-import { askFor, describeWrong, hostOf, readUrl, withoutLogin } from '../../add-ons/monitor/ask.ts'
+import { fetchFromMonitor, describeInvalidUrl, hostOf, readUrl, withoutLogin } from '../../add-ons/monitor/ask.ts'
 import type { TlsSource } from '../../config/tls-source.ts'
 import { UsageError } from './command.ts'
 
@@ -13,7 +13,7 @@ export function monitorAt (text: string, tls: TlsSource | null = null): URL {
   const scheme = tls === null ? 'http' : 'https'
   const url = readUrl(isAddress(text) && !/^https?:\/\//i.test(text) ? `${scheme}://${text}` : text)
   if (url !== null) return url
-  throw new UsageError(`An address is like db1:9000 or https://db1/monitor, not ${describeWrong(text)}`)
+  throw new UsageError(`An address is like db1:9000 or https://db1/monitor, not ${describeInvalidUrl(text)}`)
 }
 
 /** For requests to the `typed` addresses, and to those that their monitors name. */
@@ -27,15 +27,15 @@ export async function askMonitor<Answer extends { name: string }> (
   file: string,
   fields: ReadonlyArray<keyof Answer & string>,
   tls: RequestTls,
-  patienceMs = 10_000
+  timeoutMs = 10_000
 ): Promise<Answer> {
   try {
-    const told = await askFor(url, file, patienceMs, tls)
+    const answer = await fetchFromMonitor(url, file, timeoutMs, tls)
     // Each has the name of its node; but so may what something else tells.
-    if (!['name', ...fields].every(field => Object.hasOwn(Object(told), field))) {
+    if (!['name', ...fields].every(field => Object.hasOwn(Object(answer), field))) {
       throw new Error('what answers there is no monitor')
     }
-    return told as Answer
+    return answer as Answer
   } catch (error) {
     throw new Error(`${withoutLogin(url).href}: ${(error as Error).message}`)
   }

@@ -6,14 +6,14 @@ import { askMonitor, monitorAt, requestTlsOf } from './ask-monitor.ts'
 import { command, UsageError } from './command.ts'
 import { printableInLine } from './printable.ts'
 import { tlsOf, tlsOptions } from './tls.ts'
-import { formatTable } from './table.ts'
+import { formatTable } from './text-table.ts'
 
 type Digest = ReplicaDigest & { id: string, name: string }
 
 /** While others write, it takes some luck to meet all nodes at one position. */
 const ATTEMPTS = 50
 /** Each reads all its data. */
-const PATIENCE_MS = 3_600_000
+const DIGEST_TIMEOUT_MS = 3_600_000
 
 export const check = command({
   summary: 'Checks whether all nodes hold the same data. Each node reads all of its data.',
@@ -33,7 +33,7 @@ export const check = command({
     for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
       output.progress('reading', (attempt - 1) / ATTEMPTS)
       const digests = await Promise.all(
-        urls.map(url => askMonitor<Digest>(url, 'digest.json', ['id', 'position', 'data'], tls, PATIENCE_MS))
+        urls.map(url => askMonitor<Digest>(url, 'digest.json', ['id', 'position', 'data'], tls, DIGEST_TIMEOUT_MS))
       )
       if (new Set(digests.map(({ id }) => id)).size < digests.length) {
         throw new UsageError('Two of these URLs lead to the same node: name each node once')
@@ -47,7 +47,7 @@ export const check = command({
         data.slice(0, 16)
       ])
       const table = formatTable(['node', 'position', 'entries', 'data'], rows, output.columns)
-      await output.tell(
+      await output.print(
         { same: isSame, nodes: digests },
         `${table}\n\n${isSame ? `All ${digests.length} hold the same` : 'They differ'}`
       )

@@ -17,7 +17,7 @@ export interface Option {
 export type Options = Readonly<Record<string, Option>>
 
 /** A flag is true or false; a value that is not given is undefined, or an empty list. */
-export type Given<O extends Options> = {
+export type ParsedOptions<O extends Options> = {
   readonly [Name in keyof O]: O[Name] extends { many: true }
     ? readonly string[]
     : O[Name] extends { value: string } ? string | undefined : boolean
@@ -40,7 +40,7 @@ export interface Command<O extends Options = any> {
    * Resolves with whether all is well: the exit code is 0 then, and else 1. An error is told in one line, and the exit
    * code is 2.
    */
-  readonly run: (words: readonly string[], options: Given<O>, output: Output) => Promise<boolean>
+  readonly run: (words: readonly string[], options: ParsedOptions<O>, output: Output) => Promise<boolean>
   /** With `--json`, tells the error that ends it, in place of the plain line. */
   readonly report?: (message: string, code: string | undefined, output: Output) => void
 }
@@ -85,17 +85,17 @@ export function durationOf (name: string, text: string | undefined): number | un
 }
 
 /** npm passes on the signal that the terminal has already sent. */
-const ONE_SIGNAL_MS = 500
+const SIGNAL_DEBOUNCE_MS = 500
 
 /**
  * For a command that has to end in order: aborts on SIGINT or SIGTERM. The same signal again ends the process at once.
  */
-export function interruption (): AbortSignal {
+export function shutdownSignal (): AbortSignal {
   const controller = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     const onSignal = (): void => {
       controller.abort()
-      unrefTimer(setTimeout(() => { process.off(signal, onSignal) }, ONE_SIGNAL_MS))
+      unrefTimer(setTimeout(() => { process.off(signal, onSignal) }, SIGNAL_DEBOUNCE_MS))
     }
     process.on(signal, onSignal)
   }

@@ -13,11 +13,11 @@ import { UsageError } from './command.ts'
 /** What systems and tools leave in a directory that counts as empty. LevelDB touches none of it. */
 const HARMLESS = /^(lost\+found|\.DS_Store|\._.*|\.nfs\w+|\.snapshot|Thumbs\.db|desktop\.ini|\.(git)?keep|\.gitignore)$/
 const NUMBER = '(\\d{6}|[1-9]\\d{6,})'
-const OF_A_DATABASE = new RegExp(
+const DATABASE_FILES = new RegExp(
   `^(CURRENT|LOCK|LOG(\\.old)?|MANIFEST-${NUMBER}|${NUMBER}\\.(log|ldb|sst|dbtmp)|lost|quorum-level(-.+)?)$`
 )
 /** What a crash leaves of a database that was being created. */
-const OF_A_BEGINNING = /^(LOCK|LOG(\.old)?|MANIFEST-000001|000001\.dbtmp)$/
+const INITIAL_FILES = /^(LOCK|LOG(\.old)?|MANIFEST-000001|000001\.dbtmp)$/
 const NAMES_SHOWN = 3
 /** Not the group's bits: Kubernetes sets them on each volume of a pod with `fsGroup`. */
 const OTHERS_READ = 0o005
@@ -53,8 +53,8 @@ export async function checkDatabaseDirectory (directory: string, forMember = fal
   const own = new Set<string>()
   for (const name of names) {
     const isOwn = isDatabase
-      ? OF_A_DATABASE.test(name) && (!name.endsWith('.log') || await isWriteAheadLog(join(directory, name)))
-      : OF_A_BEGINNING.test(name) && names.includes('LOCK')
+      ? DATABASE_FILES.test(name) && (!name.endsWith('.log') || await isWriteAheadLog(join(directory, name)))
+      : INITIAL_FILES.test(name) && names.includes('LOCK')
     if (isOwn || name === RESTORE_MARKER) own.add(name)
   }
   refuseForeign(directory, names.filter(name => !own.has(name)))
@@ -64,20 +64,20 @@ export async function checkDatabaseDirectory (directory: string, forMember = fal
  * Call it before opening. The function that it returns removes the database again, with the directories that were made
  * for it. It does nothing if there was a database before.
  */
-export async function undoerOf (directory: string): Promise<() => Promise<void>> {
+export async function prepareUndo (directory: string): Promise<() => Promise<void>> {
   if ((await namesIn(directory)).includes('CURRENT')) return async () => {}
   const missing: string[] = []
   for (let path = resolve(directory); !existsSync(path) && !missing.includes(path); path = dirname(path)) {
     missing.push(path)
   }
   return async () => {
-    for (const name of await namesIn(directory)) if (OF_A_DATABASE.test(name)) await unlink(join(directory, name))
+    for (const name of await namesIn(directory)) if (DATABASE_FILES.test(name)) await unlink(join(directory, name))
     for (const path of missing) if ((await namesIn(path)).length === 0) await rmdir(path)
   }
 }
 
 /** The warning for a directory that other users can read; null if they cannot. */
-export async function exposureOf (directory: string): Promise<{ message: string, mode: string } | null> {
+export async function permissionWarning (directory: string): Promise<{ message: string, mode: string } | null> {
   const { mode: bits } = await stat(directory)
   if (process.platform === 'win32' || (bits & OTHERS_READ) === 0) return null
   const mode = (bits & 0o777).toString(8)

@@ -22,34 +22,36 @@ export const log = command({
   async run ([directory = ''], options, output) {
     const first = wholeNumberOf('first', options.first) ?? Infinity
     const last = wholeNumberOf('last', options.last) ?? Infinity
-    const tell = async (entry: LogEntry): Promise<void> => { await output.tell(forPrograms(entry), forPeople(entry)) }
+    const print = async (entry: LogEntry): Promise<void> => {
+      await output.print(entryAsJson(entry), entryAsText(entry))
+    }
     const kept: LogEntry[] = []
     let count = 0
     const from = wholeNumberOf('from', options.from) ?? 1
     for await (const entry of readLog(directoryOf(directory), { from })) {
-      if (last === Infinity) await tell(entry)
+      if (last === Infinity) await print(entry)
       // Many at a time, since each time moves all that are kept.
       else if (kept.push(entry) >= 2 * last) kept.splice(0, last)
       if (++count >= first) break
     }
-    for (const entry of kept.slice(-last)) await tell(entry)
+    for (const entry of kept.slice(-last)) await print(entry)
     return true
   }
 })
 
-function forPrograms ({ operations, ...entry }: LogEntry): object {
+function entryAsJson ({ operations, ...entry }: LogEntry): object {
   if (operations === undefined) return entry
   return { ...entry, operations: operations.map(({ key, ...operation }) => ({ ...operation, key: textOf(key) })) }
 }
 
-function forPeople (entry: LogEntry): string {
+function entryAsText (entry: LogEntry): string {
   const { position, epoch, time, node, origin } = entry
   const when = time === null ? '' : `  ${new Date(time).toISOString()}`
   const who = node !== null ? node.slice(0, 8) : origin === 0 ? 'cluster ' : `start ${origin}`
-  return `${String(position).padStart(8)}  epoch ${epoch}${when}  ${who}  ${whatOf(entry)}`
+  return `${String(position).padStart(8)}  epoch ${epoch}${when}  ${who}  ${describeAction(entry)}`
 }
 
-function whatOf ({ kind, reason, operations = [] }: LogEntry): string {
+function describeAction ({ kind, reason, operations = [] }: LogEntry): string {
   if (kind === 'write') {
     const shown = operations
       .slice(0, OPERATIONS_SHOWN)

@@ -56,14 +56,14 @@ export class Output {
   }
 
   /** `value` is what programs get, on a line of its own. Await it, where there may be many of them. */
-  async tell (value: unknown, text: string): Promise<void> {
-    this.#show('')
+  async print (value: unknown, text: string): Promise<void> {
+    this.#drawStatus('')
     await this.write(`${this.isJson ? printableJson(value) : printable(text)}\n`)
   }
 
   /** A part of a long result, as it is: the caller has made it printable. Resolves when the reader takes more. */
   async write (data: string | Uint8Array): Promise<void> {
-    if (this.isTerminal) this.#show('')
+    if (this.isTerminal) this.#drawStatus('')
     if (this.isFile) this.#writeFile(data)
     else if (!this.#out.write(data)) await once(this.#out, 'drain')
   }
@@ -90,7 +90,7 @@ export class Output {
   async ask (question: string): Promise<boolean> {
     const { stdin } = this.#streams
     if (stdin === undefined) return false
-    this.#show('')
+    this.#drawStatus('')
     this.#err.write(`${printable(question)} [y/N] `)
     const lines = createInterface({ input: stdin, terminal: false })
     const { value = '' } = await lines[Symbol.asyncIterator]().next()
@@ -100,7 +100,7 @@ export class Output {
 
   /** For people, beside the result. */
   note (text: string): void {
-    this.#show('')
+    this.#drawStatus('')
     this.#err.write(`${printable(text)}\n`)
   }
 
@@ -111,7 +111,7 @@ export class Output {
     const room = (this.#err.columns || Infinity) - `${what} [] 100 % `.length
     const width = Math.max(0, Math.min(BAR_WIDTH, room))
     const filled = Math.round(width * share)
-    this.#show(
+    this.#drawStatus(
       `${printableInLine(what)} [${'#'.repeat(filled)}${'-'.repeat(width - filled)}] ${Math.floor(100 * share)} %`
     )
   }
@@ -120,13 +120,13 @@ export class Output {
   count (text: () => string): void {
     if (this.#err.isTTY !== true || performance.now() - this.#countedAt < COUNTER_MS) return
     this.#countedAt = performance.now()
-    this.#show(printableInLine(text()).slice(0, (this.#err.columns || Infinity) - 1))
+    this.#drawStatus(printableInLine(text()).slice(0, (this.#err.columns || Infinity) - 1))
   }
 
   /** Takes the bar or the counter away. */
-  end (): void { this.#show('') }
+  end (): void { this.#drawStatus('') }
 
-  #show (bar: string): void {
+  #drawStatus (bar: string): void {
     if (bar === this.#bar) return
     this.#bar = bar
     // To the beginning of the line, and away with what is there.

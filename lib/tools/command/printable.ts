@@ -1,10 +1,10 @@
 import { stringifyDeep } from '../../base/deep-json.ts'
 
-const STEERING = /(?!\n)[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu
+const CONTROL_CHARS = /(?!\n)[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu
 
 /** Names that others have chosen must not steer the terminal, nor have it show what follows backwards. */
 export function printable (text: string): string {
-  return text.replace(STEERING, escape)
+  return text.replace(CONTROL_CHARS, escape)
 }
 
 /** In a line, nor may they begin another, which would look like one of ours. */
@@ -19,7 +19,7 @@ export function printableJson (value: unknown): string {
 
 /** The same for JSON that has no tab or line break between its values. */
 export function printableJsonText (json: string): string {
-  return json.replace(STEERING, char => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  return json.replace(CONTROL_CHARS, char => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 function escape (char: string): string {

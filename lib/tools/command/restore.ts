@@ -14,7 +14,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { RestoreMarker } from '../../store/restore-marker.ts'
 import { RestoredFileWriter, restoredPathIn } from '../../store/restored-file.ts'
 import { command } from './command.ts'
-import { checkDatabaseDirectory, directoryOf, exposureOf, undoerOf } from './database-directory.ts'
+import { checkDatabaseDirectory, directoryOf, permissionWarning, prepareUndo } from './database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 import type { Output } from './output.ts'
@@ -96,13 +96,13 @@ export async function momentOf (
 
 /** Rejects if the archive lacks the moment or the branch. */
 async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<void> {
-  const wish = await new RestoreSource(options).wish(catalog)
+  const request = await new RestoreSource(options).resolveRequest(catalog)
   try {
-    choose(catalog, wish)
+    choose(catalog, request)
   } catch (error) {
     // A restore that was interrupted knows its branch.
     if ((error as { code?: unknown }).code === codes.archiveForked) return
-    const { time = -Infinity } = wish
+    const { time = -Infinity } = request
     if (catalog.files.every(file => file.time < time)) {
       (error as Error).message += '. That time is after its last write: for the newest state, leave out --to'
     }
@@ -111,7 +111,7 @@ async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<v
 }
 
 async function restoreInto (directory: string, options: SourceOptions & Archive, output: Output): Promise<void> {
-  const undo = await undoerOf(directory)
+  const undo = await prepareUndo(directory)
   const marker = RestoreMarker.in(directory)
   const db = await openDatabase(directory, options.folder, async () => {
     // A database that exists may be in use, so it is marked only when the restore has accepted it.
@@ -125,9 +125,9 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
     }
     const restored = await restoreWith({ ...options, into: db, onProgress }, records, marker)
     const { position, time, unencrypted } = restored
-    const exposure = await exposureOf(directory)
+    const exposure = await permissionWarning(directory)
     if (exposure !== null) output.note(exposure.message)
-    await output.tell(
+    await output.print(
       restored,
       `${directory} has everything up to position ${position}, written at ${time.toISOString()}` +
         (unencrypted === undefined ? '' : `\nFiles used that are not encrypted: ${unencrypted.length}`)

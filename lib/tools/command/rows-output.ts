@@ -2,13 +2,13 @@ import type { CsvOptions } from '../../base/csv.ts'
 import { CsvWriter } from '../../base/csv.ts'
 import { stringifyExact } from '../../base/exact-number.ts'
 import { quoted } from '../../base/quoted.ts'
-import type { Given } from './command.ts'
+import type { ParsedOptions } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Output } from './output.ts'
 import { printable, printableInLine, printableJson } from './printable.ts'
 import { TextSpool } from './text-spool.ts'
-import type { Cell } from './table.ts'
-import { fitTable } from './table.ts'
+import type { Cell } from './text-table.ts'
+import { fitTable } from './text-table.ts'
 
 /** Its values are those of JSON. For a table or CSV, a number may be an `ExactNumber`. */
 export type Row = Readonly<Record<string, unknown>>
@@ -33,7 +33,7 @@ export const csvOption = {
 } as const
 
 /** `isCsvFile`: the rows go to a CSV file, and `--json` is for the report about it. */
-export function rowFormatOf (options: Given<typeof csvOption>, output: Output, isCsvFile = false): RowFormat {
+export function rowFormatOf (options: ParsedOptions<typeof csvOption>, output: Output, isCsvFile = false): RowFormat {
   const { csv, separator, 'decimal-mark': decimalMark, verbatim } = options
   if (csv && output.isJson) throw new UsageError('Give --csv or --json, not both')
   if (!csv && !isCsvFile) {

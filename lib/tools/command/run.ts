@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
 import { hintFor } from '../../base/options.ts'
-import type { AdminError, Command, Commands, Given, Option, Options, Outcome } from './command.ts'
+import type { AdminError, Command, Commands, ParsedOptions, Option, Options, Outcome } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Streams } from './output.ts'
 import { Output } from './output.ts'
@@ -21,7 +21,7 @@ const HELP = ['--help', '-h', 'help']
 
 /** Runs a command line of `quorum-level`. Resolves with the exit code. */
 export async function run (commands: Commands, typed: readonly string[], streams: Streams = process): Promise<number> {
-  const [name = '--help', ...rest] = inOrder(typed)
+  const [name = '--help', ...rest] = commandFirst(typed)
   // As soon as the options are known, they say how the output is wanted.
   let output = new Output(false, streams)
   let report: Command['report']
@@ -32,12 +32,12 @@ export async function run (commands: Commands, typed: readonly string[], streams
       return 2
     }
     if (HELP.includes(name)) {
-      await output.tell(null, await overview(commands))
+      await output.print(null, await overview(commands))
       return 0
     }
     if (name === '--version' || name === '-v') {
       const { version } = createRequire(import.meta.url)('quorum-level/package.json') as { version: string }
-      await output.tell(version, version)
+      await output.print(version, version)
       return 0
     }
     const load = Object.hasOwn(commands, name) ? commands[name] : undefined
@@ -49,9 +49,9 @@ export async function run (commands: Commands, typed: readonly string[], streams
     const command = await load()
     // Before the options are read, since they may be wrong.
     if (rest.includes('--json')) report = command.report
-    const { words, options: { json, help, ...options } } = read(name, command, rest)
+    const { words, options: { json, help, ...options } } = parseArguments(name, command, rest)
     if (help === true) {
-      await output.tell(null, describe(name, command))
+      await output.print(null, describe(name, command))
       return 0
     }
     checkWords(name, command, words)
@@ -66,7 +66,7 @@ export async function run (commands: Commands, typed: readonly string[], streams
     // The `outcome` of any other error is that of one write, not of the command.
     const { message, code, outcome } = ((error as Error).name === 'AdminError' ? error : {}) as Partial<AdminError>
     // A script has to know whether it may have changed something.
-    if (outcome !== undefined && output.isJson) await output.tell({ error: { message, code, outcome } }, '')
+    if (outcome !== undefined && output.isJson) await output.print({ error: { message, code, outcome } }, '')
     output.note(`quorum-level: ${messageOf(error as Error)}${outcome === undefined ? '' : `\n${outcomes[outcome]}`}`)
     return 2
   } finally {
@@ -75,23 +75,23 @@ export async function run (commands: Commands, typed: readonly string[], streams
 }
 
 /** The name of the command in a command line. */
-export function nameIn (typed: readonly string[]): string | undefined {
-  return inOrder(typed)[0]
+export function commandNameOf (typed: readonly string[]): string | undefined {
+  return commandFirst(typed)[0]
 }
 
 /** Puts the command first: `--json verify DIR` is `verify DIR --json`, and `help verify` is `verify --help`. */
-function inOrder (typed: readonly string[]): readonly string[] {
+function commandFirst (typed: readonly string[]): readonly string[] {
   const at = typed.findIndex(word => word !== '--json' && !HELP.includes(word))
   if (at === -1) return []
   const [name = '', ...rest] = typed.slice(at)
   return [name, ...typed.slice(0, at).map(word => HELP.includes(word) ? '--help' : word), ...rest]
 }
 
-function read (
+function parseArguments (
   name: string,
   command: Command,
   args: string[]
-): { words: string[], options: Given<any> } {
+): { words: string[], options: ParsedOptions<any> } {
   const all = Object.entries<Option>({ ...command.options, ...common })
   const typeOf = ({ value }: Option): 'boolean' | 'string' => (value === undefined ? 'boolean' : 'string')
   const options = Object.fromEntries(all.map(([name, option]) => [name, { type: typeOf(option), multiple: true }]))

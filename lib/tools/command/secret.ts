@@ -55,7 +55,7 @@ const CONFIG_SYNTAX: ReadonlyArray<readonly [name: string, pattern: RegExp]> = [
 ]
 
 /** A warning if a trimmed secret seems to include more than was meant. Null stands for a binary secret. */
-export function doubtAbout (secret: string | null, source: string): string | undefined {
+export function secretWarning (secret: string | null, source: string): string | undefined {
   const [name] = CONFIG_SYNTAX.find(([, pattern]) => pattern.test(secret ?? '')) ?? []
   return name && `The secret in ${source} seems to include ${name}. Nothing is removed from it, ` +
     'so the other side must give the same text'

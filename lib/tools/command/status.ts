@@ -1,6 +1,6 @@
 import type { ExchangeReport, NodeReport, Status } from '../../add-ons/monitor/index.ts'
 import { describeAbsence } from '../../add-ons/monitor/absence.ts'
-import { lastContactIn } from '../../add-ons/monitor/exchanges.ts'
+import { formatLastContact } from '../../add-ons/monitor/exchanges.ts'
 import { counted, decimal, duration, sinceOf, size } from '../../add-ons/monitor/format.ts'
 import { describeObservers } from '../../add-ons/monitor/observers.ts'
 import { isKnownToCoordinate } from '../../add-ons/monitor/report.ts'
@@ -9,8 +9,8 @@ import { askMonitor, monitorAt, requestTlsOf } from './ask-monitor.ts'
 import { command } from './command.ts'
 import { printableInLine } from './printable.ts'
 import { tlsOf, tlsOptions } from './tls.ts'
-import type { Cell } from './table.ts'
-import { fitTable, wrap } from './table.ts'
+import type { Cell } from './text-table.ts'
+import { fitTable, wrap } from './text-table.ts'
 
 /** The width of the output in a pipe or a file. In an outage, the state of a node is several sentences long. */
 const PIPE_COLUMNS = 120
@@ -37,7 +37,7 @@ export const status = command({
       columns
     )
     const stopped = nodes.filter(({ state }) => state.startsWith('stopped: '))
-    const told = [
+    const overview = [
       summary.text,
       blockedSince == null ? status.failureTolerance?.text ?? [] : `Since ${sinceOf(blockedSince, at)}`,
       ...nodes.flatMap(({ name, connected, absence }) => {
@@ -46,8 +46,8 @@ export const status = command({
       ...remarks.map(({ text }) => text),
       ...stopped.map(({ name, state }) => `${name} has ${state}`)
     ].flat().flatMap(text => wrap(printableInLine(text), columns, '  ')).join('\n')
-    await output.tell(status, [
-      told,
+    await output.print(status, [
+      overview,
       table,
       ...clientsOf(nodes).map(text => wrap(printableInLine(text), columns, '  ').join('\n')),
       ...observers.length === 0 ? [] : [wrap(printableInLine(observersOf(status)), columns, '  ').join('\n')],
@@ -95,7 +95,7 @@ function exchangeTable (exchanges: readonly ExchangeReport[], columns: number): 
   const rows = exchanges.map(exchange => {
     const { name, node, site, state, lagMs, linkCount, connectedCount, conflicts, errors } = exchange
     const [links, lag] = [`${connectedCount} of ${linkCount}`, linkCount === 0 ? null : duration(lagMs)]
-    return [name, node, site, links, lag, lastContactIn(exchange), conflicts, errors, state]
+    return [name, node, site, links, lag, formatLastContact(exchange), conflicts, errors, state]
   })
   const head = ['exchange', 'node', 'site', 'links', 'lag', 'last contact', 'conflicts', 'errors', 'state']
   return fitTable(head, rows, columns)

@@ -4,7 +4,7 @@ import { quoted } from '../../base/quoted.ts'
 import { tlsModes } from '../../config/tls-options.ts'
 import type { TlsSource } from '../../config/tls-source.ts'
 import { readTls } from '../../net/tls/watcher.ts'
-import type { Given } from './command.ts'
+import type { ParsedOptions } from './command.ts'
 import { durationOf, UsageError } from './command.ts'
 
 const shared = {
@@ -28,7 +28,7 @@ export const serverTlsOptions = {
   'tls-expiry-warning': { value: 'AGE', what: 'how early to warn (default: QUORUM_LEVEL_TLS_EXPIRY_WARNING, else 14d)' }
 } as const
 
-type Flags = Partial<Given<typeof tlsOptions & typeof serverTlsOptions>>
+type Flags = Partial<ParsedOptions<typeof tlsOptions & typeof serverTlsOptions>>
 
 /** The TLS of a command that only connects; null for plain text. */
 export function tlsOf (flags: Flags, env = process.env): TlsSource | null {

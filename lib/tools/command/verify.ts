@@ -29,7 +29,7 @@ export const verify = command({
       const [whole, problems] = [hasNoGaps(found) && !shared, [...found.flatMap(gapsOf), ...sharing]]
       const verdict = whole ? 'Nothing is missing' : hasNoGaps(found) ? SHARED : verdictOf(found)
       const lines = [...linesOf(found), ...problems, 'Only the names of the files were checked', verdict + ageOf(found)]
-      await output.tell({ branches: found, damaged: [], whole, shared, problems, quick }, lines.join('\n'))
+      await output.print({ branches: found, damaged: [], whole, shared, problems, quick }, lines.join('\n'))
       return whole
     }
     const found = await verifyArchive(folder, { key, allowUnencrypted })
@@ -45,7 +45,7 @@ export const verify = command({
     else if (found.shared && problems.length === 1) conclude(SHARED)
     else if (isUnencrypted && problems.length === 1) conclude('Not all files are encrypted')
     else if (!isUnknown) conclude(verdictOf(found.branches))
-    await output.tell(found, lines.join('\n'))
+    await output.print(found, lines.join('\n'))
     if (isUnknown) {
       throw new Error(`Whether the archive is whole is not known: ${unavailable.length} of its files could not be read`)
     }

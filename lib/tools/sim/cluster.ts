@@ -58,7 +58,7 @@ const clusterOptions = new Set([
 ])
 
 /** A machine, or its name. */
-type Which = string | { readonly name: string }
+type MachineRef = string | { readonly name: string }
 
 /** So small that also the state of a small database comes in several pieces. */
 const FEED_BYTES = 200
@@ -178,7 +178,7 @@ export class SimMachine {
    * part.
    */
   kill (): void {
-    this.#end(`${this.name} is killed`, false)
+    this.#stopProcess(`${this.name} is killed`, false)
   }
 
   /**
@@ -191,7 +191,7 @@ export class SimMachine {
     const { random } = this.#cluster.world
     const lost = this.disk.unsynced
     const kept = random.below(tear ? Math.max(1, lost) : lost + 1)
-    this.#end(`${this.name} loses power, and ${lost - kept} of ${lost} unsynced writes`, true)
+    this.#stopProcess(`${this.name} loses power, and ${lost - kept} of ${lost} unsynced writes`, true)
     this.disk.cutPower(
       kept,
       tear ? bytes => random.below(bytes) : null,
@@ -255,21 +255,21 @@ export class SimMachine {
 
   /** Puts the disk back to an image. The machine must be down. */
   restore (image: DiskImage): void {
-    this.#exchange(`the disk of ${this.name} is put back to an image`, image)
+    this.#replaceDisk(`the disk of ${this.name} is put back to an image`, image)
   }
 
   /** The machine gets a new disk: what starts on it next is a new node. It must be down. */
   wipe (): void {
-    this.#exchange(`${this.name} gets a new disk`, { store: [], files: [] })
+    this.#replaceDisk(`${this.name} gets a new disk`, { store: [], files: [] })
   }
 
-  #exchange (line: string, image: DiskImage): void {
+  #replaceDisk (line: string, image: DiskImage): void {
     if (this.#process !== null) throw new Error(`${this.name} is up`)
     this.#cluster.world.say(line)
     this.disk.replace(image)
   }
 
-  #end (line: string, silently: boolean): void {
+  #stopProcess (line: string, silently: boolean): void {
     if (this.#process === null) return
     this.#cluster.world.say(line)
     this.#process.kill()
@@ -336,7 +336,7 @@ export class SimCluster {
     return machine
   }
 
-  machine (which: Which): SimMachine {
+  machine (which: MachineRef): SimMachine {
     const name = typeof which === 'string' ? which : which.name
     const found = this.machines.find(machine => machine.name === name)
     if (found === undefined) throw new RangeError(`no machine ${name}`)
@@ -355,20 +355,20 @@ export class SimCluster {
   }
 
   /** Nothing from `from` reaches `to`, until `heal()`. */
-  cut (from: Which, to: Which): void {
+  cut (from: MachineRef, to: MachineRef): void {
     const [source, target] = [this.machine(from).name, this.machine(to).name]
     this.world.say(`nothing from ${source} reaches ${target}`)
     this.fabric.cut(source, target)
   }
 
-  slow (from: Which, to: Which, factor: number): void {
+  slow (from: MachineRef, to: MachineRef, factor: number): void {
     const [source, target] = [this.machine(from).name, this.machine(to).name]
     this.world.say(`${source} to ${target} is ${factor} times as slow`)
     this.fabric.slow(source, target, factor)
   }
 
   /** All connections between two machines are lost. */
-  reset (a: Which, b: Which): void {
+  reset (a: MachineRef, b: MachineRef): void {
     const [one, other] = [this.machine(a).name, this.machine(b).name]
     this.world.say(`connections of ${one} and ${other} are reset`)
     this.fabric.reset(one, other)

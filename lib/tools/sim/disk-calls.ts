@@ -57,7 +57,7 @@ export const goodDisk: DiskBehaviour = {
 }
 
 /** How often a disk that hangs is looked at, in milliseconds. */
-const LOOK_MS = 5
+const HANG_POLL_MS = 5
 
 /** What one process asks of its disk: how long each call takes, in which order they are answered, and which fail. */
 export class DiskCalls {
@@ -117,12 +117,12 @@ export class DiskCalls {
   #answer (resolve: () => void): void {
     if (!this.behaviour.hangs && this.#hanging.length === 0) return resolve()
     this.#hanging.push(resolve)
-    if (this.#hanging.length === 1) this.#look()
+    if (this.#hanging.length === 1) this.#pollHang()
   }
 
-  #look (): void {
-    this.#process.schedule(LOOK_MS, 'disk hangs', () => {
-      if (this.behaviour.hangs) return this.#look()
+  #pollHang (): void {
+    this.#process.schedule(HANG_POLL_MS, 'disk hangs', () => {
+      if (this.behaviour.hangs) return this.#pollHang()
       for (const resolve of this.#hanging.splice(0)) resolve()
     })
   }

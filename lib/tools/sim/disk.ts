@@ -54,7 +54,7 @@ export class SimDisk {
   #file = 0
   #torn: string | null = null
   /** The number of the last batch that was written before one that failed. */
-  #soundUntil: number | null = null
+  #lastBeforeFailure: number | null = null
   /** Called with each batch that is written. */
   onBatch: ((changes: readonly DiskChange[]) => void) | null = null
   /** Called when it has lost what was written behind a write that failed. */
@@ -121,7 +121,7 @@ export class SimDisk {
     this.#keys = store.map(([key]) => key)
     this.#batches = []
     this.#torn = null
-    this.#soundUntil = null
+    this.#lastBeforeFailure = null
     this.files.replace(files)
     this.onReplace?.()
   }
@@ -136,13 +136,13 @@ export class SimDisk {
    * on is lost when it is opened again, synced or not.
    */
   spoil (): void {
-    this.#soundUntil ??= this.#written
+    this.#lastBeforeFailure ??= this.#written
   }
 
   /** The store is not open any more: when it is opened, it does not find what is behind a write that failed. */
   forgetSpoiled (): void {
-    const last = this.#soundUntil ?? Infinity
-    this.#soundUntil = null
+    const last = this.#lastBeforeFailure ?? Infinity
+    this.#lastBeforeFailure = null
     const first = this.#batches.findIndex(({ number }) => number > last)
     if (first === -1) return
     for (const batch of this.#batches.splice(first).reverse()) this.#undo(batch)
@@ -177,7 +177,7 @@ export class SimDisk {
 
   /** All batches up to this one, of the same log file, are on stable storage. */
   sync (number: number): void {
-    if (number > (this.#soundUntil ?? Infinity)) return
+    if (number > (this.#lastBeforeFailure ?? Infinity)) return
     const file = this.#batches.find(batch => batch.number === number)?.file
     for (const batch of this.#batches) batch.synced ||= batch.number <= number && batch.file === file
     this.#forgetSynced()
@@ -262,14 +262,14 @@ export class SimDisk {
 }
 
 /** So many arguments any engine takes. */
-const CHARACTERS_AT_ONCE = 8192
+const ARGUMENTS_MAX = 8192
 
 export function toText (bytes: Uint8Array): string {
   // One call for many: a text that grows by a character at a time is a tree of as many parts.
-  if (bytes.length <= CHARACTERS_AT_ONCE) return String.fromCharCode.apply(null, bytes as unknown as number[])
+  if (bytes.length <= ARGUMENTS_MAX) return String.fromCharCode.apply(null, bytes as unknown as number[])
   const parts: string[] = []
-  for (let at = 0; at < bytes.length; at += CHARACTERS_AT_ONCE) {
-    parts.push(toText(bytes.subarray(at, at + CHARACTERS_AT_ONCE)))
+  for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) {
+    parts.push(toText(bytes.subarray(at, at + ARGUMENTS_MAX)))
   }
   return parts.join('')
 }

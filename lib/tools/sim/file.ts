@@ -60,7 +60,7 @@ export class SimFile {
    * Sectors that the system takes for written after a sync that failed: no later one brings them to the disk, unless
    * they are written again.
    */
-  readonly #forsaken = new Set<number>()
+  readonly #falselyClean = new Set<number>()
 
   /** `stable`: all of it is on stable storage. */
   constructor (image: FileImage, stable: boolean) {
@@ -80,7 +80,7 @@ export class SimFile {
       const versions = this.#unsynced.get(sector)
       if (versions === undefined) this.#unsynced.set(sector, [content])
       else versions.push(content)
-      this.#forsaken.delete(sector)
+      this.#falselyClean.delete(sector)
     }
     this.memory.onWritten(position, bytes.length)
   }
@@ -93,7 +93,7 @@ export class SimFile {
 
   /** All of it is on stable storage. */
   sync (): void {
-    for (const sector of this.#unsynced.keys()) if (!this.#forsaken.has(sector)) this.#settle(sector)
+    for (const sector of this.#unsynced.keys()) if (!this.#falselyClean.has(sector)) this.#settle(sector)
     this.stable.size = this.memory.size
     this.stable.rewrites++
   }
@@ -106,11 +106,11 @@ export class SimFile {
     for (const sector of [...this.#unsynced.keys()]) {
       if (sector < sectorOf(position) || sector * SECTOR_BYTES >= position + length) continue
       const fate = random.below(3)
-      if (fate === 1) this.#forsaken.add(sector)
+      if (fate === 1) this.#falselyClean.add(sector)
       if (fate !== 2) continue
       this.#restore(sector, this.stable.sectors.get(sector))
       this.#unsynced.delete(sector)
-      this.#forsaken.delete(sector)
+      this.#falselyClean.delete(sector)
     }
     this.memory.rewrites++
   }
@@ -123,7 +123,7 @@ export class SimFile {
       if (kept < versions.length) lost++
       this.#restore(sector, versions[kept - 1] ?? this.stable.sectors.get(sector))
     }
-    this.#forsaken.clear()
+    this.#falselyClean.clear()
     if (this.stable.size < this.memory.size) {
       this.memory.size = this.stable.size + random.below(this.memory.size - this.stable.size + 1)
     }

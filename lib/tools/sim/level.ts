@@ -88,10 +88,10 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
    */
   async compactRange (): Promise<void> {
     const { written } = this.#disk
-    const isTakenAlong = this.#behaviour.fileChanges > 0 && this.#random.chance(0.5)
+    const isMerged = this.#behaviour.fileChanges > 0 && this.#random.chance(0.5)
     try {
       await this.#calls.sync(() => {
-        if (isTakenAlong) this.#disk.flushOlder()
+        if (isMerged) this.#disk.flushOlder()
         else this.#disk.flushed(written)
       })
     } catch (error) {

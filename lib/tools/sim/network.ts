@@ -4,7 +4,7 @@ import type { ErrorCode } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../../net/network.ts'
 import type { Listener } from '../../net/stream-network.ts'
-import { isAt, RECHECK_MS } from '../../net/whereabouts.ts'
+import { isAt, RECHECK_MS } from '../../net/peer-address.ts'
 import type { ServedNetwork } from '../../replicator/internals.ts'
 import type { SimProcess } from './process.ts'
 import type { Random } from './random.ts'
@@ -133,7 +133,7 @@ export class SimSession implements Session {
   readonly #out: SimChannel
   #open = false
   #over = false
-  #heard: number
+  #lastHeardAt: number
 
   constructor (
     owner: SimNetwork,
@@ -149,7 +149,7 @@ export class SimSession implements Session {
     this.outbound = outbound
     this.version = version
     this.#out = out
-    this.#heard = owner.process.now()
+    this.#lastHeardAt = owner.process.now()
   }
 
   get live (): boolean {
@@ -232,7 +232,7 @@ export class SimSession implements Session {
   receive (body: Uint8Array): void {
     if (this.#over) return
     if (!this.#open) this.begin()
-    this.#heard = this.owner.process.now()
+    this.#lastHeardAt = this.owner.process.now()
     this.owner.handler?.onFrame(this, body)
   }
 
@@ -265,8 +265,8 @@ export class SimSession implements Session {
       if (other.gone) return this.end(codes.connectionLost)
       // The path was cut while the last of it was under way.
       if (other.over) other.rearm()
-      this.#heard = now
-    } else if (now - this.#heard > failureTimeoutMs) this.end(codes.timeout)
+      this.#lastHeardAt = now
+    } else if (now - this.#lastHeardAt > failureTimeoutMs) this.end(codes.timeout)
   }
 }
 

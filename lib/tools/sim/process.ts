@@ -3,7 +3,7 @@ import type { Random } from './random.ts'
 import type { World } from './world.ts'
 
 /** What the wall clock of every machine shows at the beginning. */
-const BEGINNING = Date.UTC(2026, 0, 1)
+const START_TIME = Date.UTC(2026, 0, 1)
 /** The error of clock arithmetic, in milliseconds. */
 const ROUNDING = 1e-6
 
@@ -58,7 +58,7 @@ export class SimProcess implements Environment {
   }
 
   wall (): number {
-    return BEGINNING + this.#world.now * this.drift + this.#wallClock.aheadMs
+    return START_TIME + this.#world.now * this.drift + this.#wallClock.aheadMs
   }
 
   setTimer (fn: () => void, delayMs: number, _keepsAlive?: boolean, idleMs?: () => number): Timer {

@@ -72,7 +72,7 @@ export class World {
   /** Runs events until `done()` or until `untilMs` of virtual time. Returns whether it is done. */
   async run (done: () => boolean, untilMs: number): Promise<boolean> {
     // What was called before may have scheduled nothing yet.
-    await quiet()
+    await drainMicrotasks()
     for (;;) {
       if (done()) return true
       if (this.#skipsIdleTime) this.#postponeIdle(untilMs)
@@ -87,7 +87,7 @@ export class World {
       this.#hash = Math.imul(this.#hash ^ Math.floor(next.at * 1024) ^ next.label.length, 0x01000193)
       next.run()
       // All promises that this event has settled, and those that they settle, before the next.
-      await quiet()
+      await drainMicrotasks()
     }
   }
 
@@ -155,7 +155,7 @@ function before (a: Event, b: Event): boolean {
  * How many turns of the event loop's immediates are asked for at once: asking for one at a time costs a system call for
  * each.
  */
-const turnsAtOnce = 64
+const IMMEDIATES_PER_BATCH = 64
 const onTurn: typeof setImmediate | typeof setTimeout = typeof setImmediate === 'function' ? setImmediate : setTimeout
 
 let waiting: Array<() => void> = []
@@ -164,12 +164,12 @@ let turnsLeft = 0
 /**
  * Resolves when nothing is left to run in the queues of microtasks and ticks: they are emptied between any two turns.
  */
-function quiet (): Promise<void> {
+function drainMicrotasks (): Promise<void> {
   return new Promise(resolve => {
     waiting.push(resolve)
     if (turnsLeft > 0) return
-    turnsLeft = turnsAtOnce
-    for (let i = 0; i < turnsAtOnce; i++) onTurn(turn)
+    turnsLeft = IMMEDIATES_PER_BATCH
+    for (let i = 0; i < IMMEDIATES_PER_BATCH; i++) onTurn(turn)
   })
 }
 

@@ -4,7 +4,7 @@ import { realEnvironment } from '../../base/env.ts'
 const { nextTurn } = realEnvironment
 
 /** How many turns of the event loop a writer has to wait before the reader takes it for stuck. */
-const patience = 50
+const STALL_TURNS = 50
 
 /** The bytes that every test sends: what is at the wrong place shows. */
 export function bytesAt (position: number, length: number): Uint8Array {
@@ -18,7 +18,7 @@ function byteAt (position: number): number {
 }
 
 /** Reads these bytes from a stream, and compares them. */
-export class Reading {
+export class PatternReader {
   /** How many have arrived. */
   count = 0
   /** Null as long as all were right. */
@@ -43,17 +43,17 @@ export class Reading {
     await Promise.race([this.ended, new Promise<void>((resolve) => {
       this.#due = count
       this.#onDue = resolve
-      this.#tell()
+      this.#notify()
     })])
   }
 
   #take (chunk: unknown): void {
     if (!(chunk instanceof Uint8Array)) this.wrong ??= 'what arrives is not bytes'
     else for (const byte of chunk) if (byte !== byteAt(this.count++)) this.wrong ??= `byte ${this.count - 1} is wrong`
-    this.#tell()
+    this.#notify()
   }
 
-  #tell (): void {
+  #notify (): void {
     if (this.count >= this.#due || this.wrong !== null) this.#onDue?.()
   }
 }
@@ -83,7 +83,7 @@ export async function writeBytes (stream: Duplex, count: number, sizes: readonly
 }
 
 /** Resolves when the stream tells in any way that the other side is gone. */
-export function gone (stream: Duplex): Promise<void> {
+export function disconnected (stream: Duplex): Promise<void> {
   return new Promise((resolve) => {
     if (stream.destroyed) return resolve()
     for (const event of ['end', 'error', 'close']) stream.once(event, () => { resolve() })
@@ -125,7 +125,7 @@ export async function writeToLazyReader (
     if (goesOn) continue
 
     const draining = drained(writer).then(() => true)
-    while (!(await Promise.race([draining, turns(patience)]))) {
+    while (!(await Promise.race([draining, turns(STALL_TURNS)]))) {
       if (read < allowed) continue
       stuck++
       allowed = read + portion

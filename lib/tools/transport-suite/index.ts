@@ -4,7 +4,7 @@ import type { Address } from '../../net/network.ts'
 import type { Transport } from '../../net/transport.ts'
 import { Replicator } from '../../factory.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
-import { bytesAt, closed, gone, Reading, writeBytes, writeToLazyReader } from './bytes.ts'
+import { bytesAt, closed, disconnected, PatternReader, writeBytes, writeToLazyReader } from './bytes.ts'
 
 /** What is used of the `t` of tape. */
 export interface Assertions {
@@ -94,14 +94,14 @@ export function suite (options: TransportTestOptions): void {
   async function open (t: Assertions, onStream: (stream: Duplex) => void): Promise<Address> {
     const listener = await listen((stream) => {
       t.teardown(() => { stream.destroy() })
-      onStream(quiet(stream))
+      onStream(ignoreErrors(stream))
     })
     t.teardown(async () => { await listener.close() })
     return listener.address
   }
 
   async function dial (t: Assertions, { port, host }: Address): Promise<Duplex> {
-    const stream = quiet(await transport(port, host))
+    const stream = ignoreErrors(await transport(port, host))
     t.teardown(() => { stream.destroy() })
     return stream
   }
@@ -109,7 +109,7 @@ export function suite (options: TransportTestOptions): void {
   test('bytes arrive in order, in both directions at once, whatever the chunks', async (t) => {
     const { dialled, accepted } = await connect(t)
     const count = 8 * 1024 * 1024
-    const readings = [new Reading(dialled), new Reading(accepted)]
+    const readings = [new PatternReader(dialled), new PatternReader(accepted)]
     const writing = [writeBytes(dialled, count, sizes), writeBytes(accepted, count, [...sizes].reverse())]
     await Promise.all([...writing, ...readings.map((reading) => reading.until(count))])
     for (const { wrong } of readings) t.equal(wrong, null)
@@ -118,7 +118,7 @@ export function suite (options: TransportTestOptions): void {
 
   test('chunks that were written in one turn arrive, each once', async (t) => {
     const { dialled, accepted } = await connect(t)
-    const reading = new Reading(accepted)
+    const reading = new PatternReader(accepted)
     dialled.cork()
     for (let position = 0; position < 20_000; position += 100) dialled.write(bytesAt(position, 100))
     dialled.uncork()
@@ -130,7 +130,7 @@ export function suite (options: TransportTestOptions): void {
   })
 
   bothWays('a chunk without bytes is nothing', async (t, doer, other) => {
-    const reading = new Reading(other)
+    const reading = new PatternReader(other)
     for (const length of [0, 0, 1, 0]) doer.write(bytesAt(0, length))
     await reading.until(1)
     doer.write(new Uint8Array(0))
@@ -150,7 +150,7 @@ export function suite (options: TransportTestOptions): void {
 
   bothWays('an end comes after all bytes, and nothing after it', async (t, doer, other) => {
     const count = 3_000_000
-    const reading = new Reading(other)
+    const reading = new PatternReader(other)
     doer.resume()
     await writeBytes(doer, count, sizes)
     doer.end()
@@ -164,17 +164,17 @@ export function suite (options: TransportTestOptions): void {
   })
 
   bothWays('the other side notices a destroy', async (t, doer, other) => {
-    const noticed = gone(other)
+    const noticed = disconnected(other)
     doer.destroy()
     await Promise.all([noticed, closed(doer)])
     t.pass('without an error')
   })
 
   bothWays('the other side notices a destroy with an error', async (t, doer, other) => {
-    const reading = new Reading(other)
+    const reading = new PatternReader(other)
     doer.write(bytesAt(0, 1))
     await reading.until(1)
-    const noticed = gone(other)
+    const noticed = disconnected(other)
     const failed = new Promise((resolve) => { doer.once('error', resolve) })
     doer.destroy(new Error('planted'))
     await noticed
@@ -183,7 +183,7 @@ export function suite (options: TransportTestOptions): void {
 
   bothWays('who waits to write notices a destroy', async (t, doer, other) => {
     other.pause()
-    const noticed = gone(doer)
+    const noticed = disconnected(doer)
     doer.write(new Uint8Array(bufferBytesMax * 2))
     other.destroy()
     await noticed
@@ -191,7 +191,7 @@ export function suite (options: TransportTestOptions): void {
   })
 
   bothWays('what is done after a destroy does no harm', async (t, doer, other) => {
-    const noticed = gone(other)
+    const noticed = disconnected(other)
     doer.write(bytesAt(0, 100_000))
     doer.destroy()
     doer.destroy(new Error('again'))
@@ -206,7 +206,7 @@ export function suite (options: TransportTestOptions): void {
   })
 
   test('there is an error if nobody is there', async (t) => {
-    const listener = await listen((stream) => { quiet(stream).destroy() })
+    const listener = await listen((stream) => { ignoreErrors(stream).destroy() })
     await listener.close()
     t.ok(await failure(listener.address) instanceof Error)
   })
@@ -327,6 +327,6 @@ async function isEcho (stream: Duplex, mine: Uint8Array): Promise<boolean> {
 }
 
 /** What goes wrong is seen in other ways. */
-function quiet (stream: Duplex): Duplex {
+function ignoreErrors (stream: Duplex): Duplex {
   return stream.on('error', () => {})
 }

@@ -1,4 +1,4 @@
-import type { LogName } from '../../../lib/core/model/entry.ts'
+import type { EntryId } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
 import type { DiskChange, SimDisk } from '../../../lib/tools/sim/disk.ts'
 import { toBytes, toText } from '../../../lib/tools/sim/disk.ts'
@@ -15,7 +15,7 @@ export type LogRecord = readonly [first: number, record: Uint8Array]
 export interface LogView {
   readonly inFiles: boolean
   /** The log begins after this. */
-  readonly base: LogName
+  readonly base: EntryId
   /** The record of the group that begins at this position. */
   get (first: number): Uint8Array | undefined
   /** Of groups that begin at or after a position and before another, in order. */
@@ -77,7 +77,7 @@ class StoredLog implements LogView {
     this.#get = key => durable ? disk.durable(key) : disk.get(key)
   }
 
-  get base (): LogName {
+  get base (): EntryId {
     const record = this.#get(base)
     return record === undefined ? emptyLog : decodeBase(record)
   }
@@ -103,7 +103,7 @@ class FiledLog implements LogView {
     this.#segments = segments
   }
 
-  get base (): LogName {
+  get base (): EntryId {
     return this.#segments[0]?.segment.base ?? emptyLog
   }
 
@@ -135,7 +135,7 @@ interface SegmentContent {
   writes: number
   /** Up to where, and the log up to there. */
   offset: number
-  end: LogName
+  end: EntryId
 }
 
 const contents = new WeakMap<FileContent, SegmentContent>()

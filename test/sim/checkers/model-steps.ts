@@ -2,7 +2,7 @@
 import type { Core } from '../../../lib/core/core.ts'
 import { CLOCK_RATE_BOUND, LEASE_MS } from '../../../lib/core/model/constants.ts'
 import type { Input, Persist } from '../../../lib/core/model/effects.ts'
-import type { LogName, MemberId } from '../../../lib/core/model/entry.ts'
+import type { EntryId, MemberId } from '../../../lib/core/model/entry.ts'
 import { lastPosition } from '../../../lib/core/model/entry.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
 import type { View as RealView } from '../../../lib/core/model/view.ts'
@@ -209,7 +209,7 @@ export class ModelSteps {
     return view as View
   }
 
-  #log (core: Core, { position, epoch }: LogName): Log {
+  #log (core: Core, { position, epoch }: EntryId): Log {
     const log = position === 0 ? emptyLog : this.#views.get(`${core.cluster} ${epoch}`)?.entries.get(position)
     this.#require('append-prepared', log !== undefined, core, `has the entry ${position}@${epoch}`)
     return log as Log

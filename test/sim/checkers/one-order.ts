@@ -2,7 +2,7 @@ import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import type { DiskChange } from '../../../lib/tools/sim/disk.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import { HIDDEN, RESERVED } from '../../../lib/store/keys.ts'
-import { appliedKey, copyKey, decodeApplied, decodeGoing, goingEnd, goingStart } from '../../../lib/store/layout.ts'
+import { appliedKey, copyKey, decodeApplied, decodeExpiry, expiryEnd, expiryStart } from '../../../lib/store/layout.ts'
 import { sameBytes } from '../harness/bytes.ts'
 import type { Groups, KnownGroup } from './groups.ts'
 import type { LogView } from './log-view.ts'
@@ -106,9 +106,9 @@ export class OneOrder {
 }
 
 function deadlinesOn ({ disk }: SimMachine): Array<[key: string, age: number]> {
-  return disk.range(toText(goingStart), toText(goingEnd)).flatMap(([key, record]): Array<[string, number]> => {
-    const { by, at } = decodeGoing(record)
-    return by === 'time' ? [[key.slice(goingStart.length), at]] : []
+  return disk.range(toText(expiryStart), toText(expiryEnd)).flatMap(([key, record]): Array<[string, number]> => {
+    const { by, at } = decodeExpiry(record)
+    return by === 'time' ? [[key.slice(expiryStart.length), at]] : []
   })
 }
 

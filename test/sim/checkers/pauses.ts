@@ -1,4 +1,4 @@
-import { LEASE_LEFT_MAX_MS, longer } from '../../../lib/core/members/leases.ts'
+import { LEASE_LEFT_MAX_MS, withDrift } from '../../../lib/core/members/leases.ts'
 import type { SimCluster } from '../../../lib/tools/sim/index.ts'
 
 /** A machine, or a client. */
@@ -9,7 +9,7 @@ interface Writer {
 
 /** The longest write pause that so many failing members may cause. See `spec/protocol.md`, "The failure detector". */
 export function pauseBound (failing: number, failureTimeoutMs: number): number {
-  return failing * (2 * Math.max(1000, failureTimeoutMs) + longer(LEASE_LEFT_MAX_MS))
+  return failing * (2 * Math.max(1000, failureTimeoutMs) + withDrift(LEASE_LEFT_MAX_MS))
 }
 
 /**

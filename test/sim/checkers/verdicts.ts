@@ -1,12 +1,12 @@
 import type { Line } from '../../../lib/core/model/lineage.ts'
-import { extend, noLineage } from '../../../lib/core/model/lineage.ts'
+import { extendLineage, noLineage } from '../../../lib/core/model/lineage.ts'
 import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { toBytes, toText } from '../../../lib/tools/sim/disk.ts'
 import { fixedLimits } from '../../../lib/config/limits.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
 import {
-  acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, decodeLineage, decodeRow, goingStart, identityKey, intactKey, keyedEnd, keyedStart, lineageKey, logEnd, logFileKey, logStart, originsEnd, originsStart, partKey,
-  progressKey, repairedKey, sightingsEnd, sightingsStart, soonRange, unconfirmedKey, viewKey, vowKey
+  acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, decodeLineage, decodeRow, expiryStart, identityKey, intactKey, keyedEnd, keyedStart, lineageKey, logEnd, logFileKey, logStart, originsEnd, originsStart, partKey,
+  progressKey, repairedKey, sightingsEnd, sightingsStart, expiryIndexRange, unconfirmedKey, viewKey, promiseKey
 } from '../../../lib/store/layout.ts'
 import { decodeGroup } from '../../../lib/wire/group.ts'
 import { decodeOperations } from '../../../lib/wire/operations.ts'
@@ -112,7 +112,7 @@ function strangeLines ({ name, disk }: SimMachine, log: Log): string[] {
   const record = disk.get(toText(lineageKey))
   const show = (lines: readonly Line[]): string => lines.map(line => line.join(' ')).join(', ') || 'none'
   const known = show(record === undefined ? [] : decodeLineage(record).lines)
-  const expected = show(extend(noLineage, [...log].sort(([a], [b]) => a - b).map(([, group]) => decodeGroup(group))).lines)
+  const expected = show(extendLineage(noLineage, [...log].sort(([a], [b]) => a - b).map(([, group]) => decodeGroup(group))).lines)
   return known === expected ? [] : [`${name} knows the lines ${known}, and the log has ${expected}`]
 }
 
@@ -137,12 +137,12 @@ function strangeRecords (machine: SimMachine, hasTtls: boolean): string[] {
   const { name, disk } = machine
   const problems: string[] = []
   const { inFiles } = logOf(disk)
-  const single = [identityKey, vowKey, viewKey, appliedKey, acceptedKey, inFiles ? logFileKey : baseKey, intactKey, addressesKey, lineageKey, progressKey, repairedKey, unconfirmedKey, ...partOf(machine) === '' ? [] : [partKey]].map(toText)
+  const single = [identityKey, promiseKey, viewKey, appliedKey, acceptedKey, inFiles ? logFileKey : baseKey, intactKey, addressesKey, lineageKey, progressKey, repairedKey, unconfirmedKey, ...partOf(machine) === '' ? [] : [partKey]].map(toText)
   const origins = { members: 0, observers: 0 }
   let keys = 0
   let sightings = 0
   for (const [key, value] of disk.range(toText(RESERVED), null)) {
-    if (hasTtls && key >= toText(goingStart) && key < toText(soonRange[1])) continue
+    if (hasTtls && key >= toText(expiryStart) && key < toText(expiryIndexRange[1])) continue
     if (isOrigin(key)) origins[decodeRow(value).observer === true ? 'observers' : 'members']++
     else if (key > toText(keyedStart) && key < toText(keyedEnd)) keys++
     else if (key === toText(copyKey)) problems.push(`${name} has a copy that is not complete`)

@@ -3,7 +3,7 @@ import type { AutopilotEvent } from '../../../index.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { MachineOptions, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
-import { vowKey } from '../../../lib/store/layout.ts'
+import { promiseKey } from '../../../lib/store/layout.ts'
 import { seededStore } from './seeded-store.ts'
 
 export const FAILURE_MS = 1000
@@ -141,7 +141,7 @@ export class Fleet {
   /** Overwrites a record of the replicator, on a machine that is down. */
   damage (machine: SimMachine): void {
     const image = machine.image()
-    const store = image.store.map(([key, value]) => [key, key === toText(vowKey) ? value.slice(0, 1) : value] as const)
+    const store = image.store.map(([key, value]) => [key, key === toText(promiseKey) ? value.slice(0, 1) : value] as const)
     machine.restore({ ...image, store })
   }
 

@@ -5,7 +5,7 @@
 import type { Environment } from '../../../lib/base/env.ts'
 import type { WaitOptions } from '../../../lib/base/wait.ts'
 import { Conditions } from '../../../lib/base/wait.ts'
-import type { Outgoing, Receipt, Replica, SpoolRecords, Standing } from '../../../lib/add-ons/exchange/courier.ts'
+import type { OutgoingDelta, Receipt, Replica, SpoolRecords, SiteSummary } from '../../../lib/add-ons/exchange/delta-transport.ts'
 import type { Header } from '../../../lib/add-ons/exchange/model/delta.ts'
 import type { Dot, Vector } from '../../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../../lib/add-ons/exchange/model/vector.ts'
@@ -75,12 +75,12 @@ export class ModelReplica implements Replica {
     return this.#changed.until(() => this.revision !== revision, options)
   }
 
-  async standing (): Promise<Standing> {
+  async summary (): Promise<SiteSummary> {
     const { vector, bytes, inbox } = this.#store
     return { vector, bytes, inbox: inbox && { id: inbox.id, pieces: inbox.pieces.length } }
   }
 
-  async export (known: Vector, id = toHex(this.env.randomBytes(8))): Promise<Outgoing | null> {
+  async export (known: Vector, id = toHex(this.env.randomBytes(8))): Promise<OutgoingDelta | null> {
     const { vector, versions } = this.#store
     if (covers(known, vector)) return null
     const pieces: Version[][] = [[]]

@@ -1,11 +1,11 @@
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
 import type { Random } from '../../../lib/tools/sim/random.ts'
-import { acceptedKey, decodeView, decodeVow, encodeView, encodeVow, viewKey, vowKey } from '../../../lib/store/layout.ts'
+import { acceptedKey, decodeView, decodePromise, encodeView, encodePromise, viewKey, promiseKey } from '../../../lib/store/layout.ts'
 import type { Nemesis } from './nemesis.ts'
 import { leftOutMax } from './option-moves.ts'
 
-const [vow, view, accepted] = [vowKey, viewKey, acceptedKey].map(toText) as [string, string, string]
+const [vow, view, accepted] = [promiseKey, viewKey, acceptedKey].map(toText) as [string, string, string]
 /** For founding a cluster, where no mistake of a person is in the way; and for going on without a member. */
 const FOUNDING_MS = 20_000
 /** So many go by while a member is away for a few years, with a line that flaps. */
@@ -40,7 +40,7 @@ function age ({ disk }: SimMachine, epochs: number): void {
     const was = decode(record)
     disk.sync(disk.write([{ key, value: encode({ ...was, epoch: was.epoch + epochs }) }]))
   }
-  later(vow, decodeVow, encodeVow)
+  later(vow, decodePromise, encodePromise)
   later(view, decodeView, encodeView)
   later(accepted, decodeView, encodeView)
 }

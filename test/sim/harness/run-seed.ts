@@ -1,7 +1,7 @@
 import { Random } from '../../../lib/tools/sim/index.ts'
 import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
-import { acceptedKey, vowKey } from '../../../lib/store/layout.ts'
+import { acceptedKey, promiseKey } from '../../../lib/store/layout.ts'
 import { clusterOf } from './cluster-of.ts'
 import { Consumers } from './consumers.ts'
 import { DurableVotes } from '../checkers/durable-votes.ts'
@@ -36,7 +36,7 @@ import { Workload } from './workload.ts'
 /** Where the transcript goes. */
 type OnLine = ((line: string) => void) | null
 
-const votes = [vowKey, acceptedKey].map(toText)
+const votes = [promiseKey, acceptedKey].map(toText)
 const SAFETY_MS = 60_000
 /** Many nodes that tick often, and clients that take their time, shall not make a seed dear. */
 const SAFETY_EVENTS = 30_000

@@ -1,7 +1,7 @@
 import type { SimDisk } from '../../../lib/tools/sim/index.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { View } from '../../../lib/core/model/view.ts'
-import { since } from '../../../lib/core/model/view.ts'
+import { liveSince } from '../../../lib/core/model/view.ts'
 import { acceptedKey, copyKey, decodeIdentity, decodeView, identityKey, viewKey } from '../../../lib/store/layout.ts'
 
 /** What is on it, or was. */
@@ -25,7 +25,7 @@ function hasSurvived (machine: Machine, view: View): boolean {
   const identity = durable(machine, identityKey)
   const installed = viewOf(machine, viewKey)
   if (identity === undefined || installed === null || durable(machine, copyKey) !== undefined) return false
-  const first = since(view, decodeIdentity(identity).id)
+  const first = liveSince(view, decodeIdentity(identity).id)
   return first !== null && installed.epoch >= first
 }
 

@@ -5,7 +5,7 @@ import { toText } from '../../../lib/tools/sim/disk.ts'
 import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { HIDDEN, RESERVED } from '../../../lib/store/keys.ts'
-import { acceptedKey, decodeView, decodeVow, lineageEnd, logEnd, viewKey, vowKey } from '../../../lib/store/layout.ts'
+import { acceptedKey, decodeView, decodePromise, lineageEnd, logEnd, viewKey, promiseKey } from '../../../lib/store/layout.ts'
 import type { LogRecord } from '../checkers/log-view.ts'
 import { logOf } from '../checkers/log-view.ts'
 import type { Nemesis } from './nemesis.ts'
@@ -23,7 +23,7 @@ const options = [{ level: 1, schema: 1 }, { level: 2, schema: 1 }, { level: unde
 const programs: readonly Terms[] = options.map(({ level = NEWEST_LEVEL, schema }) => ({ level, schema }))
 const newest = programs.length - 1
 
-const [accepted, installed, vow, reserved, end, hidden] = [acceptedKey, viewKey, vowKey, RESERVED, lineageEnd, HIDDEN].map(toText) as [string, string, string, string, string, string]
+const [accepted, installed, vow, reserved, end, hidden] = [acceptedKey, viewKey, promiseKey, RESERVED, lineageEnd, HIDDEN].map(toText) as [string, string, string, string, string, string]
 const unknownAtLevel1 = toText(logEnd)
 
 /** Machines run old and new programs, and are upgraded one after the other; sometimes one goes back. */
@@ -157,7 +157,7 @@ export class Upgrades {
     const judged = this.#settings.changes === null ? this.#cluster.machines : []
     const missing = judged.filter(({ disk }) => {
       const promise = disk.get(vow)
-      return view.members.includes(idOf(disk)) && (promise === undefined || decodeVow(promise).epoch < view.epoch)
+      return view.members.includes(idOf(disk)) && (promise === undefined || decodePromise(promise).epoch < view.epoch)
     })
     if (missing.length > 0) this.problems.push(`the level rises, and ${missing.map(({ name }) => name).join(', ')} has not promised that`)
     this.#strike()

@@ -20,7 +20,7 @@ export const adapterMutants: readonly Mutant[] = [
   {
     name: "a store's call does not wait for an earlier call on all keys",
     file: 'lib/add-ons/adapters/key-order.ts',
-    find: 'if (overlaps(scope, prefix)) turns.push(turn)',
+    find: 'if (overlaps(scope, prefix)) tasks.push(turn)',
     replace: 'continue',
     test
   },

@@ -29,7 +29,7 @@ export const archiveMutants: readonly Mutant[] = [
   {
     name: 'an archive that takes its own files for granted',
     file: 'lib/add-ons/archive/inventory.ts',
-    find: 'await this.#assertThere(expected.filter(({ name }) => !names.has(name)), end)',
+    find: 'await this.#assertReadable(expected.filter(({ name }) => !names.has(name)), end)',
     replace: '',
     focus: archiving,
     from: 24
@@ -67,21 +67,21 @@ export const archiveMutants: readonly Mutant[] = [
   {
     name: 'logs that end at the last write when an archive closes',
     file: 'lib/add-ons/archive/writer.ts',
-    find: 'const mustMove = toEnd ||',
-    replace: 'const mustMove =',
+    find: 'const evenIfEmpty = toEnd ||',
+    replace: 'const evenIfEmpty =',
     test: stops
   },
   {
     name: 'logs that end before the newest snapshot',
     file: 'lib/add-ons/archive/writer.ts',
-    find: 'if (news.number >= state) return',
+    find: 'if (item.number >= state) return',
     replace: 'if (false) return',
     test: stops
   },
   {
     name: 'logs that skip a line without writes',
     file: 'lib/add-ons/archive/spool.ts',
-    find: 'return this.flush(mustMove)',
+    find: 'return this.flush(evenIfEmpty)',
     replace: 'return this.flush()',
     test: stops,
     failure: 'the names alone prove one history'
@@ -131,7 +131,7 @@ export const archiveMutants: readonly Mutant[] = [
   {
     name: 'a gap that is reported without a look at the logs of other writers',
     file: 'lib/add-ons/archive/rounds.ts',
-    find: '(isLong || this.#inventory.place !== null) &&',
+    find: '(isLong || this.#inventory.chainEnd !== null) &&',
     replace: 'isLong &&',
     test: snapshots
   },

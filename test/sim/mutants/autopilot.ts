@@ -4,7 +4,7 @@ const rules = 'lib/core/views/autopilot-rules.ts'
 const rejoin = 'lib/replicator/autopilot/rejoin-rules.ts'
 const [directed, random] = ['test/sim/autopilot.test.ts', 'test/sim/deployments.test.ts']
 const evidence = 'test/sim/evidence.test.ts'
-const [discovery, ownViews] = ['lib/net/links/discovery.ts', 'lib/core/members/own-views.ts']
+const [discovery, ownViews] = ['lib/net/links/discovery.ts', 'lib/core/members/view-state.ts']
 const membership = 'lib/core/views/membership.ts'
 
 export const autopilotMutants: readonly Mutant[] = [

@@ -154,14 +154,14 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client chains: a call that has ended is submitted',
     file: 'lib/add-ons/client/chain.ts',
-    find: 'if (index !== -1) this.#giveBack(index)',
+    find: 'if (index !== -1) this.#evictFrom(index)',
     replace: '',
     test: chains
   },
   {
     name: 'client chains: a submitted call obeys its signal',
     file: 'lib/add-ons/client/chain.ts',
-    find: 'for (const [{ call }] of writers) call.interrupts(() => {})',
+    find: 'for (const [{ call }] of writers) call.onInterrupt(() => {})',
     replace: '',
     test: chains
   },
@@ -189,7 +189,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client chains: a slow function runs again before its turn',
     file: 'lib/add-ons/client/chain.ts',
-    find: 'if (this.#needsTurn) return await this.#requeue()',
+    find: 'if (this.#needsRequeue) return await this.#requeue()',
     replace: '',
     test: contention
   },
@@ -209,14 +209,14 @@ export const clientMutants: readonly Mutant[] = [
   },
   {
     name: 'client chains: an outage is taken for contention',
-    file: 'lib/replicator/transactions/silence.ts',
+    file: 'lib/replicator/transactions/outage-timer.ts',
     find: 'return this.#since !== Infinity &&',
     replace: 'return false &&',
     test: contention
   },
   {
     name: 'client chains: an answer from just before a call hides an outage',
-    file: 'lib/replicator/transactions/silence.ts',
+    file: 'lib/replicator/transactions/outage-timer.ts',
     find: 'this.#answeredAt <= calledAt',
     replace: 'this.#answeredAt < calledAt',
     test: contention

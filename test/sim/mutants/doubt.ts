@@ -10,14 +10,14 @@ const asking: Focus = { ...repeating, repeats: 0, asks: 1 }
 export const doubtMutants: readonly Mutant[] = [
   {
     name: 'a write under the same key is made again',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: 'this.#keys.get(key)',
     replace: "this.#keys.get(key + '?')",
     focus: repeating
   },
   {
     name: 'the table of keys is not in copies',
-    file: 'lib/core/log/application.ts',
+    file: 'lib/core/log/apply-scheduler.ts',
     find: 'keys: [...this.#keys.entries(COPIED_KEYS_MAX)]',
     replace: 'keys: []',
     focus: { ...repeating, logBytesMax: SMALL_LOG, valueBytesMax: 20_000, operations: 400, keys: 5 }
@@ -25,8 +25,8 @@ export const doubtMutants: readonly Mutant[] = [
   {
     name: 'keys are forgotten at a restart',
     file: 'lib/store/recovery.ts',
-    find: '=> withAgain(keys, again)',
-    replace: '=> withAgain(new Map(), again)',
+    find: '=> withReplayed(keys, again)',
+    replace: '=> withReplayed(new Map(), again)',
     focus: repeating,
     from: 29
   },

@@ -40,7 +40,7 @@ export const feedMutants: readonly Mutant[] = [
   },
   {
     name: 'a feed is told the time of an apply that is under way',
-    file: 'lib/core/log/application.ts',
+    file: 'lib/core/log/apply-scheduler.ts',
     find: 'return this.#timeApplied }',
     replace: 'return this.#lineage.stamp.time }',
     test: 'test/unit/core/application.test.ts'

@@ -7,7 +7,7 @@ const bugs: Array<[guarantee: number, name: string, file: string, find: string, 
   [2, 'the leftovers of other sites are deleted', 'cleaner.ts', 'if (!isOwn) return false', ''],
   [2, 'a replacement is not read', 'entry.ts', 'this.entry.verified.size > this.pieces && ', ''],
   [3, 'damage is never reported to the writer', 'cleaner.ts', 'isMarked || failure?.isDamage !== true', 'true'],
-  [4, 'flush() ignores files that it cannot read', 'courier.ts', 'unread.length === 0 && ', ''],
+  [4, 'flush() ignores files that it cannot read', 'transport.ts', 'unread.length === 0 && ', ''],
   [4, 'a folder that hangs is no error', 'encrypted-folder.ts', '}, hangMs)', '}, 1e15)']
 ]
 

@@ -16,14 +16,14 @@ export const foundingMutants: readonly Mutant[] = [
   },
   {
     name: 'who is no member stays behind when the survivors go on',
-    file: 'lib/core/members/own-views.ts',
+    file: 'lib/core/members/view-state.ts',
     find: 'const isNext = this.#isOutsider &&',
     replace: 'const isNext = false &&',
     focus: changingWith({ recover: true }, {}, { operations: 50, faults: {}, observers: { count: 1, knows: 'all', own: false, ...plainObservers, wipes: 0 } })
   },
   {
     name: 'two bootstraps: a founder that forgets to whom it is bound',
-    file: 'lib/core/members/own-views.ts',
+    file: 'lib/core/members/view-state.ts',
     find: 'const vowed = this.vow.members',
     replace: 'const vowed: readonly string[] = []',
     focus: changingWith({ wrongPeers: 'two groups', minConsensus: 1 }, {}, { nodes: 5, operations: 10, thinkMs: 10, ambush: 1, faults: { split: 5 } }),

@@ -1,6 +1,6 @@
 import type { Mutant } from './index.ts'
 
-const health = 'lib/core/members/health.ts'
+const health = 'lib/core/members/failure-detector.ts'
 const rules = 'test/unit/core/health.test.ts'
 const failover = 'test/sim/failover.test.ts'
 
@@ -37,7 +37,7 @@ export const healthMutants: readonly Mutant[] = [
   {
     name: 'detector: a distant member gets no more time to redial',
     file: 'lib/core/members/heartbeats.ts',
-    find: 'this.#health.onRoundTrip(from, this.#host.now - sent)',
+    find: 'this.#failureDetector.onRoundTrip(from, this.#host.now - sent)',
     replace: '',
     test: failover
   },

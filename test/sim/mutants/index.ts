@@ -78,7 +78,7 @@ export const mutants: readonly Mutant[] = [
     name: 'vote before the sync',
     file: 'lib/store/log-writer.ts',
     find: 'await this.#log.write(',
-    replace: 'this.#onPersisted((steps[steps.length - 1] as Step).id, this.#applier.durable)\n    await this.#log.write('
+    replace: 'this.#onPersisted((requests[requests.length - 1] as PersistRequest).id, this.#applier.durable)\n    await this.#log.write('
   },
   {
     name: 'the log is not synced',
@@ -116,14 +116,14 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'the table of origins is not in copies',
-    file: 'lib/core/log/application.ts',
+    file: 'lib/core/log/apply-scheduler.ts',
     find: 'rows: [...this.#table.entries()]',
     replace: 'rows: []',
     from: 196
   },
   {
     name: 'forget the number of a submission',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: 'if (number <= this.#highest(message.origin)) continue',
     replace: '',
     test: 'test/property/core-chaos.test.ts'
@@ -143,7 +143,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'read while not readable',
-    file: 'lib/core/catch-up/standing.ts',
+    file: 'lib/core/catch-up/eligibility.ts',
     find: 'if (view === null || vow.epoch !== view.epoch || !isLive(view, self)) return false',
     replace: 'if (view === null) return true'
   },
@@ -170,21 +170,21 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'a definite rejection that is told too early',
     file: 'lib/core/origin/submissions.ts',
-    find: "this.#tell(submission, { outcome: 'unknown', why: 'timeout', transaction: nameOf(submission) })\n      }\n      if (now",
-    replace: "this.#tell(submission, { outcome: 'aborted', why: 'timeout', transaction: nameOf(submission) })\n      }\n      if (now"
+    find: "this.#notifyCaller(submission, { outcome: 'unknown', why: 'timeout', transaction: writeIdOf(submission) })\n      }\n      if (now",
+    replace: "this.#notifyCaller(submission, { outcome: 'aborted', why: 'timeout', transaction: writeIdOf(submission) })\n      }\n      if (now"
   },
   {
     name: 'abort what was submitted when the node stops',
     file: 'lib/core/origin/submissions.ts',
-    find: "this.#tell(submission, { outcome: 'unknown', why, transaction: nameOf(submission) })\n      // No caller",
-    replace: "this.#tell(submission, { outcome: 'aborted', why, transaction: nameOf(submission) })\n      // No caller",
+    find: "this.#notifyCaller(submission, { outcome: 'unknown', why, transaction: writeIdOf(submission) })\n      // No caller",
+    replace: "this.#notifyCaller(submission, { outcome: 'aborted', why, transaction: writeIdOf(submission) })\n      // No caller",
     from: 48
   },
   {
     name: 'resolve when the coordinator has the write',
     file: 'lib/core/origin/submissions.ts',
     find: 'if (submission !== undefined) submission.logged = true',
-    replace: "if (submission !== undefined) {\n      submission.logged = true\n      this.#tell(submission, { outcome: 'committed' })\n    }"
+    replace: "if (submission !== undefined) {\n      submission.logged = true\n      this.#notifyCaller(submission, { outcome: 'committed' })\n    }"
   },
   {
     name: 'the last committed point is lost with its session',
@@ -196,8 +196,8 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'data without their position',
     file: 'lib/store/apply.ts',
-    find: 'await this.#store.batch(changesOf(groups, this.#part, this.#going, operations, replaced, gone), { sync })',
-    replace: 'await this.#store.batch(changesOf(groups, this.#part, this.#going, operations.slice(0, -1)), { sync })\n  await this.#store.batch(operations.slice(-1), { sync })'
+    find: 'await this.#store.batch(changesOf(groups, this.#part, this.#expiries, operations, replaced, gone), { sync })',
+    replace: 'await this.#store.batch(changesOf(groups, this.#part, this.#expiries, operations.slice(0, -1)), { sync })\n  await this.#store.batch(operations.slice(-1), { sync })'
   },
   {
     name: 'what was applied without a sync is not applied again',
@@ -222,21 +222,21 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a founder without data that does not wait for those of the others',
-    file: 'lib/core/catch-up/standing.ts',
-    find: '(view.seeder === null || application.seeded) &&',
+    file: 'lib/core/catch-up/eligibility.ts',
+    find: '(view.seeder === null || applyScheduler.seeded) &&',
     replace: ''
   },
   {
     name: 'a restarted source gives data of a view that it has forgotten',
-    file: 'lib/core/catch-up/source.ts',
-    find: 'this.#promisedAtStart = ownViews.vow.epoch',
+    file: 'lib/core/catch-up/catch-up-source.ts',
+    find: 'this.#promisedAtStart = viewState.vow.epoch',
     replace: 'this.#promisedAtStart = 0',
     test: 'test/transcript/restarted-source.test.ts',
     failure: 'does not stop for a difference'
   },
   {
     name: 'a source passes on data of a view that it never knew',
-    file: 'lib/core/catch-up/source.ts',
+    file: 'lib/core/catch-up/catch-up-source.ts',
     find: '? this.#promisedAtStart : vow.epoch',
     replace: '? this.#promisedAtStart : Math.min(vow.epoch, this.#promisedAtStart)',
     test: 'test/transcript/restarted-source.test.ts',
@@ -248,25 +248,25 @@ export const mutants: readonly Mutant[] = [
     find: 'const follows = caughtUp &&',
     replace: 'const follows =',
     with: [
-      { file: 'lib/core/views/succession.ts', find: 'previous === null || promise(candidacy, id).caughtUp || ', replace: 'id !== "" || ' },
-      { file: 'lib/core/catch-up/standing.ts', find: 'complete: complete && !ownViews.mustCopy && !this.#config.witness', replace: 'complete: !this.#config.witness' }
+      { file: 'lib/core/views/next-view.ts', find: 'previous === null || promise(input, id).caughtUp || ', replace: 'id !== "" || ' },
+      { file: 'lib/core/catch-up/eligibility.ts', find: 'complete: complete && !viewState.mustCopy && !this.#config.witness', replace: 'complete: !this.#config.witness' }
     ],
     focus: changingWith({}, { joinSeveral: 2, leave: 2 }),
     from: 34
   },
   {
     name: 'a joiner that keeps its own data',
-    file: 'lib/core/members/own-views.ts',
+    file: 'lib/core/members/view-state.ts',
     find: 'this.mustCopy = true',
     replace: 'this.mustCopy = false',
     focus: changingWith({}, { joinSeveral: 2, leave: 2 })
   },
   {
     name: 'a witness that counts as a member with the data',
-    file: 'lib/core/views/succession.ts',
+    file: 'lib/core/views/next-view.ts',
     find: 'const data = holders(next)',
     replace: 'const data = next.members',
-    with: [{ file: 'lib/core/catch-up/standing.ts', find: ' && !this.#config.witness,\n      caughtUp', replace: ',\n      caughtUp' }],
+    with: [{ file: 'lib/core/catch-up/eligibility.ts', find: ' && !this.#config.witness,\n      caughtUp', replace: ',\n      caughtUp' }],
     focus: changingWith({ witness: true }, { joinWitness: 1 })
   },
   {
@@ -280,18 +280,18 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'an old disk is not noticed',
-    file: 'lib/net/links/sightings.ts',
+    file: 'lib/net/links/peer-incarnations.ts',
     find: 'if (seen === undefined) return false',
     replace: 'if (seen !== null) return false',
     focus: changingWith({}, { oldImage: 4, clone: 4 }, { faults: { kill: 4 } })
   },
   {
     name: 'a removed node that goes on reading',
-    file: 'lib/core/catch-up/standing.ts',
+    file: 'lib/core/catch-up/eligibility.ts',
     find: 'vow.epoch !== view.epoch || ',
-    replace: '(vow.epoch !== view.epoch && this.#parts.ownViews.knownView?.members.includes(self) === true) || ',
+    replace: '(vow.epoch !== view.epoch && this.#parts.viewState.knownView?.members.includes(self) === true) || ',
     with: [
-      { file: 'lib/core/members/own-views.ts', find: "this.#host.emit({ type: 'removed' })", replace: '' },
+      { file: 'lib/core/members/view-state.ts', find: "this.#host.emit({ type: 'removed' })", replace: '' },
       { file: 'lib/core/members/heartbeats.ts', find: 'view === null || vow.epoch !== view.epoch || !isLive(view, self)) return', replace: 'view === null || (vow.epoch !== view.epoch && !view.leaseFree) || !isLive(view, self)) return' }
     ],
     focus: changingWith({ minConsensus: null }, { remove: 2, joinSeveral: 4 }, { clientsPerNode: 2, thinkMs: 20, faults: {} }),

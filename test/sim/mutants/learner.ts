@@ -4,7 +4,7 @@ import { slowMembers } from './focuses.ts'
 const learner = 'lib/core/catch-up/learner.ts'
 const role = 'lib/core/views/role.ts'
 const demotion = 'lib/core/views/demotion.ts'
-const initiative = 'lib/core/views/initiative.ts'
+const initiative = 'lib/core/views/view-change-trigger.ts'
 const progress = 'test/sim/slow-member-seeds.test.ts'
 const moments = 'test/transcript/learners.test.ts'
 const rules = 'test/unit/core/demotion.test.ts'
@@ -29,8 +29,8 @@ export const learnerMutants: readonly Mutant[] = [
   {
     name: 'slow member: the lease of a coordinator that steps down is not waited out',
     file: 'lib/core/views/proposer.ts',
-    find: 'proposal.waitMs = succession.waitMs',
-    replace: 'proposal.waitMs = proposal.starts.has(this.#host.self) ? succession.waitMs : 0',
+    find: 'proposal.waitMs = result.waitMs',
+    replace: 'proposal.waitMs = proposal.starts.has(this.#host.self) ? result.waitMs : 0',
     test: moments
   },
   {
@@ -77,8 +77,8 @@ export const learnerMutants: readonly Mutant[] = [
   },
   {
     name: 'learners: a demotion goes through although its replacement cannot be live',
-    file: 'lib/core/views/succession.ts',
-    find: 'live.length < (candidacy.liveMin ?? 0)',
+    file: 'lib/core/views/next-view.ts',
+    find: 'live.length < (input.liveMin ?? 0)',
     replace: 'false',
     test: rules
   },
@@ -114,14 +114,14 @@ export const learnerMutants: readonly Mutant[] = [
     name: 'learners: an index confirms the reads that were called after it was asked for',
     file: learner,
     find: 'this.#answers.push({ number, position })',
-    replace: 'this.#answers.push({ number: this.#called, position })',
+    replace: 'this.#answers.push({ number: this.#lastRead, position })',
     test: moments
   },
   {
     name: 'learners: a late answer counts for the next question',
     file: learner,
-    find: 'if (number !== this.#question?.number) return',
-    replace: 'if (this.#question === null) return\n    number = this.#question.number',
+    find: 'if (number !== this.#request?.number) return',
+    replace: 'if (this.#request === null) return\n    number = this.#request.number',
     test: moments
   },
   {
@@ -142,7 +142,7 @@ export const learnerMutants: readonly Mutant[] = [
     name: 'learners: any fetched commit settles callers',
     file: 'lib/core/catch-up/catch-up.ts',
     find: 'this.#log.commit(through, this.#viewThatCommitted(through, from))',
-    replace: 'this.#log.commit(through, this.#ownViews.installedView)',
+    replace: 'this.#log.commit(through, this.#viewState.installedView)',
     test: moments
   },
   {

@@ -9,16 +9,16 @@ const upgrading: Focus = { ...withinALease, brief: true, operations: 300, client
 export const levelMutants: readonly Mutant[] = [
   {
     name: 'what is new is used as soon as the coordinator knows it',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: 'append(level > 1 ?',
     replace: 'append((this.#host as unknown as { level: number }).level > 1 ?',
     focus: upgrading
   },
   {
     name: 'the level rises without the promise of all members',
-    file: 'lib/core/views/succession.ts',
-    find: 'mayRise\n    ? risen(previous, next.members.map(candidacy.termsOf))\n    :',
-    replace: 'previous !== null\n    ? risen(previous, promised.map(candidacy.termsOf))\n    :',
+    file: 'lib/core/views/next-view.ts',
+    find: 'mayRise\n    ? upgradedVersions(previous, next.members.map(input.versionsOf))\n    :',
+    replace: 'previous !== null\n    ? upgradedVersions(previous, promised.map(input.versionsOf))\n    :',
     focus: upgrading
   },
   {

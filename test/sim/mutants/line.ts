@@ -14,8 +14,8 @@ export const lineMutants: readonly Mutant[] = [
   {
     name: 'slow line: an answer that is arriving counts as late',
     file: 'lib/core/catch-up/catch-up.ts',
-    find: 'now - this.#heardAt > this.#patienceMs',
-    replace: 'now - this.#askedAt > this.#patienceMs',
+    find: 'now - this.#heardAt > this.#timeoutMs',
+    replace: 'now - this.#askedAt > this.#timeoutMs',
     test
   }
 ]

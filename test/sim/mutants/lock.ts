@@ -24,20 +24,14 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a lock that whoever coordinates holds',
     file: 'lib/add-ons/lock/index.ts',
-    find: '  const lines = linesOf.get(replicator) ?? new Map<string, number>()\n',
-    replace: `  const lines = new Map<string, number>()
-  const leads = (): boolean => (replicator.stats() as unknown as { isCoordinator: boolean }).isCoordinator
-  if (!leads()) return null
-  const controller = new AbortController()
-  replicator.on('change', () => { if (!leads()) controller.abort() })
-  if (lines.size === 0) return { token: performance.now(), signal: controller.signal, get held () { return leads() && !controller.signal.aborted }, release: async () => { controller.abort() } } as unknown as Lock
-`,
+    find: '  const counts = callerCounts.get(replicator) ?? new Map<string, number>()\n',
+    replace: "  const counts = new Map<string, number>()\n  const leads = (): boolean => (replicator.stats() as unknown as { isCoordinator: boolean }).isCoordinator\n  if (!leads()) return null\n  const controller = new AbortController()\n  replicator.on('change', () => { if (!leads()) controller.abort() })\n  if (counts.size === 0) return { token: performance.now(), signal: controller.signal, get held () { return leads() && !controller.signal.aborted }, release: async () => { controller.abort() } } as unknown as Lock\n",
     focus: { ...competing, locks: 1 }
   },
   {
     name: 'a hidden place that holds the lock while the old line has others',
-    file: 'lib/add-ons/lock/place.ts',
-    find: "line.isHidden ? await lastOldPlace(this.#replicator, tx, prefix) : 'none'",
+    file: 'lib/add-ons/lock/ticket.ts',
+    find: "line.isHidden ? await lastLegacyTicket(this.#replicator, tx, prefix) : 'none'",
     replace: "'none'",
     focus: competing
   },
@@ -82,7 +76,7 @@ export const lockMutants: readonly Mutant[] = [
     file: 'lib/core/commit/owners.ts',
     find: '?? this.#since',
     replace: '?? this.#since - 20_000',
-    with: [{ file: 'lib/core/origin/ownership.ts', find: '    this.#epoch = epoch\n    this.#ask()\n', replace: '    this.#epoch = epoch\n' }],
+    with: [{ file: 'lib/core/origin/ownership.ts', find: '    this.#epoch = epoch\n    this.#sendRenew()\n', replace: '    this.#epoch = epoch\n' }],
     focus: { ...competing, faults: { killCoordinator: 0.05 } }
   },
   {
@@ -108,23 +102,23 @@ export const lockMutants: readonly Mutant[] = [
   },
   {
     name: 'a place in the line that nobody takes back',
-    file: 'lib/add-ons/lock/place.ts',
+    file: 'lib/add-ons/lock/ticket.ts',
     find: 'if (isThere) takeBack(',
     replace: 'if (!isThere) takeBack(',
     focus: { ...competing, writeTimeoutMs: 300, faults: { hangDisk: 0.2, cutLink: 0.2 } }
   },
   {
     name: 'a place in the line that is taken back only if it can be seen',
-    file: 'lib/add-ons/lock/place.ts',
+    file: 'lib/add-ons/lock/ticket.ts',
     find: 'await entrant.spot?.line.del(entrant.spot.key)',
     replace: 'const { spot } = entrant; if (spot !== null && await replicator.transaction(tx => spot.line.has(tx, spot.key))) await spot.line.del(spot.key)',
     focus: { ...competing, observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 0 }, writeTimeoutMs: 300, faults: { hangDisk: 0.3, reset: 0.1 } }
   },
   {
     name: 'keys that are written while others are looked for are never found',
-    file: 'lib/node/expiry.ts',
-    find: 'const { swept, settled, stored } = this.#going',
-    replace: 'const { swept, stored } = this.#going\n    const settled = core.lineageApplied.stamp.age',
+    file: 'lib/node/expiry-sweeper.ts',
+    find: 'const { swept, appliedAge, applyCount } = this.#tracker',
+    replace: 'const { swept, applyCount } = this.#tracker\n    const appliedAge = core.lineageApplied.stamp.age',
     test: 'test/unit/node/expiry.test.ts',
     failure: 'no expired key is left'
   },
@@ -138,7 +132,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'keys lose the time for which the machine of the coordinator was suspended',
     file: 'lib/core/members/log-clock.ts',
-    find: 'age: age > this.#told ? age : this.#stamp.age + passed',
+    find: 'age: age > this.#reportedAge ? age : this.#stamp.age + passed',
     replace: 'age: Math.max(age, this.#stamp.age + passed)',
     focus: { ...competing, driftMax: 0, faults: { suspend: 0.3, killCoordinator: 0.05 } }
   }

@@ -29,20 +29,20 @@ export const logMutants: readonly Mutant[] = [
     name: 'vote before the write to a file',
     file: 'lib/store/log-writer.ts',
     find: 'await this.#log.write(',
-    replace: 'this.#onPersisted((steps[steps.length - 1] as Step).id, this.#applier.durable)\n    await this.#log.write(',
+    replace: 'this.#onPersisted((requests[requests.length - 1] as PersistRequest).id, this.#applier.durable)\n    await this.#log.write(',
     focus: inFiles
   },
   {
     name: 'an append to a file that is done before the write is',
     file: 'lib/store/file-log.ts',
     find: 'await this.#file.write([header, ...records], live.offset)',
-    replace: 'const { offset } = live\n    const file = this.#file\n    this.#directory.later(() => file.write([header, ...records], offset))',
+    replace: 'const { offset } = live\n    const file = this.#file\n    this.#directory.inBackground(() => file.write([header, ...records], offset))',
     focus: inFiles
   },
   {
     name: 'nothing is cut from files',
     file: 'lib/store/file-log.ts',
-    find: 'if (to.position < this.#end.position) await this.#goOn(to)',
+    find: 'if (to.position < this.#end.position) await this.#roll(to)',
     replace: 'if (to.position < this.#end.position) this.#end = to',
     focus: leading,
     from: 6
@@ -72,7 +72,7 @@ export const logMutants: readonly Mutant[] = [
   {
     name: 'a write to the store is believed after another that failed',
     file: 'lib/database/raw-store.ts',
-    find: 'throw this.#batches.fail(error)',
+    find: 'throw this.#writeState.fail(error)',
     replace: 'throw error',
     test: 'test/unit/store/failed-batch.test.ts'
   },
@@ -111,7 +111,7 @@ export const logMutants: readonly Mutant[] = [
   {
     name: 'the log is truncated up to what is applied and not durable',
     file: 'lib/store/apply.ts',
-    find: 'return this.#sync ? this.#state.durable : this.#covered',
+    find: 'return this.#sync ? this.#state.durable : this.#syncedPosition',
     replace: 'return this.#state.position',
     // What is flushed often is durable long before the log is truncated there.
     with: [{ file: 'lib/node/disk.ts', find: 'unsyncedMax,\n      { ...applied', replace: 'UNSYNCED_BYTES,\n      { ...applied' }],
@@ -135,7 +135,7 @@ export const logMutants: readonly Mutant[] = [
   {
     name: 'an old log goes before the new one is noted',
     file: 'lib/store/file-log.ts',
-    find: 'this.#before.push(...before)',
+    find: 'this.#previousLog.push(...before)',
     replace: 'this.#directory.free(before)\n      await this.#directory.settled()',
     focus: joining,
     from: 22
@@ -164,15 +164,15 @@ export const logMutants: readonly Mutant[] = [
   {
     name: 'the replay holds all of its operations in the heap',
     file: 'lib/store/apply.ts',
-    find: 'changesOf(notDurable(groups, state), part, going, operations)',
-    replace: '[...changesOf(notDurable(groups, state), part, going, operations)]',
+    find: 'changesOf(notDurable(groups, state), part, expiries, operations)',
+    replace: '[...changesOf(notDurable(groups, state), part, expiries, operations)]',
     test: 'test/unit/store/replay.test.ts'
   },
   {
     name: 'the replay writes a batch for each group, so keys go back',
     file: 'lib/store/apply.ts',
     find: 'await store.batch(changesOf(notDurable(groups, state),',
-    replace: 'for (const group of notDurable(groups, state)) await store.batch(changesOf([group], part, going), { sync: true })\n  await store.batch(changesOf([],',
+    replace: 'for (const group of notDurable(groups, state)) await store.batch(changesOf([group], part, expiries), { sync: true })\n  await store.batch(changesOf([],',
     test: 'test/unit/store/replay.test.ts',
     failure: 'became'
   }

@@ -46,13 +46,13 @@ export const observerMutants: readonly Mutant[] = [
     find: 'if (submission !== undefined) submission.logged = true',
     replace:
       'if (submission !== undefined) {\n      submission.logged = true\n' +
-      "      if (this.#limits.registersLate) this.#tell(submission, { outcome: 'committed' })\n    }",
+      "      if (this.#limits.registersLate) this.#notifyCaller(submission, { outcome: 'committed' })\n    }",
     focus: observing,
     from: 7
   },
   {
     name: 'an observer reads while half of a copy is in place',
-    file: 'lib/core/catch-up/standing.ts',
+    file: 'lib/core/catch-up/eligibility.ts',
     find: 'return knownView !== null && complete && !mustCopy',
     replace: 'return knownView !== null && !mustCopy',
     focus: { ...observing, observers: { ...following, count: 2, wipes: 10 } },
@@ -61,8 +61,8 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'a member that is not current answers a read index',
     file: 'lib/core/catch-up/read-index.ts',
-    find: 'if (isCurrent && (question.position',
-    replace: 'if ((isCurrent || end > 0) && (question.position',
+    find: 'if (isCurrent && (request.position',
+    replace: 'if ((isCurrent || end > 0) && (request.position',
     focus: { ...observing, brief: false, operations: 1500, keys: 1, thinkMs: 300, writeTimeoutMs: 300, faults: { split: 1 } }
   },
   {
@@ -82,7 +82,7 @@ export const observerMutants: readonly Mutant[] = [
   },
   {
     name: 'an observer keeps its own data',
-    file: 'lib/core/members/own-views.ts',
+    file: 'lib/core/members/view-state.ts',
     find: 'this.mustCopy = true',
     replace: 'this.mustCopy = !this.#config.observer',
     focus: { ...observing, observers: { ...following, own: true } }
@@ -108,24 +108,24 @@ export const observerMutants: readonly Mutant[] = [
   },
   {
     name: 'an observer is given what is not committed',
-    file: 'lib/core/catch-up/source.ts',
+    file: 'lib/core/catch-up/catch-up-source.ts',
     find: 'const { base, committed, tail } = this.#log',
     replace: 'const { base, tail } = this.#log\n    const committed = tail.end.position',
     focus: observing
   },
   {
     name: 'relayed numbers are taken out of order, and those that are passed over count as committed',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: "if (number > this.#highest(message.origin) + 1) return this.#refuse(node, via, 'leaves out a number')",
     replace: '',
     with: [{
       file: 'lib/core/origin/submissions.ts',
-      find: "this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: nameOf(submission) })",
+      find: "this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: writeIdOf(submission) })",
       replace: "this.#settle(submission, { outcome: 'committed' })"
     }, {
       file: 'lib/core/origin/relay.ts',
-      find: "if (to === peer) this.#end(node, 'has to submit again what may be lost')",
-      replace: "if (to === '') this.#end(node, '')"
+      find: "if (to === peer) this.#disconnect(node, 'has to submit again what may be lost')",
+      replace: "if (to === '') this.#disconnect(node, '')"
     }],
     focus: farAway,
     from: 50
@@ -143,35 +143,35 @@ export const observerMutants: readonly Mutant[] = [
     find: 'if (this.#position !== null && applied >= this.#position) {',
     replace:
       'if (this.#position !== null && (applied >= this.#position || ' +
-      '(this.#to !== null && this.#to !== this.#parts.ownViews.knownView?.coordinator))) {',
+      '(this.#to !== null && this.#to !== this.#parts.viewState.knownView?.coordinator))) {',
     focus: behindWalls
   },
   {
     name: 'an observer of a part applies what is not in it',
     file: 'lib/store/apply.ts',
-    find: 'if (!isInPart(part, op.key)) continue',
+    find: 'if (!isInPrefix(part, op.key)) continue',
     replace: '',
     focus: partial
   },
   {
     name: 'an observer of a part does not apply a deletion in it',
     file: 'lib/store/apply.ts',
-    find: 'if (!isInPart(part, op.key)) continue',
-    replace: "if (part !== null && (!isInPart(part, op.key) || op.type === 'del')) continue",
+    find: 'if (!isInPrefix(part, op.key)) continue',
+    replace: "if (part !== null && (!isInPrefix(part, op.key) || op.type === 'del')) continue",
     focus: partial
   },
   {
     name: 'an observer of a part takes writes of all keys',
     file: 'lib/node/refusal.ts',
-    find: '!touches(body, key => !isInPart(part, key))',
-    replace: 'touches(body, key => isInPart(part, key))',
+    find: '!touches(body, key => !isInPrefix(part, key))',
+    replace: 'touches(body, key => isInPrefix(part, key))',
     focus: partial
   },
   {
     name: 'an observer on an old image takes what was written since for its own',
     file: 'lib/core/catch-up/observer.ts',
-    find: 'this.#reached === 0 && this.#isFromThePast()',
-    replace: 'this.#reached < 0 && this.#isFromThePast()',
+    find: 'this.#reached === 0 && this.#hasStaleDisk()',
+    replace: 'this.#reached < 0 && this.#hasStaleDisk()',
     with: [{
       file: 'lib/core/catch-up/observer.ts',
       find: 'knownView === null || this.#reached === 0 ? null',
@@ -183,7 +183,7 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'a late observer copies a part without its TTLs',
     file: 'lib/node/core-config.ts',
-    find: '[settings.part, goingKey(settings.part)]',
+    find: '[settings.part, expiryKey(settings.part)]',
     replace: '[settings.part]',
     focus: { ...partial, upgrades: 0 }
   },

@@ -38,8 +38,8 @@ export const pathMutants: readonly Mutant[] = [
   {
     name: 'paths: write() of a chained batch ignores ephemeral',
     file: 'lib/database/replica-chained-batch.ts',
-    find: 'lastingOf(options.ttlMs, options.ephemeral)',
-    replace: 'lastingOf(options.ttlMs, undefined)',
+    find: 'lifetimeOf(options.ttlMs, options.ephemeral)',
+    replace: 'lifetimeOf(options.ttlMs, undefined)',
     test,
     failure: 'ephemeral keys'
   },

@@ -6,14 +6,14 @@ const inFile = (file: string) => (find: string, replace: string): Edit => ({ fil
 const acceptor = inFile('views/acceptor')
 const catchUp = inFile('catch-up/catch-up')
 const heartbeats = inFile('members/heartbeats')
-const initiative = inFile('views/initiative')
+const initiative = inFile('views/view-change-trigger')
 const membership = inFile('views/membership')
-const ownViews = inFile('members/own-views')
+const ownViews = inFile('members/view-state')
 const participant = inFile('commit/participant')
 const proposer = inFile('views/proposer')
 const role = inFile('views/role')
-const standing = inFile('catch-up/standing')
-const succession = inFile('views/succession')
+const standing = inFile('catch-up/eligibility')
+const succession = inFile('views/next-view')
 
 const isChosen = 'isQuorum([...proposal.accepted], view, false)'
 const asksAtOnce = proposer('if (!isQuorum(old, view, false)) proposal.last = old', '')
@@ -30,7 +30,7 @@ function breaks (rule: string, from: number, edit: Edit, ...others: Edit[]): Omi
 const coreBugs: Record<BugName, Omit<Mutant, 'name'> | string> = {
   'promise-once': breaks('promise-once', 10,
     acceptor('message.epoch > vow.epoch &&', 'message.epoch >= vow.epoch &&'),
-    role('vow.epoch > ownViews.vow.epoch', 'vow.epoch >= ownViews.vow.epoch')),
+    role('vow.epoch > viewState.vow.epoch', 'vow.epoch >= viewState.vow.epoch')),
   'accept-promised': breaks('accept-promised', 44,
     acceptor('if (vow.epoch !== view.epoch || vow.to !== from) return\n    // A founder', '// A founder')),
   'majority-promises': breaks('majority-promises', 6,
@@ -48,19 +48,19 @@ const coreBugs: Record<BugName, Omit<Mutant, 'name'> | string> = {
     initiative('isQuorum(ids, this.#proposer.accepted, false)', 'true')),
   'change-from-chosen': breaks('change-from-chosen', 2,
     succession('change !== null && isChosen && previous.epoch === change.of ? change : null', 'change'),
-    initiative('if (isLeft && !knownView.leaseFree) return null', ''),
-    membership('const { leads, stable } = this.#role', 'const leads = this.#role.leads || isLeft, stable = this.#role.stable || isLeft')),
+    initiative('if (isLeaderless && !knownView.leaseFree) return null', ''),
+    membership('const { leads, stable } = this.#role', 'const leads = this.#role.leads || isLeaderless, stable = this.#role.stable || isLeaderless')),
   'known-is-chosen': breaks('known-is-chosen', 6, ownViews('known: this.knownView?.epoch', 'known: this.newestAccepted?.epoch')),
   'inherit-before': breaks('derive-before', 6, succession('isChosen ? previous.members : previous.before', 'previous.members')),
   'old-majority-accepts': breaks('open-chosen', 2, proposer(isChosen, 'isQuorum([...proposal.accepted], view, true)')),
   'new-majority-accepts': breaks('open-chosen', 2,
     proposer(isChosen, 'isQuorum([...proposal.accepted], { ...view, members: view.before }, true)')),
 
-  'since-unbroken': breaks('derive-since', 1, succession('since(previous, id) as number : epoch', 'since(previous, id) as number : 1')),
+  'since-unbroken': breaks('derive-since', 1, succession('liveSince(previous, id) as number : epoch', 'liveSince(previous, id) as number : 1')),
   'survivor-installed': breaks('derive-since', 3, succession(' && installed >= from', '')),
   'survivor-leads': breaks('survivor-leads', 1, succession('best(survivors, ', 'best(eligible, ')),
   'all-without-survivor': breaks('all-without-survivor', 11,
-    succession('has(promises, previous.members, []) &&', ''),
+    succession('havePromised(promises, previous.members, []) &&', ''),
     initiative('!all &&\n      !reachable.some(', 'false &&\n      !reachable.some('),
     initiative('if (!all && !isLive(knownView, self)) return', '')),
   'open-once': breaks('open-once', 1,
@@ -75,12 +75,12 @@ const coreBugs: Record<BugName, Omit<Mutant, 'name'> | string> = {
   'catch-up-excluded': breaks('catch-up-excluded', 1,
     ownViews('this.knownView !== null && !isLive(this.knownView, this.#host.self) &&', 'this.knownView !== null &&'),
     // The source's log is truncated.
-    catchUp('if (truncated || differs) {', 'if (truncated || differs || this.#copying.complete) {')),
+    catchUp('if (truncated || differs) {', 'if (truncated || differs || this.#installer.complete) {')),
   'fetch-committed': breaks('fetch-committed', 1,
-    inFile('catch-up/source')('const { base, committed, tail } = this.#log', 'const { base, end: committed, tail } = this.#log')),
+    inFile('catch-up/catch-up-source')('const { base, committed, tail } = this.#log', 'const { base, end: committed, tail } = this.#log')),
 
   'keep-promise': breaks('keep-promise', 2,
-    role('    ownViews.vow = vow\n    this.leave()\n', '    ownViews.vow = vow\n    if (this.leads) this.leave()\n')),
+    role('    viewState.vow = vow\n    this.leave()\n', '    viewState.vow = vow\n    if (this.leads) this.leave()\n')),
   'vote-installed': breaks('vote-installed', 2, participant('installed: this.installed', 'installed: true')),
   'vote-durable': breaks('vote-durable', 1, participant('end: this.#durableEnd, ', 'end: this.#log.end, ')),
   'all-live-vote': breaks('all-live-vote', 1,
@@ -91,10 +91,10 @@ const coreBugs: Record<BugName, Omit<Mutant, 'name'> | string> = {
     standing('vow.epoch !== view.epoch || ', ''),
     heartbeats('view === null || vow.epoch !== view.epoch || ', 'view === null || ')),
   'grant-unpromised': breaks('grant-unpromised', 1,
-    heartbeats(' || epoch < this.#ownViews.vow.epoch', ''),
-    heartbeats('if (grant.epoch >= this.#ownViews.vow.epoch) ', '')),
+    heartbeats(' || epoch < this.#viewState.vow.epoch', ''),
+    heartbeats('if (grant.epoch >= this.#viewState.vow.epoch) ', '')),
   'lease-from-request': breaks('read-leased', 13,
-    heartbeats('this.leases.hold(from, sent, ', 'this.leases.hold(from, this.leases.ask(this.#host.now, this.#host.wall), ')),
+    heartbeats('this.leases.onGrant(from, sent, ', 'this.leases.onGrant(from, this.leases.ask(this.#host.now, this.#host.wall), ')),
   'release-stops-reads': breaks('read-leased', 1,
     heartbeats('SLACK_MS) this.#beat()', 'SLACK_MS) this.#beat(this.#host.now % 1000 < 200 ? 0 : this.#epoch)')),
   'report-after-restart': breaks('commit-after-wait', 2, inFile('members/leases')("add('', this.#unknownUntil)", '')),

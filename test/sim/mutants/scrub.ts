@@ -38,7 +38,7 @@ export const scrubMutants: readonly Mutant[] = [
   {
     name: 'scrub: a repaired TTL is not in the filter',
     file: 'lib/node/disk.ts',
-    find: 'this.#going.addRepaired(batch)',
+    find: 'this.#expiryTracker.addRepaired(batch)',
     replace: 'false',
     ...cases
   },
@@ -81,13 +81,13 @@ export const scrubMutants: readonly Mutant[] = [
   {
     name: 'scrub: a member that returns gives up its data for an unconfirmed copy',
     file: 'lib/core/catch-up/catch-up.ts',
-    find: 'if (this.#passOverUnconfirmed(from)) return',
+    find: 'if (this.#avoidUnconfirmed(from)) return',
     replace: '',
     ...copies
   },
   {
     name: 'scrub: a restart confirms a copy',
-    file: 'lib/core/catch-up/copying.ts',
+    file: 'lib/core/catch-up/snapshot-installer.ts',
     find: 'this.#unconfirmed = unconfirmed ?? null',
     replace: 'this.#unconfirmed = null',
     ...copies

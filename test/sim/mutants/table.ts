@@ -17,7 +17,7 @@ export const tableMutants: readonly Mutant[] = [
   },
   {
     name: 'tables: delMany() takes a lost iterator for the end of its range',
-    find: '|| ++losses > LOSSES_MAX) throw error\n      } finally {\n        await values',
+    find: '|| ++losses > RESTARTS_MAX) throw error\n      } finally {\n        await values',
     replace: ') throw error\n        return\n      } finally {\n        await values',
     ...bulk,
     file: 'lib/add-ons/table/reader.ts'

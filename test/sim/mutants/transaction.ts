@@ -23,16 +23,16 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'recent writes that begin with the first transaction',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: 'new RecentWrites(tail.base, tail.after(tail.base)',
     replace: 'new RecentWrites(0, []',
     focus: trading
   },
   {
     name: 'two of one group that read the same',
-    file: 'lib/core/commit/intake.ts',
-    find: 'this.#recent?.take(first + entries.length, entry)',
-    replace: 'queueMicrotask(() => this.#recent?.take(first + entries.length, entry))',
+    file: 'lib/core/commit/sequencer.ts',
+    find: 'this.#recent?.add(first + entries.length, entry)',
+    replace: 'queueMicrotask(() => this.#recent?.add(first + entries.length, entry))',
     focus: trading
   },
   {
@@ -58,7 +58,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'a transaction that is repeated, and told that it is another',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: 'reads !== undefined || first.digest',
     replace: 'first.digest',
     focus: { ...trading, repeats: 1, writeTimeoutMs: 100, faults: { cutLink: 1, isolate: 4 } }
@@ -80,7 +80,7 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'a transaction that reads what was read before it was called',
     file: 'lib/replicator/transactions/lane.ts',
-    find: ' || (next.entered > known && (claimed !== null || !moment.isCurrent))',
+    find: ' || (next.entered > known && (claimed !== null || !state.isCurrent))',
     replace: '',
     focus: { ...trading, transactions: 8, repeats: 0, thinkMs: 1, faults: {} }
   },
@@ -93,7 +93,7 @@ export const transactionMutants: readonly Mutant[] = [
   },
   {
     name: 'a link of a chain that commits without the one before',
-    file: 'lib/core/commit/intake.ts',
+    file: 'lib/core/commit/sequencer.ts',
     find: 'this.#link?.origin === origin && this.#link.number === reads.link.number - 1',
     replace: 'true',
     focus: { ...trading, transactions: 8, repeats: 1, thinkMs: 1, faults: {} }
@@ -108,22 +108,22 @@ export const transactionMutants: readonly Mutant[] = [
   {
     name: 'a range counts from the first key that was found',
     file: 'lib/database/read-tracker.ts',
-    find: 'if (compareBytes(key, this.#to) >= 0) this.#to = after(key)',
-    replace: 'if (!this.#reverse && compareBytes(this.#to, this.#range[0]) === 0) this.#from = key\n    if (compareBytes(key, this.#to) >= 0) this.#to = after(key)',
+    find: 'if (compareBytes(key, this.#to) >= 0) this.#to = successorOf(key)',
+    replace: 'if (!this.#reverse && compareBytes(this.#to, this.#range[0]) === 0) this.#from = key\n    if (compareBytes(key, this.#to) >= 0) this.#to = successorOf(key)',
     focus: trading
   },
   {
     name: 'whoever holds a part says that nothing is elsewhere',
     file: 'lib/database/transaction-view.ts',
-    find: 'if (!isInPart(this.#part, key)) throw notHeldError()',
+    find: 'if (!isInPrefix(this.#replicatedPrefix, key)) throw notHeldError()',
     replace: '',
     focus: { ...trading, keys: 5, observers: { count: 2, knows: 'all', own: false, wipes: 0, walls: 0, images: 0, partial: 2 } }
   },
   {
     name: 'without snapshots, what was read at several moments is told',
     file: 'lib/replicator/transactions/commit.ts',
-    find: 'moment.snapshot !== null && ',
-    replace: 'moment.line !== "" && ',
+    find: 'state.snapshot !== null && ',
+    replace: 'state.line !== "" && ',
     focus: { ...trading, plainStores: true }
   }
 ]

@@ -1,11 +1,11 @@
 import { firstSchema } from '../../../lib/core/model/level.ts'
-import { Agreement } from '../../../lib/core/views/agreement.ts'
+import { ViewConsensus } from '../../../lib/core/views/view-consensus.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Founding, Joining, Message, PromiseMessage, Removal, StatusMessage } from '../../../lib/core/model/messages.ts'
-import type { Debt } from '../../../lib/core/members/health.ts'
-import { Health } from '../../../lib/core/members/health.ts'
+import type { AwaitedResponse } from '../../../lib/core/members/failure-detector.ts'
+import { FailureDetector } from '../../../lib/core/members/failure-detector.ts'
 import { Peers } from '../../../lib/core/members/peers.ts'
-import type { View, Vow } from '../../../lib/core/model/view.ts'
+import type { View, EpochPromise } from '../../../lib/core/model/view.ts'
 import { liveOf, promiseOf, statusOf, viewOf } from '../../support/core-parts.ts'
 import { PartHost, playedBy } from './part-host.ts'
 
@@ -20,7 +20,7 @@ const paceReports = { isLearner: false, onUp () {}, update () {} }
 
 /** Node a, of which the test is the disk, the others and the clock. The view of epoch 4 is known, and led by b. */
 export class FakeHost extends PartHost {
-  vow: Vow = { epoch: 4, to: 'b', members, cluster: 'k' }
+  vow: EpochPromise = { epoch: 4, to: 'b', members, cluster: 'k' }
   knownView: View | null = view(4, 'b')
   accepted: View | null = view(4, 'b')
   founding: Founding | null = null
@@ -47,16 +47,16 @@ export class FakeHost extends PartHost {
   readonly peers = new Peers()
   readonly running = 0
   readonly lateMs = 0
-  readonly health = new Health(this, 1000, 'a')
-  readonly agreement: Agreement
+  readonly failureDetector = new FailureDetector(this, 1000, 'a')
+  readonly consensus: ViewConsensus
   #sent: Array<readonly [string, Message]> = []
 
   constructor (beginsWithout = false) {
     super()
-    this.agreement = new Agreement(this, playedBy(this, { peers: this.peers, health: this.health, paceReports }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, handsOver: true, observer: false, level: 1, schema: firstSchema })
+    this.consensus = new ViewConsensus(this, playedBy(this, { peers: this.peers, failureDetector: this.failureDetector, paceReports }), { name: '', freshCluster: 'fresh', failureTimeoutMs: 1000, beginsWithout, handsOver: true, observer: false, level: 1, schema: firstSchema })
   }
 
-  get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> {
+  get promiseFields (): Omit<PromiseMessage, 'type' | 'epoch'> {
     const { accepted, knownView, minConsensus } = this
     const installed = knownView === null ? 0 : 4
     const { type, epoch, ...rest } = promiseOf({ accepted, known: knownView?.epoch ?? 0, installed, minConsensus })
@@ -76,7 +76,7 @@ export class FakeHost extends PartHost {
 
   appliedBy ([member = '']: string[]): number { return this.appliedOf.get(member) ?? 0 }
 
-  promise (vow: Vow, then: () => void): void {
+  promise (vow: EpochPromise, then: () => void): void {
     this.vow = vow
     this.disk.push(then)
   }
@@ -89,20 +89,20 @@ export class FakeHost extends PartHost {
   open (opened: View): void { this.opened.push(opened) }
   learn (learned: View): void { if (learned.epoch > (this.knownView?.epoch ?? 0)) this.knownView = learned }
 
-  hear (ids: string): void { for (const id of ids) this.health.onHeard(id) }
+  hear (ids: string): void { for (const id of ids) this.failureDetector.onHeard(id) }
 
   /** These are heard, and owe something for so long. */
-  owe (ids: string, debt: Debt, ms: number): void {
+  owe (ids: string, debt: AwaitedResponse, ms: number): void {
     for (const passed of [0, ms]) {
       this.awake += passed
       this.hear('bc')
-      this.health.onTick({ members: ['b', 'c'], view: 'open', committed: 0, isPending: true, debt, debtors: [...ids] })
+      this.failureDetector.onTick({ members: ['b', 'c'], view: 'open', committed: 0, isPending: true, debt, debtors: [...ids] })
     }
   }
 
   connect (...ids: string[]): this {
-    for (const id of ids) this.agreement.onUp(id, 1)
-    for (const id of ids) this.agreement.onStatus(id, this.status())
+    for (const id of ids) this.consensus.onUp(id, 1)
+    for (const id of ids) this.consensus.onStatus(id, this.status())
     this.sent()
     return this
   }
@@ -112,11 +112,11 @@ export class FakeHost extends PartHost {
   }
 
   propose (from: string, epoch: number, more: Partial<Message & { type: 'propose' }> = {}): void {
-    this.agreement.acceptor.onPropose(from, { type: 'propose', epoch, known: 4, cluster: 'k', members, without: [], recover: false, ...more })
+    this.consensus.acceptor.onPropose(from, { type: 'propose', epoch, known: 4, cluster: 'k', members, without: [], recover: false, ...more })
   }
 
   promiseOf (epoch: number, more: Partial<PromiseMessage> = {}): PromiseMessage {
-    return { type: 'promise', epoch, ...this.testimony, ...more }
+    return { type: 'promise', epoch, ...this.promiseFields, ...more }
   }
 
   /** What was sent since, without statuses, in short. */

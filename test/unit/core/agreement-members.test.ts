@@ -1,7 +1,7 @@
 import tape from 'tape'
 import type { StatusMessage } from '../../../lib/core/model/messages.ts'
 import type { View } from '../../../lib/core/model/view.ts'
-import { noVow } from '../../../lib/core/model/view.ts'
+import { noPromise } from '../../../lib/core/model/view.ts'
 import { foundingOf, joiningOf, liveOf, viewOf } from '../../support/core-parts.ts'
 import { FakeHost, members, view } from './agreement-host.ts'
 
@@ -17,8 +17,8 @@ function leading (others: Record<string, Partial<StatusMessage>>, knownView: Vie
   host.leads = host.stable = true
   const connected = ['a', ...Object.keys(others)].sort()
   for (const [id, more] of Object.entries(others)) {
-    host.agreement.onUp(id, 1)
-    host.agreement.onStatus(id, host.status({ view: knownView, connected: connected.filter(other => other !== id), ...more }))
+    host.consensus.onUp(id, 1)
+    host.consensus.onStatus(id, host.status({ view: knownView, connected: connected.filter(other => other !== id), ...more }))
   }
   return host
 }
@@ -41,16 +41,16 @@ tape('an acceptor: who is a member, and who is not', { timeout }, async (t) => {
   t.same([host.sent(), host.vow.epoch], [['d refuse 6'], 5], 'but not to somebody who joins, too')
 
   const wider = view(5, 'b')
-  host.agreement.acceptor.onAccept('b', { type: 'accept', view: { ...wider, members: ['a', 'b', 'c', 'e'], before: ['b', 'c'] } })
+  host.consensus.acceptor.onAccept('b', { type: 'accept', view: { ...wider, members: ['a', 'b', 'c', 'e'], before: ['b', 'c'] } })
   t.equal(host.accepted?.epoch, 5, 'a member of a cluster accepts any members')
 })
 
 tape('an acceptor: a founder is bound to those that it has promised to found with', { timeout }, async (t) => {
   const host = new FakeHost()
   host.knownView = host.accepted = null
-  host.vow = noVow
+  host.vow = noPromise
   host.founding = foundingOf({ required: ['0'] })
-  for (const id of '0bc') host.agreement.onUp(id, 1)
+  for (const id of '0bc') host.consensus.onUp(id, 1)
   const propose = (known: number, ids: string[]): string[] => {
     host.propose('0', host.vow.epoch + 1, { known, members: ids })
     host.disk.shift()?.()
@@ -62,7 +62,7 @@ tape('an acceptor: a founder is bound to those that it has promised to found wit
   t.same(propose(0, ['0', 'a']), ['0 promise 1'])
   t.same(host.vow, { epoch: 1, to: '0', members: ['0', 'a'], cluster: '' }, 'that binds it to these, and to no cluster yet')
   for (const ids of [['0', 'a', 'b'], ['0', 'a']]) {
-    host.agreement.acceptor.onAccept('0', { type: 'accept', view: viewOf({ epoch: 1, members: ids, coordinator: '0' }) })
+    host.consensus.acceptor.onAccept('0', { type: 'accept', view: viewOf({ epoch: 1, members: ids, coordinator: '0' }) })
     t.equal(host.disk.length, ids.length === 2 ? 1 : 0, ids.join(''))
   }
   host.founding = null
@@ -91,28 +91,28 @@ tape('a proposer: survivors go on alone, once all of them say so', { timeout }, 
   const host = new FakeHost()
   host.recovering = ['a', 'c']
   host.connect('b', 'c')
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), [])
-  t.match(host.agreement.waitingFor, /recover\(\) is called on the other survivors/)
-  host.agreement.onStatus('c', host.status({ recovering: ['b', 'c'] }))
+  t.match(host.consensus.waitingFor, /recover\(\) is called on the other survivors/)
+  host.consensus.onStatus('c', host.status({ recovering: ['b', 'c'] }))
   t.same(host.sent(), [], 'others')
-  host.agreement.onStatus('c', host.status({ recovering: ['a', 'c'] }))
+  host.consensus.onStatus('c', host.status({ recovering: ['a', 'c'] }))
   const [asked] = host.proposals()
   t.same([asked?.recover, asked?.members, asked?.cluster], [true, ['a', 'c'], 'recovered'])
   t.same(host.sent(), ['c propose 5'])
-  host.agreement.proposer.onPromise('c', host.promiseOf(5))
-  host.agreement.proposer.onPromise('a', host.promiseOf(5))
+  host.consensus.proposer.onPromise('c', host.promiseOf(5))
+  host.consensus.proposer.onPromise('a', host.promiseOf(5))
   t.same(host.views().map(({ cluster, members, before }) => [cluster, members, before])[0], ['recovered', ['a', 'c'], ['a', 'c']])
   host.sent()
-  host.agreement.proposer.onAccepted('a', 5)
+  host.consensus.proposer.onAccepted('a', 5)
   t.same(host.sent(), [], 'a majority of both')
-  host.agreement.proposer.onAccepted('c', 5)
+  host.consensus.proposer.onAccepted('c', 5)
   t.same(host.sent(), ['a lead 5'])
 
   const second = new FakeHost()
   second.recovering = ['B', 'a']
   second.connect('B', 'b', 'c')
-  second.agreement.onStatus('B', second.status({ recovering: ['B', 'a'] }))
+  second.consensus.onStatus('B', second.status({ recovering: ['B', 'a'] }))
   t.same(second.sent(), [], 'the first of them proposes')
 })
 
@@ -120,40 +120,40 @@ tape('a proposer: the members of a view that was accepted and may be chosen are 
   const host = new FakeHost().connect('b', 'c')
   host.awake = 1000
   host.hear('bc')
-  host.agreement.onStatus('b', host.status({ promised: 5 }))
+  host.consensus.onStatus('b', host.status({ promised: 5 }))
   host.awake = 2000
   host.hear('bc')
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), ['b propose 6', 'c propose 6'])
   const wider = viewOf({ epoch: 5, members: ['a', 'b', 'c', 'd', 'e', 'f'], before: members, live: liveOf('abcd'), coordinator: 'd' })
-  host.agreement.proposer.onPromise('b', host.promiseOf(6, { accepted: wider }))
-  for (const id of 'ca') host.agreement.proposer.onPromise(id, host.promiseOf(6))
+  host.consensus.proposer.onPromise('b', host.promiseOf(6, { accepted: wider }))
+  for (const id of 'ca') host.consensus.proposer.onPromise(id, host.promiseOf(6))
   t.same(host.views(), [], 'three are no majority of six')
-  t.match(host.agreement.waitingFor, /majority of the members/)
+  t.match(host.consensus.waitingFor, /majority of the members/)
   host.sent()
 
   const later = (): void => {
     host.awake += 2000
     host.hear('bcde')
-    host.agreement.evaluate()
+    host.consensus.evaluate()
   }
   later()
   t.same(host.sent(), [], 'with those alone it is not tried again')
-  host.agreement.onUp('d', 1)
-  host.agreement.onStatus('d', host.status())
+  host.consensus.onUp('d', 1)
+  host.consensus.onStatus('d', host.status())
   t.same(host.proposals()[0]?.members, wider.members)
   t.same(host.sent(), ['b propose 7', 'c propose 7', 'd propose 7'])
-  host.agreement.proposer.onPromise('b', host.promiseOf(7, { accepted: wider }))
-  for (const id of 'cd') host.agreement.proposer.onPromise(id, host.promiseOf(7, { accepted: id === 'd' ? wider : host.accepted }))
-  host.agreement.proposer.onPromise('a', host.promiseOf(7))
+  host.consensus.proposer.onPromise('b', host.promiseOf(7, { accepted: wider }))
+  for (const id of 'cd') host.consensus.proposer.onPromise(id, host.promiseOf(7, { accepted: id === 'd' ? wider : host.accepted }))
+  host.consensus.proposer.onPromise('a', host.promiseOf(7))
   const [next] = host.views()
   t.same([next?.members, next?.before], [wider.members, members])
   t.same(host.sent().slice(-1), ['d accept 7'], 'without one that joins, the others would wait for them')
-  host.agreement.proposer.onAccepted('d', 7)
+  host.consensus.proposer.onAccepted('d', 7)
   t.same(host.sent(), ['a accept 7', 'b accept 7', 'c accept 7'])
-  for (const id of 'ac') host.agreement.proposer.onAccepted(id, 7)
+  for (const id of 'ac') host.consensus.proposer.onAccepted(id, 7)
   t.same(host.sent(), [], 'three of six')
-  host.agreement.proposer.onAccepted('b', 7)
+  host.consensus.proposer.onAccepted('b', 7)
   t.same(host.sent().length, 1)
 })
 
@@ -162,34 +162,34 @@ tape('a proposer: who has forgotten what it had applied has lost something', { t
     const host = leading({ b: {}, c: {} })
     host.appliedOf.set('c', applied)
     host.lost = ['b']
-    host.agreement.evaluate()
+    host.consensus.evaluate()
     host.sent()
-    for (const id of 'ca') host.agreement.proposer.onPromise(id, host.promiseOf(5))
+    for (const id of 'ca') host.consensus.proposer.onPromise(id, host.promiseOf(5))
     t.same(host.views()[0]?.live, [{ id: 'a', since: 1 }, { id: 'c', since: applied === 10 ? 1 : 5 }], `${applied} was applied, 10 are there`)
   }
 })
 
 tape('a coordinator takes in who joins, and asks it as well', { timeout }, async (t) => {
   const host = leading({ b: {}, c: {}, d: joins })
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.proposals()[0]?.members, ['a', 'b', 'c', 'd'])
   t.same(host.sent(), ['d propose 5'])
-  host.agreement.proposer.onPromise('d', host.promiseOf(5, { accepted: null, installed: 0, caughtUp: true }))
+  host.consensus.proposer.onPromise('d', host.promiseOf(5, { accepted: null, installed: 0, caughtUp: true }))
   t.same(host.sent(), ['b propose 5', 'c propose 5'], 'the live members are asked after it')
-  for (const id of 'bc') host.agreement.proposer.onPromise(id, host.promiseOf(5))
-  host.agreement.proposer.onPromise('a', host.promiseOf(5))
+  for (const id of 'bc') host.consensus.proposer.onPromise(id, host.promiseOf(5))
+  host.consensus.proposer.onPromise('a', host.promiseOf(5))
   const [next] = host.views()
   t.same([next?.members, next?.before, next?.live.map(({ id }) => id)], [['a', 'b', 'c', 'd'], members, ['a', 'b', 'c', 'd']])
   host.sent()
-  for (const id of 'ad') host.agreement.proposer.onAccepted(id, 5)
+  for (const id of 'ad') host.consensus.proposer.onAccepted(id, 5)
   t.same(host.sent(), [])
-  host.agreement.proposer.onAccepted('b', 5)
+  host.consensus.proposer.onAccepted('b', 5)
   t.same(host.sent(), ['a lead 5'], 'a majority of the new, and of the old')
 
   const open = leading({ b: {}, c: {} })
   open.opening = true
-  open.agreement.onUp('d', 1)
-  open.agreement.onStatus('d', open.status(joins))
+  open.consensus.onUp('d', 1)
+  open.consensus.onStatus('d', open.status(joins))
   t.same(open.sent(), [], 'whoever is about to lead first does that')
 })
 
@@ -197,26 +197,26 @@ tape('a view whose members change is chosen by a majority of those before, too',
   const host = leading({ b: {}, c: {}, d: joins, e: joins, f: joins })
   // The first has asked before the others did.
   const epoch = host.proposals().slice(-1)[0]?.epoch ?? 0
-  for (const id of 'def') host.agreement.proposer.onPromise(id, host.promiseOf(epoch, { accepted: null, installed: 0, caughtUp: true }))
-  for (const id of 'bc') host.agreement.proposer.onPromise(id, host.promiseOf(epoch))
-  host.agreement.proposer.onPromise('a', host.promiseOf(epoch))
+  for (const id of 'def') host.consensus.proposer.onPromise(id, host.promiseOf(epoch, { accepted: null, installed: 0, caughtUp: true }))
+  for (const id of 'bc') host.consensus.proposer.onPromise(id, host.promiseOf(epoch))
+  host.consensus.proposer.onPromise('a', host.promiseOf(epoch))
   t.same(host.views()[0]?.members, ['a', 'b', 'c', 'd', 'e', 'f'])
   t.same(host.sent().slice(-3), ['d', 'e', 'f'].map(id => `${id} accept ${epoch}`))
-  host.agreement.proposer.onAccepted('d', epoch)
+  host.consensus.proposer.onAccepted('d', epoch)
   t.same(host.sent(), ['a', 'b', 'c'].map(id => `${id} accept ${epoch}`))
-  for (const id of 'aef') host.agreement.proposer.onAccepted(id, epoch)
+  for (const id of 'aef') host.consensus.proposer.onAccepted(id, epoch)
   t.same(host.sent(), [], 'four of six, and one of three')
-  host.agreement.proposer.onAccepted('c', epoch)
+  host.consensus.proposer.onAccepted('c', epoch)
   t.same(host.sent(), [`a lead ${epoch}`])
 })
 
 tape('a coordinator that is asked to goes, and one of the others leads', { timeout }, async (t) => {
   const host = leading({ b: {}, c: {} })
   host.removing = [{ id: 'a', force: false }]
-  host.agreement.onWish()
+  host.consensus.onRequestsChanged()
   t.same(host.proposals()[0]?.members, ['b', 'c'])
   host.sent()
-  for (const id of 'bca') host.agreement.proposer.onPromise(id, host.promiseOf(5))
+  for (const id of 'bca') host.consensus.proposer.onPromise(id, host.promiseOf(5))
   const [next] = host.views()
   t.same([next?.members, next?.coordinator], [['b', 'c'], 'b'])
   t.same(host.sent().slice(-3), ['a accept 5', 'b accept 5', 'c accept 5'], 'it has its say to the end')
@@ -227,7 +227,7 @@ tape('a coordinator hands over to the one that should rather coordinate', { time
     const host = leading({ b: {}, c: {} }, knownView)
     host.preferred = 'b'
     change(host)
-    host.agreement.evaluate()
+    host.consensus.evaluate()
     return host.sent()
   }
   t.same(moves(() => {}), ['b propose 5', 'c propose 5'])
@@ -235,7 +235,7 @@ tape('a coordinator hands over to the one that should rather coordinate', { time
   t.same(moves(host => { host.preferred = 'a' }), [], 'it does already')
   t.same(moves(host => { host.stable = false }), [], 'not yet')
   t.same(moves(() => {}, viewOf({ live: liveOf('ac') })), [], 'b is not live')
-  t.same(moves(host => { host.agreement.onDown('c') }), [], 'c would be left behind')
+  t.same(moves(host => { host.consensus.onDown('c') }), [], 'c would be left behind')
 })
 
 tape('who is no member proposes nothing', { timeout }, async (t) => {
@@ -244,34 +244,34 @@ tape('who is no member proposes nothing', { timeout }, async (t) => {
   host.joining = joiningOf()
   host.connect('b', 'c')
   host.awake = 5000
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), [])
-  t.equal(host.agreement.waitingFor, 'joining the cluster')
+  t.equal(host.consensus.waitingFor, 'joining the cluster')
 
   const stranger = new FakeHost()
   stranger.knownView = stranger.accepted = null
-  stranger.agreement.onUp('b', 1)
-  stranger.agreement.evaluate()
-  t.same([stranger.sent(), stranger.agreement.waitingFor], [[], 'waiting for a member of the cluster'])
+  stranger.consensus.onUp('b', 1)
+  stranger.consensus.evaluate()
+  t.same([stranger.sent(), stranger.consensus.waitingFor], [[], 'waiting for a member of the cluster'])
 })
 
 tape('founders: names and witnesses are in the first view', { timeout }, async (t) => {
   const host = new FakeHost()
   host.knownView = host.accepted = null
-  host.vow = noVow
+  host.vow = noPromise
   host.founding = foundingOf({ name: 'one' })
   const says = (more: Partial<StatusMessage>): StatusMessage => host.status({ view: null, promised: 0, installed: 0, connected: ['a', 'b', 'c'], ...more })
-  for (const id of 'bc') host.agreement.onUp(id, 1)
-  host.agreement.onStatus('b', says({ founding: foundingOf({ name: 'one' }), connected: ['a', 'c'] }))
+  for (const id of 'bc') host.consensus.onUp(id, 1)
+  host.consensus.onStatus('b', says({ founding: foundingOf({ name: 'one' }), connected: ['a', 'c'] }))
   t.same(host.conflicts, ["two founding nodes have the name 'one'"])
-  host.agreement.onStatus('b', says({ founding: foundingOf({ name: 'two' }), connected: ['a'] }))
+  host.consensus.onStatus('b', says({ founding: foundingOf({ name: 'two' }), connected: ['a'] }))
   host.sent()
-  host.agreement.onStatus('c', says({ founding: foundingOf({ witness: true }), connected: ['a', 'b'] }))
-  host.agreement.onStatus('b', says({ founding: foundingOf({ name: 'two' }), connected: ['a', 'c'] }))
+  host.consensus.onStatus('c', says({ founding: foundingOf({ witness: true }), connected: ['a', 'b'] }))
+  host.consensus.onStatus('b', says({ founding: foundingOf({ name: 'two' }), connected: ['a', 'c'] }))
   const last = host.proposals().slice(-1)[0]
   t.same([last?.members, last?.known, last?.cluster], [['a', 'b', 'c'], 0, 'fresh'])
   const epoch = last?.epoch ?? 0
-  for (const id of 'bca') host.agreement.proposer.onPromise(id, host.promiseOf(epoch, { accepted: null, installed: 0, known: 0, complete: id !== 'c' }))
+  for (const id of 'bca') host.consensus.proposer.onPromise(id, host.promiseOf(epoch, { accepted: null, installed: 0, known: 0, complete: id !== 'c' }))
   const [first] = host.views()
   t.same([first?.names, first?.witnesses, first?.live.map(({ id }) => id)], [['one', 'two', ''], ['c'], ['a', 'b']])
 })

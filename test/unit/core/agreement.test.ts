@@ -1,8 +1,8 @@
 import tape from 'tape'
 import { EPOCHS_AHEAD_MAX } from '../../../lib/core/model/constants.ts'
 import type { Founding } from '../../../lib/core/model/messages.ts'
-import type { View, Vow } from '../../../lib/core/model/view.ts'
-import { noVow } from '../../../lib/core/model/view.ts'
+import type { View, EpochPromise } from '../../../lib/core/model/view.ts'
+import { noPromise } from '../../../lib/core/model/view.ts'
 import { foundingOf, statusOf } from '../../support/core-parts.ts'
 import { FakeHost, members, view } from './agreement-host.ts'
 
@@ -24,15 +24,15 @@ tape('as an acceptor', { timeout }, async (t) => {
   host.disk.shift()?.()
   t.same(host.sent(), ['c promise 7'])
 
-  host.agreement.acceptor.onAccept('b', { type: 'accept', view: view(6, 'b') })
-  host.agreement.acceptor.onAccept('b', { type: 'accept', view: view(7, 'b') })
+  host.consensus.acceptor.onAccept('b', { type: 'accept', view: view(6, 'b') })
+  host.consensus.acceptor.onAccept('b', { type: 'accept', view: view(7, 'b') })
   t.same([host.disk.length, host.accepted?.epoch], [0, 4], 'a view is accepted in the epoch promised only, and from whom it was promised to')
-  host.agreement.acceptor.onAccept('c', { type: 'accept', view: view(7, 'b') })
+  host.consensus.acceptor.onAccept('c', { type: 'accept', view: view(7, 'b') })
   t.same([host.accepted?.epoch, host.sent()], [7, []], 'what is accepted is not told before it is durable')
   host.disk.shift()?.()
   t.same(host.sent(), ['c accepted 7'])
 
-  host.agreement.acceptor.onAccept('c', { type: 'accept', view: view(7, 'b') })
+  host.consensus.acceptor.onAccept('c', { type: 'accept', view: view(7, 'b') })
   host.propose('b', 8)
   host.disk.shift()?.()
   t.same(host.sent(), [], 'nor after a later promise')
@@ -58,14 +58,14 @@ tape('as an acceptor', { timeout }, async (t) => {
 
 tape('as a founder', { timeout }, async (t) => {
   const host = new FakeHost()
-  Object.assign(host, { vow: noVow, knownView: null, accepted: null, founding: foundingOf() })
-  const say = (from: string, promised: number, vowed: string[]): Vow => {
-    host.agreement.onStatus(from, statusOf({ promised, founding: foundingOf({ vowed }) }))
+  Object.assign(host, { vow: noPromise, knownView: null, accepted: null, founding: foundingOf() })
+  const say = (from: string, promised: number, vowed: string[]): EpochPromise => {
+    host.consensus.onStatus(from, statusOf({ promised, founding: foundingOf({ vowed }) }))
     return host.vow
   }
-  for (const id of ['0', 'b']) host.agreement.onUp(id, 1)
+  for (const id of ['0', 'b']) host.consensus.onUp(id, 1)
   host.propose('b', 1, { known: 0, cluster: '', members: ['0', 'a', 'b'] })
-  t.same([host.sent(), host.vow], [['b refuse 1'], noVow], 'only the first of the founders proposes')
+  t.same([host.sent(), host.vow], [['b refuse 1'], noPromise], 'only the first of the founders proposes')
   host.propose('0', 1, { known: 0, cluster: '', members: ['0', 'a', 'b'] })
   const { vow } = host
   t.same([vow.to, vow.members], ['0', ['0', 'a', 'b']])
@@ -75,8 +75,8 @@ tape('as a founder', { timeout }, async (t) => {
   t.equal(say('b', 7, ['b', 'c']), vow, 'what others are bound to ends nothing')
   t.same(say('0', 1, ['0', 'c']), { epoch: 2, to: '', members: [], cluster: '' }, 'it is bound to others: nothing can come of it')
 
-  Object.assign(host, { vow: noVow, disk: [] })
-  host.agreement.onDown('0')
+  Object.assign(host, { vow: noPromise, disk: [] })
+  host.consensus.onDown('0')
   t.equal(say('b', 5, ['a', 'b', 'c']).epoch, 5, 'who does not go on with its own proposal promises so')
   host.sent()
   t.equal(say('b', 5, ['a', 'b', 'c']).epoch, 5, 'once')
@@ -89,14 +89,14 @@ tape('as a founder that may begin without some of those that it lists', { timeou
   ): string | null => {
     const host = new FakeHost(true)
     const founding = foundingOf({ founders: 2, ...listed })
-    Object.assign(host, { vow: noVow, knownView: null, accepted: null, founding, minConsensus })
+    Object.assign(host, { vow: noPromise, knownView: null, accepted: null, founding, minConsensus })
     for (const id of there) {
-      host.agreement.onUp(id, 1)
-      host.agreement.onStatus(id, statusOf({ founding: ofOthers }))
+      host.consensus.onUp(id, 1)
+      host.consensus.onStatus(id, statusOf({ founding: ofOthers }))
     }
     host.awake = ms
-    host.agreement.evaluate()
-    const { status } = host.agreement
+    host.consensus.evaluate()
+    const { status } = host.consensus
     return status.founding === founding ? null : `${status.founding?.required.join('')} ${status.founding?.unresolved}`
   }
   t.equal(begins('b', { required: ['b'], unresolved: 1 }), 'b 0')
@@ -115,7 +115,7 @@ tape('as a founder that may begin without some of those that it lists', { timeou
 tape('as the one that is to lead', { timeout }, async (t) => {
   const host = new FakeHost().connect('b', 'c')
   const lead = (from: string, chosen: View): number => {
-    host.agreement.acceptor.onLead(from, { type: 'lead', view: chosen, waitMs: 0 })
+    host.consensus.acceptor.onLead(from, { type: 'lead', view: chosen, waitMs: 0 })
     return host.opened.length
   }
   host.propose('c', 5)
@@ -133,47 +133,47 @@ function proposing (): FakeHost {
   const host = new FakeHost().connect('b', 'c')
   host.awake = 1000
   host.hear('c')
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   return host
 }
 
 tape('as a proposer', { timeout }, async (t) => {
   let host = proposing()
   t.same(host.sent(), ['c propose 5'], 'the member that comes first goes on without a silent coordinator, and promises last')
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), [], 'it asks once')
-  host.agreement.proposer.onPromise('b', host.promiseOf(5))
-  host.agreement.proposer.onPromise('c', host.promiseOf(4))
+  host.consensus.proposer.onPromise('b', host.promiseOf(5))
+  host.consensus.proposer.onPromise('c', host.promiseOf(4))
   t.same(host.sent(), [], 'promises of others, or of another epoch, do not count')
-  host.agreement.proposer.onPromise('c', host.promiseOf(5))
+  host.consensus.proposer.onPromise('c', host.promiseOf(5))
   t.same(host.sent(), ['a propose 5'])
-  host.agreement.proposer.onPromise('a', host.promiseOf(5))
+  host.consensus.proposer.onPromise('a', host.promiseOf(5))
   const [chosen] = host.views()
   t.same([chosen?.epoch, chosen?.coordinator, chosen?.live.map(({ id }) => id)], [5, 'a', ['a', 'c']])
   t.same(host.sent(), ['a accept 5', 'c accept 5'], 'everybody who has promised is asked to accept')
-  host.agreement.proposer.onAccepted('b', 5)
-  host.agreement.proposer.onAccepted('c', 4)
-  host.agreement.proposer.onAccepted('c', 5)
-  host.agreement.proposer.onAccepted('c', 5)
+  host.consensus.proposer.onAccepted('b', 5)
+  host.consensus.proposer.onAccepted('c', 4)
+  host.consensus.proposer.onAccepted('c', 5)
+  host.consensus.proposer.onAccepted('c', 5)
   t.same(host.sent(), [], 'no member counts twice')
-  host.agreement.proposer.onAccepted('a', 5)
+  host.consensus.proposer.onAccepted('a', 5)
   t.same(host.sent(), ['a lead 5'], 'a majority has chosen the view')
-  host.agreement.proposer.onAccepted('a', 5)
+  host.consensus.proposer.onAccepted('a', 5)
   t.same(host.sent(), [], 'and its coordinator is told once')
 
   host = proposing()
   host.sent()
-  host.agreement.proposer.onPromise('c', host.promiseOf(5, { accepted: view(4, 'c', 'c') }))
-  host.agreement.proposer.onPromise('a', host.promiseOf(5, { accepted: view(3) }))
+  host.consensus.proposer.onPromise('c', host.promiseOf(5, { accepted: view(4, 'c', 'c') }))
+  host.consensus.proposer.onPromise('a', host.promiseOf(5, { accepted: view(3) }))
   t.same(host.views()[0]?.coordinator, 'c', 'it goes on from the newest view that any of them has accepted')
 
   host = proposing()
   host.sent()
-  host.agreement.proposer.onRefuse('c', 5)
-  host.agreement.evaluate()
+  host.consensus.proposer.onRefuse('c', 5)
+  host.consensus.evaluate()
   t.same(host.sent(), [], 'who was refused does not ask again at once')
   host.awake += 500
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), ['c propose 6'], 'and then in another epoch: a promise of the first may have been given')
 })
 
@@ -183,37 +183,37 @@ tape('a coordinator goes on without a member that is connected and does not keep
   host.vow = { epoch: 4, to: 'a', members, cluster: 'k' }
   host.leads = true
   for (const id of 'bc') {
-    host.agreement.onUp(id, 1)
-    host.agreement.onStatus(id, host.status({ view: host.knownView }))
+    host.consensus.onUp(id, 1)
+    host.consensus.onStatus(id, host.status({ view: host.knownView }))
   }
   host.sent()
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), [], 'all is well')
   host.owe('c', 'ack', 1000)
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), ['b propose 5'])
-  host.agreement.proposer.onPromise('b', host.promiseOf(5, { accepted: host.knownView }))
-  host.agreement.proposer.onPromise('a', host.promiseOf(5, { accepted: host.knownView }))
+  host.consensus.proposer.onPromise('b', host.promiseOf(5, { accepted: host.knownView }))
+  host.consensus.proposer.onPromise('a', host.promiseOf(5, { accepted: host.knownView }))
   t.same(host.views()[0]?.live.map(({ id }) => id), ['a', 'b'])
 
   host.owe('bc', 'ack', 1000)
-  host.agreement.proposer.onRefuse('b', 5)
+  host.consensus.proposer.onRefuse('b', 5)
   host.awake += 500
   host.hear('bc')
   host.sent()
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), [], 'but not where there is no majority that keeps up')
-  t.equal(host.agreement.waitingFor, 'waiting for members that keep up')
+  t.equal(host.consensus.waitingFor, 'waiting for members that keep up')
 
   // b has promised an epoch that led to nothing, and cannot acknowledge what is of this one.
   host.sent()
-  host.agreement.onStatus('b', host.status({ view: host.knownView, promised: 6 }))
+  host.consensus.onStatus('b', host.status({ view: host.knownView, promised: 6 }))
   t.same(host.sent(), [], 'whoever asked for that promise gets time')
   host.awake += 1000
   host.hear('bc')
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), ['b propose 7', 'c propose 7'], 'a view that is needed anyway is proposed to all')
-  for (const id of 'bca') host.agreement.proposer.onPromise(id, host.promiseOf(7, { accepted: host.knownView }))
+  for (const id of 'bca') host.consensus.proposer.onPromise(id, host.promiseOf(7, { accepted: host.knownView }))
   t.same(host.views()[0]?.live.map(({ id }) => id), ['a', 'b', 'c'])
 })
 
@@ -224,15 +224,15 @@ tape('a coordinator goes on without a member that it cannot serve', { timeout },
     host.knownView = host.accepted = { ...view(4, 'a'), leaseFree }
     host.vow = { epoch: 4, to: 'a', members, cluster: 'k' }
     host.leads = true
-    for (const id of 'bc') host.agreement.onUp(id, 1)
-    for (const id of 'bc') host.agreement.onStatus(id, host.status({ view: host.knownView, minConsensus: host.minConsensus }))
-    host.agreement.evaluate()
+    for (const id of 'bc') host.consensus.onUp(id, 1)
+    for (const id of 'bc') host.consensus.onStatus(id, host.status({ view: host.knownView, minConsensus: host.minConsensus }))
+    host.consensus.evaluate()
     t.same(host.sent(), [], 'all is well')
     host.lost = ['c']
-    host.agreement.evaluate()
+    host.consensus.evaluate()
     t.same(host.sent(), leaseFree ? ['b propose 5', 'c propose 5'] : ['b propose 5'], 'a view that is free of leases needs all promises')
     const promise = host.promiseOf(5, { accepted: host.knownView, minConsensus: host.minConsensus })
-    for (const id of leaseFree ? 'bca' : 'ba') host.agreement.proposer.onPromise(id, promise)
+    for (const id of leaseFree ? 'bca' : 'ba') host.consensus.proposer.onPromise(id, promise)
     const [next] = host.views()
     t.same([next?.live.map(({ id }) => id), next?.leaseFree], [['a', 'b'], false])
   }
@@ -241,7 +241,7 @@ tape('a coordinator goes on without a member that it cannot serve', { timeout },
 tape('a coordinator that does not get on is replaced by those who miss the commits', { timeout }, async (t) => {
   const host = new FakeHost().connect('b', 'c')
   host.owe('b', 'commit', 2000)
-  host.agreement.evaluate()
+  host.consensus.evaluate()
   t.same(host.sent(), ['c propose 5'], 'a, whose own part is done, proposes a view without b')
   const other = new FakeHost().connect('b', 'c')
   other.propose('c', 5, { without: ['b'] })

@@ -1,14 +1,14 @@
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import { Application } from '../../../lib/core/log/application.ts'
+import { ApplyScheduler } from '../../../lib/core/log/apply-scheduler.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import { group, tailOf } from './groups.ts'
 
 const timeout = 30_000
 const limits = { originsMax: 2, keysMax: 10, recentKeys: { max: 10, ms: 0 }, applyBytesMax: 1000 }
 
-function application (applyBytesMax = 1000): Application {
-  return new Application({ ...limits, applyBytesMax }, { position: 0, seeded: false, rows: [], keys: [], lineage: noLineage })
+function applyScheduler (applyBytesMax = 1000): ApplyScheduler {
+  return new ApplyScheduler({ ...limits, applyBytesMax }, { position: 0, seeded: false, rows: [], keys: [], lineage: noLineage })
 }
 
 function firsts (effect: Effect | null): number[] {
@@ -17,7 +17,7 @@ function firsts (effect: Effect | null): number[] {
 
 tape('it applies whole groups, up to a position, one apply at a time', { timeout }, async (t) => {
   const tail = tailOf(group(1, 1, 2), group(1, 3), group(2, 4, 6))
-  const applying = application()
+  const applying = applyScheduler()
   t.equal(applying.next(tail, 0), null, 'nothing is committed')
   t.equal(applying.next(tail, 1), null, 'nor is half of a group of use')
   const first = applying.next(tail, 5)
@@ -33,7 +33,7 @@ tape('it applies whole groups, up to a position, one apply at a time', { timeout
 
 tape('the time that feeds are told is that of what is applied, also while more is being applied', { timeout }, async (t) => {
   const tail = tailOf(...[1, 2].map(first => ({ ...group(1, first), stamp: { time: 1000 + first, age: first } })))
-  const applying = application()
+  const applying = applyScheduler()
   const times = [1, 2].flatMap(through => {
     applying.next(tail, through)
     const during = applying.timeApplied
@@ -47,7 +47,7 @@ tape('the time that feeds are told is that of what is applied, also while more i
 
 tape('an apply ends with the group that makes it large', { timeout }, async (t) => {
   const tail = tailOf(group(1, 1, 1, 50), group(1, 2, 2, 50), group(1, 3, 3, 500), group(1, 4, 4, 1))
-  const applying = application(100)
+  const applying = applyScheduler(100)
   t.deepEqual(firsts(applying.next(tail, 4)), [1, 2])
   applying.done(tail)
   t.deepEqual(firsts(applying.next(tail, 4)), [3], 'however large it is')
@@ -60,7 +60,7 @@ tape('the table and the seed mark are those of the apply that is under way; whoe
     { epoch: 1, first: 2, entries: [{ kind: 'seeded', origin: 1, number: 7 }] },
     { epoch: 1, first: 3, entries: [{ kind: 'register', node: 'b', start: 1 }, { kind: 'register', node: 'c', start: 1 }] }
   )
-  const applying = application()
+  const applying = applyScheduler()
   const effect = applying.next(tail, 2)
   t.ok(effect?.type === 'apply' && effect.seeded)
   t.notOk(applying.seeded, 'not yet in the data')
@@ -81,7 +81,7 @@ tape('the table and the seed mark are those of the apply that is under way; whoe
 
 tape('at the end of an empty log everything is as it was found', { timeout }, async (t) => {
   const row = { node: 'a', start: 1, highest: 3, last: 9 }
-  const applying = new Application(limits, { position: 9, seeded: true, rows: [[5, row]], keys: [], lineage: noLineage })
+  const applying = new ApplyScheduler(limits, { position: 9, seeded: true, rows: [[5, row]], keys: [], lineage: noLineage })
   const tail = tailOf()
   tail.reset({ position: 9, epoch: 2 })
   t.ok(applying.atEnd(tail).seeded)
@@ -89,7 +89,7 @@ tape('at the end of an empty log everything is as it was found', { timeout }, as
 })
 
 tape('a copy puts another state in its place', { timeout }, async (t) => {
-  const applying = application()
+  const applying = applyScheduler()
   const tail = tailOf(group(1, 1, 2))
   applying.next(tail, 2)
   applying.done(tail)

@@ -2,7 +2,7 @@ import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
 import { CatchUp } from '../../../lib/core/catch-up/catch-up.ts'
 import type { CopyState, Effect } from '../../../lib/core/model/effects.ts'
-import type { Group, LogName } from '../../../lib/core/model/entry.ts'
+import type { Group, EntryId } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
 import { bytes, text } from '../../support/core-cluster.ts'
@@ -16,7 +16,7 @@ const patience = 1000
 class FakeHost extends PartHost {
   /** Groups 1..2 and 3 of epoch 1, 4 of epoch 2. */
   tail = tailOf(group(1, 1, 2), group(1, 3), group(2, 4))
-  base: LogName = emptyLog
+  base: EntryId = emptyLog
   committed = 2
   applied = 2
   atRest = true
@@ -55,7 +55,7 @@ class FakeHost extends PartHost {
     this.log.push(`commit ${position}`)
   }
 
-  begin ({ base }: { base: LogName }): void {
+  begin ({ base }: { base: EntryId }): void {
     this.log.push(`reset ${base.position}`)
     this.tail.reset(base)
     this.base = base
@@ -94,7 +94,7 @@ class FakeHost extends PartHost {
 function setUp (change: Partial<FakeHost> = {}, compares = true, tailBytesMax = 1000): { host: FakeHost, catchUp: CatchUp } {
   const host = Object.assign(new FakeHost(), change)
   const catchUp = new CatchUp(host, playedBy(host), patience, { tailBytesMax, observer: false, copiedParts: null, compares }, () => { host.log.push('caught up or not') })
-  catchUp.go()
+  catchUp.advance()
   return { host, catchUp }
 }
 
@@ -110,7 +110,7 @@ function chunk (after: string, through: string | null, high: number, applied = 2
 }
 
 /** A copy is under way, up to `after`; everything so far is applied. */
-function copying (after: string | null, high: number): { host: FakeHost, catchUp: CatchUp } {
+function installer (after: string | null, high: number): { host: FakeHost, catchUp: CatchUp } {
   const set = setUp({ copy: { after: after === null ? null : bytes(after), high }, tail: tailOf(group(1, 1, 2)), committed: 2, applied: 2 })
   set.host.take()
   return set
@@ -119,11 +119,11 @@ function copying (after: string | null, high: number): { host: FakeHost, catchUp
 tape('it fetches, cuts what is not common, appends in order, and asks for more when that is durable', { timeout }, async (t) => {
   const { host, catchUp } = setUp()
   t.deepEqual(host.take(), ['b: fetch 2, 3@1 4@2'])
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), [], 'one request at a time')
   catchUp.onFetched('b', fetched(host, 3, 9, group(3, 4, 5), group(3, 6)))
   t.deepEqual(host.take(), ['cut 3', 'append 4', 'append 6', 'commit 6'])
-  catchUp.go()
+  catchUp.advance()
   host.appended.shift()?.()
   t.deepEqual(host.take(), [], 'not before all of it is durable')
   t.notOk(catchUp.caughtUp)
@@ -138,7 +138,7 @@ tape('it fetches, cuts what is not common, appends in order, and asks for more w
   catchUp.onFetched('b', fetched(host, 7, 7))
   t.deepEqual(host.take(), ['commit 7'])
   t.ok(catchUp.caughtUp)
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: fetch 7, '], 'with the next tick')
   catchUp.onFetched('b', fetched(host, 7, 9))
   t.notOk(catchUp.caughtUp, 'fell behind again')
@@ -148,7 +148,7 @@ tape('a copy whose digest this store cannot give is not compared', { timeout }, 
   const { host, catchUp } = setUp({ copy: { after: null, high: 2 }, tail: tailOf(group(1, 1, 2)), committed: 2, applied: 2 }, false)
   t.deepEqual(host.take(), ['b: fetch 2, '])
   catchUp.onFetched('b', fetched(host, 2, 2))
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['commit 2', 'copied'])
 })
 
@@ -165,7 +165,7 @@ tape('a source that is behind is no reason to cut', { timeout }, async (t) => {
   host.take()
   catchUp.onFetched('b', fetched(host, 2, 3, group(1, 3)))
   t.deepEqual(host.take(), [], 'what is committed stays')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: fetch 3, 4@2'], 'it is asked again')
 })
 
@@ -175,7 +175,7 @@ tape('a source that has committed something else than this node is noticed', { t
     host.take()
     catchUp.onFetched('b', { ...fetched(host, common, committed), commonEpoch: epoch, groups: committed > common ? [group(3, common + 1)] : [] })
     t.deepEqual(host.take(), [`differs from b at ${common}`], what)
-    catchUp.go()
+    catchUp.advance()
     t.deepEqual(host.take(), [], 'and nothing more is asked')
   }
 })
@@ -190,13 +190,13 @@ tape('what is not committed on both sides, or has lost its epoch, may differ', {
     host.take()
     catchUp.onFetched('b', { ...fetched(host, common, committed, ...committed > common ? [group(7, common + 1)] : []), commonEpoch: 7 })
     t.deepEqual(host.take(), [], `${what}: nothing is cut, appended or committed`)
-    catchUp.go()
+    catchUp.advance()
     t.equal(host.take().length, 1, 'it is asked again')
   }
 })
 
 tape('a copy of other data begins anew', { timeout }, async (t) => {
-  const { host, catchUp } = copying('k', 2)
+  const { host, catchUp } = installer('k', 2)
   catchUp.onFetched('b', { ...fetched(host, 2, 9, group(7, 3)), commonEpoch: 7 })
   t.deepEqual(host.take(), ['b: copy all at 2'])
 })
@@ -236,39 +236,39 @@ tape('a source that is lost, silent or not live any more is replaced by another'
   host.take()
   host.live = ['c']
   catchUp.onDown('b')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['c: fetch 2, 3@1 4@2'])
   catchUp.onFetched('b', fetched(host, 3, 4, group(3, 4)))
   t.deepEqual(host.take(), [], 'a late answer of the first')
 
   host.live = ['b', 'c']
   host.now = patience
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), [], 'it has its time')
   host.now++
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: fetch 2, 3@1 4@2'])
 
   host.now += 2 * patience + 1
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['c: fetch 2, 3@1 4@2'], 'nor the same one again')
   host.now += 4 * patience + 1
-  catchUp.go()
+  catchUp.advance()
   host.take()
 
   catchUp.onFetched('b', fetched(host, 3, 4))
   host.take()
   host.live = ['c']
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['c: fetch 3, 4@2'])
   host.live = []
   catchUp.onDown('c')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['caught up or not'], 'nobody is there')
   t.notOk(catchUp.caughtUp)
   t.ok(catchUp.idle)
   host.live = ['b']
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: fetch 3, 4@2'])
 })
 
@@ -277,20 +277,20 @@ tape('who is slow to answer gets more time than who was asked before, and the ne
   const isAskedAfter = (ms: number): boolean => {
     host.take()
     host.now += ms
-    catchUp.go()
+    catchUp.advance()
     return host.take().some(line => line.includes('fetch'))
   }
   t.ok(isAskedAfter(patience + 1))
   t.notOk(isAskedAfter(1.5 * patience))
   catchUp.onFetched('c', fetched(host, 4, 4))
-  catchUp.go()
+  catchUp.advance()
   t.notOk(isAskedAfter(3 * patience), 'twice as long as that took')
   t.ok(isAskedAfter(1))
   t.notOk(isAskedAfter(6 * patience))
   catchUp.onFetched('b', fetched(host, 4, 4))
-  catchUp.go()
+  catchUp.advance()
   catchUp.onFetched('b', fetched(host, 4, 4))
-  catchUp.go()
+  catchUp.advance()
   t.ok(isAskedAfter(patience + 1), 'all is quick again')
   for (let i = 1; i < 7; i++) t.ok(isAskedAfter(patience * 2 ** i + 1))
   t.ok(isAskedAfter(64 * patience + 1), 'and no longer than that')
@@ -314,7 +314,7 @@ tape('where the log is truncated it copies: a beginning, chunks, and the log in 
   t.deepEqual(host.take(), ['b: copy all at 2'])
   catchUp.onSnapshot('b', { type: 'snapshot', base: { position: 20, epoch: 5 }, seeded: true, rows: [], keys: [], lineage: noLineage })
   t.deepEqual(host.take(), ['reset 20'])
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), [], 'not before it is durable')
   catchUp.onRestored()
   t.deepEqual(host.take(), ['b: fetch 20, '])
@@ -335,11 +335,11 @@ tape('where the log is truncated it copies: a beginning, chunks, and the log in 
   catchUp.onFetched('b', fetched(host, 21, 22, group(5, 22)))
   host.sync()
   t.deepEqual(host.take(), ['append 22', 'commit 22'], 'no copy request while something is to be applied')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), [])
   host.applied = 22
   host.atRest = false
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), [], 'nor while it is being applied')
   host.atRest = true
   catchUp.onApplied()
@@ -361,7 +361,7 @@ tape('a member that has promised a view keeps the log with which it did', { time
   catchUp.onFetched('b', truncated)
   t.deepEqual(host.take(), [])
   host.isCountedOn = false
-  catchUp.go()
+  catchUp.advance()
   catchUp.onFetched('b', truncated)
   host.isCountedOn = true
   host.take()
@@ -395,32 +395,32 @@ tape('no more is fetched while many small entries wait to be applied', { timeout
 })
 
 tape('a copy that was interrupted goes on where it was, with whatever source', { timeout }, async (t) => {
-  const { host, catchUp } = copying('k', 2)
+  const { host, catchUp } = installer('k', 2)
   catchUp.onFetched('b', fetched(host, 2, 2))
   t.deepEqual(host.take(), ['commit 2', 'b: copy after \'k\' at 2'])
   catchUp.onChunk('b', chunk('', 'k', 2))
   t.deepEqual(host.take(), [], 'a chunk out of place')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: copy after \'k\' at 2'], 'is asked for again')
   catchUp.onChunk('b', chunk('k', null, 2, 1))
   t.deepEqual(host.take(), [], 'so is one that was asked for when less was applied')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: copy after \'k\' at 2'])
   host.live = ['c']
   catchUp.onDown('b')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['c: copy after \'k\' at 2'])
   catchUp.onChunk('c', chunk('k', null, 2))
   t.deepEqual(host.take(), ['restore after \'k\', high 2'])
 })
 
 tape('what a copy has is never of an earlier state than a chunk of it', { timeout }, async (t) => {
-  const { host, catchUp } = copying('k', 9)
+  const { host, catchUp } = installer('k', 9)
   catchUp.onFetched('b', fetched(host, 2, 2))
   t.deepEqual(host.take(), ['commit 2'], 'a source that has nothing new is not asked again at once')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: fetch 2, '], 'what is lacking is fetched first')
-  const { host: other, catchUp: second } = copying('k', 2)
+  const { host: other, catchUp: second } = installer('k', 2)
   second.onFetched('b', fetched(other, 2, 2))
   second.onChunk('b', chunk('k', null, 1))
   t.deepEqual(other.take().slice(-1), ['restore after \'k\', high 2'], 'high never falls')
@@ -439,7 +439,7 @@ tape('who has joined begins with a copy, whatever its log is', { timeout }, asyn
 })
 
 tape('a copy that falls behind the log of its source begins anew', { timeout }, async (t) => {
-  const { host, catchUp } = copying('k', 2)
+  const { host, catchUp } = installer('k', 2)
   catchUp.onFetched('b', truncated)
   t.deepEqual(host.take(), ['b: copy all at 2'])
 })
@@ -468,7 +468,7 @@ tape('each copy that begins has its cause', { timeout }, async (t) => {
   }
   t.equal(causeOf(setUp({ mustCopy: true })), 'joins')
 
-  const other = copying('k', 2)
+  const other = installer('k', 2)
   other.catchUp.onFetched('b', { ...fetched(other.host, 2, 9, group(7, 3)), commonEpoch: 7 })
   t.equal(causeOf(other), 'differs')
   other.catchUp.onRestored()
@@ -481,7 +481,7 @@ tape('each copy that begins has its cause', { timeout }, async (t) => {
     catchUp.onVerifying(peer, 4)
     catchUp.onApplied()
     catchUp.onFetched(peer, fetched(host, 2, 2))
-    catchUp.onDigested(4, '11')
+    catchUp.onOwnDigest(4, '11')
     catchUp.onDigest(peer, { type: 'digest', position: 4, digest: '22' })
   }
   t.equal(causeOf({ catchUp }), 'differs', 'two members refute it')
@@ -501,7 +501,7 @@ tape('a copy is verified at one position', { timeout }, async (t) => {
   catchUp.onApplied()
   t.ok(host.take().includes('digest 4'))
   t.equal(catchUp.applyLimit, null)
-  catchUp.onDigested(4, '11')
+  catchUp.onOwnDigest(4, '11')
   catchUp.onDigest('b', { type: 'digest', position: 3, digest: '22' })
   catchUp.onDigest('c', { type: 'digest', position: 4, digest: '22' })
   t.notOk(host.log.some(line => /copied|differs/.test(line)), 'another position, another member')
@@ -510,19 +510,19 @@ tape('a copy is verified at one position', { timeout }, async (t) => {
   t.deepEqual(host.take(), ['copied'])
   t.equal(catchUp.progress?.phase, 'verify')
   catchUp.onDigest('b', digest)
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), [], 'nothing more, and nothing again, before that is durable')
   host.sync()
   t.deepEqual(host.take(), ['b: fetch 5, '])
 })
 
 tape('a digest of what was before cannot be compared', { timeout }, async (t) => {
-  const { host, catchUp } = copying(null, 2)
+  const { host, catchUp } = installer(null, 2)
   catchUp.onFetched('b', fetched(host, 2, 2))
   host.take()
   catchUp.onVerifying('b', 1)
   t.equal(catchUp.applyLimit, null)
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: verify at 2'], 'it is asked for again')
 })
 
@@ -533,7 +533,7 @@ tape('copies that differ are noticed, and those that cannot be compared are beli
     catchUp.onApplied()
     host.take()
     host.live = ['b']
-    catchUp.onDigested(4, ours)
+    catchUp.onOwnDigest(4, ours)
     catchUp.onDigest('b', { type: 'digest', position: 4, digest: theirs })
     return host.take()[0] ?? ''
   }
@@ -544,12 +544,12 @@ tape('copies that differ are noticed, and those that cannot be compared are beli
 })
 
 tape('a source that is busy with another digest, or is lost, is asked again', { timeout }, async (t) => {
-  const { host, catchUp } = copying(null, 2)
+  const { host, catchUp } = installer(null, 2)
   catchUp.onFetched('b', fetched(host, 2, 2))
   host.take()
   catchUp.onDigest('b', { type: 'digest', position: 0, digest: '' })
   t.notOk(host.log.includes('copied'))
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['b: fetch 2, '], 'the log goes on meanwhile')
   catchUp.onFetched('b', fetched(host, 2, 2))
   t.ok(host.take().includes('b: verify at 2'))
@@ -558,10 +558,10 @@ tape('a source that is busy with another digest, or is lost, is asked again', { 
   host.live = ['c']
   catchUp.onDown('b')
   t.equal(catchUp.applyLimit, null, 'it waits for nobody')
-  catchUp.onDigested(4, '11')
+  catchUp.onOwnDigest(4, '11')
   catchUp.onDigest('b', { type: 'digest', position: 4, digest: '22' })
   t.deepEqual(host.take(), [], 'what comes later does not matter')
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['c: verify at 2'], 'verified anew')
 })
 
@@ -577,19 +577,19 @@ tape('a comparison of large data takes its time', { timeout }, async (t) => {
     for (const end = host.now + hours * HOUR; host.now < end && asked.length === 0; host.now += HOUR / 10) {
       catchUp.onFetched('b', fetched(host, 2, 4))
       catchUp.onFetched('c', fetched(host, 2, 4))
-      catchUp.go()
+      catchUp.advance()
       asked = host.take().filter(line => /verify|copy|digest/.test(line))
     }
     return asked
   }
   t.deepEqual(pass(10), [], 'as long as this node is at it')
-  catchUp.onDigested(4, '11')
+  catchUp.onOwnDigest(4, '11')
   t.deepEqual(pass(25), [], 'and longer on the other side')
   t.deepEqual(pass(10), ['c: verify at 4'], 'but not for ever')
 
   catchUp.onVerifying('c', 4)
   t.deepEqual(pass(1), ['digest 4'])
-  catchUp.onDigested(4, '11')
+  catchUp.onOwnDigest(4, '11')
   t.deepEqual(pass(70), [], 'it gets twice as long')
   catchUp.onDigest('c', { type: 'digest', position: 4, digest: '11' })
   t.deepEqual(host.take(), ['copied'])
@@ -599,11 +599,11 @@ tape('a comparison goes on with a member that is not live any more', { timeout }
   const { host, catchUp } = verifying()
   host.applied = host.committed = 4
   catchUp.onApplied()
-  catchUp.onDigested(4, '11')
+  catchUp.onOwnDigest(4, '11')
   host.take()
   host.live = ['c']
   catchUp.onFetched('b', fetched(host, 2, 4))
-  catchUp.go()
+  catchUp.advance()
   t.deepEqual(host.take(), ['c: fetch 4, '], 'the log comes from another')
   catchUp.onDown('c')
   t.equal(catchUp.progress?.phase, 'verify')
@@ -615,7 +615,7 @@ tape('a comparison ends with everything else, also where there is no source', { 
   const { host, catchUp } = verifying()
   host.live = []
   catchUp.onFetched('b', fetched(host, 2, 4))
-  catchUp.go()
+  catchUp.advance()
   t.equal(catchUp.progress?.phase, 'verify')
   catchUp.stop()
   t.equal(catchUp.progress, null)

@@ -38,7 +38,7 @@ tape('what was read has changed if a later write has touched it', { timeout }, a
   t.notOk(recent.hasChanged(reads(12, [], [['a', 'c'], ['k', 'm']])), 'the end of a range does not belong to it')
   t.ok(recent.hasChanged(reads(12, [], [['a', 'c'], ['m', 'n']])), 'its beginning does')
   t.ok(recent.hasChanged(reads(9, ['x'])), 'of what is older, nothing is known')
-  recent.take(14, put('x'))
+  recent.add(14, put('x'))
   t.ok(recent.hasChanged(reads(13, ['x'])))
   t.notOk(recent.hasChanged(reads(14, ['x'], [['a', 'z']])))
 })
@@ -46,15 +46,15 @@ tape('what was read has changed if a later write has touched it', { timeout }, a
 tape('the newest writes are known: for ranges, up to some bytes', { timeout }, async (t) => {
   const recent = new RecentWrites(0, [], 2000, 1000)
   const anywhere: Array<[string, string]> = [['x', 'y']]
-  for (let position = 1; position <= 5000; position++) recent.take(position, put(`k${position % 7}`))
+  for (let position = 1; position <= 5000; position++) recent.add(position, put(`k${position % 7}`))
   t.notOk(recent.hasChanged(reads(4995, [], anywhere)))
   t.ok(recent.hasChanged(reads(4900, [], anywhere)), 'too long ago')
   t.notOk(recent.hasChanged(reads(1, ['x'])), 'keys take less')
-  recent.take(5001, put(...Array.from({ length: 100 }, (_, i) => `large ${i}`)))
+  recent.add(5001, put(...Array.from({ length: 100 }, (_, i) => `large ${i}`)))
   t.ok(recent.hasChanged(reads(5000, [], anywhere)), 'one that is too large counts as a write of everything')
   t.notOk(recent.hasChanged(reads(5001, [], [['a', 'z']])))
   t.deepEqual(['large 1', 'x'].map(key => recent.hasChanged(reads(5000, [key]))), [true, false], 'but not for keys')
-  recent.take(5002, put('a'))
+  recent.add(5002, put('a'))
   t.deepEqual(['a', 'x'].map(key => recent.hasChanged(reads(5001, [key]))), [true, false], 'and then it goes on')
 })
 
@@ -62,7 +62,7 @@ tape('the body of a write is kept only as long as ranges are checked against it'
   const recent = new RecentWrites(0, [], 2000, 1000)
   const bodies = Array.from({ length: 100 }, (_, i) => {
     const body = bodyOf('k')
-    recent.take(i + 1, { kind: 'write', origin: 1, number: i + 1, body })
+    recent.add(i + 1, { kind: 'write', origin: 1, number: i + 1, body })
     return new WeakRef(body)
   })
   // A WeakRef holds its target until the end of the turn.
@@ -76,12 +76,12 @@ tape('the body of a write is kept only as long as ranges are checked against it'
 
 tape('the newest writes are known: for keys, so many of them at least', { timeout }, async (t) => {
   const recent = new RecentWrites(0, [], 2000, 100)
-  for (let position = 1; position <= 1050; position++) recent.take(position, put(`k${position}`))
+  for (let position = 1; position <= 1050; position++) recent.add(position, put(`k${position}`))
   const looks = [[1049, 'k1050', true], [950, 'k951', true], [950, 'k950', false], [900, 'x', false], [899, 'x', true]] as const
   for (const [position, key, changed] of looks) {
     t.equal(recent.hasChanged(reads(position, [key])), changed, `${key} since ${position}`)
   }
-  recent.take(1051, put(...Array.from({ length: 101 }, (_, i) => `large ${i}`)))
+  recent.add(1051, put(...Array.from({ length: 101 }, (_, i) => `large ${i}`)))
   t.ok(recent.hasChanged(reads(1050, ['x'])), 'one with too many counts as a write of everything')
   t.notOk(recent.hasChanged(reads(1051, ['large 1'])))
 })
@@ -95,7 +95,7 @@ tape('no conflict is missed, whatever has been forgotten', { timeout }, async (t
     for (let position = 1; position <= 200; position++) {
       const keys = Array.from({ length: 1 + random.below(random.chance(0.05) ? 60 : 3) }, () => `k${random.below(100)}`)
       written.push(keys)
-      recent.take(position, put(...keys))
+      recent.add(position, put(...keys))
       const since = position - random.below(Math.min(position, 60))
       const key = `k${random.below(100)}`
       const isTouched = written.slice(since + 1).some(keys => keys.includes(key))

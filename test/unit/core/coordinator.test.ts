@@ -1,4 +1,4 @@
-import type { IntakeLimits } from '../../../lib/core/model/config.ts'
+import type { SequencerLimits } from '../../../lib/core/model/config.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
 import { Owners } from '../../../lib/core/commit/owners.ts'
@@ -6,7 +6,7 @@ import { Coordinator } from '../../../lib/core/commit/coordinator.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Group, Stamp } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
-import { KeyTable } from '../../../lib/core/model/idempotency.ts'
+import { IdempotencyTable } from '../../../lib/core/model/idempotency.ts'
 import { LogTail } from '../../../lib/core/log/log-tail.ts'
 import type { Message, RelayedMessage } from '../../../lib/core/model/messages.ts'
 import { OriginTable } from '../../../lib/core/model/origins.ts'
@@ -17,7 +17,7 @@ import { Slowness } from '../../../lib/core/members/slowness.ts'
 import { PartHost, playedBy } from './part-host.ts'
 
 const timeout = 30_000
-const limits: IntakeLimits = { groupBytesMax: 1000, tailBytesMax: 1000, incomingMax: 10, incomingBytesMax: 1000, recentBytesMax: 2 ** 16, changedKeysMax: 1000, bodyBytesMax: 1000 }
+const limits: SequencerLimits = { groupBytesMax: 1000, tailBytesMax: 1000, incomingMax: 10, incomingBytesMax: 1000, recentBytesMax: 2 ** 16, changedKeysMax: 1000, bodyBytesMax: 1000 }
 const view = viewOf({ epoch: 2 })
 
 class FakeHost extends PartHost {
@@ -52,7 +52,7 @@ class FakeHost extends PartHost {
 
   /** A coordinator that b and c follow. */
   lead (waitUntil = 0): Coordinator {
-    const coordinator = new Coordinator(this, playedBy(this), view, { table: new OriginTable(10, []), keys: new KeyTable(10), lineage: noLineage, seeded: true }, waitUntil, limits, 'ab'.repeat(8), new Owners(0))
+    const coordinator = new Coordinator(this, playedBy(this), view, { table: new OriginTable(10, []), keys: new IdempotencyTable(10), lineage: noLineage, seeded: true }, waitUntil, limits, 'ab'.repeat(8), new Owners(0))
     for (const id of ['b', 'c']) {
       coordinator.onUp(id)
       coordinator.onFollow(id, { base: 0, runs: [] }, true, 0)
@@ -64,7 +64,7 @@ class FakeHost extends PartHost {
 
 /** Makes the next group. */
 function make (coordinator: Coordinator, node: string): void {
-  coordinator.intake.onRegister(node, 1, false)
+  coordinator.sequencer.onRegister(node, 1, false)
   coordinator.flush(false)
 }
 
@@ -189,7 +189,7 @@ function logged (host: FakeHost, from: number): string[] {
 }
 
 function submit (coordinator: Coordinator, node: string, origin: number, first: number, ...writes: Array<[body: string, key?: string]>): void {
-  coordinator.intake.onSubmit(node, { type: 'submit', epoch: 2, origin, first, writes: writes.map(([body, key = '']) => ({ body: bytes(body), kind: 'write', key })) })
+  coordinator.sequencer.onSubmit(node, { type: 'submit', epoch: 2, origin, first, writes: writes.map(([body, key = '']) => ({ body: bytes(body), kind: 'write', key })) })
 }
 
 tape('a write under a key that is in the log is not made again', { timeout }, async (t) => {
@@ -211,7 +211,7 @@ tape('a write is withdrawn for others only if its origin is gone', { timeout }, 
   make(coordinator, 'a')
   submit(coordinator, 'b', 1, 1, ['one'])
   const withdraw = (node: string, origin: number, number: number): string[] => {
-    coordinator.intake.onWithdraw(node, origin, number)
+    coordinator.sequencer.onWithdraw(node, origin, number)
     coordinator.flush(false)
     return logged(host, 2)
   }
@@ -231,7 +231,7 @@ tape('a write is withdrawn for others only if its origin is gone', { timeout }, 
 tape('what is passed on for an observer is taken in order, and of the start that it has', { timeout }, async (t) => {
   const host = new FakeHost()
   const coordinator = host.lead()
-  const relay = (start: number, message: RelayedMessage): void => { coordinator.intake.onRelay('b', { type: 'relay', node: 'o', start, message }) }
+  const relay = (start: number, message: RelayedMessage): void => { coordinator.sequencer.onRelay('b', { type: 'relay', node: 'o', start, message }) }
   const submit = (first: number): RelayedMessage => ({ type: 'submit', epoch: 2, origin: 1, first, writes: [{ body: bytes('w'), kind: 'write' }] })
   const refused = (): unknown[] => host.sent.splice(0).filter(([, { type }]) => type === 'unrelayed').map(([to, message]) => [to, (message as { node: string }).node])
   const logged = (): unknown[] => {
@@ -262,7 +262,7 @@ tape('what is passed on for an observer is taken in order, and of the start that
   t.same(logged().slice(4), ['skip 6'], 'a later start asks what became of it')
   for (let number = 7; number < 15; number++) relay(2, submit(number))
   t.equal(refused().length, 2, 'members go before')
-  coordinator.intake.onRelay('b', { type: 'relay', node: 'c', start: 1, message: { type: 'register', epoch: 2, start: 1 } })
+  coordinator.sequencer.onRelay('b', { type: 'relay', node: 'c', start: 1, message: { type: 'register', epoch: 2, start: 1 } })
   t.equal(logged().filter(entry => String(entry).startsWith('register')).length, 1, 'nothing is relayed for a member')
   t.same(host.effects, [])
 })
@@ -295,7 +295,7 @@ tape('a participant is told at once of its own writes, of others when all is app
   t.same(told(1), ['commit b', 'commit c'], 'it takes long to apply')
   make(coordinator, 'c')
   commit(2)
-  coordinator.intake.onRegister('a', 2, false)
+  coordinator.sequencer.onRegister('a', 2, false)
   t.same(told(3), ['prepare b', 'prepare c'], 'a group tells it')
 })
 
@@ -303,7 +303,7 @@ tape('a deletion of long keys is no larger than a group', { timeout }, async (t)
   const host = new FakeHost()
   const coordinator = host.lead()
   const lengths = (): number[][] => host.tail.after(0).map(({ entries }) => entries.map(entry => entry.kind === 'write' ? decodeOperations(entry.body).length : 0))
-  coordinator.intake.onDue(0, ['a', 'b', 'c', 'd'].map(key => bytes(key.repeat(limits.groupBytesMax * 0.4))))
+  coordinator.sequencer.onDue(0, ['a', 'b', 'c', 'd'].map(key => bytes(key.repeat(limits.groupBytesMax * 0.4))))
   coordinator.flush(false)
   t.deepEqual(lengths(), [[2], [2]])
 })
@@ -311,16 +311,16 @@ tape('a deletion of long keys is no larger than a group', { timeout }, async (t)
 tape('nothing of an owner enters the log behind the next start of its node', { timeout }, async (t) => {
   const host = new FakeHost()
   const coordinator = host.lead()
-  const { intake } = coordinator
+  const { sequencer } = coordinator
   const submit = (first: number): void => {
-    intake.onSubmit('b', { type: 'submit', epoch: 2, origin: 1, first, writes: [{ kind: 'write', body: bytes(''), sessionMs: 1000 }] })
+    sequencer.onSubmit('b', { type: 'submit', epoch: 2, origin: 1, first, writes: [{ kind: 'write', body: bytes(''), sessionMs: 1000 }] })
   }
-  intake.onRegister('b', 1, false)
+  sequencer.onRegister('b', 1, false)
   coordinator.flush(false)
   submit(1)
   coordinator.flush(false)
   // It was on its way through another member.
-  intake.onRegister('b', 2, false)
+  sequencer.onRegister('b', 2, false)
   submit(2)
   coordinator.flush(false)
   t.deepEqual(host.tail.after(0).flatMap(({ entries }) => entries.map(({ kind }) => kind)), ['register', 'write', 'register'])
@@ -330,7 +330,7 @@ tape('a start of a node that comes late does not end the later one', { timeout }
   const host = new FakeHost()
   const coordinator = host.lead()
   for (const start of [2, 1]) {
-    coordinator.intake.onRegister('o', start, true)
+    coordinator.sequencer.onRegister('o', start, true)
     coordinator.flush(false)
   }
   t.deepEqual(host.tail.after(0).flatMap(({ entries }) => entries.map(entry => entry.kind === 'register' ? entry.start : 0)), [2])

@@ -40,7 +40,7 @@ tape('a second member is waited for, but not for ever', { timeout }, async t => 
   t.same(check.decide(['a'], ['a', 'b'], 0, PATIENCE_MS), { is: 'wait' })
   t.same(check.decide(['a', 'b'], ['a', 'b'], 500, PATIENCE_MS), { is: 'verify', peer: 'b' })
   t.same(check.decide(['a'], ['a', 'b'], PATIENCE_MS, PATIENCE_MS), { is: 'verify', peer: 'a' })
-  for (const peer of 'ab') check.onLate(peer)
+  for (const peer of 'ab') check.onDigestTimeout(peer)
   t.same(check.decide(['a', 'b'], [], 2000, PATIENCE_MS), { is: 'wait' }, 'nobody has answered')
   t.same(check.decide(['a', 'b'], [], 2000, PATIENCE_MS), { is: 'verify', peer: 'b' })
 })

@@ -1,10 +1,10 @@
 import tape from 'tape'
 import { committingView } from '../../../lib/core/catch-up/catch-up.ts'
-import { Pace } from '../../../lib/core/members/pace.ts'
+import { StallDetector } from '../../../lib/core/members/stall-detector.ts'
 import { Slowness } from '../../../lib/core/members/slowness.ts'
 import type { PaceReport } from '../../../lib/core/model/messages.ts'
-import { ordinaryPace } from '../../../lib/core/model/messages.ts'
-import { succeed } from '../../../lib/core/views/succession.ts'
+import { defaultPace } from '../../../lib/core/model/messages.ts'
+import { nextView } from '../../../lib/core/views/next-view.ts'
 import { ready } from '../../transcript/survive.ts'
 import { candidacyOf, liveOf, promiseOf, statusOf, viewOf } from '../../support/core-parts.ts'
 
@@ -21,14 +21,14 @@ class Detector {
   #end = 0
 
   constructor () {
-    this.slowness.onReport('a', ordinaryPace)
+    this.slowness.onReport('a', defaultPace)
     for (const id of 'bc') this.slowness.onUp(id, true)
     this.pass(0)
   }
 
   get lagging (): string { return [...'abc'].filter(id => this.slowness.lags(id)).join('') }
 
-  report (id: string, report: Partial<PaceReport>): void { this.slowness.onReport(id, { ...ordinaryPace, ...report }) }
+  report (id: string, report: Partial<PaceReport>): void { this.slowness.onReport(id, { ...defaultPace, ...report }) }
 
   pass (ms: number, heard = 'bc'): void {
     this.running += ms
@@ -120,36 +120,36 @@ tape('a learner stays out while its round trips are longer than its shortest', {
 })
 
 tape('a node reports its own pauses and slow appends for three seconds', { timeout }, async (t) => {
-  const pace = new Pace(5000)
+  const stallDetector = new StallDetector(5000)
   const tick = (ms: number): void => {
-    pace.onTime(ms)
-    pace.onTick(ms - 50, null)
+    stallDetector.onTime(ms)
+    stallDetector.onTick(ms - 50, null)
   }
   tick(2050)
-  t.same([pace.running, pace.pauseMs], [50, 2000], 'its own pause counts as one tick')
+  t.same([stallDetector.running, stallDetector.pauseMs], [50, 2000], 'its own pause counts as one tick')
   for (let i = 0; i < 40; i++) tick(50)
   tick(250)
   for (let i = 0; i < 40; i++) tick(50)
-  t.equal(pace.pauseMs, 200)
-  pace.onPersisted(pace.awake - 1000)
-  t.notOk(pace.hasSlowDisk, 'one slow append is no slow disk')
-  for (let i = 0; i < 5; i++) pace.onPersisted(pace.awake - 50)
-  t.ok(pace.hasSlowDisk)
+  t.equal(stallDetector.pauseMs, 200)
+  stallDetector.onPersisted(stallDetector.awake - 1000)
+  t.notOk(stallDetector.hasSlowDisk, 'one slow append is no slow disk')
+  for (let i = 0; i < 5; i++) stallDetector.onPersisted(stallDetector.awake - 50)
+  t.ok(stallDetector.hasSlowDisk)
   for (let i = 0; i < 60; i++) tick(50)
-  t.same([pace.pauseMs, pace.hasSlowDisk], [0, false])
+  t.same([stallDetector.pauseMs, stallDetector.hasSlowDisk], [0, false])
 })
 
 tape('a process that is stopped often reports pauses, and no slow disk', { timeout }, async (t) => {
   for (const isTickFirst of [true, false]) {
-    const pace = new Pace(5000)
+    const stallDetector = new StallDetector(5000)
     for (let period = 0; period < 20; period++) {
-      const since = pace.awake
-      pace.onTime(90)
-      if (!isTickFirst) pace.onPersisted(since)
-      pace.onTick(40, isTickFirst ? since : null)
-      if (isTickFirst) pace.onPersisted(since)
+      const since = stallDetector.awake
+      stallDetector.onTime(90)
+      if (!isTickFirst) stallDetector.onPersisted(since)
+      stallDetector.onTick(40, isTickFirst ? since : null)
+      if (isTickFirst) stallDetector.onPersisted(since)
     }
-    t.same([pace.pauseMs, pace.hasSlowDisk], [100, false])
+    t.same([stallDetector.pauseMs, stallDetector.hasSlowDisk], [100, false])
   }
 })
 
@@ -175,7 +175,7 @@ tape('there is no view if the learner that is to replace a silent member cannot 
   const accepted = viewOf({ live: liveOf('ab') })
   const liveWith = (caughtUp: boolean): number | undefined => {
     const promises = new Map([['a', promiseOf({ accepted })], ['c', promiseOf({ accepted, caughtUp })]])
-    return succeed(candidacyOf(promises, { without: ['b'], liveMin: 2 })).view?.live.length
+    return nextView(candidacyOf(promises, { without: ['b'], liveMin: 2 })).view?.live.length
   }
   t.same([liveWith(true), liveWith(false)], [2, undefined])
 })

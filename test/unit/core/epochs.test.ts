@@ -1,7 +1,7 @@
 import tape from 'tape'
 import { EPOCHS_AHEAD_MAX } from '../../../lib/core/model/constants.ts'
 import { EpochBound } from '../../../lib/core/views/epochs.ts'
-import { noVow } from '../../../lib/core/model/view.ts'
+import { noPromise } from '../../../lib/core/model/view.ts'
 import { viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000
@@ -21,7 +21,7 @@ tape('a member with a majority believes in no epoch that is too far ahead, whoev
 })
 
 tape('a node that is no member believes in any epoch', { timeout }, async (t) => {
-  const fresh = { self: 'd', awake: 0, vow: noVow, knownView: null }
+  const fresh = { self: 'd', awake: 0, vow: noPromise, knownView: null }
   t.ok(new EpochBound().allows(2 ** 50, fresh, [], false))
   t.notOk(new EpochBound().allows(2 ** 50, fresh, [], true), 'but no founder can have got there')
   t.ok(new EpochBound().allows(2 ** 50, { ...fresh, vow, knownView }, ['a', 'b', 'c'], false), 'an observer')

@@ -1,6 +1,6 @@
 import tape from 'tape'
-import type { Observation } from '../../../lib/core/members/health.ts'
-import { Health } from '../../../lib/core/members/health.ts'
+import type { Observation } from '../../../lib/core/members/failure-detector.ts'
+import { FailureDetector } from '../../../lib/core/members/failure-detector.ts'
 
 const timeout = 30_000
 const F = 5000
@@ -13,13 +13,13 @@ class Watched {
   readonly stallMs = F
   readonly running = 0
   readonly lateMs = 0
-  readonly health = new Health(this, F, 'a')
+  readonly failureDetector = new FailureDetector(this, F, 'a')
 
   constructor () { this.connect() }
 
   connect (start = 2): this {
-    this.health.onUp('b', start)
-    this.health.onStatus('b', true)
+    this.failureDetector.onUp('b', start)
+    this.failureDetector.onStatus('b', true)
     return this
   }
 
@@ -28,54 +28,54 @@ class Watched {
     for (let passed = 0; passed < ms; passed += 50) {
       this.awake += 50
       each()
-      this.health.onTick({ ...idle, ...seen })
+      this.failureDetector.onTick({ ...idle, ...seen })
     }
-    return this.health.verdict('b')
+    return this.failureDetector.verdict('b')
   }
 
-  readonly hear = (): void => { this.health.onHeard('b') }
-  readonly receive = (): void => { this.health.onReceiving('b') }
+  readonly hear = (): void => { this.failureDetector.onHeard('b') }
+  readonly receive = (): void => { this.failureDetector.onReceiving('b') }
 
   /** How long its probation lasts from now on. */
   probation (): number {
     const from = this.awake
-    while (this.health.isOnProbation('b')) this.pass(50, {}, this.hear)
+    while (this.failureDetector.isOnProbation('b')) this.pass(50, {}, this.hear)
     return this.awake - from
   }
 }
 
 tape('a silent member is suspect, and has failed after the failure time-out', { timeout }, async (t) => {
   const b = new Watched()
-  t.same([b.pass(400), b.pass(50), b.pass(F - 500), b.health.isReachable('b')], ['healthy', 'suspect', 'suspect', true])
-  t.same([b.pass(50), b.health.isReachable('b')], ['failed', false])
-  t.equal(b.health.verdict('c'), 'failed', 'so has one that was never connected')
+  t.same([b.pass(400), b.pass(50), b.pass(F - 500), b.failureDetector.isReachable('b')], ['healthy', 'suspect', 'suspect', true])
+  t.same([b.pass(50), b.failureDetector.isReachable('b')], ['failed', false])
+  t.equal(b.failureDetector.verdict('c'), 'failed', 'so has one that was never connected')
   t.equal(b.pass(2 * F, {}, b.receive), 'healthy', 'arriving bytes are a sign of life')
 })
 
 tape('a connection that the other side has closed gets the time of one redial', { timeout }, async (t) => {
   let b = new Watched()
-  b.health.onDown('b', true)
+  b.failureDetector.onDown('b', true)
   t.same([b.pass(250), b.pass(50)], ['suspect', 'failed'])
   t.equal(b.connect().pass(50), 'healthy')
 
   b = new Watched()
-  for (const ms of [240, 100, 170]) b.health.onRoundTrip('b', ms)
-  b.health.onDown('b', true)
+  for (const ms of [240, 100, 170]) b.failureDetector.onRoundTrip('b', ms)
+  b.failureDetector.onDown('b', true)
   t.same([b.pass(700), b.pass(50)], ['suspect', 'failed'], 'more, if the member is far away')
 
   b = new Watched()
-  b.health.onDown('b', false)
+  b.failureDetector.onDown('b', false)
   t.same([b.pass(F - 50), b.pass(50)], ['suspect', 'failed'], 'one that this node has closed says nothing')
 })
 
 tape('what a member says of itself', { timeout }, async (t) => {
   const b = new Watched()
-  b.health.onStatus('b', false)
+  b.failureDetector.onStatus('b', false)
   t.equal(b.pass(0), 'failed', 'nobody waits for one that is not fit')
-  b.health.onDown('b', false)
+  b.failureDetector.onDown('b', false)
   t.equal(b.pass(0), 'failed', 'that outlives the session')
-  b.health.onUp('b', 3)
-  t.same([b.pass(0), b.health.isReachable('b')], ['suspect', false], 'in a new session, it has to speak first')
+  b.failureDetector.onUp('b', 3)
+  t.same([b.pass(0), b.failureDetector.isReachable('b')], ['suspect', false], 'in a new session, it has to speak first')
 })
 
 tape('a member that owes something is stalled in the end', { timeout }, async (t) => {
@@ -85,7 +85,7 @@ tape('a member that owes something is stalled in the end', { timeout }, async (t
     const owes = { debt, debtors: ['b'] }
     t.same([b.pass(ms, owes, b[sign]), b.pass(50, owes, b[sign])], ['healthy', 'stalled'], `${debt}, ${sign}`)
     t.equal(b.connect().pass(50, { view: 'changing' }, b.hear), 'stalled', 'neither a session nor a promise ends that')
-    b.health.onProgress('b')
+    b.failureDetector.onProgress('b')
     t.equal(b.pass(0), 'healthy', 'progress does')
   }
   const b = new Watched()
@@ -95,12 +95,12 @@ tape('a member that owes something is stalled in the end', { timeout }, async (t
 tape('absences add up while writes wait, across sessions and views', { timeout }, async (t) => {
   const b = new Watched()
   t.equal(b.pass(0.6 * F, blocked), 'suspect')
-  b.health.onView()
+  b.failureDetector.onView()
   t.equal(b.connect().pass(F, blocked, b.hear), 'healthy')
   t.same([b.pass(0.4 * F - 50, blocked), b.pass(50, blocked)], ['suspect', 'stalled'])
-  t.same([b.pass(50, blocked, b.hear), b.health.isSpent('b')], ['healthy', true], 'it is back, and has used up its score')
+  t.same([b.pass(50, blocked, b.hear), b.failureDetector.isOverBudget('b')], ['healthy', true], 'it is back, and has used up its score')
   b.pass(50, { ...blocked, committed: 1 }, b.hear)
-  t.notOk(b.health.isSpent('b'), 'until something is committed')
+  t.notOk(b.failureDetector.isOverBudget('b'), 'until something is committed')
 
   const quiet = new Watched()
   for (let i = 0; i < 5; i++) {
@@ -114,16 +114,16 @@ tape('three closed connections in one pause use up the score', { timeout }, asyn
     const b = new Watched()
     for (let i = 0; i < 3; i++) {
       b.connect().pass(300, between, b.hear)
-      b.health.onDown('b', true)
+      b.failureDetector.onDown('b', true)
     }
-    t.equal(b.health.isSpent('b'), isSpent)
+    t.equal(b.failureDetector.isOverBudget('b'), isSpent)
   }
 })
 
 tape('probation doubles, and runs only while the view can commit', { timeout }, async (t) => {
   const b = new Watched()
   const next = (): number => {
-    b.health.onExcluded('b')
+    b.failureDetector.onExcluded('b')
     b.pass(1000, blocked, b.hear)
     return b.probation()
   }
@@ -135,9 +135,9 @@ tape('probation doubles, and runs only while the view can commit', { timeout }, 
 tape('a graceful shutdown costs no probation', { timeout }, async (t) => {
   for (const [fit, start, ms] of [[false, 3, 0], [true, 3, 250], [false, 2, 250]] as const) {
     const b = new Watched()
-    b.health.onStatus('b', fit)
-    b.health.onDown('b', true)
-    b.health.onExcluded('b')
+    b.failureDetector.onStatus('b', fit)
+    b.failureDetector.onDown('b', true)
+    b.failureDetector.onExcluded('b')
     t.equal(b.connect(start).probation(), ms, `fit: ${fit}, start ${start}`)
   }
 })

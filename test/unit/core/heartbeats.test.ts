@@ -1,10 +1,10 @@
 import { LEASE_MS } from '../../../lib/core/model/constants.ts'
 import tape from 'tape'
 import { Heartbeats } from '../../../lib/core/members/heartbeats.ts'
-import { longer } from '../../../lib/core/members/leases.ts'
+import { withDrift } from '../../../lib/core/members/leases.ts'
 import type { ClockReading, Message } from '../../../lib/core/model/messages.ts'
-import type { View, Vow } from '../../../lib/core/model/view.ts'
-import { noVow } from '../../../lib/core/model/view.ts'
+import type { View, EpochPromise } from '../../../lib/core/model/view.ts'
+import { noPromise } from '../../../lib/core/model/view.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 import { PartHost, playedBy } from './part-host.ts'
 
@@ -16,7 +16,7 @@ const view = viewOf({ epoch: 3, live: liveOf('ab') })
 class FakeHost extends PartHost {
   onRoundTrip (): void {}
   override now = 1000
-  vow: Vow = { ...noVow, epoch: 3 }
+  vow: EpochPromise = { ...noPromise, epoch: 3 }
   installedView: View | null = view
   connected = ['b', 'c']
   applied = 7
@@ -64,7 +64,7 @@ tape('a lease is asked for in the view that is installed and promised, if it nee
     return message?.type === 'heartbeat' ? message.epoch : -1
   }
   t.equal(epochOf({}), 3)
-  t.equal(epochOf({ vow: { ...noVow, epoch: 4 } }), 0, 'a later epoch is promised')
+  t.equal(epochOf({ vow: { ...noPromise, epoch: 4 } }), 0, 'a later epoch is promised')
   t.equal(epochOf({ installedView: null }), 0)
   t.equal(epochOf({ installedView: { ...view, leaseFree: true } }), 0)
   const live = view.live.filter(({ id }) => id !== new FakeHost().self)
@@ -76,21 +76,21 @@ tape('a grant is remembered, and not given below the promise', { timeout }, asyn
   host.now = 10_000
   const beats = new Heartbeats(host, playedBy(host), 1000)
   host.now += 10_000
-  const left = (): string[] => beats.leases.left(host.now).map(({ holder, ms }) => `${holder} ${ms}`)
+  const left = (): string[] => beats.leases.outstanding(host.now).map(({ holder, ms }) => `${holder} ${ms}`)
   beats.onHeartbeat('b', { type: 'heartbeat', epoch: 0, sent: 5, applied: 0 })
   beats.onHeartbeat('b', { type: 'heartbeat', epoch: 2, sent: 5, applied: 0 })
   t.deepEqual(host.take(), [])
   t.deepEqual(left(), [])
   beats.onHeartbeat('b', { type: 'heartbeat', epoch: 3, sent: 5, applied: 0 })
   t.deepEqual(host.take(), [['b', { type: 'grant', epoch: 3, sent: 5 }]])
-  t.deepEqual(left(), [`b ${longer(LEASE_MS)}`])
+  t.deepEqual(left(), [`b ${withDrift(LEASE_MS)}`])
   beats.onHeartbeat('c', { type: 'heartbeat', epoch: 9, sent: 6, applied: 0 })
   t.deepEqual(host.take(), [['c', { type: 'grant', epoch: 9, sent: 6 }]], 'whoever is ahead gets one, too')
-  t.deepEqual(left(), [`b ${longer(LEASE_MS)}`, `c ${longer(LEASE_MS)}`])
-  host.vow = noVow
+  t.deepEqual(left(), [`b ${withDrift(LEASE_MS)}`, `c ${withDrift(LEASE_MS)}`])
+  host.vow = noPromise
   beats.onHeartbeat('c', { type: 'heartbeat', epoch: 0, sent: 7, applied: 0 })
   t.deepEqual(host.take(), [], 'who asks for nothing gets nothing')
-  t.deepEqual(left(), [`b ${longer(LEASE_MS)}`], 'and gives back what it had')
+  t.deepEqual(left(), [`b ${withDrift(LEASE_MS)}`], 'and gives back what it had')
   beats.onStop()
   t.deepEqual(host.take(), ['b', 'c'].map(to => [to, { type: 'heartbeat', epoch: 0, sent: 20_000, applied: 7 }]), 'as this node does when it stops')
 })
@@ -135,7 +135,7 @@ tape('a grant goes with the next heartbeat, if that is soon enough', { timeout }
   t.deepEqual(tell(), ['b heartbeat', 'c heartbeat'], 'nothing to who has given it back')
   t.deepEqual(ask(4), [`b grant 4 ${host.now}`])
   t.deepEqual(ask(4), [])
-  host.vow = { ...noVow, epoch: 5 }
+  host.vow = { ...noPromise, epoch: 5 }
   host.now += 200
   beats.onTick()
   t.deepEqual(tell(), ['b heartbeat', 'c heartbeat'], 'nor below a promise')
@@ -152,7 +152,7 @@ tape('leases are valid in the view for which they were granted, by members', { t
   t.equal(state(), 'expired', 'by no member')
   beats.onGrant('c', { type: 'grant', epoch: 3, sent: 1000 })
   t.equal(state(), 'valid', 'by a member, live or not')
-  host.vow = { ...noVow, epoch: 4 }
+  host.vow = { ...noPromise, epoch: 4 }
   t.equal(state(), 'none', 'a later epoch is promised')
   host.installedView = { ...view, epoch: 4 }
   beats.onEntered()

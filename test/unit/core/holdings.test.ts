@@ -1,11 +1,11 @@
 import test from 'tape'
-import { Holdings } from '../../../lib/core/log/holdings.ts'
+import { ReplicationProgress } from '../../../lib/core/log/replication-progress.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000
 
 test('holdings: live members have what is committed, the others what they had', { timeout }, async (t) => {
-  const holdings = new Holdings()
+  const holdings = new ReplicationProgress()
   const held = (): number[] => [...'abcd'].map(id => holdings.heldBy(id))
   t.deepEqual(held(), [0, 0, 0, 0])
   const [first, second] = [viewOf({ live: liveOf('abc') }), viewOf({ epoch: 5, live: liveOf('ab') })]

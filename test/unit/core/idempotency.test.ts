@@ -2,9 +2,9 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import { Application } from '../../../lib/core/log/application.ts'
+import { ApplyScheduler } from '../../../lib/core/log/apply-scheduler.ts'
 import type { Entry } from '../../../lib/core/model/entry.ts'
-import { digestOf, keyRowOf, KeyTable } from '../../../lib/core/model/idempotency.ts'
+import { digestOf, keyRowOf, IdempotencyTable } from '../../../lib/core/model/idempotency.ts'
 import { bytes } from '../../support/core-disk.ts'
 import { tailOf } from './groups.ts'
 
@@ -15,7 +15,7 @@ function write (key: string, body = key): Entry {
 }
 
 tape('the table of keys has what was written under a key', { timeout }, async (t) => {
-  const table = new KeyTable(10)
+  const table = new IdempotencyTable(10)
   table.take(5, write('one'))
   table.take(6, write(''))
   table.take(7, { kind: 'write', origin: 1, number: 2, body: bytes('x') })
@@ -30,7 +30,7 @@ tape('the table of keys has what was written under a key', { timeout }, async (t
 })
 
 tape('it keeps the last of them', { timeout }, async (t) => {
-  const table = new KeyTable(2)
+  const table = new IdempotencyTable(2)
   const gone: number[] = []
   for (const [i, key] of ['a', 'b', 'c', 'd'].entries()) table.take(10 * (i + 1), write(key), gone)
   t.deepEqual(gone, [10, 20])
@@ -41,14 +41,14 @@ tape('it keeps the last of them', { timeout }, async (t) => {
   t.deepEqual([...table.entries(9)], [...table.entries()])
 
   // Of rows that are left over, the newest count.
-  const recovered = new KeyTable(2, [[10, { key: 'a', digest: 1 }], [20, { key: 'b', digest: 2 }], [30, { key: 'c', digest: 3 }]])
+  const recovered = new IdempotencyTable(2, [[10, { key: 'a', digest: 1 }], [20, { key: 'b', digest: 2 }], [30, { key: 'c', digest: 3 }]])
   t.deepEqual(recovered.excess, [10])
   t.deepEqual([...recovered.entries()].map(([position]) => position), [20, 30])
 })
 
 tape('it keeps recent ones beside these, up to a number', { timeout }, async (t) => {
   const recent = { max: 5, ms: 1600 }
-  const table = new KeyTable(2, [], recent)
+  const table = new IdempotencyTable(2, [], recent)
   let position = 0
   const take = (now: number, among = table): number[] => {
     const gone: number[] = []
@@ -63,7 +63,7 @@ tape('it keeps recent ones beside these, up to a number', { timeout }, async (t)
   t.deepEqual([...table.entries()].map(([position]) => position), [7, 8])
 
   // How old they are is not stored.
-  const recovered = new KeyTable(2, [...table.entries(), [9, { key: 'i', digest: 1 }], [10, { key: 'j', digest: 1 }]], recent)
+  const recovered = new IdempotencyTable(2, [...table.entries(), [9, { key: 'i', digest: 1 }], [10, { key: 'j', digest: 1 }]], recent)
   position = 10
   t.deepEqual(recovered.excess, [])
   t.deepEqual([take(0, recovered), take(1599, recovered)], [[], [7]], 'after a restart they count as new')
@@ -71,7 +71,7 @@ tape('it keeps recent ones beside these, up to a number', { timeout }, async (t)
 })
 
 tape('after a rush, old ones leave bit by bit', { timeout }, async (t) => {
-  const table = new KeyTable(10, [], { max: 1000, ms: 1600 })
+  const table = new IdempotencyTable(10, [], { max: 1000, ms: 1600 })
   for (let i = 1; i <= 500; i++) table.take(i, write(`key ${i}`))
   let position = 500
   const left = (): number => {
@@ -87,7 +87,7 @@ tape('after a rush, old ones leave bit by bit', { timeout }, async (t) => {
 
 tape('a full table takes a key as fast as one that fills', { timeout }, async (t) => {
   const max = 2 ** 16
-  const table = new KeyTable(10, [], { max, ms: Infinity })
+  const table = new IdempotencyTable(10, [], { max, ms: Infinity })
   let position = 0
   const fill = (): number => {
     const before = process.cpuUsage()
@@ -103,7 +103,7 @@ tape('a full table takes a key as fast as one that fills', { timeout }, async (t
 tape('keys that were dropped take no memory', { timeout }, async (t) => {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
-  const table = new KeyTable(Infinity)
+  const table = new IdempotencyTable(Infinity)
   const body = bytes('x')
   const fill = (from: number, to: number): number => {
     for (let position = from; position < to; position++) {
@@ -119,7 +119,7 @@ tape('keys that were dropped take no memory', { timeout }, async (t) => {
 })
 
 tape('a coordinator knows the keys of all of its log', { timeout }, async (t) => {
-  const applying = new Application({ originsMax: 10, keysMax: 1, recentKeys: { max: 1, ms: 0 }, applyBytesMax: 1000 }, { position: 0, seeded: false, rows: [], keys: [], lineage: noLineage })
+  const applying = new ApplyScheduler({ originsMax: 10, keysMax: 1, recentKeys: { max: 1, ms: 0 }, applyBytesMax: 1000 }, { position: 0, seeded: false, rows: [], keys: [], lineage: noLineage })
   const tail = tailOf({ epoch: 1, first: 1, entries: [write('applied')] }, { epoch: 1, first: 2, entries: [write('inherited')] })
   applying.next(tail, 1)
   const { keys } = applying.atEnd(tail)
@@ -137,7 +137,7 @@ tape('a coordinator knows the keys of all of its log', { timeout }, async (t) =>
 
 tape('it is the same after a restart, whatever deletions a power cut has taken', { timeout }, async (t) => {
   const log = ['a', 'b', 'c', 'd', 'a', 'e', 'b', 'f']
-  const right = new KeyTable(3)
+  const right = new IdempotencyTable(3)
   const gone: number[] = []
   log.forEach((key, i) => { right.take(i + 1, write(key), gone) })
   t.deepEqual(gone, [1, 2, 3, 4, 5])
@@ -145,7 +145,7 @@ tape('it is the same after a restart, whatever deletions a power cut has taken',
   for (let lost = 0; lost < 2 ** gone.length; lost++) {
     const left = gone.filter((_, i) => (lost & 2 ** i) !== 0)
     const rows = log.map((key, i) => [i + 1, { key, digest: digestOf(bytes(key)) }] as const)
-    const recovered = new KeyTable(3, rows.filter(([position]) => position > 5 || left.includes(position)))
+    const recovered = new IdempotencyTable(3, rows.filter(([position]) => position > 5 || left.includes(position)))
     t.deepEqual([...recovered.entries()], [...right.entries()], `with the rows ${left.join(' ')} left over`)
     t.deepEqual([...recovered.excess].sort(), left, 'they leave again')
   }

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { Application } from '../../../lib/core/log/application.ts'
+import { ApplyScheduler } from '../../../lib/core/log/apply-scheduler.ts'
 import { Log } from '../../../lib/core/log/log.ts'
 import { CoreCluster } from '../../support/core-cluster.ts'
 import { cluster, errorCode, eventually } from '../../support/toolkit.ts'
@@ -14,8 +14,8 @@ function plant (prototype: object, name: string, change: (value: number, owner: 
 }
 
 const bugs = [
-  [Application.prototype, 'visible', +1, /only committed entries are applied or visible/],
-  [Application.prototype, 'at', +1, /only committed entries are applied or visible/],
+  [ApplyScheduler.prototype, 'visible', +1, /only committed entries are applied or visible/],
+  [ApplyScheduler.prototype, 'at', +1, /only committed entries are applied or visible/],
   [Log.prototype, 'durableEnd', -1, /only durable entries are applied or visible/],
   [Log.prototype, 'end', -1, /committed and durable entries are in the log/]
 ] as const

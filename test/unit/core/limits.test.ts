@@ -2,9 +2,9 @@
 import tape from 'tape'
 import { NUMBERS_AHEAD_MAX } from '../../../lib/core/model/constants.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
-import { KeyTable } from '../../../lib/core/model/idempotency.ts'
+import { IdempotencyTable } from '../../../lib/core/model/idempotency.ts'
 import { Owners } from '../../../lib/core/commit/owners.ts'
-import { Intake } from '../../../lib/core/commit/intake.ts'
+import { Sequencer } from '../../../lib/core/commit/sequencer.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import { LogTail } from '../../../lib/core/log/log-tail.ts'
 import { OriginTable } from '../../../lib/core/model/origins.ts'
@@ -18,13 +18,13 @@ const limits = { groupBytesMax: 1000, tailBytesMax: 1000, incomingMax: 10, incom
 /** A coordinator at which only things come in, from the one origin of b. */
 class Inbox {
   readonly #effects: Effect[] = []
-  readonly #intake: Intake
+  readonly #intake: Sequencer
 
   constructor (more: Partial<typeof limits> = {}) {
     const host = Object.assign(new PartHost(), { tail: new LogTail(0, []), end: 0, emit: (effect: Effect) => { this.#effects.push(effect) }, isUp: () => true, isObserver: () => false })
     const table = new OriginTable(10, [[1, { node: 'b', start: 1, highest: 0, last: 1 }]])
-    const basis = { table, keys: new KeyTable(10), lineage: noLineage, seeded: true }
-    this.#intake = new Intake(host, playedBy(host, { health: { slowness: { isLearner: () => false } } }), viewOf({ epoch: 2 }), basis, { ...limits, ...more }, '', new Owners(0))
+    const basis = { table, keys: new IdempotencyTable(10), lineage: noLineage, seeded: true }
+    this.#intake = new Sequencer(host, playedBy(host, { failureDetector: { slowness: { isLearner: () => false } } }), viewOf({ epoch: 2 }), basis, { ...limits, ...more }, '', new Owners(0))
   }
 
   /** Returns whether the peer stays. */

@@ -2,9 +2,9 @@ import tape from 'tape'
 import { LINES_MAX } from '../../../lib/core/model/constants.ts'
 import type { Stamp } from '../../../lib/core/model/entry.ts'
 import type { Host } from '../../../lib/core/model/host.ts'
-import { extend, lineAt, noLineage, noStamp } from '../../../lib/core/model/lineage.ts'
+import { extendLineage, lineAt, noLineage, noStamp } from '../../../lib/core/model/lineage.ts'
 import { LogClock } from '../../../lib/core/members/log-clock.ts'
-import type { OwnViews } from '../../../lib/core/members/own-views.ts'
+import type { ViewState } from '../../../lib/core/members/view-state.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 10_000
@@ -18,7 +18,7 @@ interface SetUp {
 
 function setUp (stamp = noStamp, others = ''): SetUp {
   const host = { self: 'a', now: 0, wall: 0, knownView: viewOf({ level: 2, live: liveOf(`a${others}`) }) }
-  const clock = new LogClock(host as unknown as Host, host as unknown as OwnViews, stamp)
+  const clock = new LogClock(host as unknown as Host, host as unknown as ViewState, stamp)
   const at = (now: number, wall: number): Stamp => {
     Object.assign(host, { now, wall })
     return clock.next(host.knownView)
@@ -95,11 +95,11 @@ tape('after a stop of all, what has passed on the wall is added', { timeout }, a
 })
 
 tape('a lineage names each position, and forgets the oldest names', { timeout }, async (t) => {
-  const line = (first: number): Parameters<typeof extend>[1] => [{ epoch: first, first, stamp: { time: first, age: first }, entries: [{ kind: 'line', name: `${first}` }] }]
-  let lineage = extend(extend(noLineage, line(5)), line(9))
+  const line = (first: number): Parameters<typeof extendLineage>[1] => [{ epoch: first, first, stamp: { time: first, age: first }, entries: [{ kind: 'line', name: `${first}` }] }]
+  let lineage = extendLineage(extendLineage(noLineage, line(5)), line(9))
   t.deepEqual([4, 5, 8, 9, 100].map(position => lineAt(lineage, position)), [null, '5', '5', '9', '9'])
-  t.deepEqual(extend(lineage, line(9)).lines, lineage.lines, 'what is applied again changes nothing')
-  for (let first = 10; first < 10 + LINES_MAX; first++) lineage = extend(lineage, line(first))
+  t.deepEqual(extendLineage(lineage, line(9)).lines, lineage.lines, 'what is applied again changes nothing')
+  for (let first = 10; first < 10 + LINES_MAX; first++) lineage = extendLineage(lineage, line(first))
   t.equal(lineage.lines.length, LINES_MAX)
   t.equal(lineAt(lineage, 9), null)
 })

@@ -3,7 +3,7 @@ import { ALL_OTHERS } from '../../../lib/core/model/constants.ts'
 import { Membership } from '../../../lib/core/views/membership.ts'
 import type { Message, Removal, StatusMessage } from '../../../lib/core/model/messages.ts'
 import { Peers } from '../../../lib/core/members/peers.ts'
-import type { Change } from '../../../lib/core/views/succession.ts'
+import type { Change } from '../../../lib/core/views/next-view.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import { joiningOf, liveOf, statusOf, viewOf } from '../../support/core-parts.ts'
 import { PartHost, playedBy } from './part-host.ts'
@@ -24,7 +24,7 @@ class FakeHost extends PartHost {
   #denied: string[] = []
 
   get statedMinConsensus (): number { return this.minConsensus }
-  get testimony (): { installed: number } { return { installed: 4 } }
+  get promiseFields (): { installed: number } { return { installed: 4 } }
 
   override send (to: string, message: Message): void {
     if (message.type === 'deny') this.#denied.push(`${to}: ${message.id} ${message.why}`)

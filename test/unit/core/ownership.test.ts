@@ -3,8 +3,8 @@ import type { Message } from '../../../lib/core/model/messages.ts'
 import { OriginTable } from '../../../lib/core/model/origins.ts'
 import { Owners } from '../../../lib/core/commit/owners.ts'
 import { Ownership } from '../../../lib/core/origin/ownership.ts'
-import { SilenceNotes } from '../../../lib/core/commit/silence-reports.ts'
-import { Delivery } from '../../../lib/core/delivery.ts'
+import { ReceivedSilenceReport } from '../../../lib/core/commit/silence-reports.ts'
+import { MessageRouter } from '../../../lib/core/message-router.ts'
 import { PartHost, playedBy } from './part-host.ts'
 
 const timeout = 30_000
@@ -31,10 +31,10 @@ tape('a coordinator forgets those whose end is in the log', { timeout }, async (
   table.take(1, { kind: 'register', node: 'a', start: 1 })
   table.take(2, { kind: 'write', origin: 1, number: 1, body: new Uint8Array(), sessionMs: 1000 })
   owners.end(1)
-  owners.lost(table, 0)
+  owners.expired(table, 0)
   t.ok(owners.isEnding(1))
   table.take(3, { kind: 'end', origin: 1 })
-  owners.lost(table, 0)
+  owners.expired(table, 0)
   t.notOk(owners.isEnding(1))
 })
 
@@ -46,21 +46,21 @@ tape('a coordinator that goes on in the next view goes on counting', { timeout }
   }
   const first = new Owners(0)
   first.onHeard(1, 900)
-  first.leave(1000)
-  const next = first.goOn(3000)
-  t.deepEqual([3040, 3060, 3940, 3960].map(now => next.lost(table, now)), [[], [3], [3], [1, 3]], 'without the time in between')
+  first.pause(1000)
+  const next = first.resume(3000)
+  t.deepEqual([3040, 3060, 3940, 3960].map(now => next.expired(table, now)), [[], [3], [3], [1, 3]], 'without the time in between')
 })
 
 tape('a report of silent owners counts for its own epoch, and is not noted after a later promise', { timeout }, async (t) => {
   const sent: Message[] = []
   const host = Object.assign(new PartHost(), { awake: 5000, send: (_: string, message: Message) => { sent.push(message) } })
-  const silences = new SilenceNotes(host)
-  const ownViews = { knownView: { epoch: 4, coordinator: 'b', members: ['a', 'b', 'c'] }, vow: { epoch: 4 } }
-  const delivery = new Delivery(host, playedBy({ onHeard () {}, endSilence () {}, isObserver: () => false }, { ownViews, role: { silences } }))
-  delivery.take('b', { type: 'silent', epoch: 4, number: 1, owners: [{ origin: 7, ms: 3000 }] })
-  delivery.take('c', { type: 'silent', epoch: 4, number: 2, owners: [] })
-  ownViews.vow.epoch = 5
-  delivery.take('b', { type: 'silent', epoch: 4, number: 2, owners: [] })
+  const silences = new ReceivedSilenceReport(host)
+  const viewState = { knownView: { epoch: 4, coordinator: 'b', members: ['a', 'b', 'c'] }, vow: { epoch: 4 } }
+  const delivery = new MessageRouter(host, playedBy({ onHeard () {}, endSilence () {}, isObserver: () => false }, { viewState, role: { silences } }))
+  delivery.route('b', { type: 'silent', epoch: 4, number: 1, owners: [{ origin: 7, ms: 3000 }] })
+  delivery.route('c', { type: 'silent', epoch: 4, number: 2, owners: [] })
+  viewState.vow.epoch = 5
+  delivery.route('b', { type: 'silent', epoch: 4, number: 2, owners: [] })
   t.deepEqual(sent, [{ type: 'noted', epoch: 4, number: 1 }])
   t.deepEqual(silences.of(4), [[7, 2000]])
   t.deepEqual(silences.of(5), [], 'somebody may have led in between')

@@ -1,6 +1,6 @@
 import tape from 'tape'
 import type { Effect } from '../../../lib/core/model/effects.ts'
-import type { Group, LogName } from '../../../lib/core/model/entry.ts'
+import type { Group, EntryId } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
 import { Participant } from '../../../lib/core/commit/participant.ts'
@@ -29,7 +29,7 @@ const view = {
 class FakeHost extends PartHost {
   /** Groups 1..2 and 3 of epoch 1, 4 of epoch 2. */
   tail = tailOf(group(1, 1, 2), group(1, 3), group(2, 4))
-  base: LogName = emptyLog
+  base: EntryId = emptyLog
   committed = 3
   intact = true
   log: string[] = []

@@ -1,36 +1,36 @@
 import tape from 'tape'
-import { Preference } from '../../../lib/core/members/preference.ts'
+import { WriteLocality } from '../../../lib/core/members/write-locality.ts'
 import { liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000
 
 /** Windows of a second, of which a test says what each brings. */
 class Seconds {
-  readonly preference = new Preference(true)
+  readonly locality = new WriteLocality(true)
   now = 0
 
   constructor () {
-    this.preference.onTick(1000)
+    this.locality.onTick(1000)
     this.now = 1000
   }
 
   /** So many seconds in which each member writes so much. */
   pass (count: number, writes: Record<string, number>): this {
     for (let i = 0; i < count; i++) {
-      for (const [id, number] of Object.entries(writes)) this.preference.onWrites(id, number)
+      for (const [id, number] of Object.entries(writes)) this.locality.onWrites(id, number)
       this.now += 1000
-      this.preference.onTick(this.now)
+      this.locality.onTick(this.now)
     }
     return this
   }
 
   /** The coordination goes from one to another. */
   move (from = 'a', to = 'b', live = 'abc'): this {
-    this.preference.onView(viewOf({ coordinator: from }), viewOf({ epoch: 5, live: liveOf(live), coordinator: to }), this.now)
+    this.locality.onView(viewOf({ coordinator: from }), viewOf({ epoch: 5, live: liveOf(live), coordinator: to }), this.now)
     return this
   }
 
-  get member (): string | null { return this.preference.member }
+  get member (): string | null { return this.locality.member }
 }
 
 tape('two thirds of the writes, for five seconds on end', { timeout }, async (t) => {
@@ -52,17 +52,17 @@ tape('few writes say nothing', { timeout }, async (t) => {
 })
 
 tape('what comes between ticks is of one window', { timeout }, async (t) => {
-  const { preference } = new Seconds()
+  const { locality } = new Seconds()
   for (let now = 1050; now < 5950; now += 50) {
-    preference.onWrites('b', 1)
-    preference.onTick(now)
+    locality.onWrites('b', 1)
+    locality.onTick(now)
   }
-  t.equal(preference.member, null, 'not five seconds yet')
+  t.equal(locality.member, null, 'not five seconds yet')
   for (let now = 5950; now <= 6050; now += 50) {
-    preference.onWrites('b', 1)
-    preference.onTick(now)
+    locality.onWrites('b', 1)
+    locality.onTick(now)
   }
-  t.equal(preference.member, 'b')
+  t.equal(locality.member, 'b')
 })
 
 tape('each move doubles what is asked for, until it is forgotten', { timeout }, async (t) => {
@@ -80,7 +80,7 @@ tape('each move doubles what is asked for, until it is forgotten', { timeout }, 
 
   const later = new Seconds().move()
   later.now += 600_000
-  later.preference.onTick(later.now)
+  later.locality.onTick(later.now)
   t.equal(later.pass(5, { b: 20 }).member, 'b', 'ten minutes later')
 })
 
@@ -88,7 +88,7 @@ tape('only a hand-over is a move', { timeout }, async (t) => {
   t.equal(new Seconds().move('a', 'b', 'bc').pass(5, { b: 20 }).member, 'b', 'the coordinator of before is not there any more')
   t.equal(new Seconds().move('a', 'a').pass(5, { b: 20 }).member, 'b', 'it is the same')
   const first = new Seconds()
-  first.preference.onView(null, viewOf(), first.now)
+  first.locality.onView(null, viewOf(), first.now)
   t.equal(first.pass(5, { b: 20 }).member, 'b', 'it is the first')
   t.equal(new Seconds().pass(4, { b: 20 }).move('a', 'a').pass(4, { b: 20 }).member, null, 'but any view begins to count anew')
 })

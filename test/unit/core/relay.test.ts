@@ -1,7 +1,7 @@
 import tape from 'tape'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
-import type { OwnViews } from '../../../lib/core/members/own-views.ts'
+import type { ViewState } from '../../../lib/core/members/view-state.ts'
 import { Peers } from '../../../lib/core/members/peers.ts'
 import { Relay } from '../../../lib/core/origin/relay.ts'
 import { viewOf } from '../../support/core-parts.ts'
@@ -14,7 +14,7 @@ class FakeHost extends PartHost {
   override readonly self = 'b'
   knownView = viewOf({ epoch: 2 })
   readonly peers = new Peers()
-  readonly relay = new Relay(this, { ownViews: this as unknown as OwnViews, peers: this.peers })
+  readonly relay = new Relay(this, { viewState: this as unknown as ViewState, peers: this.peers })
   readonly #done: string[] = []
 
   constructor () {

@@ -1,14 +1,14 @@
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
-import type { Application } from '../../../lib/core/log/application.ts'
+import type { ApplyScheduler } from '../../../lib/core/log/apply-scheduler.ts'
 import type { Effect } from '../../../lib/core/model/effects.ts'
-import type { LogName } from '../../../lib/core/model/entry.ts'
+import type { EntryId } from '../../../lib/core/model/entry.ts'
 import { emptyLog } from '../../../lib/core/model/entry.ts'
 import type { LogTail } from '../../../lib/core/log/log-tail.ts'
 import { Peers } from '../../../lib/core/members/peers.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
-import { PORTION_BYTES } from '../../../lib/core/catch-up/portions.ts'
-import { Source } from '../../../lib/core/catch-up/source.ts'
+import { WINDOW_BYTES } from '../../../lib/core/catch-up/catch-up-window.ts'
+import { CatchUpSource } from '../../../lib/core/catch-up/catch-up-source.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes } from '../../support/core-cluster.ts'
 import { group, tailOf } from './groups.ts'
@@ -19,7 +19,7 @@ const timeout = 30_000
 /** A member with a log of which the test says how far it is. */
 class FakeHost extends PartHost {
   tail: LogTail
-  base: LogName = emptyLog
+  base: EntryId = emptyLog
   committed = 0
   applied = 0
   at = 0
@@ -39,7 +39,7 @@ class FakeHost extends PartHost {
     this.tail = tail
   }
 
-  snapshot (): ReturnType<Application['snapshot']> {
+  snapshot (): ReturnType<ApplyScheduler['snapshot']> {
     return { base: this.tail.nameAt(this.applied), seeded: true, rows: [], keys: [], lineage: noLineage }
   }
 
@@ -64,9 +64,9 @@ function short (message: Message): string {
 }
 
 /** Groups 1..2 and 3 of epoch 1, 4..5 and 6 of epoch 2. */
-function setUp (change: Partial<FakeHost> = {}): { host: FakeHost, source: Source } {
+function setUp (change: Partial<FakeHost> = {}): { host: FakeHost, source: CatchUpSource } {
   const host = Object.assign(new FakeHost(tailOf(group(1, 1, 2), group(1, 3), group(2, 4, 5), group(2, 6))), change)
-  return { host, source: new Source(host, playedBy(host, { peers: new Peers() })) }
+  return { host, source: new CatchUpSource(host, playedBy(host, { peers: new Peers() })) }
 }
 
 function fetch (base: number, ...runs: Array<[number, number]>): Message & { type: 'fetch' } {
@@ -102,7 +102,7 @@ tape('what is not in memory is read, by one load for each peer', { timeout }, as
   source.onFetch('b', fetch(2))
   source.onFetch('b', fetch(2))
   source.onFetch('c', fetch(0))
-  t.deepEqual(host.effects, [{ type: 'load', to: 'b', from: 3, bytes: PORTION_BYTES }, { type: 'load', to: 'c', from: 1, bytes: PORTION_BYTES }])
+  t.deepEqual(host.effects, [{ type: 'load', to: 'b', from: 3, bytes: WINDOW_BYTES }, { type: 'load', to: 'c', from: 1, bytes: WINDOW_BYTES }])
   source.onLoaded('b', 1, [group(1, 1, 2)])
   t.deepEqual(host.take(), [], 'what somebody else asked for, as a coordinator does')
   source.onLoaded('b', 3, [group(1, 3), group(2, 4, 5)])
@@ -120,7 +120,7 @@ tape('what was truncated cannot be given', { timeout }, async (t) => {
   source.onFetch('b', fetch(2))
   t.deepEqual(host.take(), ['b: truncated after 2'])
   source.onFetch('b', fetch(3))
-  t.deepEqual(host.effects.splice(0), [{ type: 'load', to: 'b', from: 4, bytes: PORTION_BYTES }])
+  t.deepEqual(host.effects.splice(0), [{ type: 'load', to: 'b', from: 4, bytes: WINDOW_BYTES }])
   host.base = { position: 5, epoch: 2 }
   source.onLoaded('b', 4, [group(2, 6)])
   t.deepEqual(host.take(), ['b: truncated after 3'], 'while it was read')
@@ -156,7 +156,7 @@ tape('a copy is given at rest, and of a state that is not older than the asker\'
   t.deepEqual(host.effects, [])
   host.applied = 6
   source.serve()
-  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k'), bytes: PORTION_BYTES }])
+  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k'), bytes: WINDOW_BYTES }])
   host.at = 8
   source.onChunk({ type: 'chunk', to: 'b', after: bytes('k'), through: null, left: 0, entries: [] })
   t.deepEqual(host.take(), ['b: chunk up to 8'], 'an apply was under way while it was read')
@@ -176,7 +176,7 @@ tape('a chunk that was read for a session that is lost is given to nobody', { ti
   source.onRequest('b', { type: 'copy', after: bytes('k'), applied: 6 })
   source.onDown('b')
   source.onRequest('b', { type: 'copy', after: bytes('l'), applied: 6 })
-  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k'), bytes: PORTION_BYTES }], 'one read at a time')
+  t.deepEqual(host.effects, [{ type: 'chunk', to: 'b', after: bytes('k'), bytes: WINDOW_BYTES }], 'one read at a time')
   source.onChunk({ type: 'chunk', to: 'b', after: bytes('k'), through: null, left: 0, entries: [] })
   t.deepEqual(host.take(), [])
   source.serve()
@@ -250,7 +250,7 @@ tape('a fetch waits for more to be committed only if its observer has nothing el
 
 tape('a portion that has grown still fits into a frame', { timeout }, async (t) => {
   const put = (length: number): Uint8Array => encodeOperations([{ type: 'put', key: bytes('k'), value: new Uint8Array(length) }])
-  const [small, huge] = [put(PORTION_BYTES - 100), put(24 * PORTION_BYTES)]
+  const [small, huge] = [put(WINDOW_BYTES - 100), put(24 * WINDOW_BYTES)]
   const crowded = encodeOperations(new Array(400_000).fill({ type: 'del', key: bytes('k') }))
   const answers = (...bodies: Uint8Array[]): number[] => {
     const groups = bodies.map((body, i) => ({ epoch: 1, first: i + 1, entries: [{ kind: 'write', origin: 1, number: i + 1, body } as const] }))
@@ -268,7 +268,7 @@ tape('a portion that has grown still fits into a frame', { timeout }, async (t) 
   t.deepEqual(answers(...new Array(8).fill(crowded)), [1, 1, 2, 2, 2], 'nor are too many operations')
 })
 
-const requests: Record<string, [ask: (source: Source) => void, answer: string]> = {
+const requests: Record<string, [ask: (source: CatchUpSource) => void, answer: string]> = {
   fetch: [source => source.onFetch('b', fetch(3)), 'b: 4,6 after 3@1, committed 6'],
   copy: [source => source.onRequest('b', { type: 'copy', after: null, applied: 0 }), 'b: snapshot at 6@2']
 }
@@ -279,7 +279,7 @@ for (const [type, [ask, answer]] of Object.entries(requests)) {
       const host = Object.assign(new FakeHost(setUp().host.tail), { committed: 6, applied: 6, vow: { epoch: atStart } })
       const status = { promised }
       const peers = { status: () => observer ? null : status, isObserver: () => observer }
-      const source = new Source(host, playedBy(host, { peers }))
+      const source = new CatchUpSource(host, playedBy(host, { peers }))
       host.vow = { epoch: 5 }
       ask(source)
       const after = (change: () => void) => {
@@ -313,7 +313,7 @@ for (const [type, [ask, answer]] of Object.entries(requests)) {
 tape('a load is not answered if its node has begun to catch up meanwhile, with a higher promise than the member', { timeout }, async (t) => {
   for (const [promised, answers] of [[3, []], [5, ['b: 3 after 2@1, committed 6']]] as const) {
     const { host } = setUp({ committed: 6 })
-    const source = new Source(host, playedBy(host, { peers: { status: () => ({ promised }), isObserver: () => false } }))
+    const source = new CatchUpSource(host, playedBy(host, { peers: { status: () => ({ promised }), isObserver: () => false } }))
     host.tail.drop(3)
     source.onFetch('b', fetch(2))
     Object.assign(host, { vow: { epoch: 5 }, knownView: { epoch: 3 } })

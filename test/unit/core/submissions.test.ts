@@ -2,7 +2,7 @@ import tape from 'tape'
 import type { Effect } from '../../../lib/core/model/effects.ts'
 import type { Message } from '../../../lib/core/model/messages.ts'
 import { Ownership } from '../../../lib/core/origin/ownership.ts'
-import type { OwnViews } from '../../../lib/core/members/own-views.ts'
+import type { ViewState } from '../../../lib/core/members/view-state.ts'
 import { Submissions } from '../../../lib/core/origin/submissions.ts'
 import { CoreCluster, bytes } from '../../support/core-cluster.ts'
 import { viewOf } from '../../support/core-parts.ts'
@@ -128,7 +128,7 @@ tape('when peers have failed for good, queued writes are aborted and submitted o
 /** That of b, which owns nothing, and asks for one other node to hold its writes. */
 function originOf (send: (message: Message) => void, emit: (effect: Effect) => void): Submissions {
   const host = Object.assign(new PartHost(), { self: 'b', send: (_: string, message: Message) => { send(message) }, emit })
-  const parts = { ownership: new Ownership(host), ownViews: { minConsensus: 1 } as OwnViews }
+  const parts = { ownership: new Ownership(host), viewState: { minConsensus: 1 } as ViewState }
   const limits = { windowWrites: 10, windowBytes: 1000, submitBytesMax: 1000, withdrawMs: 10, registersLate: false }
   return new Submissions(host, parts, { ...limits, observer: false })
 }
@@ -156,7 +156,7 @@ tape('a repetition is settled like the first write, and another write under its 
   origin.onVisible(8, { kind: 'skip', origin: 7, number: 1, reason: 'repeated' })
   t.same(settled(), [], 'not before enough members have it')
   origin.onCommitted(8, viewOf())
-  origin.tellAssured(8)
+  origin.resolveAssured(8)
   t.same(settled(), ['1 committed'])
   origin.onVisible(9, { kind: 'skip', origin: 7, number: 2, reason: 'differs' })
   t.same(settled(), ['2 aborted'])
@@ -172,7 +172,7 @@ tape('a copy of another log takes the place of this one', { timeout: 30_000 }, a
   origin.onVisible(12, { kind: 'write', origin: 7, number: 3, body: bytes('3') })
   t.same(settled(), ['2 aborted'], 'a number that was passed over is never taken')
   origin.onCommitted(12, viewOf())
-  origin.tellAssured(12)
+  origin.resolveAssured(12)
   t.same(settled(), ['3 committed'])
 
   ;({ origin, sent, settled } = submitted())

@@ -1,7 +1,7 @@
 import tape from 'tape'
 import type { LeaseLeft, PromiseMessage } from '../../../lib/core/model/messages.ts'
-import type { Candidacy, Change, Succession } from '../../../lib/core/views/succession.ts'
-import { succeed } from '../../../lib/core/views/succession.ts'
+import type { NextViewInput, Change, NextViewResult } from '../../../lib/core/views/next-view.ts'
+import { nextView } from '../../../lib/core/views/next-view.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import { candidacyOf, liveOf, promiseOf, viewOf } from '../../support/core-parts.ts'
 
@@ -14,17 +14,17 @@ function promises (ids: string, common: Partial<PromiseMessage>, own: Record<str
   return new Map([...ids].map(id => [id, promiseOf({ ...common, ...own[id] })]))
 }
 
-function run (given: Map<string, PromiseMessage>, more: Partial<Candidacy> = {}): Succession {
-  return succeed(candidacyOf(given, more))
+function run (given: Map<string, PromiseMessage>, more: Partial<NextViewInput> = {}): NextViewResult {
+  return nextView(candidacyOf(given, more))
 }
 
-function made (given: Map<string, PromiseMessage>, more: Partial<Candidacy> = {}): View {
+function made (given: Map<string, PromiseMessage>, more: Partial<NextViewInput> = {}): View {
   const succession = run(given, more)
   if (succession.view === null) throw new Error(`no view is made: ${succession.why}`)
   return succession.view
 }
 
-function refused (given: Map<string, PromiseMessage>, more: Partial<Candidacy> = {}): string {
+function refused (given: Map<string, PromiseMessage>, more: Partial<NextViewInput> = {}): string {
   const succession = run(given, more)
   return succession.view === null ? succession.why : 'a view is made'
 }
@@ -176,11 +176,11 @@ tape('who was granted a lease that nobody remembers may be anybody', { timeout }
 })
 
 tape('who leaves accepts a view of the level that it knows', { timeout }, async (t) => {
-  const termsOf = (id: string): { level: number, schema: number } => id === 'c' ? { level: 1, schema: 1 } : { level: 2, schema: 2 }
-  const two = made(promises('abc', { accepted: three }), { change: change(4, '', 'c'), termsOf })
+  const versionsOf = (id: string): { level: number, schema: number } => id === 'c' ? { level: 1, schema: 1 } : { level: 2, schema: 2 }
+  const two = made(promises('abc', { accepted: three }), { change: change(4, '', 'c'), versionsOf })
   t.deepEqual([two.members, two.level, two.schema], [['a', 'b'], 1, 1])
   const after = promises('ab', { accepted: { ...two, epoch: 5 }, installed: 5, known: 5 })
-  t.deepEqual(made(after, { termsOf }).level, 1, 'as long as it is still connected, it may have to be told')
-  const next = made(after, { termsOf, areConnected: (a, b) => a !== 'c' && b !== 'c' })
+  t.deepEqual(made(after, { versionsOf }).level, 1, 'as long as it is still connected, it may have to be told')
+  const next = made(after, { versionsOf, areConnected: (a, b) => a !== 'c' && b !== 'c' })
   t.deepEqual([next.members, next.level, next.schema], [['a', 'b'], 2, 2])
 })

@@ -1,7 +1,7 @@
 import tape from 'tape'
 import type { PromiseMessage } from '../../../lib/core/model/messages.ts'
-import type { Candidacy, FoundingView, Succession } from '../../../lib/core/views/succession.ts'
-import { isSurvivor, succeed } from '../../../lib/core/views/succession.ts'
+import type { NextViewInput, FoundingView, NextViewResult } from '../../../lib/core/views/next-view.ts'
+import { isSurvivor, nextView } from '../../../lib/core/views/next-view.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import { candidacyOf, promiseOf, viewOf } from '../../support/core-parts.ts'
 
@@ -21,17 +21,17 @@ function promise (more: Partial<PromiseMessage> = {}): PromiseMessage {
 
 const founding: FoundingView = { cluster: 'fresh', members: ['a', 'b', 'c'], witnesses: [], names: ['', '', ''], seeder: null }
 
-function run (promises: Record<string, PromiseMessage>, more: Partial<Candidacy> = {}): Succession {
-  return succeed(candidacyOf(new Map(Object.entries(promises)), more))
+function run (promises: Record<string, PromiseMessage>, more: Partial<NextViewInput> = {}): NextViewResult {
+  return nextView(candidacyOf(new Map(Object.entries(promises)), more))
 }
 
-function made (promises: Record<string, PromiseMessage>, more: Partial<Candidacy> = {}): View {
+function made (promises: Record<string, PromiseMessage>, more: Partial<NextViewInput> = {}): View {
   const { view } = run(promises, more)
   if (view === null) throw new Error('no view is made')
   return view
 }
 
-function refused (promises: Record<string, PromiseMessage>, more: Partial<Candidacy> = {}): string {
+function refused (promises: Record<string, PromiseMessage>, more: Partial<NextViewInput> = {}): string {
   const succession = run(promises, more)
   return succession.view === null ? succession.why : 'a view is made'
 }

@@ -1,18 +1,18 @@
 import test from 'tape'
-import { GatheredReads } from '../../../lib/database/gathered-reads.ts'
+import { CoalescedReads } from '../../../lib/database/coalesced-reads.ts'
 import type { Data } from '../../../lib/database/private-api.ts'
 
 const timeout = 10_000
 
 /** A store that cannot read the key `bad`, and what it was asked for at once. */
-function store (): { reads: GatheredReads<string>, calls: string[] } {
+function store (): { reads: CoalescedReads<string>, calls: string[] } {
   const calls: string[] = []
   const read = async (keys: Data[]): Promise<string[]> => {
     calls.push(keys.join())
     if (keys.includes('bad')) throw new Error('a bad sector')
     return keys.map(key => `value of ${String(key)}`)
   }
-  return { reads: new GatheredReads(async key => (await read([key]))[0] as string, read), calls }
+  return { reads: new CoalescedReads(async key => (await read([key]))[0] as string, read), calls }
 }
 
 test('reads that come together go to the store together, each with its own options', { timeout }, async (t) => {

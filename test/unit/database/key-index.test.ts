@@ -11,7 +11,7 @@ import type { DatabaseReplicator } from '../../../index.ts'
 import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import type { KeyRange } from '../../../lib/core/model/read-set.ts'
 import { KeyIndex } from '../../../lib/database/key-index.ts'
-import { soonRange } from '../../../lib/store/layout.ts'
+import { expiryIndexRange } from '../../../lib/store/layout.ts'
 import { acquire } from '../../../lib/add-ons/lock/index.ts'
 import { table } from '../../../lib/add-ons/table/index.ts'
 import { oneSeed } from '../../support/seeds.ts'
@@ -31,7 +31,7 @@ async function counted (t: Test, wrapped: 'root' | 'sublevel' = 'root', level?: 
   const root: any = new ClassicLevel(folder)
   const { _iterator, _get, _getMany } = root
   root._iterator = (options: { gte?: unknown }) => {
-    const isSearch = options.gte instanceof Uint8Array && Buffer.compare(options.gte.subarray(wrapped === 'root' ? 0 : '!wrapped!'.length), soonRange[0]) >= 0
+    const isSearch = options.gte instanceof Uint8Array && Buffer.compare(options.gte.subarray(wrapped === 'root' ? 0 : '!wrapped!'.length), expiryIndexRange[0]) >= 0
     // A lock in the hidden space looks for places from before level 3, where it deletes nothing.
     const isOldLine = replicator.stats().level! >= 3 && Buffer.from(options.gte as Uint8Array ?? '').toString().startsWith('!locks!')
     if (!isOldLine) counts[isSearch ? 'searches' : 'iterators']++

@@ -5,7 +5,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { codes } from '../../../lib/base/errors.ts'
 import type { ReplicatorError } from '../../../lib/base/errors.ts'
-import { Seal } from '../../../lib/net/seal.ts'
+import { FrameMac } from '../../../lib/net/frame-mac.ts'
 import { Secret } from '../../../lib/net/secret.ts'
 import { decodeChallenge, encodeAuth, encodeChallenge, encodeProof } from '../../../lib/wire/auth.ts'
 import { decodeWelcome, encodeHello, encodeVerdict, encodeWelcome, ownVersions } from '../../../lib/wire/handshake.ts'
@@ -242,10 +242,10 @@ test('auth: out of turn, cut short or repeated, it ends the connection', timeout
     ['proven, then frame', then(proven, say('frame'))],
     ['proven, then ping', then(proven, say('ping'))],
     ['proven, then frames of another key', then(proven, async (puppet) => {
-      puppet.link.seal({ sending: new Seal(new Uint8Array(32)), receiving: new Seal(new Uint8Array(32)) })
+      puppet.link.seal({ sending: new FrameMac(new Uint8Array(32)), receiving: new FrameMac(new Uint8Array(32)) })
     }, say('hello'))],
     ['proven, then frames with the keys of another connection', then(proven, async (puppet) => {
-      puppet.link.seal(secret.seals('dialler', { auth, challenge: auth }))
+      puppet.link.seal(secret.frameMacs('dialler', { auth, challenge: auth }))
     }, say('hello'))]
   ]
   for (const [what, steps] of broken) {

@@ -77,7 +77,7 @@ export class Puppet {
     const transcript = await this.auth()
     const proof = await this.prove(secret.proof('dialler', transcript))
     if (proof === null || !secret.isProof(proof, 'acceptor', transcript)) throw new Error('not the same secret')
-    this.link.seal(secret.seals('dialler', transcript))
+    this.link.seal(secret.frameMacs('dialler', transcript))
     return transcript
   }
 

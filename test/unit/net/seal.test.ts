@@ -10,7 +10,7 @@ import { duplexPair } from '../../../lib/net/duplex-pair.ts'
 import { equalBytes } from '../../../lib/net/equal-bytes.ts'
 import { hmacWith, portableHmac } from '../../../lib/net/hmac.ts'
 import { RpcLink } from '../../../lib/net/rpc-link.ts'
-import { Seal, tagBytes } from '../../../lib/net/seal.ts'
+import { FrameMac, tagBytes } from '../../../lib/net/frame-mac.ts'
 import { Secret } from '../../../lib/net/secret.ts'
 import { WireError } from '../../../lib/wire/bytes.ts'
 import { fromHex, toHex } from '../../../lib/wire/hex.ts'
@@ -49,8 +49,8 @@ test('secret: vectors', timeout, async (t) => {
     const transcript = { auth: fromHex(auth), challenge: fromHex(challenge) }
     for (const role of ['dialler', 'acceptor'] as const) {
       t.is(toHex(secret.proof(role, transcript)), proofs[role], `${name}: proof of the ${role}`)
-      const { sending } = secret.seals(role, transcript)
-      const { receiving } = secret.seals(role === 'dialler' ? 'acceptor' : 'dialler', transcript)
+      const { sending } = secret.frameMacs(role, transcript)
+      const { receiving } = secret.frameMacs(role === 'dialler' ? 'acceptor' : 'dialler', transcript)
       for (const { frame, tag } of frames[role]) {
         t.is(toHex(sending.tag(fromHex(frame))), tag, `${name}: tag of a frame of the ${role}`)
         t.is(toHex(receiving.open(fromHex(frame + tag))), frame, `${name}: taken by the other side`)
@@ -78,20 +78,20 @@ test('seal: equal bytes', timeout, async (t) => {
 })
 
 /** A frame with its tag, as it travels. */
-function sealed (seal: Seal, ...frame: number[]): Uint8Array {
+function sealed (seal: FrameMac, ...frame: number[]): Uint8Array {
   return bytes(...frame, ...seal.tag(bytes(...frame)))
 }
 
 test('seal: frames in order, and no others', timeout, async (t) => {
   const key = new Uint8Array(32).fill(7)
-  const [a, b] = [new Seal(key), new Seal(key)]
+  const [a, b] = [new FrameMac(key), new FrameMac(key)]
   const [first, second] = [sealed(a, 1, 2), sealed(a, 1, 2)]
   t.is(first.length, 2 + tagBytes)
   t.same(b.open(first), bytes(1, 2))
   t.same(b.open(second), bytes(1, 2))
 
   const refuses = (what: string, ...frames: Uint8Array[]) => {
-    const seal = new Seal(key)
+    const seal = new FrameMac(key)
     const last = frames.pop() as Uint8Array
     for (const frame of frames) seal.open(frame)
     t.throws(() => seal.open(last), WireError, what)
@@ -103,7 +103,7 @@ test('seal: frames in order, and no others', timeout, async (t) => {
   refuses('cut', first.subarray(0, -1))
   refuses('without a tag', bytes(1, 2))
   refuses('nothing', bytes())
-  refuses('of another key', sealed(new Seal(new Uint8Array(32)), 1, 2))
+  refuses('of another key', sealed(new FrameMac(new Uint8Array(32)), 1, 2))
 })
 
 interface End {
@@ -125,7 +125,7 @@ function end (stream: Duplex, role: 'dialler' | 'acceptor', secret: Secret): End
     onDrain () {},
     onClose: (error) => { close(error) }
   }, 100_000)
-  link.seal(secret.seals(role, transcript))
+  link.seal(secret.frameMacs(role, transcript))
   return { link, got, gone }
 }
 

@@ -42,7 +42,7 @@ test('secrets: an acceptor answers with the secret that the dialler has proved',
   const transcript = await puppet.auth()
   t.same(await puppet.prove(second.proof('dialler', transcript)), second.proof('acceptor', transcript))
   const failed = once(node, 'failure')
-  puppet.link.seal(first.seals('dialler', transcript))
+  puppet.link.seal(first.frameMacs('dialler', transcript))
   puppet.tellStart({ code: null, order: 1 })
   t.match((await failed)[0].message, /tag/, 'frames with the keys of the other secret are refused')
   await puppet.gone

@@ -16,7 +16,7 @@ import type { ReplicatorError, ReplicatorOptions, TlsOptions } from '../../../in
 import { Replicator } from '../../../index.ts'
 import type { ConnectOptions } from '../../../lib/add-ons/client/index.ts'
 import { connect } from '../../../lib/add-ons/client/index.ts'
-import { askFor } from '../../../lib/add-ons/monitor/ask.ts'
+import { fetchFromMonitor } from '../../../lib/add-ons/monitor/ask.ts'
 import type { Status } from '../../../lib/add-ons/monitor/index.ts'
 import { monitor, monitorServer } from '../../../lib/add-ons/monitor/index.ts'
 import { serve } from '../../../lib/add-ons/serve/index.ts'
@@ -241,7 +241,7 @@ test('the monitor: HTTPS, open probes, metrics, and a certificate that expires s
   await eventually(() => server.listening && r.status === 'ready')
   const at = (server: Server): string => `${host}:${(server.address() as AddressInfo).port}`
   const ask = (url: string, file: string, tls: TlsOptions): Promise<any> =>
-    askFor(new URL(url), file, 60_000, { tls: readTls({ tls }), peers: [], discovery: [] }).catch(error => error.message)
+    fetchFromMonitor(new URL(url), file, 60_000, { tls: readTls({ tls }), peers: [], discovery: [] }).catch(error => error.message)
   const { remarks, health } = await ask(`https://${at(server)}`, 'status.json', { ca }) as Status
   t.match(remarks.map(({ text }) => text).join(), /The TLS certificate of a expires at 20/)
   t.equal(health, 'good')

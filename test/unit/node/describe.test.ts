@@ -1,14 +1,14 @@
 import test from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
-import type { Beginning } from '../../../lib/core/views/founders.ts'
+import type { BootstrapStatus } from '../../../lib/core/views/founders.ts'
 import { describeDelay, describeWaiting } from '../../../lib/node/describe.ts'
-import type { Others } from '../../../lib/node/describe.ts'
+import type { PeerStatusSource } from '../../../lib/node/describe.ts'
 import { joiningOf, liveOf, viewOf } from '../../support/core-parts.ts'
 
 const timeout = 30_000
 
 /** `reached`: whom those that are connected reach. */
-function agreementOf (waitingFor = '', beginning: Beginning | null = null, reached = ''): unknown {
+function agreementOf (waitingFor = '', beginning: BootstrapStatus | null = null, reached = ''): unknown {
   return { waitingFor, founders: { beginning }, statusOf: () => ({ connected: [...reached] }) }
 }
 
@@ -21,7 +21,7 @@ function coreOf (different: Partial<Record<keyof Core, unknown>>): Core {
   return { ...core, ...different } as unknown as Core
 }
 
-const others: Others = { missing: [], silent: [], labelOf: id => id.toUpperCase() }
+const others: PeerStatusSource = { missing: [], silent: [], labelOf: id => id.toUpperCase() }
 
 test('a node that joins says where nobody is left to let it in', { timeout }, async (t) => {
   const waiting = (connected: string, members = ['a', 'b', 'c'], reached = ''): string => describeWaiting(coreOf({
@@ -39,7 +39,7 @@ test('a node that joins says where nobody is left to let it in', { timeout }, as
 })
 
 test('a node that is not ready always says why', { timeout }, async (t) => {
-  const waiting = (core: Core | null, different: Partial<Others> = {}): string => describeWaiting(core, null, { ...others, ...different })
+  const waiting = (core: Core | null, different: Partial<PeerStatusSource> = {}): string => describeWaiting(core, null, { ...others, ...different })
   t.equal(waiting(coreOf({})), '')
   t.equal(waiting(null), 'it is still opening')
   t.equal(waiting(coreOf({}), { silent: ['b', 'd'] }), 'no answer from B', 'who is no member does not matter')
@@ -53,7 +53,7 @@ test('a node that is not ready always says why', { timeout }, async (t) => {
 })
 
 test('founders say whether they will begin without the others', { timeout }, async (t) => {
-  const waiting = (different: Partial<Beginning>): string => {
+  const waiting = (different: Partial<BootstrapStatus>): string => {
     const agreement = agreementOf('waiting', { there: 2, listed: 3, needed: 2, hasData: false, leftMs: 6001, ...different })
     return describeWaiting(coreOf({ installedView: null, knownView: null, ready: false, agreement }), 1, { ...others, missing: ['c:1'] })
   }

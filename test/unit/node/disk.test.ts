@@ -5,7 +5,7 @@ import { readOptions } from '../../../lib/replicator/read-options.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import type { Directory } from '../../../lib/store/files.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
-import { encodeVow, goingStart, logFileKey, vowKey } from '../../../lib/store/layout.ts'
+import { encodePromise, expiryStart, logFileKey, promiseKey } from '../../../lib/store/layout.ts'
 import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
 import { recordingStore, unexpected } from '../store/store-setup.ts'
@@ -21,7 +21,7 @@ async function start (onNote: (stop: () => void) => void): Promise<[outcome: str
   store.before = async ({ operations }) => {
     if (operations.some(({ key }) => compareBytes(key, logFileKey) === 0)) onNote(() => { isStopping = true })
   }
-  const host = { input: unexpected, fail: unexpected, neglect: unexpected, isClosing: () => false }
+  const host = { input: unexpected, fail: unexpected, warn: unexpected, isClosing: () => false }
   const opening = Disk.open(store, directory, readOptions(), realEnvironment, host, () => isStopping)
   const outcome = await opening.then(disk => disk === null ? 'stopped' : 'open', (error: { code: string }) => error.code)
   return [outcome, open]
@@ -42,18 +42,18 @@ tape('a node ends at once, also while it reads more data than it can in that tim
     yield * entries(range, size)
   }
   store.keys = async function * (range, options) {
-    if (range.gte === goingStart) for (;; await nextTurn()) yield [new Uint8Array(10)]
+    if (range.gte === expiryStart) for (;; await nextTurn()) yield [new Uint8Array(10)]
     yield * keys(range, options)
   }
-  const host = { input: unexpected, fail: unexpected, neglect: unexpected, isClosing: () => false }
+  const host = { input: unexpected, fail: unexpected, warn: unexpected, isClosing: () => false }
   let isStopping = false
   const opening = Disk.open(store, null, readOptions(), realEnvironment, host, () => isStopping)
   await nextTurn()
   isStopping = true
   t.equal(await opening, null, 'a start that reads the data of a founder')
 
-  const vow = encodeVow({ epoch: 1, to: '', members: [], cluster: '1c'.repeat(16) })
-  await store.batch([{ type: 'put', key: vowKey, value: vow }], { sync: true })
+  const vow = encodePromise({ epoch: 1, to: '', members: [], cluster: '1c'.repeat(16) })
+  await store.batch([{ type: 'put', key: promiseKey, value: vow }], { sync: true })
   const disk = (await Disk.open(store, null, readOptions(), realEnvironment, host, () => false))?.disk
   disk?.begin()
   disk?.execute({ type: 'digest', position: 0 })
@@ -64,7 +64,7 @@ tape('a node ends at once, also while it reads more data than it can in that tim
 
 tape('a database that another process has opened since is not stale', { timeout: 10_000 }, async (t) => {
   const store = await recordingStore()
-  const host = { input: unexpected, fail: unexpected, neglect: unexpected, isClosing: () => false }
+  const host = { input: unexpected, fail: unexpected, warn: unexpected, isClosing: () => false }
   const begin = async (): Promise<Disk> => (await Disk.open(store, null, readOptions(), realEnvironment, host, () => false))?.disk as Disk
   const [first, second] = [await begin(), await begin()]
   first.markStale()

@@ -1,9 +1,9 @@
 import tape from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
 import type { Effect, Input } from '../../../lib/core/model/effects.ts'
-import { Expiry } from '../../../lib/node/expiry.ts'
+import { ExpirySweeper } from '../../../lib/node/expiry-sweeper.ts'
 import { Applier } from '../../../lib/store/apply.ts'
-import { GoingKeys, goingOperations } from '../../../lib/store/going.ts'
+import { ExpiryTracker, expiryOperations } from '../../../lib/store/expiry-tracker.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { bytes, nothingApplied, recordingStore, unexpected } from '../store/store-setup.ts'
@@ -11,16 +11,16 @@ import { seedsOr } from '../../support/seeds.ts'
 
 tape('a key goes at its time, also if others are looked for while it is being stored', { timeout: 30_000 }, async (t) => {
   const store = await recordingStore()
-  const going = new GoingKeys()
+  const going = new ExpiryTracker()
   const due: string[] = []
   const onInput = (input: Input): void => {
     if (input.type === 'due') due.push(...input.keys.map(key => Buffer.from(key).toString()))
   }
-  const expiry = new Expiry(store, going, onInput)
+  const expiry = new ExpirySweeper(store, going, onInput)
   const applier = new Applier(store, true, 1e6, nothingApplied, unexpected, null, going)
-  await going.learn(store, () => false)
+  await going.load(store, () => false)
   // As at each start.
-  going.soonest = 0
+  going.nextSweepAge = 0
 
   const core = { clock: { age: 12 }, leads: true, complete: true, applied: 0, table: new Map() }
   let goOn = (): void => {}
@@ -36,33 +36,33 @@ tape('a key goes at its time, also if others are looked for while it is being st
     type: 'apply', through: 1, epoch: 1, seeded: true, rows: new Map(), gone: [], lineage: { stamp, lines: [] }, groups: [{ epoch: 1, first: 1, entries: [entry], stamp }]
   } as unknown as Effect & { type: 'apply' })
   await begun
-  await expiry.look(core as unknown as Core)
+  await expiry.sweepIfDue(core as unknown as Core)
   goOn()
   await applying
   core.clock.age = 111
-  await expiry.look(core as unknown as Core)
+  await expiry.sweepIfDue(core as unknown as Core)
   t.deepEqual(due, ['a'])
 })
 
 tape('a key goes at its time, also if the log was thought to be older for a while', { timeout: 30_000 }, async (t) => {
   const store = await recordingStore()
-  const going = new GoingKeys()
+  const going = new ExpiryTracker()
   const due: string[] = []
-  const expiry = new Expiry(store, going, input => {
+  const expiry = new ExpirySweeper(store, going, input => {
     if (input.type === 'due') due.push(...input.keys.map(key => Buffer.from(key).toString()))
   })
-  await store.batch(goingOperations(bytes('a'), { by: 'time', at: 1000 }), { sync: true })
-  await going.learn(store, () => false)
-  going.soonest = 0
+  await store.batch(expiryOperations(bytes('a'), { by: 'time', at: 1000 }), { sync: true })
+  await going.load(store, () => false)
+  going.nextSweepAge = 0
   const core = { clock: { age: 3_600_000 }, leads: false, complete: true, applied: 0, table: new Map() }
-  await expiry.look(core as unknown as Core)
+  await expiry.sweepIfDue(core as unknown as Core)
   due.length = 0
   core.clock.age = 900
   core.leads = true
-  await expiry.look(core as unknown as Core)
+  await expiry.sweepIfDue(core as unknown as Core)
   t.deepEqual(due, [])
   core.clock.age = 1100
-  await expiry.look(core as unknown as Core)
+  await expiry.sweepIfDue(core as unknown as Core)
   t.deepEqual(due, ['a'])
 })
 

@@ -9,7 +9,7 @@ test('many questions that cannot be answered yet do not keep a node busy', { tim
   const table = { fate: () => { looks++; return fate }, get: () => ({ node: 'b', start: 1 }) }
   const core: any = { applied: 1, synced: 0, self: 'a', start: 1, isUp: () => false, table }
   // As a node does after each input.
-  const host: any = { core, standing: {}, input: () => { requests.onChange(core) } }
+  const host: any = { core, info: {}, input: () => { requests.onChange(core) } }
   const env = { ...realEnvironment, setTimer: () => ({ cancel () {} }) }
   const requests: Requests = Object.assign(new Requests(host, env, readOptions({}), () => {}), { waitForAll: () => null })
   const answers = Array.from({ length: 1000 }, (_, i) => requests.outcome(1, i))

@@ -2,9 +2,9 @@ import tape from 'tape'
 import type { Core } from '../../../lib/core/core.ts'
 import type { Group } from '../../../lib/core/model/entry.ts'
 import type { ScrubHost } from '../../../lib/node/scrub/host.ts'
-import type { Jobs } from '../../../lib/node/scrub/jobs.ts'
-import { Journal } from '../../../lib/node/scrub/journal.ts'
-import { Progress } from '../../../lib/node/scrub/progress.ts'
+import type { ScrubJobs } from '../../../lib/node/scrub/jobs.ts'
+import { RepairJournal } from '../../../lib/node/scrub/journal.ts'
+import { ScrubProgress } from '../../../lib/node/scrub/progress.ts'
 import { HISTORY_BYTES_MAX, RangeHistory } from '../../../lib/node/scrub/range-history.ts'
 import { overwrittenKey } from '../../../lib/store/scrub-records.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
@@ -15,22 +15,22 @@ const timeout = 30_000
 tape('a journal drops its oldest entries beyond its bound, and counts them across restarts', { timeout }, async t => {
   const store = await openStore()
   const host = { store, env: { wall: () => 1000 }, fail: t.error } as unknown as ScrubHost
-  const keep = (journal: Journal, ...keys: number[]): Promise<void> =>
+  const keep = (journal: RepairJournal, ...keys: number[]): Promise<void> =>
     journal.begin(new Uint8Array(0), keys.map(key => [Uint8Array.of(key), new Uint8Array(1000)]))
   const listed = async (): Promise<object> => {
     const keys: unknown[] = []
-    for (const entries = new Journal(host).entries(); ;) {
+    for (const entries = new RepairJournal(host).entries(); ;) {
       const { done, value } = await entries.next()
       if (done === true) return { keys, ...value }
       keys.push(value.key[0])
     }
   }
-  const first = new Journal(host, 5000)
+  const first = new RepairJournal(host, 5000)
   await keep(first, 1, 2)
   await keep(first, 3, 4)
   t.same(await listed(), { keys: [1, 2, 3, 4], dropped: 0, unreadable: 0 })
 
-  const second = new Journal(host, 5000)
+  const second = new RepairJournal(host, 5000)
   await keep(second, 5)
   t.same([await listed(), second.droppedKeys], [{ keys: [3, 4, 5], dropped: 2, unreadable: 0 }, 2])
   await store.batch([{ type: 'put', key: overwrittenKey(2), value: Uint8Array.of(1, 2, 3) }], { sync: false })
@@ -81,7 +81,7 @@ tape('a write of the progress waits for room, is repeated after a shortage, and 
       fail: () => calls.push('fail')
     }
     const jobs = { signal: new AbortController().signal, timers: { setTimer: (fn: () => void) => timers.push(fn) } }
-    new Progress(host as unknown as ScrubHost, jobs as unknown as Jobs).onDue()
+    new ScrubProgress(host as unknown as ScrubHost, jobs as unknown as ScrubJobs).onDue()
     for (const fire of timers) {
       fire()
       await new Promise(resolve => setImmediate(resolve))

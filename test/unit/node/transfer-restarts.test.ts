@@ -1,10 +1,10 @@
 import test from 'tape'
 import type { Transfer } from '../../../lib/core/catch-up/catch-up.ts'
-import type { Others } from '../../../lib/node/describe.ts'
+import type { PeerStatusSource } from '../../../lib/node/describe.ts'
 import { TransferRestarts } from '../../../lib/node/transfer-restarts.ts'
 
 const timeout = 30_000
-const others: Others = { missing: [], silent: [], labelOf: id => id.toUpperCase() }
+const others: PeerStatusSource = { missing: [], silent: [], labelOf: id => id.toUpperCase() }
 
 /** The warnings for these steps, which are an hour apart. */
 function warningsOf (...steps: Array<Transfer['cause'] | 'ready'>): string[] {

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { MemberChanges, reachedError } from '../../../lib/node/changes.ts'
+import { MemberChanges, incompatibleError } from '../../../lib/node/member-changes.ts'
 import type { Core } from '../../../lib/core/core.ts'
 import type { Input } from '../../../lib/core/model/effects.ts'
 import type { Joining } from '../../../lib/core/model/messages.ts'
@@ -215,9 +215,9 @@ test('where no majority of the members is up, what helps is to recover', { timeo
 })
 
 test('a node is told how it can leave to change its role', { timeout }, async (t) => {
-  t.match(reachedError('role', 'observer').message, /^This node is a member of its cluster.* start it with role: 'member' \(or 'witness', if it was one\), let it leave\(\), and begin with an empty database$/)
-  t.match(reachedError('role', 'witness').message, /^This node is no witness of its cluster.* start it with role: 'member', let it leave\(\)/)
-  t.match(reachedError('role', 'member').message, /^This node is a witness of its cluster.* start it with role: 'witness', let it leave\(\)/)
+  t.match(incompatibleError('role', 'observer').message, /^This node is a member of its cluster.* start it with role: 'member' \(or 'witness', if it was one\), let it leave\(\), and begin with an empty database$/)
+  t.match(incompatibleError('role', 'witness').message, /^This node is no witness of its cluster.* start it with role: 'member', let it leave\(\)/)
+  t.match(incompatibleError('role', 'member').message, /^This node is a witness of its cluster.* start it with role: 'witness', let it leave\(\)/)
 })
 
 test('what is denied rejects, with why', { timeout }, async (t) => {

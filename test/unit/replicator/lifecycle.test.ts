@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator, ReplicatorError } from '../../../index.ts'
-import { goingStart } from '../../../lib/store/layout.ts'
+import { expiryStart } from '../../../lib/store/layout.ts'
 import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { allReady, createMember, createTrio, next, rejection, Switchboard, verdict } from './trio.ts'
 
@@ -212,7 +212,7 @@ test('when the database closes while the node reads it, earlier writes settle', 
     const iterator = open.call(db, options)
     const { _nextv: nextv } = iterator
     iterator._nextv = async size => {
-      if (options.gte !== undefined && compareBytes(options.gte, goingStart) === 0) await closing
+      if (options.gte !== undefined && compareBytes(options.gte, expiryStart) === 0) await closing
       return await nextv.call(iterator, size)
     }
     return iterator

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { heirOf } from '../../../lib/core/members/heirs.ts'
+import { successorClusterId } from '../../../lib/core/members/successor-cluster.ts'
 import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
 import { readFrame } from '../../../lib/net/links/inbox.ts'
 import { fixedLimits } from '../../../lib/config/limits.ts'
@@ -18,7 +18,7 @@ test('links: how a node introduces itself', { timeout }, async (t) => {
 })
 
 test('links: who is no member of a cluster meets its survivors, under whatever id they go on', { timeout }, async (t) => {
-  const heir = heirOf(heirOf(clusterC, 'ff'), 'ff')
+  const heir = successorClusterId(successorClusterId(clusterC, 'ff'), 'ff')
   const { network, links, owner } = setUp()
   links.start(noMemory)
   const judge = (cluster: string) => network.handler.judge(peer('a', { cluster }))

@@ -104,12 +104,12 @@ test('tells at once, and once, what is wrong; of what may be over soon only that
   now = 4999
   t.deepEqual(told([away]), [], 'it may be starting')
   now = 5000
-  notices.reached('b:10')
+  notices.onConnected('b:10')
   t.deepEqual(told([away, away, mismatch]), ['quorum-level: Cannot connect to b:1: refused (LEVEL_CONNECTION_LOST)'])
-  notices.forgive()
+  notices.resetErrors()
   t.deepEqual(told([away, mismatch]), ['quorum-level: another cluster (LEVEL_CLUSTER_MISMATCH)'], 'all was well')
   now += 5000
-  notices.reached('b:1')
+  notices.onConnected('b:1')
   t.deepEqual(told([away]), [], 'it was back meanwhile')
   now += 40_000
   t.deepEqual(told([away]), [], 'that was long ago')

@@ -6,10 +6,10 @@ import type { OriginRow } from '../../../lib/core/model/origins.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { Applier, reapply } from '../../../lib/store/apply.ts'
 import {
-  appliedKey, decodeApplied, decodeLineage, decodeRow, goingKey, keyedKey, lineageKey, logKey, originKey, readSoonKey, soonKey
+  appliedKey, decodeApplied, decodeLineage, decodeRow, expiryKey, keyedKey, lineageKey, logKey, originKey, parseExpiryIndexKey, expiryIndexKey
 } from '../../../lib/store/layout.ts'
 import { encodeGroup } from '../../../lib/wire/group.ts'
-import type { Lasting, Operation } from '../../../lib/wire/operations.ts'
+import type { Lifetime, Operation } from '../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { StoreMedium } from '../../../lib/store/store-medium.ts'
 import { hasDefaultSeeds, seedsOr } from '../../support/seeds.ts'
@@ -235,10 +235,10 @@ tape('a key that is renewed has one record that finds it, and one that stays has
     const entry = { kind: 'write', origin: 1, number: at, body: encodeOperations(operations) } as const
     await applier.apply({ ...effect(at, at), groups: [{ epoch: 1, first: at, entries: [entry], stamp: { time: at, age: at } }] })
     const found: number[] = []
-    for await (const keys of store.keys({ gte: soonKey({ by: 'time', at: 0 }) })) found.push(...keys.map(key => readSoonKey(key).going.at))
+    for await (const keys of store.keys({ gte: expiryIndexKey({ by: 'time', at: 0 }) })) found.push(...keys.map(key => parseExpiryIndexKey(key).going.at))
     return found
   }
-  const put = (key: string, lasts?: Lasting): Operation => {
+  const put = (key: string, lasts?: Lifetime): Operation => {
     return { type: 'put', key: bytes(key), value: bytes('1'), ...lasts === undefined ? {} : { lasts } }
   }
   t.deepEqual(await apply(1, put('a', 100), put('b', 200)), [101, 201])
@@ -248,7 +248,7 @@ tape('a key that is renewed has one record that finds it, and one that stays has
   t.deepEqual(await apply(5, { type: 'del', key: bytes('b') }), [])
 
   await apply(6, put('a', 100))
-  await store.batch([{ type: 'put', key: goingKey(bytes('a')), value: bytes('damaged') }], { sync: true })
+  await store.batch([{ type: 'put', key: expiryKey(bytes('a')), value: bytes('damaged') }], { sync: true })
   t.deepEqual(await apply(7, put('a', 200)), [106, 207], 'a damaged record is replaced')
 
   const gone: Operation = { type: 'del', key: bytes('c') }
@@ -308,7 +308,7 @@ tape('a copy begins anew, whatever was flushed before', timeout, async (t) => {
   t.deepEqual([applier.position, applier.durable], [3, 3])
   store.before = () => Promise.resolve()
   await applier.apply({ ...effect(4, 4), epoch: 7, rows: new Map() })
-  t.deepEqual(store.batches[1]?.operations.map(({ key }) => key).slice(1), [goingKey(bytes('k1')), keyedKey(4), appliedKey], 'rows of before are not written; but which keys go by themselves, nobody knows yet')
+  t.deepEqual(store.batches[1]?.operations.map(({ key }) => key).slice(1), [expiryKey(bytes('k1')), keyedKey(4), appliedKey], 'rows of before are not written; but which keys go by themselves, nobody knows yet')
 })
 
 tape('a flush that fails is reported, and one that is not possible any more is not', timeout, async (t) => {
@@ -328,16 +328,16 @@ tape('a flush that fails is reported, and one that is not possible any more is n
 
 tape('what is applied again leaves a key no record of the ends that it had in between', timeout, async (t) => {
   const store = await recordingStore()
-  const write = (at: number, lasts: Lasting | null): Group => {
+  const write = (at: number, lasts: Lifetime | null): Group => {
     const operation: Operation = { type: 'put', key: bytes('a'), value: bytes('1'), ...lasts === null ? {} : { lasts } }
     const entry = { kind: 'write', origin: 1, number: at, body: encodeOperations([operation]) } as const
     return { epoch: 1, first: at, entries: [entry], stamp: { time: at, age: at } }
   }
-  const found = async (...ends: Array<Lasting | null>): Promise<number[]> => {
+  const found = async (...ends: Array<Lifetime | null>): Promise<number[]> => {
     const state = { position: ends.length, epoch: 1, seeded: true, durable: 0 }
     await reapply(store, ends.map((lasts, i) => write(i + 1, lasts)), state)
     const at: number[] = []
-    for await (const keys of store.keys({ gte: soonKey({ by: 'time', at: 0 }) })) at.push(...keys.map(key => readSoonKey(key).going.at))
+    for await (const keys of store.keys({ gte: expiryIndexKey({ by: 'time', at: 0 }) })) at.push(...keys.map(key => parseExpiryIndexKey(key).going.at))
     return at
   }
   t.deepEqual(await found(100, 'owned', 100, 100), [104])

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import type { Group, LogName } from '../../../lib/core/model/entry.ts'
+import type { Group, EntryId } from '../../../lib/core/model/entry.ts'
 import { emptyLog, lastPosition } from '../../../lib/core/model/entry.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { FileLog } from '../../../lib/store/file-log.ts'
@@ -23,14 +23,14 @@ const otherId = '2d'.repeat(8)
 /** What a log holds, as its caller knows it. */
 interface State {
   readonly id: string
-  readonly base: LogName
+  readonly base: EntryId
   /** Up to here the log may be gone. */
   readonly truncated: number
   readonly groups: readonly Group[]
 }
 
 interface Found {
-  readonly base: LogName
+  readonly base: EntryId
   readonly records: ReadonlyArray<readonly [first: number, record: Uint8Array]>
 }
 
@@ -64,7 +64,7 @@ function sized (first: number, count: number, epoch: number, size: number, fill 
   return { epoch, first, entries }
 }
 
-function endOf ({ base, groups }: Pick<State, 'base' | 'groups'>): LogName {
+function endOf ({ base, groups }: Pick<State, 'base' | 'groups'>): EntryId {
   const last = groups[groups.length - 1]
   return last === undefined ? base : { position: lastPosition(last), epoch: last.epoch }
 }
@@ -216,7 +216,7 @@ class Story {
     this.#noted = begun
     this.#possible = [{ id: begun, base, truncated: base.position, groups: [] }]
     if (isFirst) await this.#log.start()
-    else if (this.#random.chance(0.8)) this.#log.forget()
+    else if (this.#random.chance(0.8)) this.#log.freePreviousLog()
     return true
   }
 
@@ -470,7 +470,7 @@ tape('files of others are left alone', timeout, async (t) => {
   await recovered(again)
   await again.start()
   await again.begin(otherId, emptyLog)
-  again.forget()
+  again.freePreviousLog()
   await again.destroy()
   t.deepEqual(await files.list(), others)
   for (const name of others) t.deepEqual(files.peek(name), bytes(name))
@@ -651,7 +651,7 @@ tape('the old log is there until the new one is noted', timeout, async (t) => {
   t.equal((await recovered(fileLog(files.copy()))).records.length, 9)
   t.deepEqual(await recovered(fileLog(files.copy()), otherId), { base: { position: 50, epoch: 7 }, records: [[51, encodeGroup(group(51, 2, 7))]] })
 
-  log.forget()
+  log.freePreviousLog()
   await log.close()
   t.ok(await recovered(fileLog(files.copy())).catch((error: Error) => error) instanceof WireError)
   const again = fileLog(files)

@@ -4,7 +4,7 @@ import { Random } from '../../../lib/tools/sim/random.ts'
 import { Applier } from '../../../lib/store/apply.ts'
 import { FileLog } from '../../../lib/store/file-log.ts'
 import { openLog } from '../../../lib/store/open-log.ts'
-import { appliedKey, baseKey, decodeLogFile, encodeApplied, encodeBase, logFileKey, logKey, vowKey } from '../../../lib/store/layout.ts'
+import { appliedKey, baseKey, decodeLogFile, encodeApplied, encodeBase, logFileKey, logKey, promiseKey } from '../../../lib/store/layout.ts'
 import type { LogMedium } from '../../../lib/store/log-medium.ts'
 import { LogWriter } from '../../../lib/store/log-writer.ts'
 import { recover, startBatch } from '../../../lib/store/recovery.ts'
@@ -139,7 +139,7 @@ tape('groups are durable before the records that follow them, and those before t
   const { medium } = await start(one, random, true)
   const steps: string[] = []
   one.files.before = async (call) => { if (call === 'write') steps.push('groups') }
-  one.store.before = async ({ operations, sync }) => { steps.push(operations.map(({ key }) => key === vowKey ? 'vow' : 'other').join() + (sync ? '' : ', not synced')) }
+  one.store.before = async ({ operations, sync }) => { steps.push(operations.map(({ key }) => key === promiseKey ? 'vow' : 'other').join() + (sync ? '' : ', not synced')) }
   const persisted: number[] = []
   const writer = new LogWriter(one.store, medium, new Applier(one.store, true, 1e6, nothingApplied, unexpected), true, 1e6, id => { persisted.push(id) }, unexpected)
   // The first is under way alone.

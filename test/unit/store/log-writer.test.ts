@@ -3,8 +3,8 @@ import tape from 'tape'
 import type { Persist } from '../../../lib/core/model/effects.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import {
-  acceptedKey, appliedKey, baseKey, copyKey, encodeApplied, encodeBase, encodeCopy, encodeRow, encodeView, encodeVow, logKey,
-  originKey, viewKey, vowKey, encodeKeyRow, keyedKey, lineageKey
+  acceptedKey, appliedKey, baseKey, copyKey, encodeApplied, encodeBase, encodeCopy, encodeRow, encodeView, encodePromise, logKey,
+  originKey, viewKey, promiseKey, encodeKeyRow, keyedKey, lineageKey
 } from '../../../lib/store/layout.ts'
 import { fixedLimits } from '../../../lib/config/limits.ts'
 import { Applier } from '../../../lib/store/apply.ts'
@@ -64,7 +64,7 @@ tape('a step is one batch, in the order that the core means', timeout, async (t)
   writer.add(1, persist({ vow, accepted: view(3), view: view(2), truncate: { position: 9, epoch: 1 }, groups: [next], copied: true }))
   await settled()
   t.deepEqual(plain(store.batches[0]?.operations ?? []), plain([
-    put(vowKey, encodeVow(vow)),
+    put(promiseKey, encodePromise(vow)),
     put(acceptedKey, encodeView(view(3))),
     put(viewKey, encodeView(view(2))),
     { type: 'del', key: copyKey },
@@ -82,7 +82,7 @@ tape('a reset puts the state of the copy in place of the log', timeout, async (t
     put(originKey(1), encodeRow(row)), put(originKey(4), encodeRow(row)),
     put(keyedKey(2), encodeKeyRow({ key: 'k', digest: 1 })),
     put(appliedKey, encodeApplied({ position: 3, epoch: 1, seeded: false, durable: 3 })),
-    put(vowKey, encodeVow(vow))
+    put(promiseKey, encodePromise(vow))
   ], { sync: true })
   store.batches.length = 0
 
@@ -101,7 +101,7 @@ tape('a reset puts the state of the copy in place of the log', timeout, async (t
   ]), 'a log that goes beyond the new base ends there at once')
   t.equal(store.batches[0]?.sync, true)
   t.deepEqual(await logPositions(store), [], 'and the rest of it is deleted')
-  t.ok(await store.get(vowKey), 'what was promised stays')
+  t.ok(await store.get(promiseKey), 'what was promised stays')
 })
 
 tape('a reset deletes as many keys of writes as there may be', timeout, async (t) => {

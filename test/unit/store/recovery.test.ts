@@ -7,13 +7,13 @@ import { Replicator } from '../../../index.ts'
 import type { ReplicatorError } from '../../../index.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
 import type { CopyState } from '../../../lib/core/model/effects.ts'
-import type { View, Vow } from '../../../lib/core/model/view.ts'
+import type { View, EpochPromise } from '../../../lib/core/model/view.ts'
 import {
   acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeApplied, encodeAddresses, encodeApplied, encodeBase, encodeCopy,
-  encodeMark, encodeSighting, encodeView, encodeVow, identityKey, intactKey, logEnd, logStart, repairKey, sightingKey,
-  staleKey, viewKey, vowKey
+  encodeMark, encodeSighting, encodeView, encodePromise, identityKey, intactKey, logEnd, logStart, repairKey, sightingKey,
+  staleKey, viewKey, promiseKey
 } from '../../../lib/store/layout.ts'
-import { NoteWriter } from '../../../lib/store/note-writer.ts'
+import { PeerRecordWriter } from '../../../lib/store/peer-record-writer.ts'
 import { intactBatch, recover, staleBatch, startBatch } from '../../../lib/store/recovery.ts'
 import { encodeRepair } from '../../../lib/store/scrub-records.ts'
 import { decodeGroupHeader } from '../../../lib/wire/group.ts'
@@ -207,8 +207,8 @@ tape('only a node that may found a cluster reads all of its data when it starts'
     isRead ||= range.gte === undefined
     return entries(range, size)
   }
-  const start = async (vow: Vow, copy: CopyState | null): Promise<[data: string, isRead: boolean]> => {
-    const records: Operation[] = [{ type: 'put', key: vowKey, value: encodeVow(vow) }]
+  const start = async (vow: EpochPromise, copy: CopyState | null): Promise<[data: string, isRead: boolean]> => {
+    const records: Operation[] = [{ type: 'put', key: promiseKey, value: encodePromise(vow) }]
     if (copy !== null) records.push({ type: 'put', key: copyKey, value: encodeCopy(copy) })
     await store.batch([...startBatch(identity, false), ...records], { sync: true })
     isRead = false
@@ -243,7 +243,7 @@ tape('a log is intact if the node ended in order, until it starts again', { time
 tape('what a node has noted of others', { timeout: 30_000 }, async (t) => {
   const store = await openStore()
   await store.batch(startBatch(identity, false), { sync: true })
-  const notes = new NoteWriter(store, unexpected)
+  const notes = new PeerRecordWriter(store, unexpected)
   const [a, b] = [{ start: 2, nonce: 'ab'.repeat(8), order: 1 }, { start: 300, nonce: 'cd'.repeat(8), order: 2 }]
   notes.sighting(nodeA, a)
   notes.sighting(nodeB, b)
@@ -263,7 +263,7 @@ tape('notes are written in the background, without syncs, the newest of each', {
   const store = await recordingStore()
   let release = (): void => {}
   store.before = async () => { await new Promise<void>(resolve => { release = resolve }) }
-  const notes = new NoteWriter(store, unexpected)
+  const notes = new PeerRecordWriter(store, unexpected)
   const sighting = (start: number) => ({ start, nonce: 'ab'.repeat(8), order: start })
   notes.sighting(nodeA, sighting(1))
   notes.addresses([{ host: 'h', port: 1 }])
@@ -289,7 +289,7 @@ tape('notes are written in the background, without syncs, the newest of each', {
 tape('a note that cannot be written is reported, and no other is written', { timeout: 30_000 }, async (t) => {
   const store = await recordingStore()
   const errors: unknown[] = []
-  const notes = new NoteWriter(store, error => { errors.push(error) })
+  const notes = new PeerRecordWriter(store, error => { errors.push(error) })
   const full = new Error('full')
   store.before = async () => { throw full }
   notes.addresses([])

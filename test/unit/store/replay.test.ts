@@ -4,15 +4,15 @@ import { keyRowOf } from '../../../lib/core/model/idempotency.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import { hashKey } from '../../../lib/core/model/operations.ts'
 import { Applier, reapply } from '../../../lib/store/apply.ts'
-import { endOf, findGoing, GoingKeys } from '../../../lib/store/going.ts'
-import { readSoonKey, soonRange } from '../../../lib/store/layout.ts'
+import { expiryFor, findExpiring, ExpiryTracker } from '../../../lib/store/expiry-tracker.ts'
+import { parseExpiryIndexKey, expiryIndexRange } from '../../../lib/store/layout.ts'
 import { PackedGroups } from '../../../lib/store/packed-groups.ts'
 import type { RecoveredDisk } from '../../../lib/store/recovery.ts'
 import { recover, startBatch } from '../../../lib/store/recovery.ts'
 import { StoreMedium } from '../../../lib/store/store-medium.ts'
 import type { Store } from '../../../lib/store/store.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
-import type { Lasting, Operation } from '../../../lib/wire/operations.ts'
+import type { Lifetime, Operation } from '../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import { bytes, crashes, dataOf, identity, nothingApplied, recordingStore, unexpected } from './store-setup.ts'
@@ -25,7 +25,7 @@ const TTL_MAX = 8
 
 const textOf = (data: Uint8Array): string => Buffer.from(data).toString()
 
-function put (key: string, value: number, lasts?: Lasting): Operation {
+function put (key: string, value: number, lasts?: Lifetime): Operation {
   return { type: 'put', key: bytes(key), value: bytes(String(value)), ...lasts === undefined ? {} : { lasts } }
 }
 
@@ -37,8 +37,8 @@ function groupAt (at: number, operations: Operation[], key = ''): Group {
 
 async function start (store: Store): Promise<RecoveredDisk> {
   const found = await recover(store)
-  const going = new GoingKeys()
-  going.forget()
+  const going = new ExpiryTracker()
+  going.invalidate()
   await reapply(store, found.again, found.applied, found.recovered.lineage, null, going)
   return found
 }
@@ -46,10 +46,10 @@ async function start (store: Store): Promise<RecoveredDisk> {
 /** For each name, what a reader gets, and each end at which the search for expired keys finds it. */
 async function observe (store: Store): Promise<string[]> {
   const seen = new Map(await dataOf(store))
-  for await (const records of store.keys({ gte: soonRange[0], lt: soonRange[1] })) {
-    for (const { going, userKey } of records.map(readSoonKey)) {
+  for await (const records of store.keys({ gte: expiryIndexRange[0], lt: expiryIndexRange[1] })) {
+    for (const { going, userKey } of records.map(parseExpiryIndexKey)) {
       const name = textOf(userKey)
-      const due = await findGoing(store, going, { ...going, at: going.at + 1 }, Infinity, () => false)
+      const due = await findExpiring(store, going, { ...going, at: going.at + 1 }, Infinity, () => false)
       if (due.map(textOf).includes(name)) seen.set(name, `${seen.get(name)} ${JSON.stringify(going)}`)
     }
   }
@@ -61,7 +61,7 @@ function expectedOf (writes: readonly Operation[][]): string[] {
   const seen = new Map<string, string>()
   for (const [i, operations] of writes.entries()) {
     for (const op of operations) {
-      const end = op.type === 'put' && op.lasts !== undefined ? ` ${JSON.stringify(endOf(op.lasts, 1, i + 1))}` : ''
+      const end = op.type === 'put' && op.lasts !== undefined ? ` ${JSON.stringify(expiryFor(op.lasts, 1, i + 1))}` : ''
       seen.set(textOf(op.key), op.type === 'put' ? textOf(op.value) + end : '')
     }
   }
@@ -130,7 +130,7 @@ tape('a replay of many renewed keys leaves each one entry in the expiry index', 
   for (let at = 1; at <= 3; at++) groups.push(groupAt(at, Array.from({ length: 1500 }, (_, i) => put(`session ${i}`.padEnd(30), at, 100))))
   await reapply(store, groups, { ...nothingApplied, position: 3 })
   const ends: number[] = []
-  for await (const keys of store.keys({ gte: soonRange[0], lt: soonRange[1] })) ends.push(...keys.map(key => readSoonKey(key).going.at))
+  for await (const keys of store.keys({ gte: expiryIndexRange[0], lt: expiryIndexRange[1] })) ends.push(...keys.map(key => parseExpiryIndexKey(key).going.at))
   t.deepEqual([ends.length, [...new Set(ends)]], [1500, [103]])
   t.deepEqual([...groups].map(({ first }) => first), [1, 2, 3], 'the groups can be read again')
 })

@@ -1,7 +1,7 @@
 import test from 'tape'
-import { goingOperations } from '../../../lib/store/going.ts'
+import { expiryOperations } from '../../../lib/store/expiry-tracker.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
-import { encodeApplied, encodeLogFile, encodeRow, appliedKey, goingKey, logFileKey, logKey, originKey } from '../../../lib/store/layout.ts'
+import { encodeApplied, encodeLogFile, encodeRow, appliedKey, expiryKey, logFileKey, logKey, originKey } from '../../../lib/store/layout.ts'
 import { digestReplica, purge } from '../../../lib/store/survey.ts'
 import { fromHex } from '../../../lib/wire/hex.ts'
 import { viewOf } from '../../support/core-parts.ts'
@@ -66,8 +66,8 @@ test('a log in files that were not given is purged only by force', { timeout }, 
 
 test('a damaged record does not keep a database from being purged', { timeout }, async (t) => {
   const store = await member(5, 5)
-  const records = goingOperations(fromHex('61'), { by: 'owner', at: 1 })
-  const damaged = { type: 'put', key: goingKey(fromHex('61')), value: fromHex('0100000000') } as const
+  const records = expiryOperations(fromHex('61'), { by: 'owner', at: 1 })
+  const damaged = { type: 'put', key: expiryKey(fromHex('61')), value: fromHex('0100000000') } as const
   await store.batch([{ type: 'put', key: fromHex('61'), value: fromHex('31') }, ...records, damaged], { sync: true })
   await purge(store, null, true)
   t.deepEqual(await contentsOf(store), ['61=31'], 'whether the key had an owner is not known')

@@ -208,6 +208,6 @@ tape('a log is read and written on when its database begins to close, which ends
   const nothing = { begin: null, cut: null, groups: [], operations: [], truncate: null, sync: true }
   await log.write({ ...nothing, cut: { position: 8, epoch: 1 } })
   await log.write({ ...nothing, truncate: { position: 4, epoch: 1 } })
-  await log.tidy()
-  t.deepEqual([log.untidy, await logPositions(await recordingStore(store.batches))], [false, [5, 6, 7, 8]])
+  await log.cleanUp()
+  t.deepEqual([log.needsCleanup, await logPositions(await recordingStore(store.batches))], [false, [5, 6, 7, 8]])
 })

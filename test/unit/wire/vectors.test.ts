@@ -7,9 +7,9 @@ import { denials, submissionKinds } from '../../../lib/core/model/messages.ts'
 import { isReserved } from '../../../lib/store/keys.ts'
 import {
   acceptedKey, addressesKey, appliedKey, baseKey, copyKey, decodeAddresses, decodeApplied, decodeBase, decodeCopy,
-  decodeGoing, decodeIdentity, decodeKeyRow, decodeLineage, decodeLogFile, decodeMark, decodePart, decodeRow, decodeSighting, decodeView, decodeVow, encodeAddresses, encodeApplied,
-  encodeBase, encodeCopy, encodeGoing, encodeIdentity, encodeKeyRow, encodeLineage, encodeLogFile, encodeMark, encodePart, encodeRow, encodeSighting, encodeView, encodeVow, identityKey,
-  intactKey, keyedKey, lineageKey, logFileKey, logKey, numberOf, originKey, partKey, peerOf, sightingKey, staleKey, viewKey, vowKey
+  decodeExpiry, decodeIdentity, decodeKeyRow, decodeLineage, decodeLogFile, decodeMark, decodePart, decodeRow, decodeSighting, decodeView, decodePromise, encodeAddresses, encodeApplied,
+  encodeBase, encodeCopy, encodeExpiry, encodeIdentity, encodeKeyRow, encodeLineage, encodeLogFile, encodeMark, encodePart, encodeRow, encodeSighting, encodeView, encodePromise, identityKey,
+  intactKey, keyedKey, lineageKey, logFileKey, logKey, numberOf, originKey, partKey, peerOf, sightingKey, staleKey, viewKey, promiseKey
 } from '../../../lib/store/layout.ts'
 import { decodeAuth, decodeChallenge, decodeProof, encodeAuth, encodeChallenge, encodeProof } from '../../../lib/wire/auth.ts'
 import { ByteReader, ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
@@ -132,13 +132,13 @@ const codecs: Record<string, Codec> = {
   rpc: rpcCodec,
   stream: streamCodec,
   identity: { decode: decodeIdentity, encode: encodeIdentity },
-  vow: { decode: decodeVow, encode: encodeVow },
+  vow: { decode: decodePromise, encode: encodePromise },
   view: { decode: decodeView, encode: encodeView },
   applied: { decode: decodeApplied, encode: encodeApplied },
   origin: { decode: decodeRow, encode: encodeRow },
   keyed: { decode: decodeKeyRow, encode: encodeKeyRow },
   lineage: { decode: decodeLineage, encode: encodeLineage },
-  going: { decode: decodeGoing, encode: encodeGoing },
+  going: { decode: decodeExpiry, encode: encodeExpiry },
   base: { decode: decodeBase, encode: encodeBase },
   copy: { decode: decodeCopy, encode: encodeCopy },
   intact: markCodec,
@@ -207,7 +207,7 @@ tape('vectors: keys of the store', { timeout: 30_000 }, async (t) => {
   const { vectors } = readVectors<{ vectors: Array<{ kind: string, number: number | null, hex: string }> }>('keys')
   const fixed: Record<string, Uint8Array> = {
     identity: identityKey,
-    vow: vowKey,
+    vow: promiseKey,
     view: viewKey,
     applied: appliedKey,
     accepted: acceptedKey,

@@ -64,8 +64,8 @@ export function submit (text: string): HTMLButtonElement {
 export const messages = element('div', { id: 'messages', role: 'status' })
 
 /** A click dismisses the message. */
-export function tell (message: string | Error, color = 'good'): void {
-  const onclick = (): void => { tell('') }
+export function showMessage (message: string | Error, color = 'good'): void {
+  const onclick = (): void => { showMessage('') }
   fill(messages, message instanceof Error
     ? element('p', { className: 'bad', role: 'alert', onclick }, message.message)
     : message !== '' && element('p', { className: color, onclick }, message))
@@ -92,8 +92,8 @@ function handler (action: () => unknown): (event: Event) => void {
     const target = event.currentTarget as HTMLElement
     if (target.ariaBusy === 'true') return
     target.ariaBusy = 'true'
-    tell('')
-    Promise.resolve().then(action).catch(tell).finally(() => { target.ariaBusy = null })
+    showMessage('')
+    Promise.resolve().then(action).catch(showMessage).finally(() => { target.ariaBusy = null })
   }
 }
 

@@ -3,7 +3,7 @@ import type { CsvOptions } from '../../../base/csv.ts'
 import { counted, decimal } from '../../monitor/format.ts'
 import type { Find, FoundRow, ListedTable } from './api.ts'
 import type { Content } from './dom.ts'
-import { button, element, select, tell, withProgress } from './dom.ts'
+import { button, element, select, showMessage, withProgress } from './dom.ts'
 import type { Download } from './tabulate.ts'
 import { csvOf, jsonOf } from './tabulate.ts'
 
@@ -35,7 +35,7 @@ async function download (find: Find, name: string, encode: (rows: FoundRow[]) =>
   const found = await withProgress((report, signal) => readAll(find, report, signal).catch((error: Error) => {
     if (!signal.aborted) throw error
   }))
-  if (found === undefined) return tell('Stopped. Nothing was downloaded.', 'fair')
+  if (found === undefined) return showMessage('Stopped. Nothing was downloaded.', 'fair')
   const { rows } = found
   const file = encode(rows)
   const warnings = [...found.warnings, ...file.warnings]
@@ -43,7 +43,9 @@ async function download (find: Find, name: string, encode: (rows: FoundRow[]) =>
   element('a', { href, download: name }).click()
   // Some browsers read the blob only after asking where to save it.
   setTimeout(() => { URL.revokeObjectURL(href) }, 60_000)
-  tell([`Downloaded ${counted(rows.length, 'row')}.`, ...warnings].join(' ▲ '), warnings.length > 0 ? 'fair' : 'good')
+  showMessage(
+    [`Downloaded ${counted(rows.length, 'row')}.`, ...warnings].join(' ▲ '), warnings.length > 0 ? 'fair' : 'good'
+  )
 }
 
 async function readAll (

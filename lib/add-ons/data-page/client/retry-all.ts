@@ -5,7 +5,7 @@ import type { FoundJob } from '../../queue/types.ts'
 import { counted } from '../../monitor/format.ts'
 import type { Named, RouteError } from './api.ts'
 import { call, commit, isRefused, sentence, targetOf } from './api.ts'
-import { confirmed, note, tell, withProgress } from './dom.ts'
+import { confirmed, note, showMessage, withProgress } from './dom.ts'
 import type { View } from './view.ts'
 import { addressOf, titleOf } from './view.ts'
 
@@ -26,7 +26,7 @@ export async function retryAll (view: View, queue: Named): Promise<void> {
     : ` Skipped ${counted(tally.skipped, 'job')} whose id a later job has taken, or that had gone.`)
   const message = await withProgress(async (report, signal) => {
     report('Retrying')
-    for await (const deaths of inRevivalOrder(() => latestDeaths(queue))) {
+    for await (const deaths of inRevivalOrder(() => latestDeadLetters(queue))) {
       do {
         if (signal.aborted) return `Stopped. ${summary()}`
         await retry(queue, deaths.splice(0, BATCH_JOBS).map(({ id }) => id), tally)
@@ -36,12 +36,12 @@ export async function retryAll (view: View, queue: Named): Promise<void> {
     return summary()
   }).catch(({ message }: Error) => new Error(`${summary()} Then it failed: ${sentence(message)}`))
   // The person may have gone on to another view.
-  if (view.signal.aborted) tell(message)
+  if (view.signal.aborted) showMessage(message)
   else await view.show({ address: addressOf('queue', queue, ['state', 'dead']), message })
 }
 
 /** Yields the last death of each id when the list has passed that id, so once, even if its job dies again meanwhile. */
-async function * latestDeaths (queue: Named): AsyncGenerator<LatestDeath[]> {
+async function * latestDeadLetters (queue: Named): AsyncGenerator<LatestDeath[]> {
   const latest = new Map<string, LatestDeath>()
   let after: string | null = null
   do {

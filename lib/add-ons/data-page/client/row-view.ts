@@ -4,7 +4,7 @@ import type { RowResult } from '../../http-api/protocol.ts'
 import type { FoundRow, ListedTable, Row } from './api.ts'
 import { call, dryRun, targetOf, write } from './api.ts'
 import type { Content } from './dom.ts'
-import { box, button, confirmed, element, fill, form, heading, labelled, note, submit, tell } from './dom.ts'
+import { box, button, confirmed, element, fill, form, heading, labelled, note, submit, showMessage } from './dom.ts'
 import type { Draft, FieldRules } from './editor.ts'
 import { fieldEditor, jsonEditor } from './editor.ts'
 import { roundedAgainst } from './rounded-against.ts'
@@ -101,7 +101,7 @@ function rowForm (row: Row, rules: FieldRules, onSubmit: (draft: Draft) => unkno
 
 async function save (view: View, table: ListedTable, operation: object): Promise<void> {
   const { key, changes = [], checked, warnings = [] } = await dryRun<RowResult & { key: unknown[] }>(operation)
-  if (changes.length === 0) return tell('You have changed nothing.')
+  if (changes.length === 0) return showMessage('You have changed nothing.')
   const hasDeclaredType = (path: string): boolean =>
     checked !== undefined && table.fields?.find(({ name }) => name === path)?.types !== undefined
   const side = (value: unknown, className: string): Content => value === undefined

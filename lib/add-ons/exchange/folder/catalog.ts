@@ -1,18 +1,18 @@
 /** The deltas of a folder, as of its last listing. Files never change, so each header is read once. */
-import type { Replica } from '../courier.ts'
+import type { Replica } from '../delta-transport.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers, EMPTY, union } from '../model/vector.ts'
 import type { EncryptedFolder } from './encrypted-folder.ts'
-import { blamesDelta, Entry, faultOf, StoredDelta } from './entry.ts'
-import type { Head, Part } from './files.ts'
-import { decodeHead, encodeHead, isIdOf, nameOf, parseName, TornFileError } from './files.ts'
+import { isDeltaError, CatalogEntry, faultOf, StoredDelta } from './entry.ts'
+import type { HeadFile, FilePart } from './files.ts'
+import { decodeHead, encodeHead, isIdOf, fileNameOf, parseName, TornFileError } from './files.ts'
 import { HeaderPacker } from './packed-vector.ts'
-import type { Patience } from './patience.ts'
+import type { DeliveryTimeout } from './delivery-timeout.ts'
 import { reachOf } from './plan.ts'
 
 /** Pieces that came with their headers are kept for the import of the same round, up to this many bytes. */
-const KEPT_BYTES_MAX = 16 * 2 ** 20
+const CACHED_BYTES_MAX = 16 * 2 ** 20
 /** A file that has failed is read again after 1, 2, 4 and at most this many intervals. */
 const RETRY_INTERVALS_MAX = 16
 /** A round stops retrying after this many files that are still unreadable: the connection is probably down. */
@@ -21,10 +21,10 @@ const UNREADABLE_RETRIES_MAX = 3
 const SITES_MAX = 1000
 
 /** What follows from the entries. It is the same object until one of them changes. */
-export interface View {
-  readonly entries: readonly Entry[]
+export interface CatalogView {
+  readonly entries: readonly CatalogEntry[]
   /** The entries that are anything but a sound delta that nothing replaces. A round has work only with these. */
-  readonly irregular: readonly Entry[]
+  readonly irregular: readonly CatalogEntry[]
   /** The listed deltas that this site does not refuse. */
   readonly deltas: readonly StoredDelta[]
   /** The folder's vector: what an empty site would reach with the usable deltas. */
@@ -43,27 +43,27 @@ export class DeltaCatalog {
   readonly heard = new Map<string, number | null>()
   readonly #folder: EncryptedFolder
   readonly #replica: Replica
-  readonly #patience: Patience
+  readonly #timeout: DeliveryTimeout
   readonly #packer = new HeaderPacker()
-  readonly #entries = new Map<string, Entry>()
+  readonly #entries = new Map<string, CatalogEntry>()
   /** Deltas of this site that have vanished, until the folder has their data again. */
   readonly #vanished = new Set<StoredDelta>()
   /** Deltas that are not yet part of `published`, because they are new or refused. */
   readonly #unpublished = new Set<StoredDelta>()
-  readonly #failed = new Set<Entry>()
-  readonly #kept = new Map<Entry, Uint8Array>()
-  #keptBytes = 0
+  readonly #failed = new Set<CatalogEntry>()
+  readonly #cachedPieces = new Map<CatalogEntry, Uint8Array>()
+  #cachedBytes = 0
   readonly #names = new Set<string>()
-  #view: View | null = null
-  #measured: View | null = null
+  #view: CatalogView | null = null
+  #measured: CatalogView | null = null
 
-  constructor (folder: EncryptedFolder, replica: Replica, patience: Patience) {
+  constructor (folder: EncryptedFolder, replica: Replica, timeout: DeliveryTimeout) {
     this.#folder = folder
     this.#replica = replica
-    this.#patience = patience
+    this.#timeout = timeout
   }
 
-  get view (): View {
+  get view (): CatalogView {
     if (this.#view !== null) return this.#view
     const entries = [...this.#entries.values()]
     const irregular = entries.filter(({ delta, failure }) =>
@@ -79,8 +79,10 @@ export class DeltaCatalog {
   async list (): Promise<void> {
     const names = await this.#folder.list()
     this.listedAt = this.#replica.env.now()
-    for (const name of names) if (!this.#names.has(name)) this.#note(name, true)
-    if (this.#names.size > names.size) for (const name of this.#names) if (!names.has(name)) this.#note(name, false)
+    for (const name of names) if (!this.#names.has(name)) this.#setListed(name, true)
+    if (this.#names.size > names.size) {
+      for (const name of this.#names) if (!names.has(name)) this.#setListed(name, false)
+    }
   }
 
   /** Lists the folder, reads new headers, and tries again the files that have failed: all of them if `isUrgent`. */
@@ -102,33 +104,33 @@ export class DeltaCatalog {
   }
 
   /** Whether it has not failed, or its pause after a failure is over. */
-  isDue ({ failure }: Entry): boolean {
+  isDue ({ failure }: CatalogEntry): boolean {
     if (failure === null) return true
-    const pauseMs = this.#patience.intervalMs * Math.min(RETRY_INTERVALS_MAX, 2 ** (failure.count - 1))
+    const pauseMs = this.#timeout.intervalMs * Math.min(RETRY_INTERVALS_MAX, 2 ** (failure.count - 1))
     return failure.kind !== 'refused' && this.#replica.env.now() >= failure.failedAt + pauseMs
   }
 
   /** Null if it cannot be read: then the entry has a failure, or the file is gone. */
   async readPiece ({ entry, pieces }: StoredDelta, number: number): Promise<Uint8Array | null> {
-    const piece = this.#kept.get(entry) ?? await this.read(entry, pieces === 0 ? 'head' : number)
+    const piece = this.#cachedPieces.get(entry) ?? await this.read(entry, pieces === 0 ? 'head' : number)
     return piece instanceof Uint8Array ? piece : null
   }
 
   /** Reads one file, and notes whether it is whole. Resolves with a piece, the body of a head file, or null. */
-  async read (entry: Entry, part: Part): Promise<Head['body'] | null> {
-    let body: Head['body']
+  async read (entry: CatalogEntry, part: FilePart): Promise<HeadFile['body'] | null> {
+    let body: HeadFile['body']
     try {
-      const content = await this.#folder.read(nameOf(entry.id, part))
+      const content = await this.#folder.read(fileNameOf(entry.id, part))
       body = part === 'head' ? this.#onHead(entry, content) : content
     } catch (error) {
       // Another site may have deleted it. If the whole folder is away, this ends the round.
-      if (!blamesDelta(error) && entry.failure === null) await this.list()
+      if (!isDeltaError(error) && entry.failure === null) await this.list()
       if (entry.parts.has(part)) this.onFailed(entry, part, error as Error)
       return null
     }
     const { failure } = entry
     if (failure?.part === part && failure.kind !== 'invalid') {
-      if (failure.kind === 'torn') this.#patience.onLateFile(this.#replica.env.now() - failure.since)
+      if (failure.kind === 'torn') this.#timeout.onLateFile(this.#replica.env.now() - failure.since)
       this.onRecovered(entry)
     }
     entry.verified.add(part)
@@ -137,12 +139,12 @@ export class DeltaCatalog {
   }
 
   dropPieces (): void {
-    this.#kept.clear()
-    this.#keptBytes = 0
+    this.#cachedPieces.clear()
+    this.#cachedBytes = 0
   }
 
-  onFailed (entry: Entry, part: Part, error: Error): void {
-    const fault = faultOf(String(this.#folder), nameOf(entry.id, part), error)
+  onFailed (entry: CatalogEntry, part: FilePart, error: Error): void {
+    const fault = faultOf(String(this.#folder), fileNameOf(entry.id, part), error)
     const now = this.#replica.env.now()
     const fingerprint = error instanceof TornFileError ? error.fingerprint : fault.kind
     const earlier = entry.failure?.part === part ? entry.failure : null
@@ -162,12 +164,12 @@ export class DeltaCatalog {
     if (same === null) this.#view = null
   }
 
-  onDamaged ({ failure }: Entry): void {
+  onDamaged ({ failure }: CatalogEntry): void {
     if (failure !== null) failure.isDamage = true
     this.#view = null
   }
 
-  onRecovered (entry: Entry): void {
+  onRecovered (entry: CatalogEntry): void {
     if (entry.failure !== null) this.#view = null
     entry.failure = null
     this.#failed.delete(entry)
@@ -177,30 +179,30 @@ export class DeltaCatalog {
   async createPiece (
     id: string, number: number, piece: Uint8Array, attempt: (create: () => Promise<void>) => Promise<void>
   ): Promise<void> {
-    const name = nameOf(id, number)
+    const name = fileNameOf(id, number)
     const sealed = await this.#folder.seal(name, piece)
     await attempt(async () => { await this.#folder.create(name, sealed) })
-    this.#note(name, true)?.verified.add(number)
+    this.#setListed(name, true)?.verified.add(number)
   }
 
-  async createHead (head: Head): Promise<StoredDelta> {
-    const [name, content] = [nameOf(head.header.id, 'head'), encodeHead(head)]
+  async createHead (head: HeadFile): Promise<StoredDelta> {
+    const [name, content] = [fileNameOf(head.header.id, 'head'), encodeHead(head)]
     await this.#folder.create(name, await this.#folder.seal(name, content))
-    const entry = this.#note(name, true) as Entry
+    const entry = this.#setListed(name, true) as CatalogEntry
     entry.verified.add('head')
     const delta = this.#add(entry, head, content.length, true)
     this.#publish()
     return delta
   }
 
-  async createMarker ({ id }: Entry): Promise<void> {
-    await this.#folder.createMarker(nameOf(id, 'damaged'))
-    this.#note(nameOf(id, 'damaged'), true)
+  async createMarker ({ id }: CatalogEntry): Promise<void> {
+    await this.#folder.createMarker(fileNameOf(id, 'damaged'))
+    this.#setListed(fileNameOf(id, 'damaged'), true)
   }
 
-  async delete ({ id }: Entry, part: Part): Promise<void> {
-    await this.#folder.delete(nameOf(id, part))
-    this.#note(nameOf(id, part), false)
+  async delete ({ id }: CatalogEntry, part: FilePart): Promise<void> {
+    await this.#folder.delete(fileNameOf(id, part))
+    this.#setListed(fileNameOf(id, part), false)
   }
 
   /** Reads failed files again, those that have waited longest first. The importer retries content that is invalid. */
@@ -219,13 +221,13 @@ export class DeltaCatalog {
   }
 
   /** Notes that a file has appeared or gone. Returns null for a file that is not of an exchange. */
-  #note (name: string, isListed: boolean): Entry | null {
+  #setListed (name: string, isListed: boolean): CatalogEntry | null {
     if (isListed) this.#names.add(name)
     else this.#names.delete(name)
     const file = parseName(name)
     if (file === null) return null
     const { id, part } = file
-    const entry = this.#entries.get(id) ?? new Entry(id, isIdOf(id, this.#replica.cluster))
+    const entry = this.#entries.get(id) ?? new CatalogEntry(id, isIdOf(id, this.#replica.cluster))
     if (isListed) entry.parts.add(part)
     else entry.parts.delete(part)
     if (isListed && part === 'damaged') entry.verified.clear()
@@ -241,7 +243,7 @@ export class DeltaCatalog {
     return entry
   }
 
-  #onHead (entry: Entry, content: Uint8Array): Head['body'] {
+  #onHead (entry: CatalogEntry, content: Uint8Array): HeadFile['body'] {
     const head = decodeHead(content)
     const { header, body } = head
     if (header.id !== entry.id) throw damagedError('its id is not that of its file')
@@ -252,15 +254,15 @@ export class DeltaCatalog {
     entry.isOwn &&= header.site === this.#replica.site
     this.#add(entry, head, content.length, false)
     if (entry.failure?.kind === 'invalid') this.onRecovered(entry)
-    if (body instanceof Uint8Array && this.#keptBytes + content.length <= KEPT_BYTES_MAX) {
-      this.#kept.set(entry, body)
-      this.#keptBytes += content.length
+    if (body instanceof Uint8Array && this.#cachedBytes + content.length <= CACHED_BYTES_MAX) {
+      this.#cachedPieces.set(entry, body)
+      this.#cachedBytes += content.length
     }
     return body
   }
 
   /** `isWrittenHere`: this node has just written it, so it is later than all listed deltas. */
-  #add (entry: Entry, head: Head, headBytes: number, isWrittenHere: boolean): StoredDelta {
+  #add (entry: CatalogEntry, head: HeadFile, headBytes: number, isWrittenHere: boolean): StoredDelta {
     const [header, { body }] = [this.#packer.pack(head.header), head]
     const { pieces, bytes } = body instanceof Uint8Array ? { pieces: 0, bytes: 0 } : body
     const [listing, seenAt] = [this.listings, this.#replica.env.now()]
@@ -276,9 +278,9 @@ export class DeltaCatalog {
     return (entry.delta = delta)
   }
 
-  #remove (entry: Entry): void {
+  #remove (entry: CatalogEntry): void {
     const { delta } = entry
-    entry.delta = entry.objection = entry.blockedSince = null
+    entry.delta = entry.headerFault = entry.blockedSince = null
     if (delta === null) return
     this.#unpublished.delete(delta)
     for (const other of this.#entries.values()) other.delta?.replacements.delete(delta)
@@ -289,10 +291,10 @@ export class DeltaCatalog {
     const wasRefused = entry.isRefused
     try {
       this.#replica.check(header)
-      entry.objection = null
+      entry.headerFault = null
     } catch (error) {
-      if (!blamesDelta(error)) throw error
-      entry.objection = faultOf(String(this.#folder), nameOf(entry.id, 'head'), error as Error)
+      if (!isDeltaError(error)) throw error
+      entry.headerFault = faultOf(String(this.#folder), fileNameOf(entry.id, 'head'), error as Error)
     }
     if (entry.isRefused !== wasRefused) this.#view = null
   }
@@ -321,7 +323,7 @@ export class DeltaCatalog {
       const { entry, isComplete, since } = delta
       if (!isComplete || !covers(reach, since)) entry.blockedSince ??= this.listedAt
       else if (entry.blockedSince !== null) {
-        if (delta.replacements.size === 0) this.#patience.onLateFile(this.listedAt - entry.blockedSince)
+        if (delta.replacements.size === 0) this.#timeout.onLateFile(this.listedAt - entry.blockedSince)
         entry.blockedSince = null
       }
     }

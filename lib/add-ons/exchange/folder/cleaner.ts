@@ -1,12 +1,12 @@
 /** Writes and withdraws markers, and deletes deltas that are replaced and the leftovers of this site. */
-import type { Replica } from '../courier.ts'
+import type { Replica } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
-import type { Entry, StoredDelta } from './entry.ts'
-import type { Part } from './files.ts'
-import type { Patience } from './patience.ts'
-import { DELIVERY_MS_MAX } from './patience.ts'
+import type { CatalogEntry, StoredDelta } from './entry.ts'
+import type { FilePart } from './files.ts'
+import type { DeliveryTimeout } from './delivery-timeout.ts'
+import { DELIVERY_MS_MAX } from './delivery-timeout.ts'
 
 /** Pieces that another process of this site has left without a head file are deleted after at least this time. */
 export const LEFTOVER_MS = 3_600_000
@@ -20,14 +20,14 @@ const DELETIONS_MAX = 100
 export class Cleaner {
   readonly #catalog: DeltaCatalog
   readonly #replica: Replica
-  readonly #patience: Patience
+  readonly #timeout: DeliveryTimeout
   /** The entries whose marker this node has written. */
-  readonly #marked = new WeakSet<Entry>()
+  readonly #marked = new WeakSet<CatalogEntry>()
 
-  constructor (catalog: DeltaCatalog, replica: Replica, patience: Patience) {
+  constructor (catalog: DeltaCatalog, replica: Replica, timeout: DeliveryTimeout) {
     this.#replica = replica
     this.#catalog = catalog
-    this.#patience = patience
+    this.#timeout = timeout
   }
 
   /** The replacements that must be read whole before this site deletes anything for them. */
@@ -55,13 +55,13 @@ export class Cleaner {
     const catalog = this.#catalog
     const entries = catalog.view.irregular
     let deletions = 0
-    const isGarbage = (entry: Entry): boolean => entry.delta === null
+    const isGarbage = (entry: CatalogEntry): boolean => entry.delta === null
       ? this.#isLeftover(entry, vector, abandoned)
       : !entry.isRefused && this.#replacementOf(entry.delta)?.isVerified === true
     await forEach(entries.filter(isGarbage), async entry => {
       if (deletions >= DELETIONS_MAX) return
       // The head file goes after the pieces, so that what a crash leaves is still known to be replaced.
-      const parts: Part[] = [...[...entry.parts].filter(part => typeof part === 'number'), 'head', 'damaged']
+      const parts: FilePart[] = [...[...entry.parts].filter(part => typeof part === 'number'), 'head', 'damaged']
       for (const part of parts.filter(part => entry.parts.has(part))) {
         await catalog.delete(entry, part)
         deletions++
@@ -74,10 +74,10 @@ export class Cleaner {
   /** The delta for which it is this site's turn to delete `old`, once that delta is verified; null if there is none. */
   #replacementOf (old: StoredDelta): StoredDelta | null {
     const { listings, listedAt } = this.#catalog
-    const { isSynchronised, intervalMs } = this.#patience
+    const { hasLateFiles, intervalMs } = this.#timeout
     // By its label, so that it includes the deltas of earlier releases and installations.
     const isOurs = old.header.site === this.#replica.site
-    const foreignMs = isSynchronised ? DELIVERY_MS_MAX : FOREIGN_INTERVALS * intervalMs
+    const foreignMs = hasLateFiles ? DELIVERY_MS_MAX : FOREIGN_INTERVALS * intervalMs
     const isBad = old.entry.isMarked || old.entry.failure?.isDamage === true
     let best: StoredDelta | null = null
     for (const next of old.replacements) {
@@ -94,20 +94,20 @@ export class Cleaner {
   }
 
   /** Whether these files without a header are this site's own, and of no use to anybody. */
-  #isLeftover (entry: Entry, vector: Vector, abandoned: ReadonlySet<string>): boolean {
+  #isLeftover (entry: CatalogEntry, vector: Vector, abandoned: ReadonlySet<string>): boolean {
     const { id, parts, failure, isOwn, isMarked, changedAt } = entry
     if (!isOwn) return false
     if (abandoned.has(id)) return !parts.has('head') || failure?.kind === 'torn'
     if (isMarked && parts.size === 1) return true
     const isUseless = parts.has('head')
       ? failure?.isDamage === true
-      : this.#catalog.listedAt - changedAt > this.#patience.waitMs(LEFTOVER_MS)
+      : this.#catalog.listedAt - changedAt > this.#timeout.waitMs(LEFTOVER_MS)
     return isUseless && covers(this.#catalog.view.reach, vector)
   }
 }
 
 /** One failure does not stop the rest. Two are no matter of one file. */
-async function forEach (entries: readonly Entry[], work: (entry: Entry) => Promise<void>): Promise<void> {
+async function forEach (entries: readonly CatalogEntry[], work: (entry: CatalogEntry) => Promise<void>): Promise<void> {
   let failure: Error | null = null
   for (const entry of entries) {
     try {

@@ -1,10 +1,10 @@
 /** What a node knows of the files of one delta. */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { Header } from '../model/delta.ts'
-import type { Part } from './files.ts'
+import type { FilePart } from './files.ts'
 import { TornFileError, WrongKeyError } from './files.ts'
 import type { Delta } from './plan.ts'
-import { dotsOf, replaces } from './plan.ts'
+import { dotCount, replaces } from './plan.ts'
 
 export interface Fault {
   /**
@@ -20,7 +20,7 @@ export interface Fault {
 
 /** A fault of one file, and its history. */
 export interface Failure extends Fault {
-  readonly part: Part
+  readonly part: FilePart
   /** When the file first failed, and when it last failed in a new way, for example with more bytes. */
   readonly since: number
   readonly changedAt: number
@@ -32,12 +32,12 @@ export interface Failure extends Fault {
   isDamage: boolean
 }
 
-export class Entry {
+export class CatalogEntry {
   readonly id: string
   /** The files that are listed. */
-  readonly parts = new Set<Part>()
+  readonly parts = new Set<FilePart>()
   /** The files that this node has written or read whole, since it last saw a marker appear. */
-  readonly verified = new Set<Part>()
+  readonly verified = new Set<FilePart>()
   /** Whether a node of this site has written it. */
   isOwn: boolean
   /** When the last of its files appeared or went. */
@@ -47,14 +47,14 @@ export class Entry {
   delta: StoredDelta | null = null
   failure: Failure | null = null
   /** What the replica has against its header at present. */
-  objection: Fault | null = null
+  headerFault: Fault | null = null
 
   constructor (id: string, isOwn: boolean) {
     this.id = id
     this.isOwn = isOwn
   }
 
-  get isRefused (): boolean { return this.objection !== null || this.failure?.kind === 'refused' }
+  get isRefused (): boolean { return this.headerFault !== null || this.failure?.kind === 'refused' }
 
   /** Whether some site has asked for its data to be written again. */
   get isMarked (): boolean { return this.parts.has('damaged') }
@@ -69,7 +69,7 @@ export class Entry {
 
 /** A delta whose header has been read. */
 export class StoredDelta implements Delta {
-  readonly entry: Entry
+  readonly entry: CatalogEntry
   readonly header: Header
   readonly since: Header['since']
   readonly vector: Header['vector']
@@ -83,7 +83,7 @@ export class StoredDelta implements Delta {
   readonly replacements = new Set<StoredDelta>()
   readonly #dots: { readonly since: number, readonly vector: number }
 
-  constructor (entry: Entry, facts: Pick<StoredDelta, 'header' | 'pieces' | 'bytes' | 'listing' | 'seenAt'>) {
+  constructor (entry: CatalogEntry, facts: Pick<StoredDelta, 'header' | 'pieces' | 'bytes' | 'listing' | 'seenAt'>) {
     this.entry = entry
     this.header = facts.header
     this.since = facts.header.since
@@ -92,11 +92,11 @@ export class StoredDelta implements Delta {
     this.bytes = facts.bytes
     this.listing = facts.listing
     this.seenAt = facts.seenAt
-    this.#dots = { since: dotsOf(this.since), vector: dotsOf(this.vector) }
+    this.#dots = { since: dotCount(this.since), vector: dotCount(this.vector) }
   }
 
   /** Its files, the head file last. */
-  get parts (): Part[] { return [...Array.from({ length: this.pieces }, (_, number) => number), 'head'] }
+  get parts (): FilePart[] { return [...Array.from({ length: this.pieces }, (_, number) => number), 'head'] }
 
   /** Whether all its files are listed. */
   get isComplete (): boolean {
@@ -135,7 +135,7 @@ export class StoredDelta implements Delta {
 const REFUSALS: readonly unknown[] = [codes.exchangeMismatch, codes.upgrade, codes.tooLarge]
 
 /** Whether an error of the replica is about the delta that it was given, rather than about the site. */
-export function blamesDelta (error: unknown): boolean {
+export function isDeltaError (error: unknown): boolean {
   const { code } = error as { code?: unknown }
   return code === codes.exchangeDamaged || REFUSALS.includes(code)
 }

@@ -1,13 +1,13 @@
 /** Writes a site's new data to a folder, and the repairs and compactions that are its turn. */
 import { backoff, retry } from '../../../base/wait.ts'
-import type { Outgoing, Replica, Standing } from '../courier.ts'
+import type { OutgoingDelta, Replica, SiteSummary } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
-import type { Entry, StoredDelta } from './entry.ts'
+import type { CatalogEntry, StoredDelta } from './entry.ts'
 import { newId } from './files.ts'
 import { memo } from './memo.ts'
-import type { Patience } from './patience.ts'
+import type { DeliveryTimeout } from './delivery-timeout.ts'
 import { allowanceFor, nextCompaction } from './plan.ts'
 import { Repairs } from './repairs.ts'
 import type { DeltaSpool } from './spool.ts'
@@ -24,18 +24,20 @@ export class Exporter {
   readonly repairs: Repairs
   readonly #catalog: DeltaCatalog
   readonly #replica: Replica
-  readonly #patience: Patience
+  readonly #timeout: DeliveryTimeout
   readonly #stop: AbortSignal
   readonly #uploader: DeltaUploader
   /** The deltas that were arriving when this node first had a large one to write. */
-  #awaited: { readonly entries: readonly Entry[], readonly until: number } | null = null
+  #awaited: { readonly entries: readonly CatalogEntry[], readonly until: number } | null = null
   readonly #covers = memo(covers)
 
-  constructor (catalog: DeltaCatalog, replica: Replica, spool: DeltaSpool, patience: Patience, stop: AbortSignal) {
-    this.repairs = new Repairs(catalog, patience)
+  constructor (
+    catalog: DeltaCatalog, replica: Replica, spool: DeltaSpool, timeout: DeliveryTimeout, stop: AbortSignal
+  ) {
+    this.repairs = new Repairs(catalog, timeout)
     this.#catalog = catalog
     this.#replica = replica
-    this.#patience = patience
+    this.#timeout = timeout
     this.#stop = stop
     this.#uploader = new DeltaUploader(
       catalog, replica, spool, this.abandoned, (...piece) => this.#writePiece(...piece)
@@ -45,7 +47,7 @@ export class Exporter {
   /** Finishes an upload that was interrupted. Call it before `run()`. */
   async resume (): Promise<void> { await this.#uploader.resume() }
 
-  async run ({ vector, bytes }: Standing, isUrgent: boolean): Promise<void> {
+  async run ({ vector, bytes }: SiteSummary, isUrgent: boolean): Promise<void> {
     const catalog = this.#catalog
     const repair = this.repairs.next(vector, isUrgent)
     if (repair !== null) {
@@ -59,7 +61,7 @@ export class Exporter {
     const news = await this.#write(catalog.published, isUrgent, true)
     if (news === null) return
     // Only new data pay for a compaction, so a folder in which nobody writes stays as it is.
-    const allowance = allowanceFor(news.bytes, this.#patience.chance())
+    const allowance = allowanceFor(news.bytes, this.#timeout.random())
     const deltas = catalog.view.deltas.filter(({ isUsable, isReplaced }) => isUsable && !isReplaced)
     const since = nextCompaction({ vector: news.vector, bytes, deltas, writers: catalog.published.size }, allowance)
     if (since !== null) await this.#write(since, false)
@@ -102,15 +104,15 @@ export class Exporter {
     return this.#awaited.entries.some(entry => this.#isArriving(entry))
   }
 
-  #isArriving ({ id, parts, delta, isOwn, isMarked, isRefused, changedAt }: Entry): boolean {
+  #isArriving ({ id, parts, delta, isOwn, isMarked, isRefused, changedAt }: CatalogEntry): boolean {
     if (parts.size === 0 || delta?.isComplete === true || delta?.isReplaced === true) return false
     if (isMarked || isRefused || this.abandoned.has(id)) return false
     // In a site of one node, its own pieces are those of an earlier run.
     if (isOwn && this.#replica.members === 1) return false
-    return this.#catalog.listedAt - changedAt < ARRIVING_INTERVALS * this.#patience.intervalMs
+    return this.#catalog.listedAt - changedAt < ARRIVING_INTERVALS * this.#timeout.intervalMs
   }
 
-  async #writePieces (outgoing: Outgoing, first: Uint8Array): Promise<{ pieces: number, bytes: number }> {
+  async #writePieces (outgoing: OutgoingDelta, first: Uint8Array): Promise<{ pieces: number, bytes: number }> {
     let [piece, bytes] = [{ bytes: first, isLast: false }, 0]
     for (let number = 0; ; piece = await outgoing.piece(++number)) {
       await this.#writePiece(outgoing.header.id, number, piece.bytes)
@@ -120,7 +122,7 @@ export class Exporter {
   }
 
   async #writePiece (id: string, number: number, piece: Uint8Array): Promise<void> {
-    const pause = backoff(this.#replica.env, this.#patience.intervalMs, Infinity)
+    const pause = backoff(this.#replica.env, this.#timeout.intervalMs, Infinity)
     // One failure on a bad line must not cost all earlier pieces.
     await this.#catalog.createPiece(id, number, piece, async create => {
       let attempts = 0

@@ -18,14 +18,14 @@ const RANDOM_DIGITS = 12
 const NAME = /^([0-9a-f]{16})(?:-(0|[1-9]\d{0,8}|damaged))?\.qlx$/
 
 /** Which file of a delta: that with its header, that of a piece, or the marker that says that one is damaged. */
-export type Part = 'head' | number | 'damaged'
+export type FilePart = 'head' | number | 'damaged'
 
-export function nameOf (id: string, part: Part): string {
+export function fileNameOf (id: string, part: FilePart): string {
   return part === 'head' ? `${id}.qlx` : `${id}-${part}.qlx`
 }
 
 /** Null for any other file. */
-export function parseName (name: string): { id: string, part: Part } | null {
+export function parseName (name: string): { id: string, part: FilePart } | null {
   const [, id, part] = NAME.exec(name) ?? []
   if (id === undefined) return null
   return { id, part: part === undefined ? 'head' : part === 'damaged' ? part : Number(part) }
@@ -46,12 +46,12 @@ function signed (random: string, cluster: string): string {
 }
 
 /** The content of a head file: the only piece of a small delta, or the count and the bytes of the piece files. */
-export interface Head {
+export interface HeadFile {
   readonly header: Header
   readonly body: Uint8Array | { readonly pieces: number, readonly bytes: number }
 }
 
-export function encodeHead ({ header, body }: Head): Uint8Array {
+export function encodeHead ({ header, body }: HeadFile): Uint8Array {
   const out = new ByteWriter(256)
   out.u8(FORMAT)
   out.bytes(encodeHeader(header))
@@ -66,7 +66,7 @@ export function encodeHead ({ header, body }: Head): Uint8Array {
 }
 
 /** Throws like `decodeHeader()`. */
-export function decodeHead (content: Uint8Array): Head {
+export function decodeHead (content: Uint8Array): HeadFile {
   try {
     const reader = new ByteReader(content)
     const format = reader.u8()

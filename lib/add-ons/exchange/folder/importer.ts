@@ -1,11 +1,11 @@
 /** Takes the deltas of a folder to the replica. */
-import type { Replica } from '../courier.ts'
+import type { Replica } from '../delta-transport.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Dot, Vector } from '../model/vector.ts'
 import { covers, hasDot, union } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
 import type { StoredDelta } from './entry.ts'
-import { blamesDelta } from './entry.ts'
+import { isDeltaError } from './entry.ts'
 import { memo } from './memo.ts'
 import { importsFor } from './plan.ts'
 
@@ -46,7 +46,7 @@ export class Importer {
   /** Prefers a delta that has arrived in part to a large `best`. `stored`: how many of its pieces are in the inbox. */
   async #choose (best: StoredDelta, due: readonly StoredDelta[]): Promise<{ delta: StoredDelta, stored: number }> {
     if (best.pieces === 0) return { delta: best, stored: 0 }
-    const { inbox, parked = [] } = await this.#replica.standing()
+    const { inbox, parked = [] } = await this.#replica.summary()
     const begun = due.find(({ entry }) => entry.id === inbox?.id)
     if (begun !== undefined) return { delta: begun, stored: inbox?.pieces ?? 0 }
     const delta = due.find(({ entry }) => parked.includes(entry.id))
@@ -72,7 +72,7 @@ export class Importer {
         if (receipt !== 'stored') return receipt === 'applied' || receipt === 'known'
         if (number + 1 >= pieces) throw damagedError('it has more pieces than its head file says')
       } catch (error) {
-        if (!blamesDelta(error)) throw error
+        if (!isDeltaError(error)) throw error
         this.#catalog.onFailed(entry, pieces === 0 ? 'head' : number, error as Error)
         return false
       }

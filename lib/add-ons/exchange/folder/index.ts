@@ -4,8 +4,8 @@ import { DirectoryFolder, folderOf } from '../../folders/folder.ts'
 import type { Key } from '../../folders/seal.ts'
 import { readKey } from '../../folders/seal.ts'
 import { both, checked, number, optional } from '../../../base/options.ts'
-import type { Courier, FolderHost } from '../courier.ts'
-import { FolderCourier } from './courier.ts'
+import type { DeltaTransport, FolderHost } from '../delta-transport.ts'
+import { FolderTransport } from './transport.ts'
 
 export { s3 } from '../../folders/s3.ts'
 export type { BucketOptions, Credentials } from '../../folders/s3.ts'
@@ -25,8 +25,8 @@ const interval = optional(
 )
 
 /** Throws if an option is invalid, before anything has started. */
-export function folderCourier (host: FolderHost, options: FolderOptions): Courier {
+export function folderTransport (host: FolderHost, options: FolderOptions): DeltaTransport {
   const [folder, key] = [folderOf(options.folder, process.env, true), readKey(options.key)]
   const intervalMs = interval(options.intervalMs, 'intervalMs') ?? (folder instanceof DirectoryFolder ? 1000 : 5000)
-  return new FolderCourier(host, folder, key, intervalMs)
+  return new FolderTransport(host, folder, key, intervalMs)
 }

@@ -29,7 +29,7 @@ const BYTES_PER_WRITER = 36
 export function reachOf (deltas: readonly Span[]): Vector {
   const reach = new Map<string, number>()
   // In this order, one pass nearly always does it.
-  let left = sortedBy(deltas, ({ since }) => dotsOf(since))
+  let left = sortedBy(deltas, ({ since }) => dotCount(since))
   for (let count = Infinity; left.length < count;) {
     count = left.length
     left = left.filter(({ since, vector }) => {
@@ -55,7 +55,7 @@ export function replaces (next: Span, old: Span): boolean {
   return covers(old.since, next.since) && covers(next.vector, old.vector)
 }
 
-export interface Situation {
+export interface CompactionInput {
   /** The site's vector. */
   readonly vector: Vector
   /** About the size of a delta from nothing. */
@@ -76,14 +76,14 @@ export function allowanceFor (bytes: number, chance: number): number {
 }
 
 /** The `since` of the widest compaction that is due and costs at most `allowance` bytes; null if there is none. */
-export function nextCompaction (situation: Situation, allowance: number): Vector | null {
+export function nextCompaction (situation: CompactionInput, allowance: number): Vector | null {
   const { vector, bytes, deltas, writers = vector.size } = situation
   const known = deltas.filter(delta => covers(vector, delta.vector))
   const stateBytes = bytes + BYTES_PER_WRITER * vector.size
   if (bytesOf(known) > WASTE_FACTOR * stateBytes + WASTE_BYTES && stateBytes <= allowance) return EMPTY
   const limit = Math.max(DELTAS_MIN, Math.min(DELTAS_MAX, Math.floor(CACHED_WRITERS_MAX / writers)))
   if (known.length < limit) return null
-  const sorted = sortedBy(known, ({ vector }) => dotsOf(vector))
+  const sorted = sortedBy(known, ({ vector }) => dotCount(vector))
   // The second choice keeps small files from piling up while small writes cannot afford to merge large deltas.
   for (const merged of [newestTier(sorted, limit), sorted.slice(-Math.ceil(limit / 2))]) {
     const since = commonSince(vector, merged)
@@ -114,7 +114,7 @@ function newestTier (sorted: readonly Delta[], limit: number): Delta[] {
 const dotCounts = new WeakMap<Vector, number>()
 
 /** How many dots a vector has. */
-export function dotsOf (vector: Vector): number {
+export function dotCount (vector: Vector): number {
   if (!dotCounts.has(vector)) dotCounts.set(vector, countBeyond(vector, EMPTY))
   return dotCounts.get(vector) as number
 }

@@ -4,11 +4,11 @@
  */
 import type { Vector } from '../model/vector.ts'
 import { covers, intersection } from '../model/vector.ts'
-import type { DeltaCatalog, View } from './catalog.ts'
+import type { DeltaCatalog, CatalogView } from './catalog.ts'
 import type { StoredDelta } from './entry.ts'
 import { memo } from './memo.ts'
-import type { Patience } from './patience.ts'
-import { DELIVERY_MS_MAX } from './patience.ts'
+import type { DeliveryTimeout } from './delivery-timeout.ts'
+import { DELIVERY_MS_MAX } from './delivery-timeout.ts'
 import { commonSince, reachOf } from './plan.ts'
 
 /** The writer of a lost or damaged file waits for one to five times this many intervals. */
@@ -32,14 +32,14 @@ interface Damage {
 
 export class Repairs {
   readonly #catalog: DeltaCatalog
-  readonly #patience: Patience
+  readonly #timeout: DeliveryTimeout
   /** When each problem was first seen: a delta that is lost or marked, or the vector that the folder falls short of. */
   #noticed = new Map<StoredDelta, number>()
   #gap: { readonly vector: Vector, readonly since: number } | null = null
   /** Spreads the waits of different sites. It is drawn again after each repair. */
-  #chance: number
+  #jitter: number
   #backoff = { factor: 1, until: 0 }
-  readonly #damage = memo((vector: Vector, { deltas, reach }: View, published: Vector): Damage => {
+  readonly #damage = memo((vector: Vector, { deltas, reach }: CatalogView, published: Vector): Damage => {
     const isMarked = deltas.some(({ entry }) => entry.isMarked)
     const soundReach = isMarked ? reachOf(deltas.filter(({ isSound }) => isSound)) : reach
     // A site that cannot read a header does not know that other deltas have its data. It needs the file to go.
@@ -55,10 +55,10 @@ export class Repairs {
 
   readonly #covers = memo(covers)
 
-  constructor (catalog: DeltaCatalog, patience: Patience) {
+  constructor (catalog: DeltaCatalog, timeout: DeliveryTimeout) {
     this.#catalog = catalog
-    this.#patience = patience
-    this.#chance = patience.chance()
+    this.#timeout = timeout
+    this.#jitter = timeout.random()
   }
 
   /** Since when the folder has lacked data that it once had, and that this site has; null if it does not. */
@@ -75,18 +75,18 @@ export class Repairs {
     else if (this.#gap === null || covers(view.reach, this.#gap.vector)) this.#gap = { vector: published, since: now }
     if (this.#gap === null && this.#noticed.size === 0) return null
 
-    const patience = this.#patience
-    const { intervalMs } = patience
-    const spread = 1 + 4 * this.#chance
+    const timeout = this.#timeout
+    const { intervalMs } = timeout
+    const spread = 1 + 4 * this.#jitter
     const backoff = now < this.#backoff.until ? this.#backoff.factor : 1
-    const longestMs = DELIVERY_MS_MAX * (1 + this.#chance)
+    const longestMs = DELIVERY_MS_MAX * (1 + this.#jitter)
     const waitOf = (baseMs: number): number => Math.min(longestMs, baseMs * spread * backoff)
     const ageOf = (delta: StoredDelta): number => now - (this.#noticed.get(delta) as number)
 
     if (lost.some(delta => isUrgent || ageOf(delta) >= WRITER_INTERVALS * intervalMs * spread)) return since
-    const markerMs = waitOf(patience.waitMs(WRITER_INTERVALS * intervalMs))
-    const takeoverMs = patience.isSynchronised ? longestMs : waitOf(TAKEOVER_INTERVALS * intervalMs)
-    const flushMs = isUrgent ? patience.waitMs(Math.min(FLUSH_MS_MAX, FLUSH_INTERVALS * intervalMs)) : Infinity
+    const markerMs = waitOf(timeout.waitMs(WRITER_INTERVALS * intervalMs))
+    const takeoverMs = timeout.hasLateFiles ? longestMs : waitOf(TAKEOVER_INTERVALS * intervalMs)
+    const flushMs = isUrgent ? timeout.waitMs(Math.min(FLUSH_MS_MAX, FLUSH_INTERVALS * intervalMs)) : Infinity
     const isDue = (this.#gap !== null && now - this.#gap.since >= Math.min(takeoverMs, flushMs)) ||
       marked.some(delta => ageOf(delta) >= (delta.entry.isOwn ? markerMs : longestMs))
     return isDue ? since : null
@@ -96,7 +96,7 @@ export class Repairs {
   onRepaired (wasLost: boolean): void {
     const { listedAt: now } = this.#catalog
     this.#gap = null
-    this.#chance = this.#patience.chance()
+    this.#jitter = this.#timeout.random()
     if (wasLost) return
     const factor = BACKOFF * (now < this.#backoff.until ? this.#backoff.factor : 1)
     this.#backoff = { factor, until: now + DELIVERY_MS_MAX }

@@ -1,18 +1,18 @@
 /** One round with a folder: list, import, verify, export, clean up, and say what is wrong. */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
-import type { FolderHost, Standing } from '../courier.ts'
+import type { FolderHost, SiteSummary } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers, EMPTY } from '../model/vector.ts'
 import { DeltaCatalog } from './catalog.ts'
 import { Cleaner } from './cleaner.ts'
 import type { EncryptedFolder } from './encrypted-folder.ts'
-import type { Entry, Fault } from './entry.ts'
+import type { CatalogEntry, Fault } from './entry.ts'
 import { faultOf, topicOf } from './entry.ts'
 import { Exporter } from './exporter.ts'
-import { nameOf, WrongKeyError } from './files.ts'
+import { fileNameOf, WrongKeyError } from './files.ts'
 import { Importer } from './importer.ts'
 import { memo } from './memo.ts'
-import { Patience } from './patience.ts'
+import { DeliveryTimeout } from './delivery-timeout.ts'
 import { DeltaSpool } from './spool.ts'
 import { Verifier } from './verifier.ts'
 
@@ -21,7 +21,7 @@ const GAP_INTERVALS = 300
 /** After a start, a site waits for so many listings for headers that it cannot read: some of them, or all. */
 const [SOME_UNREAD_LISTINGS, ALL_UNREAD_LISTINGS] = [2, 60]
 
-export interface Outcome {
+export interface RoundOutcome {
   /** The folder's vector; null if the round has failed before it had listed the folder. */
   readonly reach: Vector | null
   /** The site's vector after the import. */
@@ -39,33 +39,33 @@ export interface Outcome {
 export class FolderRounds {
   readonly #host: FolderHost
   readonly #folder: EncryptedFolder
-  readonly #patience: Patience
+  readonly #timeout: DeliveryTimeout
   readonly #catalog: DeltaCatalog
   readonly #importer: Importer
   readonly #verifier: Verifier
   readonly #exporter: Exporter
   readonly #cleaner: Cleaner
-  #known: { readonly revision: number, readonly standing: Standing } | null = null
+  #known: { readonly revision: number, readonly standing: SiteSummary } | null = null
   /** It remembers, so that an idle round compares no vectors. */
-  readonly #lacking = memo((vector: Vector, entries: readonly Entry[]) => entries.filter(entry =>
+  readonly #lacking = memo((vector: Vector, entries: readonly CatalogEntry[]) => entries.filter(entry =>
     entry.delta === null ? entry.isUnread : !entry.isRefused && !covers(vector, entry.delta.vector)))
 
   constructor (host: FolderHost, folder: EncryptedFolder, intervalMs: number, stop: AbortSignal) {
     const { replica } = host
     this.#host = host
     this.#folder = folder
-    this.#patience = new Patience(replica.env, intervalMs)
-    this.#catalog = new DeltaCatalog(folder, replica, this.#patience)
+    this.#timeout = new DeliveryTimeout(replica.env, intervalMs)
+    this.#catalog = new DeltaCatalog(folder, replica, this.#timeout)
     this.#importer = new Importer(this.#catalog, replica, stop)
-    this.#verifier = new Verifier(this.#catalog, this.#patience)
-    this.#exporter = new Exporter(this.#catalog, replica, new DeltaSpool(host.records), this.#patience, stop)
-    this.#cleaner = new Cleaner(this.#catalog, replica, this.#patience)
+    this.#verifier = new Verifier(this.#catalog, this.#timeout)
+    this.#exporter = new Exporter(this.#catalog, replica, new DeltaSpool(host.records), this.#timeout, stop)
+    this.#cleaner = new Cleaner(this.#catalog, replica, this.#timeout)
   }
 
   get heard (): DeltaCatalog['heard'] { return this.#catalog.heard }
 
   /** Never rejects. `isUrgent`: somebody waits for it. */
-  async run (isUrgent: boolean): Promise<Outcome> {
+  async run (isUrgent: boolean): Promise<RoundOutcome> {
     const { direction } = this.#host
     const catalog = this.#catalog
     const failures: Fault[] = []
@@ -76,17 +76,17 @@ export class FolderRounds {
     try {
       if (isUrgent) this.#known = null
       // First: it may take minutes at a first start, and until then a node does not know the schema of its site.
-      let standing = await this.#standing()
-      ;({ vector } = standing)
+      let summary = await this.#summary()
+      ;({ vector } = summary)
       await catalog.refresh(isUrgent)
       isListed = true
       if (direction !== 'push' && await this.#importer.run(vector) !== vector) {
         this.#known = null
-        standing = await this.#standing()
-        ;({ vector } = standing)
+        summary = await this.#summary()
+        ;({ vector } = summary)
       }
       await this.#verifier.findDamage()
-      if (direction !== 'pull') await this.#send(standing, isUrgent)
+      if (direction !== 'pull') await this.#send(summary, isUrgent)
       isDone = true
     } catch (error) {
       onFailure(error)
@@ -112,21 +112,21 @@ export class FolderRounds {
     }
   }
 
-  async #standing (): Promise<Standing> {
+  async #summary (): Promise<SiteSummary> {
     const { replica } = this.#host
     const { revision } = replica
-    if (this.#known?.revision !== revision) this.#known = { revision, standing: await replica.standing() }
+    if (this.#known?.revision !== revision) this.#known = { revision, standing: await replica.summary() }
     return this.#known.standing
   }
 
-  async #send (standing: Standing, isUrgent: boolean): Promise<void> {
+  async #send (summary: SiteSummary, isUrgent: boolean): Promise<void> {
     const marked = this.#catalog.view.irregular
       .flatMap(({ delta, isMarked, isRefused }) => isMarked && !isRefused ? delta ?? [] : [])
-    await this.#verifier.verify(marked.filter(({ vector }) => covers(standing.vector, vector)), isUrgent)
+    await this.#verifier.verify(marked.filter(({ vector }) => covers(summary.vector, vector)), isUrgent)
     // A torn head file of this site may be the last file of the upload that is to be finished.
     if (this.#mayWrite(isUrgent, ({ isOwn, hasTornHead }) => isOwn && hasTornHead)) await this.#exporter.resume()
-    if (this.#mayWrite(isUrgent)) await this.#exporter.run(standing, isUrgent)
-    await this.#verifier.scrub(standing.vector)
+    if (this.#mayWrite(isUrgent)) await this.#exporter.run(summary, isUrgent)
+    await this.#verifier.scrub(summary.vector)
   }
 
   async #sweep (vector: Vector, isUrgent: boolean): Promise<void> {
@@ -134,32 +134,34 @@ export class FolderRounds {
     await this.#cleaner.sweep(vector, this.#exporter.abandoned)
   }
 
-  #mayWrite (isUrgent: boolean, isIgnored = (_entry: Entry): boolean => false): boolean {
+  #mayWrite (isUrgent: boolean, isIgnored = (_entry: CatalogEntry): boolean => false): boolean {
     const { listings, view: { irregular: entries, deltas } } = this.#catalog
     // A site whose key was forgotten must not put its data in the clear where all others are encrypted.
-    const isEncrypted = ({ failure }: Entry): boolean => failure?.error.cause instanceof WrongKeyError
+    const isEncrypted = ({ failure }: CatalogEntry): boolean => failure?.error.cause instanceof WrongKeyError
     if (!this.#folder.hasKey && deltas.length === 0 && entries.some(isEncrypted)) return false
     // Without one header, the folder may seem to lack everything.
     const limit = deltas.length === 0 && !isUrgent ? ALL_UNREAD_LISTINGS : SOME_UNREAD_LISTINGS
     return listings > limit || !entries.some(entry => entry.isUnread && !isIgnored(entry))
   }
 
-  #faultOf ({ delta, objection, failure }: Entry, vector: Vector): Fault | null {
-    if (objection === null && failure === null) return null
-    if (objection !== null && (objection.error as ReplicatorError).code === codes.exchangeMismatch) return objection
+  #faultOf ({ delta, headerFault, failure }: CatalogEntry, vector: Vector): Fault | null {
+    if (headerFault === null && failure === null) return null
+    if (headerFault !== null && (headerFault.error as ReplicatorError).code === codes.exchangeMismatch) {
+      return headerFault
+    }
     // What this site does not need is not its problem.
     if (delta !== null && (this.#host.direction === 'push' || covers(vector, delta.vector))) return null
     // A torn file may be one that is being copied, and a first failure to read a listing that lags behind a deletion.
     const isCopying = failure?.kind === 'torn' && !failure.isDamage
-    return objection ?? (isCopying || (failure?.kind === 'unreadable' && failure.count === 1) ? null : failure)
+    return headerFault ?? (isCopying || (failure?.kind === 'unreadable' && failure.count === 1) ? null : failure)
   }
 
   /** Data that this site lacks and cannot import, and data that it has and the folder has lost. */
-  #gaps (lacking: readonly Entry[], hasVanished: boolean): Fault[] {
+  #gaps (lacking: readonly CatalogEntry[], hasVanished: boolean): Fault[] {
     const folder = String(this.#folder)
     const { listedAt } = this.#catalog
     const isOld = (since: number | null): boolean =>
-      since !== null && listedAt - since >= GAP_INTERVALS * this.#patience.intervalMs
+      since !== null && listedAt - since >= GAP_INTERVALS * this.#timeout.intervalMs
     const fault = (topic: string): Fault =>
       ({ kind: 'invalid', topic, error: new ReplicatorError(codes.exchangeDamaged, topic) })
     if (hasVanished) return [fault(`All files of the exchange have vanished from ${folder}`)]
@@ -167,7 +169,7 @@ export class FolderRounds {
     if (blocked !== undefined) {
       const why = 'files that it depends on are missing. A site that has their data writes them again'
       const cause = new ReplicatorError(codes.exchangeDamaged, why)
-      return [{ ...faultOf(folder, nameOf(blocked.id, 'head'), cause), topic: why }]
+      return [{ ...faultOf(folder, fileNameOf(blocked.id, 'head'), cause), topic: why }]
     }
     if (!isOld(this.#exporter.repairs.missingSince)) return []
     return [fault(`Files are missing from ${folder}. If they are not just late, restart this exchange to write them`)]

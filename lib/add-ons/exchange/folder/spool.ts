@@ -1,7 +1,7 @@
 /** A copy of one outgoing delta in the database, from which its upload continues after a restart. */
 import { ByteReader, ByteWriter, setU32 } from '../../../wire/bytes.ts'
 import { crc32c } from '../../../wire/crc32c.ts'
-import type { Outgoing, SpoolRecords } from '../courier.ts'
+import type { OutgoingDelta, SpoolRecords } from '../delta-transport.ts'
 import type { Header } from '../model/delta.ts'
 import { decodeHeader, encodeHeader } from '../model/delta.ts'
 
@@ -33,7 +33,7 @@ export class DeltaSpool {
   }
 
   /** The spool must be empty. False if the delta is too large: then a part of it is stored. */
-  async store (outgoing: Outgoing): Promise<boolean> {
+  async store (outgoing: OutgoingDelta): Promise<boolean> {
     let [pieces, bytes] = [0, 0]
     for (let isLast = false; !isLast;) {
       const piece = await outgoing.piece(pieces)

@@ -1,9 +1,9 @@
 /** Uploads a large delta from the spool, across restarts. See `spec/exchange-folder.md`, "Continuing an upload". */
-import type { Outgoing, Replica } from '../courier.ts'
+import type { OutgoingDelta, Replica } from '../delta-transport.ts'
 import { covers } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
-import type { Entry, StoredDelta } from './entry.ts'
-import { blamesDelta } from './entry.ts'
+import type { CatalogEntry, StoredDelta } from './entry.ts'
+import { isDeltaError } from './entry.ts'
 import { isIdOf } from './files.ts'
 import type { DeltaSpool, Spooled } from './spool.ts'
 
@@ -18,7 +18,7 @@ export class DeltaUploader {
   readonly #abandoned: Set<string>
   readonly #writePiece: PieceWriter
   /** Whether the spool may have records. */
-  #isUsed = true
+  #mayHaveRecords = true
   /** Whether the folder has shown an upload of this site that an earlier run did not finish. */
   #wasInterrupted: boolean | null = null
 
@@ -37,22 +37,22 @@ export class DeltaUploader {
   async resume (): Promise<StoredDelta | null> {
     this.#wasInterrupted ??= this.#catalog.view.irregular.some(({ isOwn, parts }) =>
       isOwn && parts.has(0) && !parts.has('head'))
-    if (!this.#isUsed) return null
+    if (!this.#mayHaveRecords) return null
     const spooled = await this.#spool.load()
-    const delta = spooled !== null && this.#isOfUse(spooled) ? await this.#upload(spooled) : null
+    const delta = spooled !== null && this.#shouldResume(spooled) ? await this.#upload(spooled) : null
     await this.#spool.clear()
-    this.#isUsed = false
+    this.#mayHaveRecords = false
     return delta
   }
 
   /** Copies a large delta for `resume()`, if this site's uploads get interrupted. False: upload it directly. */
-  async spool (outgoing: Outgoing): Promise<boolean> {
+  async spool (outgoing: OutgoingDelta): Promise<boolean> {
     if (this.#wasInterrupted !== true || this.#replica.members > 1) return false
-    this.#isUsed = true
+    this.#mayHaveRecords = true
     return (this.#wasInterrupted = await this.#spool.store(outgoing))
   }
 
-  #isOfUse ({ header }: Spooled): boolean {
+  #shouldResume ({ header }: Spooled): boolean {
     const { cluster, site, members } = this.#replica
     const { published } = this.#catalog
     const isOwn = header.site === site && isIdOf(header.id, cluster)
@@ -60,7 +60,7 @@ export class DeltaUploader {
     try {
       this.#replica.check(header)
     } catch (error) {
-      if (blamesDelta(error)) return false
+      if (isDeltaError(error)) return false
       throw error
     }
     const entry = this.#entryOf(header.id)
@@ -117,7 +117,7 @@ export class DeltaUploader {
     return null
   }
 
-  #entryOf (id: string): Entry | undefined {
+  #entryOf (id: string): CatalogEntry | undefined {
     return this.#catalog.view.entries.find(entry => entry.id === id)
   }
 }

@@ -2,9 +2,9 @@
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
-import type { Entry, StoredDelta } from './entry.ts'
-import type { Part } from './files.ts'
-import type { Patience } from './patience.ts'
+import type { CatalogEntry, StoredDelta } from './entry.ts'
+import type { FilePart } from './files.ts'
+import type { DeliveryTimeout } from './delivery-timeout.ts'
 
 /** A file is damaged if it has failed in the same way for at least this many intervals. */
 const DAMAGE_INTERVALS = 60
@@ -17,20 +17,20 @@ const [SCRUB_INTERVALS_MIN, SCRUB_GROWTH, SCRUB_INTERVALS_MAX] = [60, 8, 86_400]
 
 export class Verifier {
   readonly #catalog: DeltaCatalog
-  readonly #patience: Patience
+  readonly #timeout: DeliveryTimeout
   readonly #scrubbedAt = new WeakMap<StoredDelta, number>()
   /** The delta that is being scrubbed, and its files that are left. */
-  #scrubbing: { readonly delta: StoredDelta, readonly parts: Part[] } | null = null
+  #scrubbing: { readonly delta: StoredDelta, readonly parts: FilePart[] } | null = null
   #nextScrubAt = 0
 
-  constructor (catalog: DeltaCatalog, patience: Patience) {
+  constructor (catalog: DeltaCatalog, timeout: DeliveryTimeout) {
     this.#catalog = catalog
-    this.#patience = patience
+    this.#timeout = timeout
   }
 
   /** Decides which failures are permanent. */
   async findDamage (): Promise<void> {
-    const waitMs = this.#patience.waitMs(DAMAGE_INTERVALS * this.#patience.intervalMs)
+    const waitMs = this.#timeout.waitMs(DAMAGE_INTERVALS * this.#timeout.intervalMs)
     let isFolderReadable: boolean | undefined
     for (const entry of this.#catalog.view.irregular) {
       const { failure } = entry
@@ -61,7 +61,7 @@ export class Verifier {
   async scrub (vector: Vector): Promise<void> {
     const { listedAt: now } = this.#catalog
     if (now < this.#nextScrubAt) return
-    this.#nextScrubAt = now + SCRUB_PAUSE_INTERVALS * this.#patience.intervalMs
+    this.#nextScrubAt = now + SCRUB_PAUSE_INTERVALS * this.#timeout.intervalMs
     if (this.#scrubbing === null || this.#scrubbing.parts.length === 0 || !isWorthScrubbing(this.#scrubbing.delta)) {
       const delta = this.#nextToScrub(vector, now)
       this.#scrubbing = delta && { delta, parts: delta.parts }
@@ -70,19 +70,19 @@ export class Verifier {
     const { delta, parts } = this.#scrubbing
     this.#scrubbedAt.set(delta, now)
     // In random order, so that processes that do not live long read all files between them.
-    const [part] = parts.splice(Math.ceil(this.#patience.chance() * parts.length) - 1, 1)
-    await this.#catalog.read(delta.entry, part as Part)
+    const [part] = parts.splice(Math.ceil(this.#timeout.random() * parts.length) - 1, 1)
+    await this.#catalog.read(delta.entry, part as FilePart)
   }
 
   #nextToScrub (vector: Vector, now: number): StoredDelta | null {
-    const { intervalMs } = this.#patience
+    const { intervalMs } = this.#timeout
     const due = this.#catalog.view.deltas.filter(delta => {
       const lastAt = this.#scrubbedAt.get(delta) ?? delta.seenAt
       const pauseMs = Math.max(SCRUB_INTERVALS_MIN * intervalMs, (SCRUB_GROWTH - 1) * (lastAt - delta.seenAt))
       return now - lastAt >= Math.min(pauseMs, SCRUB_INTERVALS_MAX * intervalMs) && isWorthScrubbing(delta) &&
         covers(vector, delta.vector)
     })
-    return due[Math.ceil(this.#patience.chance() * due.length) - 1] ?? null
+    return due[Math.ceil(this.#timeout.random() * due.length) - 1] ?? null
   }
 
   /** Whether the head file of some other delta can be read now. */
@@ -92,7 +92,7 @@ export class Verifier {
   }
 
   /** The connection may have come back just before the probe. */
-  async #failsAgain (entry: Entry): Promise<boolean> {
+  async #failsAgain (entry: CatalogEntry): Promise<boolean> {
     if (entry.failure !== null) await this.#catalog.read(entry, entry.failure.part)
     return entry.failure?.kind === 'unreadable'
   }

@@ -8,7 +8,7 @@ import { damagedError, isFull, itemBytes, PIECE_BYTES } from './delta.ts'
 import { NUMBER_MAX } from './records.ts'
 import { hasDot } from './vector.ts'
 
-export interface Terms {
+export interface AdmissionRules {
   readonly name: string
   readonly range: KeyRange
   readonly schema: { readonly current: number, readonly oldest: number }
@@ -20,7 +20,7 @@ export function isSameRange (a: KeyRange, b: KeyRange): boolean {
   return compareBytes(a[0], b[0]) === 0 && compareBytes(a[1], b[1]) === 0
 }
 
-export function checkHeader (header: Header, { name, range, schema }: Terms): void {
+export function checkHeader (header: Header, { name, range, schema }: AdmissionRules): void {
   const from = `The delta of site ${JSON.stringify(header.site)}`
   if (header.name !== name) {
     const names = `${JSON.stringify(header.name)}, not ${JSON.stringify(name)}`
@@ -42,11 +42,11 @@ export function checkHeader (header: Header, { name, range, schema }: Terms): vo
 
 /** `isExcluded`: keys in the range that are never exchanged. */
 export function checkPiece (
-  header: Header, { id, items }: Piece, terms: Terms, isExcluded: (key: Uint8Array) => boolean
+  header: Header, { id, items }: Piece, rules: AdmissionRules, isExcluded: (key: Uint8Array) => boolean
 ): void {
   if (id !== header.id) throw damagedError('it has a piece of another delta')
   const isListing = isFull(header)
-  const [from, to] = terms.range
+  const [from, to] = rules.range
   let [bytes, last] = [0, from]
   for (const item of items) {
     const { key, dots, write } = item
@@ -59,8 +59,8 @@ export function checkPiece (
     }
     if (write === null && !isListing) throw damagedError('it lacks a version')
     if ((write?.ttlMs ?? 0) > TTL_MS_MAX) throw damagedError('it has a TTL beyond the limit')
-    assertFits(header, 'key', key.length, terms.keyBytesMax)
-    assertFits(header, 'value', write?.value?.length ?? 0, terms.valueBytesMax)
+    assertFits(header, 'key', key.length, rules.keyBytesMax)
+    assertFits(header, 'value', write?.value?.length ?? 0, rules.valueBytesMax)
     bytes += itemBytes(item)
   }
   if (items.length > 1 && bytes > PIECE_BYTES) throw damagedError('it has a piece that is too large')

@@ -10,7 +10,7 @@ import type { Vector } from './vector.ts'
 import { changesOf, EMPTY, readVector, writeVector } from './vector.ts'
 
 /** Where in the log the local writes begin that have no version yet. */
-export interface Place {
+export interface LogCursor {
   /** The name of the log just before `first`. */
   readonly line: string
   /** The first position of a group. */
@@ -45,7 +45,7 @@ export interface Parked extends Required<Pick<Inbox, 'id' | 'at' | 'key' | 'phas
 export interface Head {
   /** Tells all heads of one exchange apart. */
   stamp: string
-  place: Place
+  place: LogCursor
   /** The time of the log at `place`. */
   time: number
   /** The site's clock is the age of its log plus `offset`, and was `now` at `place`. */
@@ -83,7 +83,7 @@ const HELD_KEYS_MIN = 100
 const WIPING = [null, 'reset', 'purge'] as const
 
 /** That of a site that begins to adopt its data, from this key on. */
-export function firstHead (place: Place, time: number, now: number, from: Uint8Array): Head {
+export function firstHead (place: LogCursor, time: number, now: number, from: Uint8Array): Head {
   const none = { count: 0, first: NUMBER_MAX }
   return {
     stamp: FIRST_BASE.id,
@@ -105,7 +105,7 @@ export function firstHead (place: Place, time: number, now: number, from: Uint8A
 }
 
 /** The rows and the vector describe one state of the site, with no part of a write or a delta. */
-export function isOneState ({ place, scan, audit, isHeld, wiping, inbox }: Head): boolean {
+export function isConsistent ({ place, scan, audit, isHeld, wiping, inbox }: Head): boolean {
   return place.done === 0 && scan === null && audit === null && !isHeld && wiping === null && inbox?.next == null
 }
 
@@ -114,7 +114,7 @@ export function beginAudit (head: Head): void {
 }
 
 /** So much is deleted that it may be an accident. */
-export function isSuspect ({ keys, deleted }: NonNullable<Head['audit']>): boolean {
+export function isMassDeletion ({ keys, deleted }: NonNullable<Head['audit']>): boolean {
   return deleted > HELD_KEYS_MIN && 2 * deleted > keys
 }
 

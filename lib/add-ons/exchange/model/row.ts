@@ -45,10 +45,10 @@ export interface Row {
 export const NO_ROW: Row = { versions: [], shown: null, isPending: false, isConflict: false }
 
 /** The time of a tombstone that the exchange writes itself: it is dated, and conflicts with nothing. */
-const NO_DELETION = 1
+const SYNTHETIC_TIME = 1
 
 /** The `site` of a revocation begins with this. */
-const REVOKED = '\0'
+const REVOCATION_PREFIX = '\0'
 const REVOCATIONS_MAX = 8
 
 /** The site, in one step. */
@@ -67,7 +67,7 @@ export interface LocalPut {
 }
 
 /** 53 bits that tell values apart. */
-export function printOf (value: Uint8Array): number {
+export function fingerprintOf (value: Uint8Array): number {
   return crc32c(value) * 2 ** 21 + (hashKey(value) >>> 11)
 }
 
@@ -76,7 +76,7 @@ export function isLive ({ kind }: Version): boolean {
 }
 
 export function isDeletion ({ kind, time }: Version): boolean {
-  return kind === 'tombstone' && time > NO_DELETION
+  return kind === 'tombstone' && time > SYNTHETIC_TIME
 }
 
 /** A local write replaces the versions that it could see. Its version is the last of the row. `put`: null deletes. */
@@ -91,7 +91,9 @@ export function afterWrite (row: Row, put: LocalPut | null, time: number, author
   const version = put.lasts === 'owned'
     ? own(author, 'ephemeral', time, put.value.length, author.now)
     : own(author, 'put', time, put.value.length, ends)
-  return { versions: [...kept, version], shown: { print: printOf(put.value), ends }, isPending, isConflict: false }
+  return {
+    versions: [...kept, version], shown: { print: fingerprintOf(put.value), ends }, isPending, isConflict: false
+  }
 }
 
 /**
@@ -123,15 +125,15 @@ function isRevocable ({ kind, at, time }: Version): boolean {
 }
 
 function isRevocation ({ kind, time, site }: Version): boolean {
-  return kind === 'tombstone' && time === NO_DELETION && site.startsWith(REVOKED)
+  return kind === 'tombstone' && time === SYNTHETIC_TIME && site.startsWith(REVOCATION_PREFIX)
 }
 
 function revocationOf ({ site, time }: Version): string {
-  return `${REVOKED}${crc32c(new TextEncoder().encode(site)).toString(36)} ${time.toString(36)}`
+  return `${REVOCATION_PREFIX}${crc32c(new TextEncoder().encode(site)).toString(36)} ${time.toString(36)}`
 }
 
 function revocation (author: Author, site: string): Version {
-  return { ...tombstone(author, NO_DELETION), site }
+  return { ...tombstone(author, SYNTHETIC_TIME), site }
 }
 
 /**
@@ -140,7 +142,7 @@ function revocation (author: Author, site: string): Version {
  */
 export function distinctTime (stored: Row, time: number): number {
   for (const { isOwn, time: last } of stored.versions) {
-    if (isOwn && time > NO_DELETION && last >= time && last < time + 1000) time = last + 1
+    if (isOwn && time > SYNTHETIC_TIME && last >= time && last < time + 1000) time = last + 1
   }
   return time
 }
@@ -166,7 +168,7 @@ export function differenceOf (row: Row, found: LocalPut | null, now: number): 'w
   const isOwned = versions.some(({ kind }) => kind === 'ephemeral')
   if (found === null) return isOwned || (shown.ends > 0 && shown.ends <= now) ? 'expiry' : 'write'
   const lastsAlike = found.lasts === 'owned' ? isOwned : !isOwned && (found.lasts > 0) === (shown.ends > 0)
-  return lastsAlike && printOf(found.value) === shown.print ? null : 'write'
+  return lastsAlike && fingerprintOf(found.value) === shown.print ? null : 'write'
 }
 
 /**
@@ -176,7 +178,7 @@ export function differenceOf (row: Row, found: LocalPut | null, now: number): 'w
 export function afterRemoteRow (
   row: Row, dots: readonly Dot[], write: Write | null, theirs: Vector, ours: Vector, now: number
 ): Row {
-  const isListed = finderOf(dots)
+  const isListed = dotLookup(dots)
   const versions = row.versions.filter(version => !hasDot(theirs, version) || isListed(version))
   const dot = write === null ? undefined : dots[write.index]
   const isNew = dot !== undefined && !hasDot(ours, dot) && !versions.some(version => sameDot(version, dot))
@@ -215,7 +217,7 @@ export function afterShow (row: Row, values: Values, author: Author): { row: Row
   const merged = contenders.length > 1 ? values.merge(contenders.map(version => values.of(version))) : null
   const value = merged ?? (winner === undefined ? null : values.of(winner))
   const ends = earliestEnd(merged === null ? rivals.slice(-1) : contenders, author)
-  const shown = value === null ? null : { print: printOf(value), ends }
+  const shown = value === null ? null : { print: fingerprintOf(value), ends }
 
   const isOwned = live.some(({ kind }) => kind === 'ephemeral')
   // The common case compares no prints, which could be alike by chance.
@@ -239,7 +241,7 @@ export function afterCollection (row: Row, author: Author): { row: Row, collecte
   const collected = row.versions.filter(version => isOld(version) && version.kind === 'tombstone')
   const versions = row.versions
     .filter(version => !collected.includes(version))
-    .map(version => isOld(version) ? tombstone(author, NO_DELETION) : version)
+    .map(version => isOld(version) ? tombstone(author, SYNTHETIC_TIME) : version)
   return { row: { ...row, versions, isPending: row.isPending || row.isConflict }, collected }
 }
 
@@ -278,7 +280,7 @@ function withoutOutdated (versions: Version[], author: Author): Version[] {
   const isAdopted = (version: Version): boolean => version.time === 0 && isLive(version)
   const dated = versions.length < 2 ? [] : versions.filter(({ time }) => time > 0)
   if (dated.length === 0 || dated.some(isLive) || !versions.some(isAdopted)) return versions
-  return [...versions.filter(version => !isAdopted(version)), tombstone(author, NO_DELETION)]
+  return [...versions.filter(version => !isAdopted(version)), tombstone(author, SYNTHETIC_TIME)]
 }
 
 function hasEnded ({ kind, at }: Version, { now }: Author): boolean {
@@ -287,7 +289,7 @@ function hasEnded ({ kind, at }: Version, { now }: Author): boolean {
 
 /** Only the site that wrote a version ends it for all: the clock of another site may be wrong. */
 function ended (version: Version, author: Author): Version {
-  return version.isOwn ? tombstone(author, NO_DELETION) : changed(version, 'expired', author.now)
+  return version.isOwn ? tombstone(author, SYNTHETIC_TIME) : changed(version, 'expired', author.now)
 }
 
 function endOf ({ kind, at }: Version, { now, leaseMs }: Author): number {
@@ -324,7 +326,7 @@ function imported ({ writer, counter }: Dot, { time, site, value, ttlMs }: Write
 }
 
 /** Nearly all rows have one version, but a crowd of pages may write one key. */
-export function finderOf (dots: readonly Dot[]): (dot: Dot) => boolean {
+export function dotLookup (dots: readonly Dot[]): (dot: Dot) => boolean {
   if (dots.length <= 8) return dot => dots.some(other => sameDot(dot, other))
   const names = new Set(dots.map(({ writer, counter }) => writer + counter))
   return ({ writer, counter }) => names.has(writer + counter)

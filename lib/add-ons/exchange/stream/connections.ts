@@ -8,8 +8,8 @@ import { WireError } from '../../../wire/bytes.ts'
 import { ownVersions } from '../../../wire/handshake.ts'
 import { toHex } from '../../../wire/hex.ts'
 import { nonceBytes } from '../../../wire/identity.ts'
-import type { ConversationParts } from './conversation.ts'
-import { SiteConversation } from './conversation.ts'
+import type { SiteSessionParts } from './site-session.ts'
+import { SiteSession } from './site-session.ts'
 import type { SitePeers } from './peers.ts'
 import { codeOf, reported } from './problems.ts'
 
@@ -21,7 +21,7 @@ export interface StreamEvents {
   readonly onFail?: ((address: Address) => void) | undefined
   /** A session has begun, or has ended with this knowledge of the other side. */
   readonly onSession?: (() => void) | undefined
-  readonly onSessionEnd?: ((link: SiteConversation['link']) => void) | undefined
+  readonly onSessionEnd?: ((link: SiteSession['link']) => void) | undefined
   /** A setting that is no error, but has no effect. */
   readonly onWarning?: ((warning: string) => void) | undefined
 }
@@ -30,9 +30,9 @@ export interface StreamEvents {
 export class Connections implements NetworkHandler {
   readonly versions = ownVersions
   /** By node id. */
-  readonly conversations = new Map<string, SiteConversation>()
+  readonly sessions = new Map<string, SiteSession>()
 
-  readonly #parts: ConversationParts
+  readonly #parts: SiteSessionParts
   readonly #peers: SitePeers
   readonly #events: StreamEvents
   readonly #onChange: () => void
@@ -42,7 +42,7 @@ export class Connections implements NetworkHandler {
 
   /** `onChange`: a session has begun or ended, or more is known of an address. */
   constructor (
-    parts: ConversationParts, peers: SitePeers, address: Address | null, events: StreamEvents, onChange: () => void
+    parts: SiteSessionParts, peers: SitePeers, address: Address | null, events: StreamEvents, onChange: () => void
   ) {
     const { env, name } = parts.replica
     this.#parts = parts
@@ -63,15 +63,15 @@ export class Connections implements NetworkHandler {
   /** Resolves when no conversation uses the replica any more. The network has to be closed, too. */
   async close (): Promise<void> {
     this.#isClosed = true
-    for (const conversation of this.conversations.values()) conversation.end()
-    await Promise.all([...this.#stopping, ...[...this.conversations.values()].map(({ stopped }) => stopped)])
+    for (const siteSession of this.sessions.values()) siteSession.end()
+    await Promise.all([...this.#stopping, ...[...this.sessions.values()].map(({ stopped }) => stopped)])
   }
 
   identify (): Identity { return this.#identity }
 
   /** The handshake has refused other exchanges, and nodes of clusters. */
   judge (peer: Identity): ErrorCode | null {
-    const isFull = this.conversations.size >= fixedLimits.exchangeSessions.value && !this.conversations.has(peer.id)
+    const isFull = this.sessions.size >= fixedLimits.exchangeSessions.value && !this.sessions.has(peer.id)
     // Those that others open shall not keep this node from its own peers.
     return isFull && !this.#peers.all.some(({ id }) => id === peer.id) ? codes.queueFull : null
   }
@@ -81,16 +81,16 @@ export class Connections implements NetworkHandler {
   onSession (session: Session): void {
     if (this.#isClosed) return
     const { id } = session.peer
-    const conversation = new SiteConversation(session, this.#parts)
-    this.conversations.set(id, conversation)
+    const siteSession = new SiteSession(session, this.#parts)
+    this.sessions.set(id, siteSession)
     this.#parts.site.refresh()
-    this.#onLocated(conversation)
+    this.#onLocated(siteSession)
     this.#events.onSession?.()
   }
 
   onFrame (session: Session, body: Uint8Array): void {
     try {
-      this.#conversationOf(session)?.onFrame(body)
+      this.#siteSessionOf(session)?.onFrame(body)
     } catch (cause) {
       if (!(cause instanceof WireError)) throw cause
       const message = `The other side of an exchange sent what the protocol does not allow: ${cause.message}`
@@ -99,14 +99,14 @@ export class Connections implements NetworkHandler {
     }
   }
 
-  onDrain (session: Session): void { this.#conversationOf(session)?.onDrain() }
+  onDrain (session: Session): void { this.#siteSessionOf(session)?.onDrain() }
 
   onClose (session: Session, error: ReplicatorError): void {
-    const conversation = this.#conversationOf(session)
-    if (conversation === undefined) return
-    const { stopped, address } = conversation
-    this.conversations.delete(session.peer.id)
-    conversation.end()
+    const siteSession = this.#siteSessionOf(session)
+    if (siteSession === undefined) return
+    const { stopped, address } = siteSession
+    this.sessions.delete(session.peer.id)
+    siteSession.end()
     this.#stopping.add(stopped)
     void stopped.then(() => this.#stopping.delete(stopped))
 
@@ -114,9 +114,9 @@ export class Connections implements NetworkHandler {
     const isFault = error.code === codes.protocol || error.code === codes.queueFull
     const problem = isFault ? reported(this.#parts.errors, error) : { error }
     for (const peer of this.#peers.all) {
-      if (peer.id === session.peer.id) Object.assign(peer, { problem, last: conversation.link })
+      if (peer.id === session.peer.id) Object.assign(peer, { problem, last: siteSession.link })
     }
-    this.#events.onSessionEnd?.(conversation.link)
+    this.#events.onSessionEnd?.(siteSession.link)
     this.#onChange()
     if (address !== null) this.#events.onDisconnect?.(address)
   }
@@ -126,9 +126,9 @@ export class Connections implements NetworkHandler {
     if (peer === undefined) return
     if (peer.id !== id) peer.last = null
     peer.id = id
-    const conversation = this.conversations.get(id)
-    if (conversation === undefined) this.#onChange()
-    else this.#onLocated(conversation)
+    const siteSession = this.sessions.get(id)
+    if (siteSession === undefined) this.#onChange()
+    else this.#onLocated(siteSession)
   }
 
   onError (error: Error, address: Address | null): void {
@@ -155,25 +155,25 @@ export class Connections implements NetworkHandler {
   /** A courier advertises no addresses, so it need not learn its own. */
   onDialledAs (): void {}
 
-  #onLocated (conversation: SiteConversation): void {
-    const { session } = conversation
+  #onLocated (siteSession: SiteSession): void {
+    const { session } = siteSession
     const peers = this.#peers.all.filter(({ id }) => id === session.peer.id)
     for (const peer of peers) {
       this.#parts.errors.clear(peer.problem?.error)
       peer.problem = null
     }
     this.#onChange()
-    if (conversation.address !== null) return
-    conversation.address = session.address ?? session.peer.address ?? peers[0]?.address ?? null
-    if (conversation.address !== null) this.#events.onConnect?.(conversation.address)
+    if (siteSession.address !== null) return
+    siteSession.address = session.address ?? session.peer.address ?? peers[0]?.address ?? null
+    if (siteSession.address !== null) this.#events.onConnect?.(siteSession.address)
   }
 
   #isConnected (address: Address): boolean {
-    return this.conversations.has(this.#peers.at(address)?.id ?? '')
+    return this.sessions.has(this.#peers.at(address)?.id ?? '')
   }
 
-  #conversationOf (session: Session): SiteConversation | undefined {
-    const conversation = this.conversations.get(session.peer.id)
-    return conversation?.session === session ? conversation : undefined
+  #siteSessionOf (session: Session): SiteSession | undefined {
+    const siteSession = this.sessions.get(session.peer.id)
+    return siteSession?.session === session ? siteSession : undefined
   }
 }

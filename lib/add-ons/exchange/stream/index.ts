@@ -14,15 +14,15 @@ import type { Listener } from '../../../net/stream-network.ts'
 import type { PeerAddress, ReplicatorOptions } from '../../../config/options.ts'
 import { readOptions } from '../../../replicator/read-options.ts'
 import { readAddress } from '../../../net/read-peers.ts'
-import type { Courier, CourierHost, Link } from '../courier.ts'
+import type { DeltaTransport, TransportHost, Link } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
 import type { StreamEvents } from './connections.ts'
 import { Connections } from './connections.ts'
-import type { SiteConversation } from './conversation.ts'
+import type { SiteSession } from './site-session.ts'
 import type { Peer } from './peers.ts'
 import { SitePeers } from './peers.ts'
-import { asError, isLasting } from './problems.ts'
-import { Shelf } from './shelf.ts'
+import { asError, isPermanent } from './problems.ts'
+import { OpenTransfers } from './open-transfers.ts'
 import { SiteState } from './site-state.ts'
 import { Semaphore } from '../../../base/semaphore.ts'
 
@@ -34,11 +34,11 @@ export type StreamOptions =
 /** How often `highestCounter()` looks whether all other sides have sent their vectors. */
 const POLL_MS = 5
 
-export class StreamCourier implements Courier {
+export class StreamTransport implements DeltaTransport {
   readonly #env: Environment
   readonly #network: ServedNetwork
   readonly #site: SiteState
-  readonly #shelf: Shelf
+  readonly #transfers: OpenTransfers
   readonly #peers: SitePeers
   readonly #connections: Connections
   /** For changes of sessions and addresses. */
@@ -46,11 +46,11 @@ export class StreamCourier implements Courier {
   readonly #stop = new AbortController()
   readonly #readAddress: (peer: PeerAddress) => Address
   /** What is known of a peer before it has answered. */
-  readonly #unknown: Omit<Link, 'to'>
+  readonly #initialLink: Omit<Link, 'to'>
   #closing: Promise<void> | null = null
 
   /** Throws a TypeError on a wrong option. */
-  constructor (host: CourierHost, options: StreamOptions, internals: Internals, events: StreamEvents = {}) {
+  constructor (host: TransportHost, options: StreamOptions, internals: Internals, events: StreamEvents = {}) {
     const { replica, replica: { env }, direction } = host
     const { peers, transport, secret, port, failAfter, failureTimeoutMs, tls } = options
     const warn = (warning: string): void => { events.onWarning?.(warning) }
@@ -64,19 +64,21 @@ export class StreamCourier implements Courier {
     this.#network = internals.network(settings, env)
     this.#waits = new Conditions(env)
     const sends = direction !== 'pull'
-    this.#unknown = {
+    this.#initialLink = {
       kind: 'stream', site: null, connected: false, lastContact: null, vector: null, sends, error: null
     }
 
     const errors = new ErrorReporter(env, error => { if (this.#closing === null) host.onError(error) })
     const onChange = (): void => { this.#waits.check() }
     const site = this.#site = new SiteState(replica, this.#stop.signal, {
-      isNeeded: () => this.#connections.conversations.size > 0,
-      onChange: () => { for (const conversation of this.#conversations) conversation.onChange() },
-      onRead: error => { for (const conversation of this.#conversations) conversation.onRead(error) }
+      isNeeded: () => this.#connections.sessions.size > 0,
+      onChange: () => { for (const session of this.#sessions) session.onChange() },
+      onRead: error => { for (const session of this.#sessions) session.onRead(error) }
     })
-    const shelf = this.#shelf = new Shelf(env, error => { errors.report(asError(error)) })
-    const parts = { replica, direction, site, shelf, errors, turns: new Semaphore(fixedLimits.exchangePieces.value) }
+    const transfers = this.#transfers = new OpenTransfers(env, error => { errors.report(asError(error)) })
+    const parts = {
+      replica, direction, site, transfers, errors, permits: new Semaphore(fixedLimits.exchangePieces.value)
+    }
     this.#peers = new SitePeers(this.#network, settings, env, internals.resolver, errors, onChange)
     this.#connections = new Connections(parts, this.#peers, settings.address, events, onChange)
     this.#network.start(this.#connections)
@@ -85,18 +87,18 @@ export class StreamCourier implements Courier {
 
   get links (): Link[] {
     const kind = 'stream'
-    const inbound = new Set(this.#conversations)
+    const inbound = new Set(this.#sessions)
     const dialled = this.#others.map((peer): Link => {
-      const [to, conversation] = [keyOf(peer.address), this.#conversationAt(peer)]
-      if (conversation === undefined) return { ...this.#unknown, ...peer.last, to, error: peer.problem?.error ?? null }
-      inbound.delete(conversation)
-      return { kind, to, ...conversation.link }
+      const [to, session] = [keyOf(peer.address), this.#sessionAt(peer)]
+      if (session === undefined) return { ...this.#initialLink, ...peer.last, to, error: peer.problem?.error ?? null }
+      inbound.delete(session)
+      return { kind, to, ...session.link }
     })
     const { missing, lookUpError: error } = this.#peers
     const names = missing.length === 0 && error !== null ? [''] : missing
     return [
       ...dialled,
-      ...names.map(to => ({ ...this.#unknown, to, error })),
+      ...names.map(to => ({ ...this.#initialLink, to, error })),
       ...[...inbound].map(({ address, link }): Link => ({ kind, to: address === null ? '' : keyOf(address), ...link }))
     ]
   }
@@ -122,12 +124,12 @@ export class StreamCourier implements Courier {
     if (signal.aborted) throw abortError('The flush was aborted by its signal', signal.reason)
     // The signal ends the other waits when one has failed.
     await withSignal([signal], async signal => {
-      const flushes = new Map<SiteConversation, Promise<boolean>>()
-      const flush = async (conversation: SiteConversation): Promise<boolean> => {
-        if (!flushes.has(conversation)) flushes.set(conversation, conversation.flush(vector, signal))
-        return await flushes.get(conversation) === true
+      const flushes = new Map<SiteSession, Promise<boolean>>()
+      const flush = async (session: SiteSession): Promise<boolean> => {
+        if (!flushes.has(session)) flushes.set(session, session.flush(vector, signal))
+        return await flushes.get(session) === true
       }
-      await Promise.all([...[...this.#conversations].map(flush), this.#flushPeers(flush, signal)])
+      await Promise.all([...[...this.#sessions].map(flush), this.#flushPeers(flush, signal)])
     })
     if (this.#closing !== null) throw closedError('replicator')
   }
@@ -151,11 +153,11 @@ export class StreamCourier implements Courier {
     this.#peers.stop()
     this.#waits.end(closedError('replicator'))
     await Promise.all([this.#connections.close(), this.#network.close(), this.#site.stopped])
-    await this.#shelf.close()
+    await this.#transfers.close()
   }
 
   /** Waits for each dialled address, over as many sessions as it takes. */
-  async #flushPeers (flush: (conversation: SiteConversation) => Promise<boolean>, signal: AbortSignal): Promise<void> {
+  async #flushPeers (flush: (session: SiteSession) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const peers = this.#peers
     const earlier = new Set(peers.all.map(({ problem }) => problem))
     const flushPeer = async (peer: Peer): Promise<void> => {
@@ -163,22 +165,22 @@ export class StreamCourier implements Courier {
       for (;;) {
         await this.#waits.until(() => {
           if (this.#closing !== null) throw closedError('replicator')
-          if (isGone() || this.#conversationAt(peer) !== undefined) return true
-          if (peer.problem !== null && !earlier.has(peer.problem) && isLasting(peer.problem.error)) {
+          if (isGone() || this.#sessionAt(peer) !== undefined) return true
+          if (peer.problem !== null && !earlier.has(peer.problem) && isPermanent(peer.problem.error)) {
             throw peer.problem.error
           }
           return false
         }, { signal })
         if (isGone()) return
-        const conversation = this.#conversationAt(peer)
-        if (conversation !== undefined && await flush(conversation)) return
+        const session = this.#sessionAt(peer)
+        if (session !== undefined && await flush(session)) return
       }
     }
 
     // A name may lead to other addresses meanwhile.
     for (const done = new Set<Peer>(); ;) {
       await this.#waits.until(() => {
-        if (peers.lookUpError !== null && isLasting(peers.lookUpError)) throw peers.lookUpError
+        if (peers.lookUpError !== null && isPermanent(peers.lookUpError)) throw peers.lookUpError
         return peers.missing.length === 0 || peers.all.some(peer => !done.has(peer))
       }, { signal })
       const due = peers.all.filter(peer => !done.has(peer))
@@ -188,10 +190,10 @@ export class StreamCourier implements Courier {
     }
   }
 
-  get #conversations (): Iterable<SiteConversation> { return this.#connections.conversations.values() }
+  get #sessions (): Iterable<SiteSession> { return this.#connections.sessions.values() }
 
   /** The dialled addresses, but those that lead to this node. */
   get #others (): Peer[] { return this.#peers.all.filter(({ id }) => id !== this.#connections.identify().id) }
 
-  #conversationAt ({ id }: Peer): SiteConversation | undefined { return this.#connections.conversations.get(id ?? '') }
+  #sessionAt ({ id }: Peer): SiteSession | undefined { return this.#connections.sessions.get(id ?? '') }
 }

@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
 import type { VersionRange } from '../../../wire/handshake.ts'
 import { commonVersion } from '../../../wire/handshake.ts'
 import { fromHex, toHex } from '../../../wire/hex.ts'
-import type { Direction, Standing } from '../courier.ts'
+import type { Direction, SiteSummary } from '../delta-transport.ts'
 import type { HeaderBase, Remainder } from '../model/delta.ts'
 import { ID_BYTES, NAME_BYTES_MAX } from '../model/delta.ts'
 import type { Dot, Vector } from '../model/vector.ts'
@@ -33,7 +33,7 @@ export type Message =
   | { readonly type: 'have', readonly vector: Vector }
   | { readonly type: 'horizon', readonly vector: Vector }
   /** Asks for one delta from the last `have` on, or for the rest of the one in the inbox. */
-  | { readonly type: 'want', readonly request: number, readonly resume: Standing['inbox'] }
+  | { readonly type: 'want', readonly request: number, readonly resume: SiteSummary['inbox'] }
   /** Answers a `want`. The header's base is the last `have` and `horizon`. */
   | { readonly type: 'delta', readonly request: number, readonly header: Uint8Array }
   /** Precedes a `want`: the receiver has a part of a delta. */

@@ -1,6 +1,6 @@
 /** How much a sender may send, and when a receiver asks again. Pure. */
 import { fixedLimits } from '../../../config/limits.ts'
-import type { Receipt } from '../courier.ts'
+import type { Receipt } from '../delta-transport.ts'
 
 /** What a piece takes of the window. The surcharge bounds the number of pieces too. */
 export function costOf (piece: Uint8Array): number {
@@ -15,7 +15,7 @@ export function isWindowOpen (unacknowledged: number, acknowledgements: number):
 /** How a delta ended at the receiver. `'refused'` needs a change at one of the sites; `'failed'` may pass by itself. */
 export type DeltaOutcome = Exclude<Receipt, 'stored'> | 'aborted' | 'refused' | 'failed'
 
-export interface Sequel {
+export interface RetryPlan {
   /** Before the next request. */
   readonly pauseMs: number
   /** Whether the sender is to keep the delta. */
@@ -23,8 +23,8 @@ export interface Sequel {
 }
 
 /** `repeats`: how many deltas in a row have ended alike just before. `bytes`: of the pieces that it took. */
-export function sequelOf (ending: DeltaOutcome, repeats: number, bytes: number): Sequel {
-  switch (ending) {
+export function retryPlanOf (outcome: DeltaOutcome, repeats: number, bytes: number): RetryPlan {
+  switch (outcome) {
     case 'applied':
     case 'aborted': return { pauseMs: 0, mayResume: false }
     // Another connection is faster: let it be.
@@ -34,7 +34,7 @@ export function sequelOf (ending: DeltaOutcome, repeats: number, bytes: number):
     case 'busy': return { pauseMs: Math.min(60_000, 3000 * 2 ** repeats), mayResume: false }
     case 'refused': return { pauseMs: retryMs(true, repeats), mayResume: false }
     case 'failed': return { pauseMs: retryMs(false, repeats), mayResume: true }
-    default: return ending satisfies never
+    default: return outcome satisfies never
   }
 }
 

@@ -5,9 +5,9 @@ import { Discovery } from '../../../net/links/discovery.ts'
 import type { Address, Network } from '../../../net/network.ts'
 import type { Resolver } from '../../../net/resolver.ts'
 import type { Settings } from '../../../config/options.ts'
-import type { Link } from '../courier.ts'
+import type { Link } from '../delta-transport.ts'
 import type { Problem } from './problems.ts'
-import { isLasting, reported } from './problems.ts'
+import { isPermanent, reported } from './problems.ts'
 
 /** An address that is dialled, and what that has shown. */
 export interface Peer {
@@ -65,7 +65,7 @@ export class SitePeers {
   /** Why names lead nowhere. In a browser, they never will. */
   get lookUpError (): Error | null {
     const error = this.#lookUpError
-    return error !== null && (isLasting(error) || this.missing.length > 0) ? error : null
+    return error !== null && (isPermanent(error) || this.missing.length > 0) ? error : null
   }
 
   at (address: Address): Peer | undefined { return this.#peers.get(keyOf(address)) }

@@ -12,7 +12,7 @@ export interface Problem {
   readonly error: Error
 }
 
-const LASTING: readonly ErrorCode[] = [
+const PERMANENT_CODES: readonly ErrorCode[] = [
   codes.exchangeMismatch, codes.exchangeHeld, codes.upgrade, codes.tooLarge,
   codes.unauthorized, codes.version, codes.notSupported
 ]
@@ -29,13 +29,13 @@ export function asError (thrown: unknown): Error {
 }
 
 /** No retry fixes it before someone changes one of the sites. */
-export function isLasting (error: Error): boolean {
-  return LASTING.some(code => code === codeOf(error))
+export function isPermanent (error: Error): boolean {
+  return PERMANENT_CODES.some(code => code === codeOf(error))
 }
 
 /** The same delta would fail again. */
 export function isRefusal (error: Error): boolean {
-  return isLasting(error) || codeOf(error) === codes.exchangeDamaged
+  return isPermanent(error) || codeOf(error) === codes.exchangeDamaged
 }
 
 export function failedMessage (task: Task, error: Error): Failed {
@@ -46,7 +46,7 @@ export function failedMessage (task: Task, error: Error): Failed {
 
 /** Only refusals keep their code: LEVEL_REPLICATOR_CLOSED, say, would be taken to mean this site. */
 export function remoteError (site: string, { task, code, reason }: Failed): ReplicatorError {
-  const kept = [...LASTING, codes.exchangeDamaged].find(known => known === code)
+  const kept = [...PERMANENT_CODES, codes.exchangeDamaged].find(known => known === code)
   const aside = kept === undefined && code !== '' ? ` (${code})` : ''
   const message = `Site '${site}' cannot ${VERBS[task]}${aside}: ${reason}`
   return new ReplicatorError(kept ?? codes.connectionLost, message.replace(/\p{Cc}/gu, ' '))

@@ -1,12 +1,12 @@
 import { fixedLimits } from '../../../config/limits.ts'
 import { WireError } from '../../../wire/bytes.ts'
-import type { Replica } from '../courier.ts'
+import type { Replica } from '../delta-transport.ts'
 import type { Header, HeaderBase, Remainder } from '../model/delta.ts'
 import { damagedError, decodeHeader } from '../model/delta.ts'
-import type { Line } from './line.ts'
+import type { SiteChannel } from './site-channel.ts'
 import { CONTINUING_VERSION } from './messages.ts'
 import type { DeltaOutcome } from './pacing.ts'
-import { costOf, sequelOf } from './pacing.ts'
+import { costOf, retryPlanOf } from './pacing.ts'
 import { asError, isRefusal } from './problems.ts'
 import type { SiteState } from './site-state.ts'
 
@@ -28,15 +28,15 @@ interface Request {
 export class Receiver {
   readonly #replica: Replica
   readonly #site: SiteState
-  readonly #line: Line
-  #asked = 0
+  readonly #channel: SiteChannel
+  #requestCount = 0
   /** Null between requests: pieces that were under way then are dropped. */
   #request: Request | null = null
 
-  constructor ({ replica, site }: { replica: Replica, site: SiteState }, line: Line) {
+  constructor ({ replica, site }: { replica: Replica, site: SiteState }, channel: SiteChannel) {
     this.#replica = replica
     this.#site = site
-    this.#line = line
+    this.#channel = channel
   }
 
   onDelta (number: number, bytes: Uint8Array, isContinuation: boolean): void {
@@ -45,7 +45,7 @@ export class Receiver {
       throw new WireError('a delta that was not asked for')
     }
     if (!isContinuation) request.remainder = null
-    request.header = { bytes, base: this.#line.theirs }
+    request.header = { bytes, base: this.#channel.theirs }
   }
 
   onPiece (bytes: Uint8Array, isLast: boolean): void {
@@ -62,53 +62,53 @@ export class Receiver {
 
   /** Resolves when the line has ended, and the replica is not used any more. */
   async run (): Promise<void> {
-    const [line, site] = [this.#line, this.#site]
+    const [channel, site] = [this.#channel, this.#site]
     let last: DeltaOutcome | null = null
     let repeats = 0
     // After a delta that was applied, its header says all that is new.
-    while (last === 'applied' ? !line.isOver : await line.until(site.refresh())) {
+    while (last === 'applied' ? !channel.isClosed : await channel.until(site.refresh())) {
       const mayContinue = last !== 'applied' && this.#replica.hasInterrupted === true
       const remainder = mayContinue ? await this.#remainder() : null
       const request = this.#ask(last === 'applied' ? null : site.inbox, remainder)
-      await line.until(() => request.header !== null || request.isAborted)
-      const { hurries } = line
-      const ending = await this.#take(request).catch(thrown => this.#fail(asError(thrown)))
+      await channel.until(() => request.header !== null || request.isAborted)
+      const { flushCount } = channel
+      const outcome = await this.#receiveDelta(request).catch(thrown => this.#fail(asError(thrown)))
       this.#request = null
-      repeats = ending === last ? repeats + 1 : 0
-      last = ending
-      if (ending === 'applied') continue
+      repeats = outcome === last ? repeats + 1 : 0
+      last = outcome
+      if (outcome === 'applied') continue
 
-      const { pauseMs, mayResume } = sequelOf(ending, repeats, request.bytes)
-      line.sendWithVector({ type: 'stop', mayResume })
-      if (ending === 'busy') await this.#awaitInbox(pauseMs, hurries)
-      else await line.pause(pauseMs, hurries)
+      const { pauseMs, mayResume } = retryPlanOf(outcome, repeats, request.bytes)
+      channel.sendWithVector({ type: 'stop', mayResume })
+      if (outcome === 'busy') await this.#awaitInbox(pauseMs, flushCount)
+      else await channel.pause(pauseMs, flushCount)
     }
   }
 
   /** Which one the other side can continue depends on its vector. */
   async #remainder (): Promise<Remainder | null> {
-    const line = this.#line
+    const channel = this.#channel
     // The other side may be waiting in the same way.
-    line.sendWithVector()
-    if (!await line.until(() => line.version > 0) || line.version < CONTINUING_VERSION) return null
-    return await this.#replica.remainder?.(line.theirs.vector).catch((thrown: unknown) => {
+    channel.sendWithVector()
+    if (!await channel.until(() => channel.version > 0) || channel.version < CONTINUING_VERSION) return null
+    return await this.#replica.remainder?.(channel.theirs.vector).catch((thrown: unknown) => {
       this.#fail(asError(thrown))
       return null
     }) ?? null
   }
 
   #ask (resume: SiteState['inbox'], remainder: Remainder | null): Request {
-    const request = { number: ++this.#asked, remainder, header: null, pieces: [], bytes: 0, isAborted: false }
+    const request = { number: ++this.#requestCount, remainder, header: null, pieces: [], bytes: 0, isAborted: false }
     this.#request = request
     const offer = remainder === null ? [] : [{ type: 'remainder', remainder } as const]
-    this.#line.sendWithVector(...offer, { type: 'want', request: request.number, resume })
+    this.#channel.sendWithVector(...offer, { type: 'want', request: request.number, resume })
     return request
   }
 
-  async #take (request: Request): Promise<DeltaOutcome> {
-    const line = this.#line
+  async #receiveDelta (request: Request): Promise<DeltaOutcome> {
+    const channel = this.#channel
     let header: Header | undefined
-    while (await line.until(() => request.pieces.length > 0 || request.isAborted)) {
+    while (await channel.until(() => request.pieces.length > 0 || request.isAborted)) {
       const [piece] = request.pieces
       if (piece === undefined || request.header === null) break
       header ??= decodeHeader(request.header.bytes, request.header.base)
@@ -118,29 +118,29 @@ export class Receiver {
 
       if (receipt === 'applied' || receipt === 'known') {
         this.#site.learn(header.vector)
-        line.recover('import')
-        line.wake()
+        channel.recover('import')
+        channel.wake()
       }
       if (receipt !== 'stored') return receipt
       if (piece.isLast) throw damagedError('it ends before its last piece')
-      const problem = line.problems.get('import')
+      const problem = channel.problems.get('import')
       // A refusal may be for a later piece.
-      if (problem !== undefined && !isRefusal(problem.error)) line.recover('import')
-      line.send({ type: 'stored' })
+      if (problem !== undefined && !isRefusal(problem.error)) channel.recover('import')
+      channel.send({ type: 'stored' })
     }
     return 'aborted'
   }
 
   #fail (error: Error): DeltaOutcome {
-    this.#line.fail('import', error)
+    this.#channel.fail('import', error)
     return isRefusal(error) ? 'refused' : 'failed'
   }
 
   /** Waits until the delta that is in the way has left the inbox. If none is there, it has just left. */
-  async #awaitInbox (timeoutMs: number, hurries: number): Promise<void> {
-    const [line, site] = [this.#line, this.#site]
-    if (!await line.until(site.refresh())) return
+  async #awaitInbox (timeoutMs: number, flushCount: number): Promise<void> {
+    const [channel, site] = [this.#channel, this.#site]
+    if (!await channel.until(site.refresh())) return
     const [id, { vector }] = [site.inbox?.id, site]
-    await line.pause(timeoutMs, hurries, () => id === undefined ? site.vector !== vector : site.inbox?.id !== id)
+    await channel.pause(timeoutMs, flushCount, () => id === undefined ? site.vector !== vector : site.inbox?.id !== id)
   }
 }

@@ -1,12 +1,12 @@
 import { Conditions } from '../../../base/wait.ts'
-import type { Replica, Standing } from '../courier.ts'
+import type { Replica, SiteSummary } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers, EMPTY, union } from '../model/vector.ts'
 import { retryMs } from './pacing.ts'
 import { asError } from './problems.ts'
 
 /** How long after a change the state is read. Deltas do not wait for this. */
-const SETTLE_MS = 200
+const REFRESH_DELAY_MS = 200
 
 export interface SiteEvents {
   /** Whether there is a connection. Without one, the replica is left alone. */
@@ -21,7 +21,7 @@ export interface SiteEvents {
 export class SiteState {
   /** May lag behind the site. After a `reset()` it is ahead, until the next read. */
   vector: Vector = EMPTY
-  inbox: Standing['inbox'] = null
+  inbox: SiteSummary['inbox'] = null
   readonly stopped: Promise<unknown>
 
   readonly #replica: Replica
@@ -83,7 +83,7 @@ export class SiteState {
     const isAsked = (): boolean => this.#asked > this.#read
     for (let failures = 0; ;) {
       await this.#until(() => (isAsked() || this.#isDirty) && this.#events.isNeeded())
-      await this.#until(isAsked, SETTLE_MS)
+      await this.#until(isAsked, REFRESH_DELAY_MS)
       if (this.#signal.aborted) return
       const error = await this.#readOnce().then(() => null, asError)
       if (this.#signal.aborted) return
@@ -101,11 +101,11 @@ export class SiteState {
     const ticket = this.#asked
     this.#isDirty = false
     this.#learned = EMPTY
-    const standing = await this.#replica.standing()
-    const vector = union(standing.vector, this.#learned)
+    const summary = await this.#replica.summary()
+    const vector = union(summary.vector, this.#learned)
     // Connections compare by identity.
     if (!covers(vector, this.vector) || !covers(this.vector, vector)) this.vector = vector
-    this.inbox = standing.inbox
+    this.inbox = summary.inbox
     this.#read = ticket
   }
 

@@ -73,7 +73,7 @@ export function collection<K, V> (copy: Copy<any, any, any>, options: Collection
     sink.onIncomplete()
   }
   const watcher: Watcher = delta => {
-    if (copy.complete) (follower ??= new Follower(internals, range, sink)).onNews(delta)
+    if (copy.complete) (follower ??= new Follower(internals, range, sink)).onUpdate(delta)
     else empty()
   }
   internals.watchers.add(watcher)

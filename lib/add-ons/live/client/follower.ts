@@ -34,7 +34,7 @@ export class Follower {
   /** The deltas that could not be applied yet, by the revision at which they start. */
   readonly #waiting = new Map<string, Delta>()
   /** The revisions that it has had during the present check. Null between checks. */
-  #passed: Set<string | undefined> | null = null
+  #seenRevisions: Set<string | undefined> | null = null
   #isCheckDue = false
   #timer: ReturnType<typeof setTimeout> | undefined
 
@@ -44,7 +44,7 @@ export class Follower {
     this.#sink = sink
   }
 
-  onNews (delta?: Delta): void {
+  onUpdate (delta?: Delta): void {
     if (delta !== undefined) {
       this.#waiting.set(delta.from, delta)
       const writes = this.#advance()
@@ -52,7 +52,7 @@ export class Follower {
       if (this.#waiting.size === 0) return
     }
     this.#isCheckDue = true
-    if (this.#passed === null) void this.#run()
+    if (this.#seenRevisions === null) void this.#run()
   }
 
   stop (): void {
@@ -68,7 +68,7 @@ export class Follower {
       if (delta === undefined) break
       this.#waiting.delete(delta.from)
       this.#revision = delta.to
-      this.#passed?.add(delta.to)
+      this.#seenRevisions?.add(delta.to)
       for (const [key, value] of delta.changes) {
         writes.push([fromBytes(key), value === undefined ? value : fromBytes(value)])
       }
@@ -79,13 +79,13 @@ export class Follower {
   async #run (): Promise<void> {
     while (this.#isCheckDue && this.#sink) {
       try {
-        await this.#check(this.#passed = new Set([this.#revision]))
+        await this.#check(this.#seenRevisions = new Set([this.#revision]))
       } catch (error) {
         this.#forget()
         this.#sink?.onError(withStoreCode(error) as Error)
       }
     }
-    this.#passed = null
+    this.#seenRevisions = null
   }
 
   async #check (passed: ReadonlySet<string | undefined>): Promise<void> {

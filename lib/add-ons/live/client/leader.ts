@@ -3,9 +3,9 @@ import type { Answer, Change, LiveEvent } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { connect, isRefused } from './connection.ts'
 import type { CopyError } from '../../../base/page/error.ts'
-import type { Outbox, Sending } from './outbox.ts'
+import type { Outbox, OutgoingRequest } from './outbox.ts'
 import type { State, Store } from './store.ts'
-import { Uploader } from './uploader.ts'
+import { PushPolicy } from './push-policy.ts'
 
 /** What the leader tells every mirror of its database, its own included. */
 export interface Report {
@@ -25,7 +25,7 @@ export interface Report {
 
 /** A push whose answer has not come at once. It waits beside the requests that read. */
 interface SlowPush {
-  readonly sending: Sending
+  readonly sending: OutgoingRequest
   /** Resolves when it has an `answer` or an `error`. */
   readonly ended: Promise<void>
   answer?: Answer
@@ -39,7 +39,7 @@ const PAUSE_MAX_MS = 15_000
 /** After so many failed pushes, the copy follows even a server that cannot tell which mutations its data include. */
 const BLIND_AFTER = 3
 /** The codes of errors that end one attempt. Any other is a failure of the store. */
-const OF_ATTEMPT = /^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/
+const ATTEMPT_ERRORS = /^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/
 
 /** Random, so that the clients of a dead node do not all arrive at the next one together. */
 function pauseOf (failures: number): number {
@@ -65,10 +65,10 @@ export class Leader {
   readonly #onReport: (report: Report) => void
   /** Aborts when the mirror ends, or has lost its lock. */
   readonly #term: AbortSignal
-  readonly #asked = new Set<string>()
-  readonly #uploader = new Uploader()
+  readonly #pendingSyncs = new Set<string>()
+  readonly #policy = new PushPolicy()
   /** The push of the present request, until its answer is stored. */
-  #unanswered: Sending | undefined
+  #unanswered: OutgoingRequest | undefined
   /** Until its answer is stored, or its failure noted. There is no other push meanwhile. */
   #slow: SlowPush | undefined
   /** Ends the wait after a failed push. */
@@ -85,7 +85,7 @@ export class Leader {
   /** A server has streamed to this copy, in this page or an earlier one, so its URL is right. */
   #hasWorked = false
   /** Begins the next request now, unless one is still catching up. */
-  #hurry = (): void => {}
+  #startNextRequest = (): void => {}
 
   constructor (
     store: Store, outbox: Outbox | null, owner: string, settings: Settings, term: AbortSignal,
@@ -100,9 +100,9 @@ export class Leader {
   }
 
   /** Only a request that begins after the call tells what was acknowledged before it, in the range or not. */
-  ask (ids: readonly string[]): void {
-    for (const id of ids) this.#asked.add(id)
-    if (ids.length > 0) this.#hurry()
+  requestSync (ids: readonly string[]): void {
+    for (const id of ids) this.#pendingSyncs.add(id)
+    if (ids.length > 0) this.#startNextRequest()
     else this.#report()
   }
 
@@ -137,7 +137,7 @@ export class Leader {
         const failure = error as CopyError
         const { code, status } = failure
         const sending = this.#unanswered
-        if (stop.aborted || !OF_ATTEMPT.test(String(code))) throw error
+        if (stop.aborted || !ATTEMPT_ERRORS.test(String(code))) throw error
         if (attempt.signal.reason === this) continue
         turn++
         if (sending !== undefined) {
@@ -168,15 +168,15 @@ export class Leader {
 
   /** Returns if the next request is to begin at once: true if this one is a slow push, which goes on. */
   async #follow (url: string, attempt: AbortController): Promise<true | void> {
-    const asked = [...this.#asked]
-    const [outbox, uploader, term, settings] = [this.#outbox, this.#uploader, this.#term, this.#settings]
-    ;[this.#hurry, this.#unanswered] = [() => {}, undefined]
+    const asked = [...this.#pendingSyncs]
+    const [outbox, policy, term, settings] = [this.#outbox, this.#policy, this.#term, this.#settings]
+    ;[this.#startNextRequest, this.#unanswered] = [() => {}, undefined]
     const slow = { ...this.#slow } as Partial<SlowPush>
-    if (slow.error) await this.#onPushFailure(slow.sending as Sending, slow.error)
+    if (slow.error) await this.#onPushFailure(slow.sending as OutgoingRequest, slow.error)
     // The stream of a slow push starts at an old position, so a GET takes its place, with its answer.
     const sending = slow.answer
       ? slow.sending
-      : await outbox?.next(this.#isLive, { ...uploader.plan(settings.timeoutMs), ...slow.ended && { limit: 0 } }, term)
+      : await outbox?.next(this.#isLive, { ...policy.plan(settings.timeoutMs), ...slow.ended && { limit: 0 } }, term)
     const { push, watched } = sending ?? {}
     const stream = connect(url, this.#state.position, settings, attempt, slow.answer ? undefined : push, watched)
     let chunk = stream.next()
@@ -184,7 +184,7 @@ export class Leader {
       clearTimeout(this.#pushTimer)
       ;[this.#unanswered, this.#pushTimer] = [sending, undefined]
       if (await isSlow(chunk, Math.min(SLOW_MS, settings.timeoutMs / 2))) {
-        this.#setAside(sending as Sending, chunk, attempt)
+        this.#detachSlowPush(sending as OutgoingRequest, chunk, attempt)
         return true
       }
     }
@@ -199,12 +199,12 @@ export class Leader {
           const { receipt, progress } = answer = { ...slow.answer, ...event }
           if (!receipt && !progress) answer = undefined
           // A server of 0.5.0 tells what it has decided only in answer to a push with all that is in doubt.
-          const isUntold = watched && !progress && (push ? receipt === 'unknown' : uploader.failures < BLIND_AFTER)
-          if (isUntold || sending?.isProbe) {
+          const lacksProgress = watched && !progress && (push ? receipt === 'unknown' : policy.failures < BLIND_AFTER)
+          if (lacksProgress || sending?.isProbe) {
             attempt.abort()
             if (!push && this.#slow) return await this.#slow.ended
             this.#slow = undefined
-            return isUntold ? uploader.repeatAll() : uploader.onProbe()
+            return lacksProgress ? policy.repeatAll() : policy.onProbe()
           }
         }
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
@@ -222,19 +222,20 @@ export class Leader {
       if (!isReady && this.#state.complete && (isReplacement || answer !== undefined)) continue
       const update = { changes, isReplacement, answer: isReady ? answer : undefined }
       if (state !== this.#state) {
-        await (outbox?.write(update, sending as Sending, state, term) ?? this.#store.write(term, changes, state))
+        await (outbox?.write(update, sending as OutgoingRequest, state, term) ??
+          this.#store.write(term, changes, state))
       }
       ;[this.#state, changes, isReplacement] = [state, [], false]
       // Also at each heartbeat: a tab may have died before it could announce its mutation.
       if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
-      if (!this.#hasPending || (isReady && push)) uploader.onSuccess(this.#hasPending)
+      if (!this.#hasPending || (isReady && push)) policy.onSuccess(this.#hasPending)
       const synced = isReady ? asked.splice(0) : []
       if (isReady) {
-        for (const id of synced) this.#asked.delete(id)
+        for (const id of synced) this.#pendingSyncs.delete(id)
         if (push) this.#slow = undefined
-        if (uploader.isWaiting) this.#schedulePush(synced.length > 0 || uploader.failures === 1)
+        if (policy.isWaiting) this.#schedulePush(synced.length > 0 || policy.failures === 1)
         ;[this.#isLive, this.#error, this.#failures, this.#unanswered, answer] = [true, null, 0, undefined, undefined]
-        this.#hurry = () => { attempt.abort(this) }
+        this.#startNextRequest = () => { attempt.abort(this) }
       }
       this.#continue()
       this.#report(update.changes.length > 0 || update.isReplacement || update.answer !== undefined, synced)
@@ -243,47 +244,49 @@ export class Leader {
 
   /** Begins the next request, if the copy is live and that request has something to do. */
   #continue (): void {
-    const isPushDue = this.#slow ? !this.#isPushWaiting() : this.#hasPending && !this.#uploader.isWaiting
-    if (this.#isLive && (isPushDue || this.#asked.size > 0)) this.#hurry()
+    const isPushDue = this.#slow ? !this.#isPushWaiting() : this.#hasPending && !this.#policy.isWaiting
+    if (this.#isLive && (isPushDue || this.#pendingSyncs.size > 0)) this.#startNextRequest()
   }
 
   /** Lets a push wait for its first events, which begin with its answer, while other requests read. */
-  #setAside (sending: Sending, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController): void {
+  #detachSlowPush (
+    sending: OutgoingRequest, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController
+  ): void {
     const unlisten = onAbort(this.#term, () => { attempt.abort() })
     const slow: SlowPush = this.#slow = {
       sending,
       ended: chunk.then(({ value }) => { slow.answer = value[0] }, error => { slow.error = error }).then(() => {
         unlisten()
         attempt.abort()
-        this.#hurry()
+        this.#startNextRequest()
       })
     }
   }
 
   #isPushWaiting (): boolean { return this.#slow !== undefined && !this.#slow.answer && !this.#slow.error }
 
-  async #onPushFailure (sending: Sending, failure: CopyError): Promise<void> {
+  async #onPushFailure (sending: OutgoingRequest, failure: CopyError): Promise<void> {
     this.#slow = undefined
-    this.#uploader.onFailure(sending, failure)
+    this.#policy.onFailure(sending, failure)
     if (isRefused(failure)) await this.#outbox?.unsend(sending, this.#term)
   }
 
   /** The copy has been read since a push has failed, so the pause before the next one can begin. */
   #schedulePush (isUrgent: boolean): void {
-    if (isUrgent || this.#term.aborted) this.#uploader.isWaiting = false
+    if (isUrgent || this.#term.aborted) this.#policy.isWaiting = false
     else {
       // The pause runs on through new requests, or streams that end early would keep pushes waiting for ever.
       this.#pushTimer ??= setTimeout(() => {
-        [this.#uploader.isWaiting, this.#pushTimer] = [false, undefined]
+        [this.#policy.isWaiting, this.#pushTimer] = [false, undefined]
         this.#continue()
-      }, pauseOf(this.#uploader.backoff - 1))
+      }, pauseOf(this.#policy.backoff - 1))
     }
   }
 
   /** The copy is not up to date until the next `ready`, and the present request must go on until then. */
   #suspend (): void {
     this.#isLive = false
-    this.#hurry = () => {}
+    this.#startNextRequest = () => {}
     this.#report()
   }
 
@@ -298,13 +301,13 @@ export class Leader {
   #pause (stop: AbortSignal): Promise<void> {
     const pauseMs = pauseOf(this.#failures++)
     return new Promise(resolve => {
-      const timer = setTimeout(() => { this.#hurry() }, pauseMs)
-      this.#hurry = () => {
+      const timer = setTimeout(() => { this.#startNextRequest() }, pauseMs)
+      this.#startNextRequest = () => {
         clearTimeout(timer)
-        stop.removeEventListener('abort', this.#hurry)
+        stop.removeEventListener('abort', this.#startNextRequest)
         resolve()
       }
-      stop.addEventListener('abort', this.#hurry)
+      stop.addEventListener('abort', this.#startNextRequest)
       this.#report()
     })
   }
@@ -314,7 +317,7 @@ export class Leader {
     if (!this.#isClaimed || this.#term.aborted) return
     const withinMs = 2 * (this.#heartbeatMs + this.#settings.timeoutMs)
     const [{ complete }, isFirst] = [this.#state, this.#reports++ === 0]
-    const error = this.#error ?? this.#uploader.error
+    const error = this.#error ?? this.#policy.error
     this.#onReport({ isFirst, isLive: this.#isLive, complete, changed, synced, withinMs, error })
   }
 }

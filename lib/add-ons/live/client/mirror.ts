@@ -167,7 +167,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.#stop.signal.throwIfAborted()
     const id = String(Math.random())
     const done = new Promise<void>((resolve, reject) => { this.#syncs.set(id, [resolve, reject]) })
-    this.#ask([id])
+    this.#requestSync([id])
     await abortable(done, signal).finally(() => this.#syncs.delete(id))
   }
 
@@ -209,7 +209,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
       if (isFirst && !this.#stop.signal.aborted) {
         this.#announce(false)
         // Like `sync()`, this ends a pause: the mutation may be what has held up the others.
-        this.#ask([id])
+        this.#requestSync([id])
       }
       if (isInTime !== undefined) return isInTime
       await abortable(changed, signal)
@@ -225,7 +225,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   async #run (urls: string[], settings: Settings): Promise<void> {
     const { signal } = this.#stop
     try {
-      this.#ask([])
+      this.#requestSync([])
       const stored = await this.#store.read()
       if (stored?.owner === this.#owner && !this.#hasReport && !signal.aborted) {
         this.complete = stored.complete
@@ -245,11 +245,11 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         onAbort(term, () => {
           this.#leader = null
           if (signal.aborted) return
-          this.#show('syncing', this.complete, null)
+          this.#setStatus('syncing', this.complete, null)
           // The next leader may have reported already. A suspended page catches up when it resumes.
           if (!pageRunning().aborted) void this.#onResume()
         })
-        leader.ask([...this.#syncs.keys()])
+        leader.requestSync([...this.#syncs.keys()])
         await leader.run(urls)
         // After the loss of the lock, it asks for the lock again.
         term.throwIfAborted()
@@ -276,7 +276,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   async #onResume (): Promise<void> {
     await (this.#checking = this.#checkOwner())
     if (this.#stop.signal.aborted) return
-    this.#ask([...this.#syncs.keys()])
+    this.#requestSync([...this.#syncs.keys()])
     this.dispatchEvent(new Event('change'))
   }
 
@@ -300,15 +300,15 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     for (const watcher of this.#watchers) watcher(delta)
   }
 
-  #ask (asks: string[]): void {
+  #requestSync (asks: string[]): void {
     if (this.#leader === null) this.#tabs.post({ owner: this.#owner, asks })
-    else this.#leader.ask(asks)
+    else this.#leader.requestSync(asks)
   }
 
   #onMessage (message: Message): void {
     if ('changes' in message) this.#notify(message)
     else if ('asks' in message) {
-      if (message.owner === this.#owner) this.#leader?.ask(message.asks)
+      if (message.owner === this.#owner) this.#leader?.requestSync(message.asks)
       else this.#end('failed', replacedError())
     } else if (message.owner === this.#owner) {
       const { report, code, status } = message
@@ -326,20 +326,20 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.#unwatch()
     if (this.#leader === null || (isLive && this.#isShared)) this.#watch(withinMs)
     // A new leader knows nothing of earlier calls.
-    if (this.#leader === null && isFirst && this.#syncs.size > 0) this.#ask([...this.#syncs.keys()])
-    this.#show(isLive ? 'live' : 'syncing', complete, error, changed)
+    if (this.#leader === null && isFirst && this.#syncs.size > 0) this.#requestSync([...this.#syncs.keys()])
+    this.#setStatus(isLive ? 'live' : 'syncing', complete, error, changed)
     for (const id of synced) this.#syncs.get(id)?.[0]()
   }
 
   /** Asks for a report if none comes within `ms`. */
   #watch (ms: number): void {
     const timer = setTimeout(async () => {
-      if (this.status === 'live') this.#show('syncing', this.complete, null)
+      if (this.status === 'live') this.#setStatus('syncing', this.complete, null)
       if (!this.#isShared || this.#stop.signal.aborted) return
       this.#awaitReport()
       // This page may be the one that was stopped. Its question would end the mirrors of a later login.
       await this.#checkOwner()
-      if (this.#leader === null && !this.#stop.signal.aborted) this.#ask([])
+      if (this.#leader === null && !this.#stop.signal.aborted) this.#requestSync([])
     }, ms)
     this.#unwatch = () => { clearTimeout(timer) }
   }
@@ -347,7 +347,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   /** Without a report, another tab has stopped with a lock that cannot be taken, or with an open transaction. */
   #awaitReport (): void {
     const reported = new Promise<void>(resolve => { this.#unwatch = resolve })
-    unlessBlocked(reported, PAGE_WAIT_MS).catch((error: Error) => { this.#show('syncing', this.complete, error) })
+    unlessBlocked(reported, PAGE_WAIT_MS).catch((error: Error) => { this.#setStatus('syncing', this.complete, error) })
   }
 
   #end (status: 'failed' | 'closed', error: Error): void {
@@ -357,10 +357,10 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     // At once: from here on, the data may become another user's. If it fails, so does the close of the store.
     this.db.close().catch(() => {})
     for (const [, reject] of this.#syncs.values()) reject(error)
-    this.#show(status, false, status === 'failed' ? error : null)
+    this.#setStatus(status, false, status === 'failed' ? error : null)
   }
 
-  #show (status: Copy['status'], complete: boolean, error: Error | null, changed = false): void {
+  #setStatus (status: Copy['status'], complete: boolean, error: Error | null, changed = false): void {
     // Watchers also hear of a report without news: a tab may have died before it could announce its batch.
     if (!changed && status === this.status && complete === this.complete && error === this.error) return this.#notify()
     Object.assign(this, { status, complete, error })

@@ -4,7 +4,7 @@ import { argsOf, PUSH_BYTES_MAX, SKIP } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { Draft } from './draft.ts'
 import { errorOf, withStoreCode } from '../../../base/page/error.ts'
-import type { Head, Row, State, Store } from './store.ts'
+import type { OutboxHead, Row, State, Store } from './store.ts'
 import { fromBytes, HEAD, outboxOf } from './store.ts'
 
 /** A call of `mutate()`. `id` is what that has resolved with. */
@@ -18,7 +18,7 @@ export interface OutboxContents {
 }
 
 /** What the next request may carry. */
-export interface Plan {
+export interface PushPlan {
   /** Of its mutations. With 0, it only reads. */
   readonly limit: number
   /** The id of a mutation that the server is to reject unseen. */
@@ -28,7 +28,7 @@ export interface Plan {
 }
 
 /** What one request carries. */
-export interface Sending {
+export interface OutgoingRequest {
   readonly push?: Push
   readonly isProbe?: boolean
   /** `sent` of the head before this request. */
@@ -100,7 +100,7 @@ export class Outbox {
       .catch((error: unknown) => { throw withStoreCode(error) }).finally(() => sublevel.close())
     const contents: OutboxContents = { pending: [], rejected: [] }
     // The head has the last key.
-    if ((entries.pop() as Head | undefined)?.owner !== this.#owner) return contents
+    if ((entries.pop() as OutboxHead | undefined)?.owner !== this.#owner) return contents
     for (const entry of entries) {
       const { id, name, reason } = entry
       if (name === SKIP) continue
@@ -138,7 +138,7 @@ export class Outbox {
   hasPending (term: AbortSignal): Promise<boolean> { return this.#locked(async ({ done, last }) => last > done, term) }
 
   /** What the next request carries. Its mutations are marked as sent first. `term`: of the leader. */
-  next (isLive: boolean, { limit, skip, isProbe }: Plan, term: AbortSignal): Promise<Sending> {
+  next (isLive: boolean, { limit, skip, isProbe }: PushPlan, term: AbortSignal): Promise<OutgoingRequest> {
     return this.#locked(async (head, held) => {
       const { device, done, sent, last } = head
       const { user } = this.#settings
@@ -163,7 +163,7 @@ export class Outbox {
   }
 
   /** The request was turned away, so it has put nothing in doubt. */
-  unsend ({ sentBefore }: Sending, term: AbortSignal): Promise<void> {
+  unsend ({ sentBefore }: OutgoingRequest, term: AbortSignal): Promise<void> {
     return this.#locked(async (head, held) => {
       const sent = Math.max(sentBefore, head.done)
       for (const { id, name } of await this.#entries(sent, head.sent)) if (name === SKIP) noteCancelled(head, id)
@@ -172,7 +172,7 @@ export class Outbox {
   }
 
   /** Undoes the pending mutations, applies the server's changes, settles what is decided, and replays the rest. */
-  write (update: Update, sending: Sending, state: State, term: AbortSignal): Promise<void> {
+  write (update: Update, sending: OutgoingRequest, state: State, term: AbortSignal): Promise<void> {
     return this.#locked(async (head, held) => {
       const pending = await this.#entries(head.done, head.last)
       const rows = update.answer ? settle(head, pending, update.answer, sending) : []
@@ -181,7 +181,7 @@ export class Outbox {
   }
 
   async #rebase (
-    held: AbortSignal, head: Head, entries: Entry[], rows: Row[], update: Update, state: State | undefined
+    held: AbortSignal, head: OutboxHead, entries: Entry[], rows: Row[], update: Update, state: State | undefined
   ): Promise<void> {
     const draft = new Draft(this.#store, this.#settings)
     await draft.rebase(update.changes, update.isReplacement)
@@ -211,20 +211,20 @@ export class Outbox {
     return last > after ? await this.#store.outbox.values({ gt: keyOf(after), lte: keyOf(last) }).all() : []
   }
 
-  #locked<T> (fn: (head: Head, held: AbortSignal) => Promise<T>, signal?: AbortSignal): Promise<T> {
+  #locked<T> (fn: (head: OutboxHead, held: AbortSignal) => Promise<T>, signal?: AbortSignal): Promise<T> {
     return this.#store.writers.lead(async held => {
-      const [head, owner]: [Head | undefined, string] = [await this.#store.outbox.get(HEAD), this.#owner]
+      const [head, owner]: [OutboxHead | undefined, string] = [await this.#store.outbox.get(HEAD), this.#owner]
       return await fn(head?.owner === owner ? head : { owner, device: null, done: 0, sent: 0, last: 0 }, held)
     }, signal)
   }
 }
 
-function noteCancelled (head: Head, id: string): void {
+function noteCancelled (head: OutboxHead, id: string): void {
   head.cancelled = [...head.cancelled ?? [], id].slice(-CANCELLED_MAX)
 }
 
 /** Moves `head` past the mutations that the answer decides, and returns their rows. */
-function settle (head: Head, pending: Entry[], answer: Answer, { push, sentBefore }: Sending): Row[] {
+function settle (head: OutboxHead, pending: Entry[], answer: Answer, { push, sentBefore }: OutgoingRequest): Row[] {
   const { receipt, remembersMs } = answer
   let { progress } = answer
   /** The mutations up to this one are settled. Without `progress`, as 'unknown'. */

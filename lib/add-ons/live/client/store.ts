@@ -18,7 +18,7 @@ export interface State {
 }
 
 /** The progress of the outbox, in numbers of mutations: `done` ≤ `sent` ≤ `last`. */
-export interface Head {
+export interface OutboxHead {
   readonly owner: string
   device: string | null
   /** Without a device: the id to ask for. It is fixed before a mutation leaves, so that a backup asks for the same. */
@@ -143,7 +143,7 @@ export class Store {
    */
   async clear (owner: string, signal: AbortSignal): Promise<void> {
     await this.writers.lead(async held => {
-      const head: Head | undefined = await this.outbox.get(HEAD)
+      const head: OutboxHead | undefined = await this.outbox.get(HEAD)
       const steps = [() => this.#meta.del(STATE), () => this.data.clear(), () => this.undo.clear()]
       if (!head?.owner || owner === '' || userOf(head.owner) !== userOf(owner)) {
         steps.push(() => this.outbox.del(HEAD), () => this.outbox.clear())
@@ -161,7 +161,7 @@ export class Store {
    * Hands the outbox to the same user at another URL. That may select another range, so all that is pending is
    * rejected. The device is given up, because a push to the old URL may still arrive.
    */
-  async #rejectedRows ({ done, sent, last, cancelled }: Head, owner: string): Promise<Row[]> {
+  async #rejectedRows ({ done, sent, last, cancelled }: OutboxHead, owner: string): Promise<Row[]> {
     const entries: Array<[string, Call]> = await this.outbox.iterator({ lt: HEAD }).all()
     return [
       ...entries.filter(([, { n }]) => n > done).map(([key, call]): Row =>
@@ -185,7 +185,7 @@ export class Store {
       ...state === undefined ? [] : [{ ...operation(this.#meta, STATE, text), ...utf8 }]
     ])).catch(fail)
     if (!before) return
-    const head = new Map(outbox).get(HEAD) as Head | undefined
+    const head = new Map(outbox).get(HEAD) as OutboxHead | undefined
     this.onDelta?.({ from: revisionOf(before), to: revisionOf([text, head ?? before[1]]), changes })
   }
 

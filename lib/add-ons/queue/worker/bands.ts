@@ -2,7 +2,7 @@ import type { BatchResult } from './claims.ts'
 import { Finder } from './finder.ts'
 import type { SuspectClass } from '../job.ts'
 import { dueKeyOf, bandPrefix, PLAIN } from '../job.ts'
-import type { Isolation, SuspectLock } from './neighbours.ts'
+import type { Isolation, SuspectLock } from './colocated-workers.ts'
 import type { Storage } from '../storage.ts'
 import { isPlain } from '../storage.ts'
 
@@ -15,7 +15,7 @@ export interface Choice {
 }
 
 /** What a worker can do for suspects. */
-export interface SuspectRoom {
+export interface SuspectCapacity {
   /** The strongest lock that it can take. */
   readonly lock: SuspectLock
   readonly slots: number
@@ -68,7 +68,7 @@ export class Bands {
   }
 
   /** Up to `count` places. With `suspects`, the first may be those of suspects. */
-  next (count: number, suspects?: SuspectRoom): Choice {
+  next (count: number, suspects?: SuspectCapacity): Choice {
     const blockedMs = this.#isPaused ? Infinity : Math.ceil(this.#notBefore - this.#storage.env.now())
     if (blockedMs > 0) return { places: [], waitMs: blockedMs }
     let waitMs = Infinity

@@ -4,7 +4,7 @@ import type { TransactionOptions } from '../../../replicator/transactions/call.t
 import { OF_ADAPTER, ONCE, RENEWAL } from '../../../replicator/transactions/call.ts'
 import type { Transaction } from '../../../replicator/transactions/transaction.ts'
 import { toHex } from '../../../wire/hex.ts'
-import { deathKeysOf, setAside } from '../deaths.ts'
+import { deathKeysOf, moveToEarlier } from '../dead-letters.ts'
 import { QueueDraft } from '../draft.ts'
 import type { Claim, EndingRules, JobEnding, Policy } from '../endings.ts'
 import type { StoredJob } from '../job.ts'
@@ -15,7 +15,7 @@ import { latenessMarkAt } from '../lateness.ts'
 import type { Lease, LeaseNotes } from '../leases.ts'
 import { leaseKeys, RETURNED_MAX, returnJobs, runningPrefixes } from '../leases.ts'
 import { loadEndings, putRunning } from '../moves.ts'
-import type { SuspectLock } from './neighbours.ts'
+import type { SuspectLock } from './colocated-workers.ts'
 import { RateWindow } from './rate.ts'
 import type { Verdict } from './recorded-run.ts'
 import { RecordedRun } from './recorded-run.ts'
@@ -71,7 +71,7 @@ export class Claims {
   /** The lease that was last stored says that neighbours may run jobs. */
   hasNotedNeighbours = false
   /** How many jobs fit into a transaction, judging by the last ones. Any more would be downloaded in vain. */
-  fitting = FIRST_CLAIMS
+  jobsPerBatch = FIRST_CLAIMS
   readonly #storage: Storage
   readonly #policy: Policy
   readonly #rules: EndingRules
@@ -84,7 +84,7 @@ export class Claims {
   #count = 0
   #renewals = 0
   /** The first number that a transaction with an unknown outcome may have given to a claim. */
-  #doubted: number | null = null
+  #firstInDoubt: number | null = null
 
   constructor (storage: Storage, policy: Policy, rules: EndingRules, lease: LeaseSource) {
     this.worker = toHex(storage.env.randomBytes(8))
@@ -97,11 +97,11 @@ export class Claims {
   }
 
   /** Call `recover()` before claiming more. */
-  get isInDoubt (): boolean { return this.#doubted !== null }
+  get isInDoubt (): boolean { return this.#firstInDoubt !== null }
 
   /** The database may have claims of this worker that it has ended before, as after a restore. */
-  doubtAll (): void {
-    this.#doubted = 0
+  markAllInDoubt (): void {
+    this.#firstInDoubt = 0
     this.hasLease = true
   }
 
@@ -124,17 +124,18 @@ export class Claims {
     const commit = (): Promise<BatchResult> => this.#endAndClaim(runs, endings, places, slots, lock)
     const [ending] = endings
     const isAlone = runs.length + endings.length + places.length === 1
-    return ending !== undefined && isAlone ? this.#makingRoom(ending, commit) : commit()
+    return ending !== undefined && isAlone ? this.#commitOrSplit(ending, commit) : commit()
   }
 
   /** A death also moves the previous one of its id. If both are too large for one transaction, they get one each. */
-  async #makingRoom<Result>({ to, job }: JobEnding, commit: () => Promise<Result>): Promise<Result> {
+  async #commitOrSplit<Result>({ to, job }: JobEnding, commit: () => Promise<Result>): Promise<Result> {
     const storage = this.#storage
     try {
       return await commit()
     } catch (error) {
       if (to !== 'dead' || (error as ReplicatorError | undefined)?.code !== codes.tooLarge) throw error
-      const moved = await storage.transaction(tx => QueueDraft.apply(storage, tx, draft => setAside(draft, job.id)))
+      const moved =
+        await storage.transaction(tx => QueueDraft.apply(storage, tx, draft => moveToEarlier(draft, job.id)))
       if (moved === undefined) throw error
       return await commit()
     }
@@ -200,7 +201,7 @@ export class Claims {
       return result
     } catch (error) {
       if (places.length > 0 && (error as { outcome?: unknown }).outcome !== 'aborted') {
-        this.#doubted ??= first
+        this.#firstInDoubt ??= first
         this.hasLease = true
       }
       throw error
@@ -210,13 +211,14 @@ export class Claims {
   /** Finds the claims that are in doubt. Their transaction has read the lease, so it cannot commit after this. */
   async recover (): Promise<Claim[]> {
     const storage = this.#storage
-    const ranges = this.#prefixes.map(prefix => ({ ...within(prefix), gte: prefix + digitsOf(this.#doubted ?? 0) }))
+    const ranges =
+      this.#prefixes.map(prefix => ({ ...within(prefix), gte: prefix + digitsOf(this.#firstInDoubt ?? 0) }))
     const hasNeighbours = this.#lease.hasNeighbours()
     const entries = await storage.transaction(async tx => {
       await storage.write(tx, this.#putLease<Operation[]>([]))
       return await Promise.all(ranges.map(range => storage.entries(tx, range)))
     })
-    this.#doubted = null
+    this.#firstInDoubt = null
     this.hasNotedNeighbours = hasNeighbours
     return entries.flat().map(([key, text]) => ({ key, text, job: parseJob(key, text) }))
   }
@@ -224,7 +226,7 @@ export class Claims {
   /** Ends one job together with the user's writes. False: the claim was gone, and nothing is written. */
   async complete (ending: JobEnding, results: Results, options: TransactionOptions): Promise<boolean> {
     const storage = this.#storage
-    return await this.#makingRoom(ending, () => storage.transaction(tx =>
+    return await this.#commitOrSplit(ending, () => storage.transaction(tx =>
       this.endIn(tx, ending, results, storage.has(tx, [ending.key]).then(([isHeld]) => isHeld)), options))
   }
 
@@ -271,7 +273,7 @@ export class Claims {
       this.hasLease = !await storage.batch(RETURNED_MAX, (tx, limit) =>
         QueueDraft.apply(storage, tx, draft => returnJobs(draft, this.worker, limit, refunded)))
     }
-    this.#doubted = null
+    this.#firstInDoubt = null
   }
 
   /** Reads no job. There is no room for prefetched ones, which would start later than the rate has counted them. */
@@ -280,7 +282,7 @@ export class Claims {
     const [window, areThere] = await Promise.all([
       RateWindow.read(draft, rate), storage.has(draft.tx, places.map(place => storage.keyAt(place)))
     ])
-    const room = Math.max(0, Math.min(slots, window.room, this.fitting))
+    const room = Math.max(0, Math.min(slots, window.room, this.jobsPerBatch))
     return {
       window,
       places: places.filter((_, i) => areThere[i]).slice(0, room),
@@ -299,7 +301,7 @@ export class Claims {
     const texts = places.map(place => draft.loaded(storage.keyAt(place)))
     const chars = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0)
     const count = texts.filter(text => text !== undefined).length
-    if (chars > 0) this.fitting = Math.max(1, Math.floor(BATCH_CHARS * count / chars))
+    if (chars > 0) this.jobsPerBatch = Math.max(1, Math.floor(BATCH_CHARS * count / chars))
     let available = lock
     for (const [i, place] of places.entries()) {
       const found = texts[i]

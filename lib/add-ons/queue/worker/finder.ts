@@ -85,7 +85,7 @@ export class Finder {
     }
     this.#isWanted = this.#keys.length === 0
     this.#wanted.check()
-    return { keys: this.#stretchOf(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
+    return { keys: this.#pickRange(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
   }
 
   /** Like `next()`, for the keys that have this mark. */
@@ -122,7 +122,7 @@ export class Finder {
         let bound: string | undefined
         do bound = await this.#follow(bound, signal)
         while (!this.#hasBacklog())
-        this.#replace(this.#stretchOf(this.#keys.slice(0, this.#backlog), this.#concurrency))
+        this.#replace(this.#pickRange(this.#keys.slice(0, this.#backlog), this.#concurrency))
         await this.#reserveAll(signal)
       }
     } finally {
@@ -212,7 +212,7 @@ export class Finder {
   }
 
   /** The first keys; after a lost race, a random stretch. */
-  #stretchOf (keys: string[], count: number): string[] {
+  #pickRange (keys: string[], count: number): string[] {
     if (keys.length <= count) return keys
     const from = this.#yieldMs === 0 ? 0 : count * Math.floor(this.#storage.random() * keys.length / count)
     return keys.slice(from, from + count)

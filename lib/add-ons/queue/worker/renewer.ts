@@ -2,7 +2,7 @@ import type { Environment } from '../../../base/env.ts'
 import type { Conditions } from '../../../base/wait.ts'
 import { sleep } from '../../../base/wait.ts'
 import type { Claims } from './claims.ts'
-import { RENEWALS } from '../leases.ts'
+import { RENEWALS_PER_LEASE } from '../leases.ts'
 
 interface RenewerHost {
   readonly env: Environment
@@ -42,7 +42,7 @@ export class LeaseRenewer {
         await changed.until(() => claims.hasLease, { signal })
         began = this.#renewedAt = env.now()
       }
-      await sleep(env, Math.max(0, began + leaseMs / RENEWALS - env.now()), signal)
+      await sleep(env, Math.max(0, began + leaseMs / RENEWALS_PER_LEASE - env.now()), signal)
       began = env.now()
       this.isReleaseDue = this.#isIdle && !isBusy() && !claims.isInDoubt
       this.#isIdle = true
@@ -62,7 +62,7 @@ export class LeaseRenewer {
     const { env, claims, leaseMs, changed, isBusy, isUploading } = this.#host
     for (;;) {
       await changed.until(() => claims.hasLease, { signal })
-      await sleep(env, Math.max(leaseMs / RENEWALS / 4, this.#renewedAt + leaseMs / 2 - env.now()), signal)
+      await sleep(env, Math.max(leaseMs / RENEWALS_PER_LEASE / 4, this.#renewedAt + leaseMs / 2 - env.now()), signal)
       const began = env.now()
       if (began < this.#renewedAt + leaseMs / 2 || !claims.hasLease || !isBusy() || !isUploading()) continue
       await claims.renewAhead()

@@ -6,7 +6,7 @@ import { QueueDraft } from '../draft.ts'
 import type { Policy } from '../endings.ts'
 import type { StoredJob } from '../job.ts'
 import type { Lease } from '../leases.ts'
-import { ageOf, challenge, patienceOf, stamp, workerOf } from '../leases.ts'
+import { ageOf, challenge, challengeDelayOf, stamp, workerOf } from '../leases.ts'
 import { adoptSuccessor } from '../moves.ts'
 import { addTicks, checkStart, parseSchedule, rewind, skipsTicks } from '../schedules.ts'
 import type { Storage } from '../storage.ts'
@@ -36,7 +36,7 @@ export const WALL_CHECK_MS = 60_000
 /** Spreads the workers that wait for the same moment, so that most of them hear of the first one's write. */
 const JITTER_MS = 50
 const RETRY_MS = 1000
-const TICKS_AT_ONCE = 8
+const TICK_CONCURRENCY = 8
 
 /** The part of each worker that follows `control`: it revokes silent leases, adds due ticks, and tells of bands. */
 export class Supervisor {
@@ -82,13 +82,13 @@ export class Supervisor {
   }
 
   /** `isOld`: the value was written at some unknown time before. */
-  #set (key: string, text: string | undefined, isOld = false): void {
+  #set (key: string, text: string | undefined, isInitial = false): void {
     const band = this.#storage.bandAt(key)
     const watch = this.#storage.watchKey('')
     if (key.startsWith(watch)) this.#storage.watchedIds[text === undefined ? 'delete' : 'add'](key.slice(watch.length))
     if (band !== undefined) this.#host.bands.open(band)
     else if (key === this.#storage.pausedKey) this.#host.bands.setPaused(text !== undefined)
-    else this.#assign(key, text === undefined ? null : this.#dutyOf(key, text, isOld))
+    else this.#assign(key, text === undefined ? null : this.#dutyOf(key, text, isInitial))
   }
 
   #assign (key: string, duty: Duty | null): void {
@@ -99,31 +99,31 @@ export class Supervisor {
     this.#wait(key, duty, duty.waitMs())
   }
 
-  #dutyOf (key: string, text: string, isOld: boolean): Duty | null {
+  #dutyOf (key: string, text: string, isInitial: boolean): Duty | null {
     const storage = this.#storage
     if (key.startsWith(storage.scheduleKey(''))) return this.#scheduleDuty(key, text)
     if (key.startsWith(storage.stopwatchKey(''))) return this.#stopwatchDuty(key)
     if (key.startsWith(storage.watchKey(''))) return { waitMs: () => 0, run: () => this.#watchSuccessor(key) }
     const worker = workerOf(storage, key)
-    if (worker !== this.#host.worker) return worker === undefined ? null : this.#leaseDuty(key, text, isOld)
-    if (isOld) this.#host.onOwnLease()
+    if (worker !== this.#host.worker) return worker === undefined ? null : this.#leaseDuty(key, text, isInitial)
+    if (isInitial) this.#host.onOwnLease()
     return null
   }
 
-  #leaseDuty (key: string, text: string, isOld: boolean): Duty | null {
+  #leaseDuty (key: string, text: string, isInitial: boolean): Duty | null {
     const storage = this.#storage
     const { env } = storage
     const { policy, onFailed } = this.#host
     const lease = parseObject(text) as Lease | null
     if (typeof lease?.leaseMs !== 'number') return null
     // A wall clock may hasten only the first miss, which a live worker undoes.
-    const silentMs = isOld && lease.misses === 0 ? Math.abs(env.wall() - lease.renewedAt) : 0
-    let at = env.now() + patienceOf(lease) - silentMs
-    let needsAge = isOld && lease.misses > 0
+    const silentMs = isInitial && lease.misses === 0 ? Math.abs(env.wall() - lease.renewedAt) : 0
+    let at = env.now() + challengeDelayOf(lease) - silentMs
+    let needsAge = isInitial && lease.misses > 0
     const readAge = async (): ReturnType<Duty['run']> => {
       const ageMs = await ageOf(storage, key)
       if (ageMs === null) return await stamp(storage, key, text, lease)
-      at = env.now() + patienceOf(lease) - ageMs
+      at = env.now() + challengeDelayOf(lease) - ageMs
       needsAge = false
       return 0
     }
@@ -152,7 +152,7 @@ export class Supervisor {
     }
     const duty: Duty = {
       waitMs: () => isChecked ? next - clock.now() : 0,
-      run: () => this.#inTurn(key, duty, isChecked ? () => this.#tick(key, next) : check)
+      run: () => this.#throttled(key, duty, isChecked ? () => this.#tick(key, next) : check)
     }
     return duty
   }
@@ -167,7 +167,7 @@ export class Supervisor {
       await checkStart(storage, key.slice(storage.stopwatchKey('').length), () => this.#checkedNow())
       return undefined
     }
-    const duty: Duty = { waitMs: () => 0, run: () => this.#inTurn(key, duty, check) }
+    const duty: Duty = { waitMs: () => 0, run: () => this.#throttled(key, duty, check) }
     return duty
   }
 
@@ -202,8 +202,8 @@ export class Supervisor {
   }
 
   /** Thousands of schedules may tick at midnight, and must leave room for the worker's other transactions. */
-  #inTurn (key: string, duty: Duty, run: Duty['run']): ReturnType<Duty['run']> {
-    const turn = this.#ticks++ % TICKS_AT_ONCE
+  #throttled (key: string, duty: Duty, run: Duty['run']): ReturnType<Duty['run']> {
+    const turn = this.#ticks++ % TICK_CONCURRENCY
     const ticked = Promise.allSettled([this.#ticking[turn]])
       .then(() => this.#duties.get(key) === duty ? run() : undefined)
     this.#ticking[turn] = ticked

@@ -12,7 +12,7 @@ import type { Validation } from '../types.ts'
 export type Validate = (row: Row) => Validation<unknown> | Promise<Validation<unknown>>
 
 /** Where a value is in the schema's input, and where in its output. They differ only in array positions. */
-export interface Place {
+export interface PathPair {
   readonly input: ValuePath
   readonly output: ValuePath
 }
@@ -22,9 +22,9 @@ type Order = 'kept' | 'required' | 'unknown'
 
 type Change = 'none' | 'reversed' | 'shuffled' | 'other values'
 
-export const ROOT: Place = { input: [], output: [] }
+export const ROOT: PathPair = { input: [], output: [] }
 
-export function placeWithin ({ input, output }: Place, step: string | number, outputStep = step): Place {
+export function childPaths ({ input, output }: PathPair, step: string | number, outputStep = step): PathPair {
   return { input: [...input, step], output: [...output, outputStep] }
 }
 
@@ -49,27 +49,27 @@ export class ElementPairs {
     this.stamps = stamps
   }
 
-  async of (input: unknown[], output: unknown[], place: Place): Promise<Group[]> {
-    const groups = groupElements(input, output, place.input, this.stamps)
+  async of (input: unknown[], output: unknown[], paths: PathPair): Promise<Group[]> {
+    const groups = groupElements(input, output, paths.input, this.stamps)
     const hasMoved = groups.some(({ inputs, outputs }) => outputs.some((at, i) => at !== inputs[i]))
     if (!hasMoved && groups.every(pairOf)) return groups
     const all = { inputs: [...input.keys()], outputs: [...output.keys()] }
-    const [name, to] = [fieldNameOf(place.input), fieldsOf(output, place.input, this.stamps)]
+    const [name, to] = [fieldNameOf(paths.input), fieldsOf(output, paths.input, this.stamps)]
     // Elements only seem to have moved if the schema has given one the old value of another, as when it numbers them.
     if (input.length === output.length) {
-      if (!this.#orders.has(name)) this.#orders.set(name, await this.#orderOf(to, place))
+      if (!this.#orders.has(name)) this.#orders.set(name, await this.#orderOf(to, paths))
       const order = this.#orders.get(name)
       if (order === 'kept' || (order === 'required' && !hasMoved)) return inOrder(all)
     }
     if (!hasMoved) return groups
     // If the schema sets all that tells the elements apart, nothing shows whether it has also sorted them.
-    if (!this.#areNumbered.has(name)) this.#areNumbered.set(name, await this.#isSetByPosition(to, place))
+    if (!this.#areNumbered.has(name)) this.#areNumbered.set(name, await this.#isSetByPosition(to, paths))
     return this.#areNumbered.get(name) === true ? [all] : groups
   }
 
   /** The order is kept if the values of some field come out reversed when the elements go in reversed. */
-  async #orderOf (output: Fields[], place: Place): Promise<Order> {
-    const other = await this.#outputAfter(place, array => array.reverse())
+  async #orderOf (output: Fields[], paths: PathPair): Promise<Order> {
+    const other = await this.#outputAfter(paths, array => array.reverse())
     if (other === undefined) return 'required'
     const changeOf = (valueOf: (fields: Fields) => string | undefined): Change =>
       changeBetween(output.map(valueOf), other.map(valueOf))
@@ -89,19 +89,19 @@ export class ElementPairs {
   }
 
   /** Whether copies of one element give the same output as the different elements did. */
-  async #isSetByPosition (output: Fields[], place: Place): Promise<boolean> {
+  async #isSetByPosition (output: Fields[], paths: PathPair): Promise<boolean> {
     if (areEqual(output)) return false
-    const other = await this.#outputAfter(place, array => array.forEach((_, i) => { array[i] = copyOf(array[0]) }))
+    const other = await this.#outputAfter(paths, array => array.forEach((_, i) => { array[i] = copyOf(array[0]) }))
     return String(other?.map(textOf)) === String(output.map(textOf))
   }
 
   /** What the schema makes of the array after `change`; undefined if it refuses that. */
-  async #outputAfter (place: Place, change: (array: unknown[]) => unknown): Promise<Fields[] | undefined> {
+  async #outputAfter (paths: PathPair, change: (array: unknown[]) => unknown): Promise<Fields[] | undefined> {
     const input = copyOf(this.#input) as Row
-    change(valueAt(input, place.input) as unknown[])
+    change(valueAt(input, paths.input) as unknown[])
     const result = await this.#validate(input)
     if (result.issues !== undefined) return undefined
-    const output = valueAt(result.value, place.output)
-    return Array.isArray(output) ? fieldsOf(output, place.input, this.stamps) : []
+    const output = valueAt(result.value, paths.output)
+    return Array.isArray(output) ? fieldsOf(output, paths.input, this.stamps) : []
   }
 }

@@ -3,11 +3,11 @@ import { quoted } from '../../../base/quoted.ts'
 import { invalidRow } from '../errors.ts'
 import { asStored, copyOf, equalsJson, valueAt } from '../json.ts'
 import type { Row } from '../keys.ts'
-import type { Place, Validate } from './element-pairs.ts'
+import type { PathPair, Validate } from './element-pairs.ts'
 
 /** A value that the function has set, and that has come out of the schema as an old one. */
 export interface Suspect {
-  readonly place: Place
+  readonly place: PathPair
   /** The field of the stored row that may have made the schema do so. */
   readonly cause: string
 }

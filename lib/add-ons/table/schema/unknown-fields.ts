@@ -1,18 +1,18 @@
 /** An update keeps the fields of a stored row that the schema of this program does not know. */
 import { quoted } from '../../../base/quoted.ts'
 import { groupElements, pairOf } from './element-groups.ts'
-import type { ElementPairs, Place, Validate } from './element-pairs.ts'
-import { placeWithin, ROOT } from './element-pairs.ts'
+import type { ElementPairs, PathPair, Validate } from './element-pairs.ts'
+import { childPaths, ROOT } from './element-pairs.ts'
 import type { ValuePath } from '../json.ts'
 import {
-  asStored, copyOf, equalsJson, fieldNameOf, isPlain, isRespelled, setField, textsAt, valuesByName
+  asStored, copyOf, equalsJson, fieldNameOf, isPlain, isLooselyEqual, setField, textsAt, valuesByName
 } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { isObject } from '../keys.ts'
 import { repairedRows } from './repaired-rows.ts'
 import type { Suspect } from './replaced-values.ts'
 import { assertNotReplaced } from './replaced-values.ts'
-import { remember } from './strict/differences.ts'
+import { memoizeByField } from './strict/differences.ts'
 import type { Issue } from '../types.ts'
 
 export interface UnknownFields {
@@ -37,25 +37,26 @@ export async function keepUnknownFields (
   const unknown = await unknownPaths(validate, stored, given, row, pairs.stamps)
   const suspects: Suspect[] = []
   const storedTexts = new Map<string, Set<string>>()
-  const storedAt = (path: ValuePath): Set<string> => remember(storedTexts, path, () => new Set(textsAt(stored, path)))
+  const storedAt = (path: ValuePath): Set<string> =>
+    memoizeByField(storedTexts, path, () => new Set(textsAt(stored, path)))
 
   /** Elements of an array may have moved, so their unknown fields come from `given`, and not from `old`. */
-  async function restore (target: unknown, given: unknown, old: unknown, path: string, place: Place): Promise<void> {
+  async function restore (target: unknown, given: unknown, old: unknown, path: string, paths: PathPair): Promise<void> {
     if (Array.isArray(target) && Array.isArray(given)) {
       const unknowns = given.map(element => [...fieldsWithin(element, `${path}[]`)].filter(([at]) => unknown.has(at)))
       if (unknowns.every(({ length }) => length === 0)) return
-      for (const group of await pairs.of(given, target, place)) {
+      for (const group of await pairs.of(given, target, paths)) {
         // If all elements of a group have the same unknown fields, it does not matter which one an output comes from.
         const texts = new Set(group.inputs.map(i => JSON.stringify(unknowns[i])))
         const i = group.inputs.find(i => unknowns[i]?.length !== 0)
         if (i === undefined || group.outputs.length === 0) continue
         const isNested = unknowns[i]?.some(([at]) => at.includes('[]', path.length + 2)) === true
         if (!pairOf(group) && (texts.size > 1 || isNested || group.outputs.length > group.inputs.length)) {
-          if (!fields.unpaired.includes(place.input)) fields.unpaired.push(place.input)
+          if (!fields.unpaired.includes(paths.input)) fields.unpaired.push(paths.input)
           continue
         }
         for (const at of group.outputs) {
-          await restore(target[at], given[i], given[i], `${path}[]`, placeWithin(place, i, at))
+          await restore(target[at], given[i], given[i], `${path}[]`, childPaths(paths, i, at))
         }
       }
     } else if (isObject(target) && isObject(given) && isObject(old)) {
@@ -63,9 +64,9 @@ export async function keepUnknownFields (
         const inner = path + JSON.stringify(name)
         if (Object.hasOwn(target, name)) {
           if (typeof value !== 'object') continue
-          await restore(target[name], given[name], value, inner, placeWithin(place, name))
+          await restore(target[name], given[name], value, inner, childPaths(paths, name))
         } else if (unknown.has(inner) && !(Object.hasOwn(given, name) && given[name] === undefined)) {
-          noteReplaced(target, given, name, value, place)
+          noteReplaced(target, given, name, value, paths)
           setField(target, name, value)
           fields.kept.push(name)
         }
@@ -74,17 +75,17 @@ export async function keepUnknownFields (
   }
 
   /** `value` is the old one of the unknown field `name`. The schema may have copied it into a field that it knows. */
-  function noteReplaced (target: Row, given: Row, name: string, value: unknown, place: Place): void {
-    const path = place.input
+  function noteReplaced (target: Row, given: Row, name: string, value: unknown, paths: PathPair): void {
+    const path = paths.input
     if (Object.hasOwn(given, name) && given[name] !== value && !equalsJson(asStored({ v: given[name] }).v, value)) {
       fields.ignored.push([...path, name])
     }
     if (typeof value !== 'string' || value === '') return
     const isSet = (field: string): boolean => given[field] !== undefined &&
       !storedAt([...path, field]).has(JSON.stringify(given[field]))
-    const field = Object.keys(target).find(field => target[field] === value && !isRespelled(given[field], value) &&
+    const field = Object.keys(target).find(field => target[field] === value && !isLooselyEqual(given[field], value) &&
       !pairs.stamps.includes(fieldNameOf([...path, field])) && isSet(field) && !isSet(name))
-    if (field !== undefined) suspects.push({ place: placeWithin(place, field), cause: name })
+    if (field !== undefined) suspects.push({ place: childPaths(paths, field), cause: name })
   }
 
   if (unknown.size > 0) await restore(row, given, stored, '', ROOT)

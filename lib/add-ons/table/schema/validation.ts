@@ -1,5 +1,5 @@
 /** What the two validators share: that of strict tables in `strict/`, and that of all others in `trial/`. */
-import type { Turn } from '../../handle/call-order.ts'
+import type { WriteSlot } from '../../handle/call-order.ts'
 import type { Declaration } from '../definitions.ts'
 import { invalidField, invalidRow } from '../errors.ts'
 import { asStored } from '../json.ts'
@@ -13,7 +13,7 @@ export type OnLoss = 'warn' | 'refuse'
 
 /** One run of `update()` or `upsert()` on a stored row. */
 export interface RowUpdate {
-  readonly turn: Turn
+  readonly turn: WriteSlot
   readonly stored: Row
   readonly change: (row: Row) => unknown
   readonly isUpsert: boolean
@@ -45,7 +45,7 @@ export function andThen<Value extends object, Result> (
  * Validates a stored row. The schema may not be written for such an input, so its exception counts as a refusal, unless
  * it comes from a call of the database. Such a refusal has the exception as `thrown`.
  */
-export function attempt (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
+export function tryValidate (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
   const refusal = (error: unknown): Validation<unknown> & { thrown: unknown } => {
     if (String((error as { code?: unknown } | undefined)?.code).startsWith('LEVEL_')) throw error
     return { issues: [{ message: String(error) }], thrown: error }

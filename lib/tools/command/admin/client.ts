@@ -9,10 +9,10 @@ import { readToken, TOKEN_RULE } from '../../../add-ons/http-api/token.ts'
 import { explainRequestError, loginOf, tlsOptionsOf, withoutLogin } from '../../../add-ons/monitor/ask.ts'
 import type { TlsSource } from '../../../config/tls-source.ts'
 import { monitorAt, requestTlsOf } from '../ask-monitor.ts'
-import type { Given } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { AdminError, UsageError } from '../command.ts'
 import { printableInLine } from '../printable.ts'
-import { doubtAbout, textOf } from '../secret.ts'
+import { secretWarning, textOf } from '../secret.ts'
 import { tlsOf, tlsOptions } from '../tls.ts'
 
 const TOKEN_VARIABLE = 'QUORUM_LEVEL_ADMIN_TOKEN'
@@ -30,7 +30,7 @@ export const nodeHelp = 'NODE is the address of a monitor that was started with 
 
 /** The least token that a command needs. */
 type TokenKind = 'admin' | 'data'
-type Flags = Partial<Given<typeof nodeOptions>>
+type Flags = Partial<ParsedOptions<typeof nodeOptions>>
 type Line<Route extends RouteName> = Replies[Route][0]
 type End<Route extends RouteName> = Replies[Route][1]
 
@@ -89,10 +89,10 @@ export class AdminClient {
         if (error !== undefined) throw response.statusCode === 200 ? new AdminError(error) : refused(error)
         if (end !== undefined) return end
       }
-      throw cut('its answer broke off')
+      throw connectionLost('its answer broke off')
     } catch (error) {
       const { message, code, outcome } = error as AdminError
-      const doubt = response?.statusCode === 401 && doubtAbout(this.#token, `--token-file or ${TOKEN_VARIABLE}`)
+      const doubt = response?.statusCode === 401 && secretWarning(this.#token, `--token-file or ${TOKEN_VARIABLE}`)
       throw new AdminError({
         message: `${this.label}: ${printableInLine(inCommandTerms(String(message)))}${doubt ? `. ${doubt}` : ''}`,
         code,
@@ -123,7 +123,7 @@ export class AdminClient {
           socket.setTimeout(adminLimits.silenceMs)
         })
       })
-      request.on('timeout', () => { request.destroy(silent(isConnected ? adminLimits.silenceMs : CONNECT_MS)) })
+      request.on('timeout', () => { request.destroy(timedOut(isConnected ? adminLimits.silenceMs : CONNECT_MS)) })
       request.on('error', ({ message, code }: NodeJS.ErrnoException) => {
         const failure = { message: explainRequestError({ message, code }), code }
         reject(isConnected ? new AdminError(failure) : refused(failure))
@@ -174,15 +174,15 @@ function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: Incomin
 async function * linesOf (response: IncomingMessage): AsyncGenerator<string[], void, void> {
   const chunks = response.setEncoding('utf8')[Symbol.asyncIterator]() as AsyncIterator<string>
   for (let rest = ''; ;) {
-    const timer = setTimeout(() => { response.destroy(silent(adminLimits.silenceMs)) }, adminLimits.silenceMs)
+    const timer = setTimeout(() => { response.destroy(timedOut(adminLimits.silenceMs)) }, adminLimits.silenceMs)
     const { done, value } = await chunks.next()
-      .catch((error: Error) => { throw error instanceof AdminError ? error : cut('its answer broke off') })
+      .catch((error: Error) => { throw error instanceof AdminError ? error : connectionLost('its answer broke off') })
       .finally(() => { clearTimeout(timer) })
     if (done === true) return
     const lines = value.split('\n')
     lines[0] = rest + (lines[0] as string)
     rest = lines.pop() as string
-    if (rest.length > LINE_LENGTH_MAX) throw foreign()
+    if (rest.length > LINE_LENGTH_MAX) throw notAdminRoute()
     const whole = lines.filter(line => line !== '')
     if (whole.length > 0) yield whole
   }
@@ -192,7 +192,7 @@ function parse (line: string): object {
   try {
     return Object(JSON.parse(line))
   } catch {
-    throw foreign()
+    throw notAdminRoute()
   }
 }
 
@@ -210,15 +210,15 @@ function refused (failure: Failure): AdminError {
   return new AdminError({ ...failure, outcome: 'aborted' })
 }
 
-function cut (message: string): AdminError {
+function connectionLost (message: string): AdminError {
   return new AdminError({ code: codes.connectionLost, message })
 }
 
-function silent (ms: number): AdminError {
-  return cut(`no answer for ${secondsOf(ms)}`)
+function timedOut (ms: number): AdminError {
+  return connectionLost(`no answer for ${secondsOf(ms)}`)
 }
 
-function foreign (): AdminError {
+function notAdminRoute (): AdminError {
   return new AdminError({ code: codes.protocol, message: 'what answers there is no admin route' })
 }
 

@@ -14,7 +14,7 @@ export async function confirm (output: Output, plan: string, yes: boolean): Prom
 }
 
 /** The error of a command whose first `count` changes were made. `done` says so: `'it wrote 5,000 entries'`. */
-export function afterPart (error: unknown, count: number, done: string): unknown {
+export function partialFailure (error: unknown, count: number, done: string): unknown {
   if (count === 0) return error
   const { message, code, outcome } = error as AdminError
   const isUnknown = error instanceof AdminError && outcome === 'unknown'

@@ -22,14 +22,14 @@ export interface Scan {
 }
 
 /** The entries of a running node, or of a directory. */
-export interface Data {
+export interface DataSource {
   get (key: Buffer): Promise<Found | null>
   /** From one snapshot, some at a time. Throws if it cannot give all. */
   scan (scan: Scan): AsyncIterable<Put[]>
 }
 
 /** `output` gets the node's warnings. `local`: the node does not ask the cluster. */
-export function dataOf (client: AdminClient, output?: Pick<Output, 'note'>, local = false): Data {
+export function dataOf (client: AdminClient, output?: Pick<Output, 'note'>, local = false): DataSource {
   const note = (warning?: string): void => { if (warning !== undefined) output?.note(printableInLine(warning)) }
   return {
     async get (key) {

@@ -1,15 +1,15 @@
 import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
 import { UNKNOWN_TABLE_WARNING, WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
-import type { Given } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
-import { afterPart, confirm, yesOption } from './confirm.ts'
+import { partialFailure, confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
-import { boundOptions, Encoding, keyOptions, Keys, rangeFields, shortened } from './keys.ts'
-import { PassedQueues } from './queue-warning.ts'
-import { PassedSublevels } from './sublevel-warning.ts'
+import { boundOptions, Encoding, keyOptions, KeySpace, rangeFields, shortened } from './keys.ts'
+import { AffectedQueues } from './queue-warning.ts'
+import { AffectedSublevels } from './sublevel-warning.ts'
 import { warnOfTables } from './table-warning.ts'
 
 const delOptions = {
@@ -20,7 +20,7 @@ const delOptions = {
   ...nodeOptions
 } as const
 
-type Options = Given<typeof delOptions>
+type Options = ParsedOptions<typeof delOptions>
 
 export const del = command({
   summary: 'Deletes a key or a range, after confirmation.',
@@ -32,7 +32,7 @@ export const del = command({
     ['del db1:9000 --prefix cache/ --yes', 'a range, without confirmation']
   ],
   async run ([node = '', key], options, output) {
-    const keys = new Keys(options)
+    const keys = new KeySpace(options)
     const isRange = Object.keys(boundOptions).some(name => name in options)
     if ([key !== undefined, isRange, options.all].filter(Boolean).length !== 1) {
       throw new UsageError('Give one of these: a key, a range such as --prefix, or --all')
@@ -42,14 +42,14 @@ export const del = command({
     const deleted = key === undefined
       ? await deleteRange(client, keys, options, output)
       : await deleteKey(client, keys, keys.read(key), options, output)
-    if (deleted !== null) await output.tell({ deleted }, `Deleted ${counted(deleted, 'key')}`)
+    if (deleted !== null) await output.print({ deleted }, `Deleted ${counted(deleted, 'key')}`)
     return deleted !== null && deleted > 0
   }
 })
 
 /** Resolves with the number of keys deleted; with null if the answer is no. */
 async function deleteKey (
-  client: AdminClient, keys: Keys, key: Buffer, { yes }: Options, output: Output
+  client: AdminClient, keys: KeySpace, key: Buffer, { yes }: Options, output: Output
 ): Promise<number | null> {
   const old = await dataOf(client, output).get(key)
   if (old === null) {
@@ -57,18 +57,20 @@ async function deleteKey (
     return 0
   }
   const value = shortened(new Encoding('value-encoding').show(old.value))
-  const queues = await new PassedQueues().add(key).deletionWarning(client)
+  const queues = await new AffectedQueues().add(key).deletionWarning(client)
   if (!await confirm(output, `This deletes ${keys.describe(key)}\n  value: ${value}${queues}`, yes)) return null
   const { warning } = await client.call('del', { key: base64(key) })
   await warnOfTables(client, new WrittenTables().add(key), output, [warning])
   return 1
 }
 
-async function deleteRange (client: AdminClient, keys: Keys, options: Options, output: Output): Promise<number | null> {
+async function deleteRange (
+  client: AdminClient, keys: KeySpace, options: Options, output: Output
+): Promise<number | null> {
   const range = keys.range(options)
   let [count, first, last] = [0, '', '']
-  const [tables, queues] = [new WrittenTables(), new PassedQueues()]
-  const sublevels = new PassedSublevels(keys.prefixed('').toString())
+  const [tables, queues] = [new WrittenTables(), new AffectedQueues()]
+  const sublevels = new AffectedSublevels(keys.prefixed('').toString())
   for await (const entries of dataOf(client, output).scan({ range, keysOnly: true })) {
     const [from = '', to = ''] = [entries[0], entries.at(-1)]
       .map(entry => entry && shortened(keys.encoding.show(keys.local(entry.key))))
@@ -96,7 +98,7 @@ async function deleteRange (client: AdminClient, keys: Keys, options: Options, o
   }).catch(async (error: unknown) => {
     // Without the end of the reply, nothing tells whether the token's own sublevel is a table.
     await warnOfTables(client, tables, output, done > 0 ? [UNKNOWN_TABLE_WARNING] : [])
-    throw afterPart(error, done, `it deleted ${counted(done, 'key')}`)
+    throw partialFailure(error, done, `it deleted ${counted(done, 'key')}`)
   })
   await warnOfTables(client, tables, output, [end.warning])
   return end.deleted

@@ -3,7 +3,7 @@
  * Until the end, every write stops inside an entry, so that holds even after SIGKILL, or while a pipe is full.
  */
 import type { Output } from '../output.ts'
-import { withLastAction } from './temporary.ts'
+import { withExitHook } from './temporary.ts'
 
 const INCOMPLETE = '{"error":"This dump is incomplete"}\n'
 const ENTRY_END = '}\n'
@@ -35,7 +35,7 @@ export async function streamDump (
   }
 
   try {
-    await withLastAction(onEarlyEnd, () => exportTo(write))
+    await withExitHook(onEarlyEnd, () => exportTo(write))
   } catch (error) {
     await output.write(withheld + INCOMPLETE)
     throw error

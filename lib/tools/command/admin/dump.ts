@@ -3,15 +3,15 @@ import { statSync } from 'node:fs'
 import { counted, size } from '../../../add-ons/monitor/format.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { isAddress } from '../ask-monitor.ts'
-import type { Given } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { command } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
 import type { Output } from '../output.ts'
 import { printableJson } from '../printable.ts'
 import { yesOption } from './confirm.ts'
 import { streamDump } from './dump-stream.ts'
-import { boundOptions, keyOptions, Keys } from './keys.ts'
-import { confirmedPath, intoFile } from './output-file.ts'
+import { boundOptions, keyOptions, KeySpace } from './keys.ts'
+import { confirmedPath, writeAtomically } from './output-file.ts'
 import { Salvage } from './salvage.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
@@ -39,7 +39,7 @@ export const dump = command({
     ['dump ./db1 --sublevel users --ttl | gzip > users.ndjson.gz', 'one sublevel, from a stopped node']
   ],
   async run ([node = '', file = '-'], options, output) {
-    const keys = new Keys(options)
+    const keys = new KeySpace(options)
     const salvage = isAddress(node) || node.includes('://') ? undefined : new Salvage(directoryOf(node), output)
     const exportTo = exporter(node, keys, options, output, file !== '-', salvage)
     const assertSound = (outcome: string): void => {
@@ -53,10 +53,12 @@ export const dump = command({
       // What is saved from a damaged directory must not replace an earlier, sound dump.
       const isTaken = (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0
       const salvaged = isTaken ? `${path}.${randomBytes(4).toString('hex')}.damaged` : path
-      const { entries, bytes } = await intoFile(path, exportTo, () => salvage?.isDamaged === true ? salvaged : path)
+      const { entries, bytes } = await writeAtomically(path, exportTo, () => salvage?.isDamaged === true
+        ? salvaged
+        : path)
       const content = `${counted(entries, 'entry', 'entries')} (${size(bytes)})`
       assertSound(`${salvaged} has what could be read: ${content}`)
-      await output.tell({ file, entries, bytes }, `${file} has ${content}`)
+      await output.print({ file, entries, bytes }, `${file} has ${content}`)
     } else if (output.isTerminal) {
       await exportTo(text => output.write(text))
       assertSound('This is what could be read')
@@ -74,7 +76,8 @@ export const dump = command({
 type Exporter = (write: (text: string) => Promise<void>) => Promise<Dumped>
 
 function exporter (
-  node: string, keys: Keys, options: Given<typeof dumpOptions>, output: Output, isFile: boolean, salvage?: Salvage
+  node: string, keys: KeySpace, options: ParsedOptions<typeof dumpOptions>, output: Output, isFile: boolean,
+  salvage?: Salvage
 ): Exporter {
   const range = keys.range(options)
   return async write => await withData(node, options, output, async data => {

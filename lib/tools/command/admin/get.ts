@@ -2,7 +2,7 @@ import { toJson } from '../../../add-ons/archive/dump.ts'
 import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
 import { duration } from '../../../add-ons/monitor/format.ts'
 import { command, UsageError } from '../command.ts'
-import { Encoding, keyOptions, Keys, valueOption } from './keys.ts'
+import { Encoding, keyOptions, KeySpace, valueOption } from './keys.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
 export const get = command({
@@ -20,7 +20,7 @@ export const get = command({
     ['get ./db1 00ff17 --key-encoding hex --raw > photo.jpg', 'a binary key, from a stopped node']
   ],
   async run ([node = '', text = ''], options, output) {
-    const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
+    const [keys, values] = [new KeySpace(options), new Encoding('value-encoding', options['value-encoding'])]
     const key = keys.read(text)
     if (options.raw && (output.isJson || options['value-encoding'] !== undefined)) {
       throw new UsageError('--raw goes with neither --json nor --value-encoding')
@@ -29,13 +29,13 @@ export const get = command({
     const found = await withData(node, options, output, async data => await data.get(key))
     const shown = { key: keys.encoding.json(keys.local(toJson(key))) }
     if (found === null) {
-      if (output.isJson) await output.tell({ ...shown, value: null }, '')
+      if (output.isJson) await output.print({ ...shown, value: null }, '')
       else output.note(`There is no key ${keys.describe(key)}`)
       return false
     }
     const { value, ttlMs } = found
     if (options.raw) await output.write(bytesOf(value))
-    else await output.tell({ ...shown, value: values.json(value), ttlMs }, values.showWhole(value))
+    else await output.print({ ...shown, value: values.json(value), ttlMs }, values.showMultiline(value))
     if (ttlMs !== undefined && !output.isJson) output.note(`It expires in ${duration(ttlMs)}`)
     return true
   }

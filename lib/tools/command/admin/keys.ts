@@ -3,7 +3,7 @@ import { toJson } from '../../../add-ons/archive/dump.ts'
 import type { Bytes } from '../../../add-ons/http-api/protocol.ts'
 import { bytesOf, endOf } from '../../../add-ons/http-api/protocol.ts'
 import { sublevelPrefix } from '../../../base/sublevel-prefix.ts'
-import type { Given } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { UsageError } from '../command.ts'
 import { printable, printableInLine } from '../printable.ts'
 import { base64 } from './client.ts'
@@ -29,7 +29,7 @@ export const boundOptions = {
   lte: { value: 'KEY', once: true, what: 'only keys less than or equal to KEY' }
 } as const
 
-type Bounds = Given<typeof boundOptions>
+type Bounds = ParsedOptions<typeof boundOptions>
 
 /** In keys of the whole database. Without `lt`, it has no end. */
 export interface Range {
@@ -74,20 +74,20 @@ export class Encoding {
   }
 
   /** The same, but text may have several lines, and quotes of its own. */
-  showWhole (bytes: Bytes): string {
+  showMultiline (bytes: Bytes): string {
     const json = this.json(bytes)
     return typeof json === 'string' && printable(json) === json ? json : this.show(bytes)
   }
 }
 
 /** The keys of the database, or of a sublevel. */
-export class Keys {
+export class KeySpace {
   readonly encoding: Encoding
   readonly #names: readonly string[]
   /** ASCII. */
   readonly #prefix: string
 
-  constructor (options: Given<typeof sublevelOption> & Partial<Given<typeof keyOptions>>) {
+  constructor (options: ParsedOptions<typeof sublevelOption> & Partial<ParsedOptions<typeof keyOptions>>) {
     const { sublevel: names, 'key-encoding': encoding } = options
     this.encoding = new Encoding('key-encoding', encoding)
     // As abstract-level does.

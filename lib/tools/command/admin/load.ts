@@ -9,9 +9,9 @@ import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
 import { AdminError, command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
-import { afterPart, confirm, yesOption } from './confirm.ts'
-import { Keys, sublevelOption } from './keys.ts'
-import { PassedQueues } from './queue-warning.ts'
+import { partialFailure, confirm, yesOption } from './confirm.ts'
+import { KeySpace, sublevelOption } from './keys.ts'
+import { AffectedQueues } from './queue-warning.ts'
 import { warnOfTables } from './table-warning.ts'
 
 export const load = command({
@@ -31,7 +31,7 @@ export const load = command({
     ['load db1:9000 - --ttl --yes < shop.ndjson', 'from standard input']
   ],
   async run ([node = '', file = ''], options, output) {
-    const keys = new Keys(options)
+    const keys = new KeySpace(options)
     const client = await AdminClient.forChange(node, options, 'data')
     const ifAbsent = options['if-absent']
     const name = file === '-' ? 'standard input' : file
@@ -45,7 +45,7 @@ export const load = command({
     if (!await confirm(output, plan, options.yes || checked?.entries === 0)) return false
 
     let [entries, written, lostTtls] = [0, 0, 0]
-    const [tables, queues, ignored] = [new WrittenTables(), new PassedQueues(), new IgnoredMembers()]
+    const [tables, queues, ignored] = [new WrittenTables(), new AffectedQueues(), new IgnoredMembers()]
     const warnings = new Set<string | undefined>()
     const batches = new BatchWriter<Put>({
       async batch (entries) {
@@ -71,7 +71,7 @@ export const load = command({
       await batches.flush()
     } catch (error) {
       if (written > 0) await warnOfTables(client, tables, output, warnings)
-      throw afterPart(named(error, name), written, `it wrote ${entriesText(written)}`)
+      throw partialFailure(withFileName(error, name), written, `it wrote ${entriesText(written)}`)
     } finally {
       if (written > 0) await queues.warnOfWrites(client, output)
     }
@@ -80,7 +80,7 @@ export const load = command({
     const lost = lostTtls === 0 ? '' : `\nIgnored the TTL of ${entriesText(lostTtls)}: to keep it, add --ttl`
     const result = { entries, written, ...lostTtls > 0 && { lostTtls } }
     const report = `Wrote ${entriesText(written)}${kept}${lost}`
-    await output.tell(result, report + await warnOfTables(client, tables, output, warnings))
+    await output.print(result, report + await warnOfTables(client, tables, output, warnings))
     return true
   }
 })
@@ -101,12 +101,12 @@ async function check (file: string, ttl: boolean, output: Output): Promise<{ ent
       if (bytes > shown) output.progress('checking', Math.min(1, (shown = bytes) / found.size))
     }
   } catch (error) {
-    throw named(error, file)
+    throw withFileName(error, file)
   }
   return { entries }
 }
 
-function named (error: unknown, name: string): unknown {
+function withFileName (error: unknown, name: string): unknown {
   if (!(error instanceof SyntaxError)) return error
   return new AdminError({ message: `In ${name}, ${error.message}`, outcome: 'aborted' })
 }

@@ -1,6 +1,6 @@
 import type { HeldLock } from '../../../add-ons/http-api/protocol.ts'
 import { command } from '../command.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../text-table.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { labelOf } from './members.ts'
 
@@ -13,11 +13,11 @@ export const locks = command({
   async run ([node = ''], options, output) {
     const held: HeldLock[] = []
     await (await AdminClient.of(node, options)).call('locks', {}, lock => { held.push(lock) })
-    if (output.isJson) for (const lock of held) await output.tell(lock, '')
-    else if (held.length === 0) await output.tell(null, 'No lock is held')
+    if (output.isJson) for (const lock of held) await output.print(lock, '')
+    else if (held.length === 0) await output.print(null, 'No lock is held')
     else {
       const rows = held.map(({ name, holder, waiting }) => [holder && labelOf(holder), waiting, name])
-      await output.tell(null, formatTable(['holder', 'waiting', 'lock'], rows, Infinity))
+      await output.print(null, formatTable(['holder', 'waiting', 'lock'], rows, Infinity))
     }
     return true
   }

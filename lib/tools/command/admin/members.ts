@@ -1,7 +1,7 @@
 import type { Member, Members } from '../../../add-ons/http-api/protocol.ts'
 import { command } from '../command.ts'
 import { printableInLine } from '../printable.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../text-table.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 
 export const members = command({
@@ -24,7 +24,7 @@ export const members = command({
       ...cluster.nodes.filter(({ why }) => why !== '').map(member => `${labelOf(member)} is not live: ${member.why}`),
       ...secretsOf(cluster)
     ].map(printableInLine)
-    await output.tell(cluster, [...rows.length === 0 ? [] : [table, ''], ...remarks].join('\n').trimEnd())
+    await output.print(cluster, [...rows.length === 0 ? [] : [table, ''], ...remarks].join('\n').trimEnd())
     return status === 'ready' && votersOf(cluster).every(({ live, connected }) => live && connected)
   }
 })

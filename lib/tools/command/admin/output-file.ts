@@ -22,7 +22,7 @@ export async function confirmedPath (file: string, output: Output, yes: boolean)
 }
 
 /** The file gets its name when all of it is on the disk. Only its owner can read it. `finalPath` is asked then. */
-export async function intoFile<Result> (
+export async function writeAtomically<Result> (
   path: string, exportTo: (write: Write) => Promise<Result>, finalPath = (): string => path
 ): Promise<Result> {
   const partial = `${path}.${randomBytes(4).toString('hex')}.partial`

@@ -7,8 +7,8 @@ import { command, durationOf } from '../command.ts'
 import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
-import { Encoding, keyOptions, Keys, shortened, valueOption } from './keys.ts'
-import { PassedQueues } from './queue-warning.ts'
+import { Encoding, keyOptions, KeySpace, shortened, valueOption } from './keys.ts'
+import { AffectedQueues } from './queue-warning.ts'
 import { warnOfTables } from './table-warning.ts'
 
 export const put = command({
@@ -28,7 +28,7 @@ export const put = command({
     ['put db1:9000 ann - --sublevel photos --yes < ann.jpg', 'a file as the value']
   ],
   async run ([node = '', keyText = '', valueText = ''], options, output) {
-    const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
+    const [keys, values] = [new KeySpace(options), new Encoding('value-encoding', options['value-encoding'])]
     const [key, ttlMs, ifAbsent] = [keys.read(keyText), durationOf('ttl', options.ttl), options['if-absent']]
     const client = await AdminClient.forChange(node, options, 'data')
     const input = valueText === '-' ? await buffer(output.input as AsyncIterable<Uint8Array>) : null
@@ -45,9 +45,9 @@ export const put = command({
     }
     const entries = [{ key: base64(key), value: base64(value), ttlMs }]
     const { written, warning } = await client.call('put', { entries, ifAbsent })
-    await output.tell({ written }, written === 1 ? `Wrote ${keys.describe(key)}` : `${keys.describe(key)} exists`)
+    await output.print({ written }, written === 1 ? `Wrote ${keys.describe(key)}` : `${keys.describe(key)} exists`)
     if (written === 1) await warnOfTables(client, new WrittenTables().add(key), output, [warning])
-    if (written === 1) await new PassedQueues().add(key).warnOfWrites(client, output)
+    if (written === 1) await new AffectedQueues().add(key).warnOfWrites(client, output)
     return written === 1
   }
 })

@@ -12,7 +12,7 @@ const DELETION_ADVICE = 'To delete only jobs, see docs/queue-recipes.md#empty-a-
 const WRITE_ADVICE = "Such a write can lose or repeat jobs: change a queue with 'quorum-level queues', or by a program"
 
 /** Finds the queues among the sublevels whose keys a command writes or deletes as bytes. */
-export class PassedQueues {
+export class AffectedQueues {
   /** The number of schedules, by the prefix of a sublevel that may be a queue. */
   readonly #schedules = new Map<string, number>()
 

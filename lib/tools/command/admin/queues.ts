@@ -7,7 +7,7 @@ import { codes } from '../../../base/errors.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../text-table.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 
@@ -65,7 +65,7 @@ export const queues = command({
     const skipped: string[] = []
     const request = { ...fields, ...all ? { all } : { ids: [...new Set(ids)] } }
     const { changed } = await client.call(revive ? 'revive' : 'discard', request, line => skipped.push(line.skipped))
-    return await tellChanged(output, revive ? 'Revived' : 'Deleted', changed, skipped)
+    return await reportChanged(output, revive ? 'Revived' : 'Deleted', changed, skipped)
   }
 })
 
@@ -74,13 +74,13 @@ async function runNow (client: AdminClient, queue: object, ids: string[], output
   const operations = ids.map(id => ({ type: 'runNow', ...queue, id }))
   const { results = [] } = await client.call('write', { operations, log: true })
   const skipped = ids.filter((_, i) => results[i]?.found !== true)
-  return await tellChanged(output, 'Ended the delay of', ids.length - skipped.length, skipped)
+  return await reportChanged(output, 'Ended the delay of', ids.length - skipped.length, skipped)
 }
 
 /** Resolves with whether no job was skipped. */
-async function tellChanged (output: Output, done: string, changed: number, skipped: string[]): Promise<boolean> {
+async function reportChanged (output: Output, done: string, changed: number, skipped: string[]): Promise<boolean> {
   const lines = [`${done} ${counted(changed, 'job')}`, ...skipped.map(id => `Skipped ${printableInLine(id)}`)]
-  await output.tell({ changed, skipped }, lines.join('\n'))
+  await output.print({ changed, skipped }, lines.join('\n'))
   return skipped.length === 0
 }
 
@@ -107,18 +107,18 @@ async function listQueues (client: AdminClient, sublevel: readonly string[], out
     oldestDueMs === 0 ? '' : duration(oldestDueMs),
     [isEstimate && 'estimated', isPaused === true && 'paused'].filter(Boolean).join(', ')
   ])
-  if (output.isJson) for (const report of reports) await output.tell(report, '')
-  else if (reports.length === 0) await output.tell(null, 'There is no queue')
-  else await output.tell(null, formatTable(['queue', 'waiting', 'running', 'dead', 'oldest due', ''], rows, Infinity))
+  if (output.isJson) for (const report of reports) await output.print(report, '')
+  else if (reports.length === 0) await output.print(null, 'There is no queue')
+  else await output.print(null, formatTable(['queue', 'waiting', 'running', 'dead', 'oldest due', ''], rows, Infinity))
 }
 
 async function listDead (client: AdminClient, request: object, output: Output): Promise<void> {
   let count = 0
   for await (const jobs of client.stream('dead', request)) {
-    for (const { job } of jobs) await output.tell(job, describe(job))
+    for (const { job } of jobs) await output.print(job, describe(job))
     count += jobs.length
   }
-  if (count === 0 && !output.isJson) await output.tell(null, 'No job is dead')
+  if (count === 0 && !output.isJson) await output.print(null, 'No job is dead')
 }
 
 function describe ({ id, attempts, diedAt, error = '', stack = '', onDeadError, payload = null }: DeadJob): string {

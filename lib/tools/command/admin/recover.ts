@@ -37,7 +37,7 @@ export const recover = command({
     }
     const ends = await Promise.all(calls)
     const { cluster, epoch } = ends[0] ?? {}
-    await output.tell({ cluster, epoch, members: ids }, `The new cluster ${cluster} has these members: ${names}`)
+    await output.print({ cluster, epoch, members: ids }, `The new cluster ${cluster} has these members: ${names}`)
     const waiting = survivors.filter((_, i) => (ends[i]?.minConsensus ?? 0) >= withData).map(labelOf).join(', ')
     if (waiting !== '') {
       output.note(`Writes on ${waiting} wait for more members: add nodes, or restart with a lower minConsensus`)

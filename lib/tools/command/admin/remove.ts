@@ -33,7 +33,7 @@ export const remove = command({
     if (!await confirm(output, plan, options.yes)) return false
     // By its id: a new node may have its name by now.
     await client.call('remove', { member: member.id, force: options.force })
-    await output.tell({ removed: { id: member.id, name: member.name } }, `Removed ${labelOf(member)}`)
+    await output.print({ removed: { id: member.id, name: member.name } }, `Removed ${labelOf(member)}`)
     return true
   }
 })

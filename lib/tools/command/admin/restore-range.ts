@@ -13,7 +13,7 @@ import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
 import { printableInLine } from '../printable.ts'
 import { momentOf, restore, withFlags } from '../restore.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
-import { afterPart, confirm, yesOption } from './confirm.ts'
+import { partialFailure, confirm, yesOption } from './confirm.ts'
 import type { Selection } from './restore-selection.ts'
 import { assertSelection, selectionOptions, selectKeys, selectRows } from './restore-selection.ts'
 import { NodeTarget } from './restore-target.ts'
@@ -85,7 +85,7 @@ export const restoreRange = command({
       if (options['dry-run'] || preview.written === 0) {
         for (const note of [...inUseNote(inUse, selection), ...queueNotes(preview)]) output.note(note)
         const verdict = options['dry-run'] ? `It would write ${counted(preview.written, unit)}` : 'Nothing was written'
-        await output.tell({ ...preview, ...refusalsOf(trial) }, `${found}\n${verdict}`)
+        await output.print({ ...preview, ...refusalsOf(trial) }, `${found}\n${verdict}`)
         // An empty range is mostly a wrong one, or a moment after the deletion.
         return countOf(preview) > 0 && (trial?.refused ?? 0) === 0
       }
@@ -96,7 +96,7 @@ export const restoreRange = command({
       // The archive goes on growing, and a checkpoint's name may be given again.
       const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
       const target = new NodeTarget(client, table)
-      onError = error => afterPart(error, target.written, `it wrote ${counted(target.written, unit)}`)
+      onError = error => partialFailure(error, target.written, `it wrote ${counted(target.written, unit)}`)
       const restored = await pass(shown, span, 'restoring', target).catch(async (error: unknown) => {
         await warnOfTables(client, target.bypassed, output)
         output.note(`To go on, repeat the command with --to ${preview.position}`)
@@ -105,11 +105,11 @@ export const restoreRange = command({
       for (const note of [...inUseNote(inUse, selection), ...queueNotes(restored)]) output.note(note)
       const wrote = `Wrote ${counted(restored.written, unit)}`
       if (trial !== undefined) {
-        await output.tell({ ...restored, ...refusalsOf(target) }, wrote + leftOut(target, 'were'))
+        await output.print({ ...restored, ...refusalsOf(target) }, wrote + leftOut(target, 'were'))
         return target.refused === 0
       }
       if (target.refused > 0) output.note(`These rows were written without index entries:${listOf(target)}`)
-      await output.tell(restored, wrote + await warnOfTables(client, target.bypassed, output))
+      await output.print(restored, wrote + await warnOfTables(client, target.bypassed, output))
       return true
     } catch (error) {
       if (error instanceof ReplicatorError) error.message = withFlags(error.message)

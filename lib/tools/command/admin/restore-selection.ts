@@ -9,12 +9,12 @@ import { storedTable } from '../../../add-ons/table/stored-table.ts'
 import { definitionsKeyOf, prefixOfKey } from '../../../add-ons/table/table-prefixes.ts'
 import { codes } from '../../../base/errors.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
-import type { AdminError, Given } from '../command.ts'
+import type { AdminError, ParsedOptions } from '../command.ts'
 import { UsageError } from '../command.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import type { AdminClient } from './client.ts'
 import { dataOf } from './data.ts'
-import { boundOptions, keyOptions, Keys } from './keys.ts'
+import { boundOptions, keyOptions, KeySpace } from './keys.ts'
 import type { TargetTable } from './restore-target.ts'
 import { addressOf } from './tables.ts'
 
@@ -25,7 +25,7 @@ export const selectionOptions = {
   ...keyOptions
 } as const
 
-type Options = Given<typeof selectionOptions>
+type Options = ParsedOptions<typeof selectionOptions>
 
 export interface Selection {
   readonly span: Span
@@ -40,7 +40,7 @@ export interface Selection {
 /** Throws for what can be told without a node. */
 export function assertSelection (options: Options): void {
   const { table, eq } = options
-  new Keys(options).refuseEmptyBound(options, 'To restore all keys, leave it out')
+  new KeySpace(options).refuseEmptyBound(options, 'To restore all keys, leave it out')
   if (table === undefined) {
     if (eq.length > 0) throw new UsageError('--eq needs --table')
     return
@@ -54,7 +54,7 @@ export function assertSelection (options: Options): void {
 
 /** A range of bytes. If it lies within the rows of a table, they get their entries, unless the node is too old. */
 export async function selectKeys (client: AdminClient, options: Options): Promise<Selection> {
-  const keys = new Keys(options)
+  const keys = new KeySpace(options)
   const { gte, lt } = keys.range(options)
   const span = { gte: gte.toString('latin1'), lt: lt?.toString('latin1') ?? null }
   const prefix = prefixOfKey(gte)
@@ -78,7 +78,7 @@ export async function selectKeys (client: AdminClient, options: Options): Promis
 export async function selectRows (
   client: AdminClient, options: Options, hadRows: (span: Span) => Promise<boolean>
 ): Promise<Selection> {
-  const prefix = new Keys({ sublevel: [...options.sublevel, options.table as string] }).prefixed('').toString()
+  const prefix = new KeySpace({ sublevel: [...options.sublevel, options.table as string] }).prefixed('').toString()
   const names = sublevelNames(prefix)
   const address = addressOf(names.at(-1), { sublevel: names.slice(0, -1) })
   await client.call('restore', { ...address, entries: [], dryRun: true })

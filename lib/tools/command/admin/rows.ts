@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto'
 import type { FieldChange, FoundRow, Replies } from '../../../add-ons/http-api/protocol.ts'
 import { adminLimits } from '../../../add-ons/http-api/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
-import type { AdminError, Given } from '../command.ts'
-import { command, interruption, UsageError, wholeNumberOf } from '../command.ts'
+import type { AdminError, ParsedOptions } from '../command.ts'
+import { command, shutdownSignal, UsageError, wholeNumberOf } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import type { Row, RowFormat } from '../rows-output.ts'
@@ -43,7 +43,7 @@ const rowsOptions = {
   ...nodeOptions
 } as const
 
-type Options = Given<typeof rowsOptions>
+type Options = ParsedOptions<typeof rowsOptions>
 
 interface Session {
   readonly client: AdminClient
@@ -132,7 +132,7 @@ async function list (session: Session, format: RowFormat): Promise<boolean> {
     ...{ ...address, index, reverse, after, contains, field },
     ...{ eq: eq.map(typed), gt: typed(gt), gte: typed(gte), lt: typed(lt), lte: typed(lte), prefix }
   })
-  const pages = contains === undefined ? listing.list(limit) : listing.search(limit, output, interruption())
+  const pages = contains === undefined ? listing.list(limit) : listing.search(limit, output, shutdownSignal())
   const count = await printFoundRows(output, format, pages, showsKey)
   const { cursor, examined, readAs, warnings } = listing
   printReadAs(output, readAs)
@@ -181,7 +181,7 @@ async function write (
   const { key = fields.key as unknown[], changes = [], checked, warnings = [] } = results?.[0] ?? {}
   const name = `the row ${key?.map(printableJson).join(' ')}`
   if (type === 'put' && changes.length === 0) {
-    await output.tell({ key, changes }, `Nothing was changed: ${name} has these values already`)
+    await output.print({ key, changes }, `Nothing was changed: ${name} has these values already`)
     return true
   }
   const plan = [
@@ -193,7 +193,7 @@ async function write (
   if (!await confirm(output, plan.join('\n'), options.yes)) return false
   // A proxy may repeat the request, and that copy must not fail as if nothing was changed.
   await client.call('write', { operations, log: true, idempotencyKey: randomUUID() })
-  await output.tell({ key, changes }, `${wordings[type].done} ${name}`)
+  await output.print({ key, changes }, `${wordings[type].done} ${name}`)
   return true
 }
 

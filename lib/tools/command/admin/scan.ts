@@ -2,7 +2,7 @@ import type { Entry } from '../../../add-ons/http-api/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
 import { command, wholeNumberOf } from '../command.ts'
 import { printableJson } from '../printable.ts'
-import { boundOptions, Encoding, keyOptions, Keys, valueOption } from './keys.ts'
+import { boundOptions, Encoding, keyOptions, KeySpace, valueOption } from './keys.ts'
 import { sourceHelp, sourceOptions, withData } from './source.ts'
 
 export const scan = command({
@@ -24,7 +24,7 @@ export const scan = command({
     ['scan db1:9000 --sublevel sessions --count', 'how many keys a sublevel has']
   ],
   async run ([node = ''], options, output) {
-    const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
+    const [keys, values] = [new KeySpace(options), new Encoding('value-encoding', options['value-encoding'])]
     const [range, limit] = [keys.range(options), wholeNumberOf('limit', options.limit)]
     const keysOnly = options.keys || options.count
     const format = ({ key, value }: Entry): string => {
@@ -45,7 +45,7 @@ export const scan = command({
       if (count > 0) error.message = `The result is incomplete: ${error.message}`
       throw error
     })
-    if (options.count) await output.tell({ count }, String(count))
+    if (options.count) await output.print({ count }, String(count))
     else if (count === 0 && output.isTerminal) output.note(`There are no keys${keys.describeRange(options)}`)
     return true
   }

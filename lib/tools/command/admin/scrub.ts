@@ -4,7 +4,7 @@ import { counted, duration, size } from '../../../add-ons/monitor/format.ts'
 import { command } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
-import { formatTable } from '../table.ts'
+import { formatTable } from '../text-table.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { Encoding, shortened } from './keys.ts'
 import { labelOf } from './members.ts'
@@ -36,7 +36,7 @@ export const scrub = command({
       return [labelOf(member), compared ? 'yes' : 'no', tables, damagedKeys, repairedKeys]
     })
     const table = formatTable(['member', 'compared', 'tables', 'damaged keys', 'repaired'], rows, Infinity)
-    await output.tell(report, [checkedIn(report), ...rows.length === 0 ? [] : [table], foundIn(report)].join('\n\n'))
+    await output.print(report, [checkedIn(report), ...rows.length === 0 ? [] : [table], foundIn(report)].join('\n\n'))
     return report.complete && report.disputedKeys === 0
   }
 })
@@ -45,7 +45,7 @@ async function acknowledge (client: AdminClient, output: Output): Promise<boolea
   const result = await client.call('acknowledge', {})
   const none = 'This node reports no set-aside or repair of its own: name the node that the warning is about'
   const { acknowledged } = result
-  await output.tell(result, acknowledged === 0 ? none : `Acknowledged ${counted(acknowledged, 'warning')}`)
+  await output.print(result, acknowledged === 0 ? none : `Acknowledged ${counted(acknowledged, 'warning')}`)
   return true
 }
 
@@ -59,7 +59,7 @@ async function showOverwritten (client: AdminClient, output: Output): Promise<bo
     for (const entry of next.value) {
       const shown = entry.kind === 'expiry' ? '(its TTL or owner)' : shortened(text.show(entry.value))
       count++
-      await output.tell(entry, `${new Date(entry.at).toISOString()}  ${shortened(text.show(entry.key))}  ${shown}`)
+      await output.print(entry, `${new Date(entry.at).toISOString()}  ${shortened(text.show(entry.key))}  ${shown}`)
     }
   }
   const { dropped, unreadable } = next.value
@@ -67,8 +67,8 @@ async function showOverwritten (client: AdminClient, output: Output): Promise<bo
     ...dropped === 0 ? [] : [`Dropped to make room: the oldest ${counted(dropped, 'key')}`],
     ...unreadable === 0 ? [] : [`Damaged, and left out: ${counted(unreadable, 'record')}`]
   ]
-  if (gaps.length > 0) await output.tell({ dropped, unreadable }, gaps.join('\n'))
-  else if (count === 0 && !output.isJson) await output.tell(null, 'No repair has overwritten an entry of this node')
+  if (gaps.length > 0) await output.print({ dropped, unreadable }, gaps.join('\n'))
+  else if (count === 0 && !output.isJson) await output.print(null, 'No repair has overwritten an entry of this node')
   return gaps.length === 0
 }
 

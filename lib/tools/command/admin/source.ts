@@ -1,10 +1,10 @@
 import { codes } from '../../../base/errors.ts'
 import { isAddress } from '../ask-monitor.ts'
-import type { Given } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { AdminError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
-import type { Data } from './data.ts'
+import type { DataSource } from './data.ts'
 import { dataOf } from './data.ts'
 import type { Salvage } from './salvage.ts'
 import { withDirectory } from './stopped-node.ts'
@@ -20,7 +20,7 @@ const withoutCluster = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unr
 
 /** Runs `fn` on the data of what was typed: an address, or a directory. */
 export async function withData<Result> (
-  text: string, options: Given<typeof sourceOptions>, output: Output, fn: (data: Data) => Promise<Result>,
+  text: string, options: ParsedOptions<typeof sourceOptions>, output: Output, fn: (data: DataSource) => Promise<Result>,
   salvage?: Salvage
 ): Promise<Result> {
   if (!isAddress(text)) return await withDirectory(text, output, fn, salvage)

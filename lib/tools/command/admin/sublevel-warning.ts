@@ -9,7 +9,7 @@ const PREFIX_CHARS_MAX = 2 ** 20
 const NAMED_MAX = 20
 
 /** Finds the tables and the other sublevels that a range has keys of. */
-export class PassedSublevels {
+export class AffectedSublevels {
   /** The prefix of the sublevel that the command was given. */
   readonly #own: string
   /** Of each key, the innermost sublevel, since a table may be at any depth. */

@@ -10,7 +10,7 @@ import type { AdminClient } from './client.ts'
  * no table.
  */
 export async function warnOfTables (
-  client: AdminClient, tables: WrittenTables, output: Output, told: Iterable<string | undefined> = []
+  client: AdminClient, tables: WrittenTables, output: Output, reported: Iterable<string | undefined> = []
 ): Promise<string> {
   let count = 0
   const warning = await tables.warning(async keys => {
@@ -19,7 +19,8 @@ export async function warnOfTables (
     count = found.filter(Boolean).length
     return found
   })
-  const own = [OWN_TABLE_WARNING, UNKNOWN_TABLE_WARNING].find(line => [...told].some(text => text?.startsWith(line)))
+  const own =
+    [OWN_TABLE_WARNING, UNKNOWN_TABLE_WARNING].find(line => [...reported].some(text => text?.startsWith(line)))
   if (own !== undefined && own !== warning) output.note(own)
   if (warning === undefined) return ''
   output.note(warning)

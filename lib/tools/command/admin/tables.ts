@@ -55,7 +55,7 @@ export const tables = command({
     const report = await client.call('check', { ...address, repair }, ({ rows, entries }) => {
       output.count(() => `checked: ${decimal(entries)} index entries, ${counted(rows, 'row')}`)
     })
-    return await tellReport(report, repair, output)
+    return await printReport(report, repair, output)
   }
 })
 
@@ -108,7 +108,7 @@ function adviceOnFailures ({ name, sublevel = [], indexes = [] }: TableReport): 
 }
 
 /** Resolves with whether no fault is left. */
-async function tellReport (report: CheckReport, isRepaired: boolean, output: Output): Promise<boolean> {
+async function printReport (report: CheckReport, isRepaired: boolean, output: Output): Promise<boolean> {
   const { rows, missing, stale, duplicates, invalid, otherTimeForms = [] } = report
   const faults = [
     ...!isRepaired && missing + stale > 0 ? ['To correct the entries, use --repair'] : [],
@@ -120,7 +120,7 @@ async function tellReport (report: CheckReport, isRepaired: boolean, output: Out
   ]
   const [lacking, surplus] = isRepaired ? ['added', 'deleted'] : ['missing', 'stale']
   const entries = `${decimal(missing)} ${lacking}, ${decimal(stale)} ${surplus}`
-  await output.tell(report, [`Checked ${counted(rows, 'row')}. Index entries: ${entries}`, ...faults].join('\n'))
+  await output.print(report, [`Checked ${counted(rows, 'row')}. Index entries: ${entries}`, ...faults].join('\n'))
   if (otherTimeForms.length > 0) {
     output.note('These rows have an indexed time in another form than 2026-01-31T09:30:00.000Z, so a query can miss ' +
       `them, and a unique time can be taken twice: ${otherTimeForms.map(printableJson).join(', ')}`)

@@ -8,14 +8,14 @@ const actions = new Set<() => void>()
 export async function withTemporary<Result> (path: string, fn: () => Promise<Result>): Promise<Result> {
   const remove = (): void => { rmSync(path, { recursive: true, force: true, maxRetries: 3 }) }
   try {
-    return await withLastAction(remove, fn)
+    return await withExitHook(remove, fn)
   } finally {
     remove()
   }
 }
 
 /** Runs `fn`. If a signal or a closed pipe ends the process meanwhile, `action` runs first. */
-export async function withLastAction<Result> (action: () => void, fn: () => Promise<Result>): Promise<Result> {
+export async function withExitHook<Result> (action: () => void, fn: () => Promise<Result>): Promise<Result> {
   if (actions.size === 0) listen('on')
   actions.add(action)
   try {

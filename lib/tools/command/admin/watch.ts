@@ -1,11 +1,11 @@
 import { codes } from '../../../base/errors.ts'
 import type { Written } from '../../../add-ons/http-api/protocol.ts'
 import { duration } from '../../../add-ons/monitor/format.ts'
-import { decodePlace } from '../../../replicator/feeds/place.ts'
+import { decodeFeedCursor } from '../../../replicator/feeds/feed-cursor.ts'
 import { command, UsageError, wholeNumberOf } from '../command.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
-import { boundOptions, Encoding, keyOptions, Keys, rangeFields, valueOption } from './keys.ts'
+import { boundOptions, Encoding, keyOptions, KeySpace, rangeFields, valueOption } from './keys.ts'
 
 export const watch = command({
   summary: 'Shows the writes to a key or a range as they happen, on any node.',
@@ -24,7 +24,7 @@ export const watch = command({
     ['watch db1:9000 migration/done --limit 1', 'waits for the next write to one key']
   ],
   async run ([node = '', key], options, output) {
-    const [keys, values] = [new Keys(options), new Encoding('value-encoding', options['value-encoding'])]
+    const [keys, values] = [new KeySpace(options), new Encoding('value-encoding', options['value-encoding'])]
     if (key !== undefined && Object.keys(boundOptions).some(name => name in options)) {
       throw new UsageError('Give a key or a range, not both')
     }
@@ -33,13 +33,13 @@ export const watch = command({
     let left = wholeNumberOf('limit', options.limit) ?? Infinity
     const client = await AdminClient.of(node, options, 'data')
 
-    const forPrograms = ({ position, time, changes }: Written): string => `${printableJson({
+    const formatJson = ({ position, time, changes }: Written): string => `${printableJson({
       position,
       time: new Date(time),
       changes: changes.map(({ type, key, value, ...others }) =>
         ({ type, key: keys.encoding.json(keys.local(key)), value: value && values.json(value), ...others }))
     })}\n`
-    const forPeople = ({ time, changes }: Written): string => changes.map(({ type, key, value, ttlMs, ephemeral }) => [
+    const formatText = ({ time, changes }: Written): string => changes.map(({ type, key, value, ttlMs, ephemeral }) => [
       new Date(time).toISOString(),
       printableInLine(type),
       keys.encoding.show(keys.local(key)),
@@ -52,7 +52,7 @@ export const watch = command({
       for await (const lines of client.stream('watch', { ...rangeFields(range), since: options.since })) {
         if (position === undefined) output.note(`Watching ${what}`)
         const writes = lines.filter(({ changes }) => changes.length > 0).slice(0, left)
-        await output.write(writes.map(output.isJson ? forPrograms : forPeople).join(''))
+        await output.write(writes.map(output.isJson ? formatJson : formatText).join(''))
         if ((left -= writes.length) === 0) break
         position = lines.at(-1)?.position
       }
@@ -70,7 +70,7 @@ export const watch = command({
 function isResumable (position: string, error: unknown): boolean {
   try {
     // Only its form matters, not the range that it belongs to.
-    decodePlace(position, [new Uint8Array(0), new Uint8Array(0)])
+    decodeFeedCursor(position, [new Uint8Array(0), new Uint8Array(0)])
   } catch {
     return false
   }

@@ -9,7 +9,7 @@
  */
 import { sublevelPrefix } from '../../../base/sublevel-prefix.ts'
 import { UsageError } from '../command.ts'
-import { doubtAbout } from '../secret.ts'
+import { secretWarning } from '../secret.ts'
 
 export interface AccessLine {
   readonly word: string
@@ -57,7 +57,7 @@ export function readLine (lines: readonly string[], i: number, source: string, i
   if (VARIABLES.some(pattern => pattern.test(unquoted))) {
     throw new UsageError(`The secret in ${source} is the name of a variable, not its value`)
   }
-  if (!isSecret && rights.length === 0 && (isHeading(word) || isRule(word))) {
+  if (!isSecret && rights.length === 0 && (isHeading(word) || isSeparatorLine(word))) {
     throw new UsageError(`There is a heading or a rule in ${source}, not a secret. Begin it with #`)
   }
   const names = rights.filter(right => right !== 'read-only').map(right => sublevelOf(right, source))
@@ -68,10 +68,10 @@ export function readLine (lines: readonly string[], i: number, source: string, i
       'Join the lines, or put a blank line between two secrets'
   } else if (names.some(name => DOUBTFUL_NAME.test(name))) {
     doubt = `The punctuation after sublevel= in ${source} counts as part of the name. Only spaces separate rights`
-  } else if (!isSecret && (MARKED.test(word) || isRule(word))) {
+  } else if (!isSecret && (MARKED.test(word) || isSeparatorLine(word))) {
     doubt = `The first word in ${source} counts as a secret. If it is a heading or a comment, begin it with #`
   } else {
-    doubt = doubtAbout(word, source)
+    doubt = secretWarning(word, source)
   }
   const sublevel = names.length === 0 ? undefined : names
   return { word, readOnly: rights.includes('read-only'), sublevel, doubt, mayBeWrapped }
@@ -92,7 +92,7 @@ function isHeading (word: string): boolean {
   return name?.split(/[-_.:/]/).every(part => NAME_PART.test(part)) === true
 }
 
-function isRule (word: string): boolean {
+function isSeparatorLine (word: string): boolean {
   return !/[\p{L}\p{N}]/u.test(word) && new Set(word).size <= RULE_CHARACTERS_MAX
 }
 

@@ -10,7 +10,7 @@ import type { TextEncoding } from '../secret.ts'
 import { decode, encode, encodingOf, unique } from '../secret.ts'
 import { mayBeEmptyTemplate, readLine } from './access-line.ts'
 import type { NodeLog } from './logger.ts'
-import type { Saved } from './secrets.ts'
+import type { RawSecret } from './secrets.ts'
 import { checkedSecret, fromFile, fromVariables } from './secrets.ts'
 
 const POLL_MS = 1000
@@ -58,7 +58,7 @@ export interface Access {
 }
 
 /** A line that may not mean what it says. `line` counts from 1. */
-interface Doubt {
+interface LineWarning {
   readonly message: string
   readonly line: number
 }
@@ -67,12 +67,12 @@ interface Doubt {
 export class AccessList {
   readonly #kind: ListKind
   readonly #file: string | undefined
-  readonly #variables: readonly Saved[]
+  readonly #variables: readonly RawSecret[]
   readonly #reserved: readonly Buffer[]
   /** The content of the file that is in force. */
   #applied: Buffer | undefined
   /** The doubts about the lines that were read last. */
-  #doubts: Doubt[] = []
+  #warnings: LineWarning[] = []
 
   /** `reserved`: the members' secrets and the admin token, which would give their holder all rights. */
   constructor (kind: ListKind, file: string | undefined, reserved: readonly Buffer[], env = process.env) {
@@ -98,7 +98,7 @@ export class AccessList {
   async follow (update: (entries: Access[]) => void, logger: NodeLog, signal: AbortSignal): Promise<void> {
     const { title, option } = this.#kind
     let previous = this.#applied
-    this.#logDoubts(logger)
+    this.#logWarnings(logger)
     while (this.#file !== undefined && await delay(POLL_MS, true, { signal }).catch(() => false)) {
       try {
         const saved = await fromFile(option, this.#file)
@@ -109,7 +109,7 @@ export class AccessList {
         update(this.#entries(saved))
         this.#applied = saved.bytes
         logger.info(`${title} of ${this.#file} are in force`, { event: 'list-applied', file: this.#file })
-        this.#logDoubts(logger)
+        this.#logWarnings(logger)
       } catch (error) {
         const message = `${(error as Error).message}. ${title} stay as they were`
         logger.error(message, { event: 'list-refused', file: this.#file })
@@ -117,14 +117,14 @@ export class AccessList {
     }
   }
 
-  #logDoubts (logger: NodeLog): void {
-    for (const { message, line } of this.#doubts) logger.warn(message, { event: 'list-doubtful', line })
+  #logWarnings (logger: NodeLog): void {
+    for (const { message, line } of this.#warnings) logger.warn(message, { event: 'list-doubtful', line })
   }
 
-  #entries (file: Saved | undefined): Access[] {
-    this.#doubts = []
+  #entries (file: RawSecret | undefined): Access[] {
+    this.#warnings = []
     const lists = [...file === undefined ? [] : [file], ...this.#variables]
-    const entries = lists.flatMap(list => entriesOf(list, this.#kind, this.#doubts))
+    const entries = lists.flatMap(list => entriesOf(list, this.#kind, this.#warnings))
     if (entries.length === 0) {
       const hasCrLines = lists.some(({ bytes }) => /\r[^\r\n]/.test(decode(bytes) ?? ''))
       const hint = hasCrLines ? '. Its lines must end with LF or CRLF, not with CR alone' : ''
@@ -144,7 +144,7 @@ export class AccessList {
 }
 
 /** Adds to `doubts`. */
-function entriesOf ({ source: list, bytes }: Saved, kind: ListKind, doubts: Doubt[]): Access[] {
+function entriesOf ({ source: list, bytes }: RawSecret, kind: ListKind, warnings: LineWarning[]): Access[] {
   const [text, encoding] = [decode(bytes), encodingOf(bytes) as TextEncoding]
   // One shell may have appended UTF-16 to a file in UTF-8, or the other way round.
   if (text === null || (encoding === 'utf-8' ? bytes.includes(0) : /[\w+/=-]{16}/.test(bytes.toString('latin1')))) {
@@ -159,7 +159,7 @@ function entriesOf ({ source: list, bytes }: Saved, kind: ListKind, doubts: Doub
     const { word, readOnly, sublevel, doubt, mayBeWrapped } = read
     const isOmitted = mayBeWrapped && kind.omitsWrapped
     const message = isOmitted ? `${doubt}. Until then, this line has no rights` : doubt
-    if (message !== undefined) doubts.push({ message, line: i + 1 })
+    if (message !== undefined) warnings.push({ message, line: i + 1 })
     if (isOmitted) return []
     const secret = Buffer.from(word)
     kind.check(secret, source)
@@ -183,7 +183,7 @@ function usualFilesOf (secret: string): Buffer[] {
 }
 
 /** `>>` onto a file without a final newline makes one word of two secrets, which would lock out the first. */
-function refuseJoinedLines (applied: Buffer, { source, bytes }: Saved): void {
+function refuseJoinedLines (applied: Buffer, { source, bytes }: RawSecret): void {
   const [before, now] = [decode(applied) ?? '', decode(bytes) ?? '']
   if (!/\S$/.test(before) || !now.startsWith(before) || !/^\S{16}/.test(now.slice(before.length))) return
   throw new UsageError(`A secret was appended to line ${before.split('\n').length} of ${source}: give it its own line`)

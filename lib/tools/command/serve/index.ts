@@ -16,7 +16,7 @@ import { isFullDisk } from '../../../base/shortage.ts'
 import { onAbort } from '../../../base/wait.ts'
 import { readOptions } from '../../../replicator/read-options.ts'
 import { readAge } from '../archive.ts'
-import { command, interruption, UsageError } from '../command.ts'
+import { command, shutdownSignal, UsageError } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
 import { prepareDatabase } from '../open-database.ts'
@@ -39,7 +39,7 @@ interface Plan extends NodeSettings {
   readonly secret: readonly Buffer[]
   readonly token: string | undefined
   /** The warnings about `secret` and `token`. */
-  readonly doubts: readonly string[]
+  readonly warnings: readonly string[]
   /** Null if no data tokens were given. */
   readonly tokens: { readonly list: AccessList, readonly entries: readonly Access[] } | null
   readonly list: AccessList
@@ -68,7 +68,7 @@ ${environmentHelp}`,
   ],
   async run ([directory = '', ...peers], flags, output) {
     // Before the first await: as process 1 of a container, Node.js ignores a signal that has no listener.
-    const stop = interruption()
+    const stop = shutdownSignal()
     // Node.js forgets that nohup has the process ignore this.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const plan = await planOf(directory, peers, flags)
@@ -88,9 +88,9 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   }
   const directory = directoryOf(text)
   const settings = readSettings(peers, flags)
-  const doubts: string[] = []
-  const secret = await memberSecrets(flags, settings.isAlone, process.env, doubts)
-  const token = await adminToken(flags, process.env, doubts)
+  const warnings: string[] = []
+  const secret = await memberSecrets(flags, settings.isAlone, process.env, warnings)
+  const token = await adminToken(flags, process.env, warnings)
   readOptions({ ...settings.replicator, secret })
   const reserved = token === undefined ? secret : [...secret, Buffer.from(token)]
   const given = new AccessList(clientSecrets, flags['clients-file'], reserved)
@@ -109,14 +109,14 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
   await refuseUnfinishedRestore(directory)
   const createDatabase = await prepareDatabase(directory, backup?.folder, true)
-  return { ...settings, directory, secret, token, doubts, tokens, list, clients, secretFile, backup, createDatabase }
+  return { ...settings, directory, secret, token, warnings, tokens, list, clients, secretFile, backup, createDatabase }
 }
 
 /** Resolves after a graceful shutdown. Rejects if the node fails for good, so that its supervisor starts it again. */
 async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<void> {
   const logger = new NodeLog(output, plan.replicator.name)
   if (output.isJson) logProcessEvents(logger)
-  for (const doubt of plan.doubts) logger.warn(doubt, { event: 'secret-doubtful' })
+  for (const doubt of plan.warnings) logger.warn(doubt, { event: 'secret-doubtful' })
   await warnIfReadable(plan.directory, logger)
   const db = plan.createDatabase()
   const replicator = Replicator(db, { ...plan.replicator, secret: plan.secret, logger })
@@ -183,7 +183,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     // PM2 waits for this with `wait_ready`.
     if (process.connected) process.send?.('ready')
     // The node goes on, whether or not anybody reads this.
-    await output.tell({ name, cluster, address, monitor: page, secretFile }, [
+    await output.print({ name, cluster, address, monitor: page, secretFile }, [
       `${name} serves ${plan.directory} at ${address}, in the cluster ${cluster}`,
       ...page === null ? [] : [`Its status is at ${page}`],
       ...secretFile === null ? [] : [`The clients' secret is in ${secretFile}`]

@@ -16,14 +16,14 @@ const EVENT = /^([a-z]+|admin [a-z-]+(?: failed)?) (\{.*\})$/s
 /** A member's id, or the start of it that messages use for a member without a name. */
 const ID = /\b[\da-f]{8}(?:[\da-f]{24})?\b/g
 
-type Level = 'info' | 'warn' | 'error'
+type Severity = 'info' | 'warn' | 'error'
 type Facts = Record<string, unknown>
-type Known = Pick<ReplicatorStats, 'id' | 'name' | 'status' | 'waitingFor'> & {
+type NodeSummary = Pick<ReplicatorStats, 'id' | 'name' | 'status' | 'waitingFor'> & {
   readonly peers: ReadonlyArray<{ readonly id: string, readonly name: string }>
 }
 
 interface Line {
-  readonly level: Level
+  readonly level: Severity
   readonly message: string
   readonly facts: LogFields
 }
@@ -32,7 +32,7 @@ interface Line {
 export class NodeLog implements Logger {
   readonly [TAKES_FIELDS] = true
   /** The node, as soon as it exists. */
-  stats: (() => Known) | null = null
+  stats: (() => NodeSummary) | null = null
   readonly #output: Pick<Output, 'isJson' | 'note'>
   readonly #node: string | undefined
   readonly #now: () => number
@@ -49,7 +49,7 @@ export class NodeLog implements Logger {
 
   debug (text: string): void {
     const { event, details } = parse(text, /: (up|waiting) \{/)
-    if (event === 'up') this.#learn(String(details.peer), String(details.name))
+    if (event === 'up') this.#rememberName(String(details.peer), String(details.name))
     if (event !== 'waiting') return
     if (this.#unexplained === null) this.#event('info', event, details)
     else this.#explain(String(details.reason))
@@ -60,7 +60,7 @@ export class NodeLog implements Logger {
   error (text: string, fields?: LogFields): void { this.#text('error', text, fields) }
 
   /** Warnings and errors with the same `key` count as repeats of each other. */
-  write (level: Level, message: string, facts: LogFields, key = level === 'info' ? null : message): void {
+  write (level: Severity, message: string, facts: LogFields, key = level === 'info' ? null : message): void {
     const line = { level, message, facts }
     const recent = key === null ? undefined : this.#recent.get(key)
     if (recent !== undefined) {
@@ -74,7 +74,7 @@ export class NodeLog implements Logger {
 
   /** `what`: the part of the process that has failed, if it is not the replicator. */
   failure ({ message, code }: Error & { code?: unknown }, what?: string): void {
-    const text = `${what === undefined ? '' : `${what}: `}${inFlagTerms(this.#named(message))}`
+    const text = `${what === undefined ? '' : `${what}: `}${inFlagTerms(this.#withNames(message))}`
     if (typeof code !== 'string') this.write('error', text, { event: 'error' })
     else this.write('error', text.includes(code) ? text : `${text} (${code})`, { event: 'error', code })
   }
@@ -88,9 +88,9 @@ export class NodeLog implements Logger {
   /** Prints the counts that are due later. */
   flush (): void { this.#summarize(() => true) }
 
-  #text (level: Level, text: string, fields: LogFields = { event: level === 'error' ? 'error' : 'notice' }): void {
+  #text (level: Severity, text: string, fields: LogFields = { event: level === 'error' ? 'error' : 'notice' }): void {
     const { message, event, details } = parse(text)
-    if (event === undefined) return this.write(level, inFlagTerms(this.#named(message)), fields)
+    if (event === undefined) return this.write(level, inFlagTerms(this.#withNames(message)), fields)
     if (event.startsWith('admin ')) {
       const [, route, failed] = event.split(' ')
       // No change is made without its own line.
@@ -112,10 +112,10 @@ export class NodeLog implements Logger {
   }
 
   /** `count` and `last` are the trace's own count, which is 1 when an event is logged. */
-  #event (level: Level, event: string, { count, last, ...details }: Facts): void {
+  #event (level: Severity, event: string, { count, last, ...details }: Facts): void {
     const ids: Record<string, string> = {}
     const named = (value: unknown): unknown =>
-      Array.isArray(value) ? value.map(named) : typeof value === 'string' ? this.#named(value, ids) : value
+      Array.isArray(value) ? value.map(named) : typeof value === 'string' ? this.#withNames(value, ids) : value
     const facts = Object.fromEntries(
       Object.entries(details).map(([field, value]) => [field, event === 'start' ? value : named(value)])
     )
@@ -126,10 +126,10 @@ export class NodeLog implements Logger {
   }
 
   /** Puts names in the place of ids, and adds them to `ids`. */
-  #named (text: string, ids: Record<string, string> = {}): string {
+  #withNames (text: string, ids: Record<string, string> = {}): string {
     if (text.search(ID) === -1) return text
     const stats = this.stats?.()
-    for (const { id, name } of stats === undefined ? [] : [stats, ...stats.peers]) this.#learn(id, name)
+    for (const { id, name } of stats === undefined ? [] : [stats, ...stats.peers]) this.#rememberName(id, name)
     return text.replace(ID, found => {
       const [id, name] = [...this.#names].find(([id]) => id.startsWith(found)) ?? []
       // Where a text has both, the id tells two members of one name apart.
@@ -139,7 +139,7 @@ export class NodeLog implements Logger {
     })
   }
 
-  #learn (id: string, name: string): void {
+  #rememberName (id: string, name: string): void {
     if (id === '' || name === '') return
     this.#names.delete(id)
     this.#names.set(id, name)

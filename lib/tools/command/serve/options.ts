@@ -1,12 +1,12 @@
 /** The command line of `quorum-level serve`, and what it means for the replicator and the monitor. */
 import { hostname } from 'node:os'
 import type { Address, ReplicatorOptions } from '../../../../index.ts'
-import { describeWrong, readUrl } from '../../../add-ons/monitor/ask.ts'
+import { describeInvalidUrl, readUrl } from '../../../add-ons/monitor/ask.ts'
 import { quoted, quotedAddress } from '../../../base/quoted.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import type { PeerName } from '../../../config/options.ts'
 import { readAddress } from '../../../net/read-peers.ts'
-import type { Given } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { UsageError, wholeNumberOf } from '../command.ts'
 import { serverTlsOf, serverTlsOptions } from '../tls.ts'
 
@@ -39,7 +39,7 @@ export const options = {
   ...serverTlsOptions
 } as const
 
-export type Flags = Given<typeof options>
+export type Flags = ParsedOptions<typeof options>
 
 /** Without a host: all interfaces. */
 export interface Endpoint {
@@ -140,5 +140,5 @@ function readMonitor (text: string, at: { host?: string }, nodePort: number): En
 function readMonitorUrl (text: string, scheme: string): string {
   const url = text.includes('://') ? text : `${scheme}://${text}`
   if (readUrl(url) !== null) return url
-  throw new UsageError(`--monitors takes addresses like db2:9000, not ${describeWrong(text)}`)
+  throw new UsageError(`--monitors takes addresses like db2:9000, not ${describeInvalidUrl(text)}`)
 }

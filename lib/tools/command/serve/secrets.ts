@@ -4,19 +4,19 @@ import { readFile } from 'node:fs/promises'
 import { readToken, TOKEN_RULE } from '../../../add-ons/http-api/token.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import { UsageError } from '../command.ts'
-import { doubtAbout, encodingOf, isLongEnough, textOf, trimmed, unique } from '../secret.ts'
+import { secretWarning, encodingOf, isLongEnough, textOf, trimmed, unique } from '../secret.ts'
 import type { Flags } from './options.ts'
 
 /** Each may take two entries of the option `secret`. */
 const SECRETS_MAX = fixedLimits.secrets.value / 2
 
 /** The bytes of a file or a variable, with its name for messages. */
-export interface Saved {
+export interface RawSecret {
   readonly source: string
   readonly bytes: Buffer
 }
 
-export async function fromFile (option: string, path: string): Promise<Saved> {
+export async function fromFile (option: string, path: string): Promise<RawSecret> {
   const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
     // What is given in place of the path may be the secret itself.
     throw new UsageError(`--${option} cannot be read (${code}). It takes the path of a file`)
@@ -25,7 +25,7 @@ export async function fromFile (option: string, path: string): Promise<Saved> {
 }
 
 /** Those that are set. Compose and Helm set a variable to nothing when it has no value. */
-export function fromVariables (env: NodeJS.ProcessEnv, ...names: string[]): Saved[] {
+export function fromVariables (env: NodeJS.ProcessEnv, ...names: string[]): RawSecret[] {
   return names.flatMap(source => env[source] ? [{ source, bytes: Buffer.from(env[source]) }] : [])
 }
 
@@ -40,7 +40,7 @@ export function checkedSecret (bytes: Buffer, source: string): Buffer {
  * Adds its warnings to `doubts`.
  */
 export async function memberSecrets (
-  flags: Flags, isAlone: boolean, env = process.env, doubts: string[] = []
+  flags: Flags, isAlone: boolean, env = process.env, warnings: string[] = []
 ): Promise<Buffer[]> {
   const files = flags['secret-file']
   if (files.length > SECRETS_MAX) throw new UsageError(`--secret-file can be given at most ${SECRETS_MAX} times`)
@@ -53,7 +53,7 @@ export async function memberSecrets (
       "Give the members' secret with --secret-file FILE, or in QUORUM_LEVEL_SECRET. Make one with: openssl rand -hex 32"
     )
   }
-  doubts.push(...saved.flatMap(doubtsOf))
+  warnings.push(...saved.flatMap(warningsOf))
   const forms = saved.map(({ bytes, source }) => {
     const both = [checkedSecret(trimmed(bytes), source), bytes]
     // Nodes of 0.5.0 take big-endian UTF-16 for binary, and accept only its exact bytes.
@@ -63,7 +63,9 @@ export async function memberSecrets (
 }
 
 /** Adds its warning to `doubts`. */
-export async function adminToken (flags: Flags, env = process.env, doubts: string[] = []): Promise<string | undefined> {
+export async function adminToken (
+  flags: Flags, env = process.env, warnings: string[] = []
+): Promise<string | undefined> {
   const file = flags['token-file']
   const [saved] = file === undefined
     ? fromVariables(env, 'QUORUM_LEVEL_ADMIN_TOKEN')
@@ -71,11 +73,11 @@ export async function adminToken (flags: Flags, env = process.env, doubts: strin
   if (saved === undefined) return undefined
   const token = readToken(textOf(saved.bytes))
   if (token === null) throw new UsageError(`The admin token in ${saved.source} must have ${TOKEN_RULE}`)
-  doubts.push(...doubtsOf(saved))
+  warnings.push(...warningsOf(saved))
   return token
 }
 
-function doubtsOf ({ bytes, source }: Saved): string[] {
-  const doubt = doubtAbout(textOf(bytes), source)
+function warningsOf ({ bytes, source }: RawSecret): string[] {
+  const doubt = secretWarning(textOf(bytes), source)
   return doubt === undefined ? [] : [doubt]
 }

@@ -1,22 +1,22 @@
 /** What `quorum-level serve` logs about its own setup and process. */
 import type { Replicator } from '../../../../index.ts'
-import { exposureOf } from '../database-directory.ts'
+import { permissionWarning } from '../database-directory.ts'
 import type { NodeLog } from './logger.ts'
 
 /** A directory that a restore, a copy or a person has made is often open to all. */
 export async function warnIfReadable (directory: string, log: NodeLog): Promise<void> {
-  const exposure = await exposureOf(directory)
+  const exposure = await permissionWarning(directory)
   if (exposure === null) return
   log.write('warn', exposure.message, { event: 'readable-directory', directory, mode: exposure.mode })
 }
 
 /** Not an error, since `recover` changes the id under a running deployment. */
 export function warnOfOtherCluster (replicator: Replicator<any>, expected: string, log: NodeLog): void {
-  let told = expected.toLowerCase()
+  let reported = expected.toLowerCase()
   const check = (): void => {
     const { cluster } = replicator.stats()
-    if (expected === '' || cluster === '' || cluster === told || cluster === expected.toLowerCase()) return
-    told = cluster
+    if (expected === '' || cluster === '' || cluster === reported || cluster === expected.toLowerCase()) return
+    reported = cluster
     const message = `This node is in the cluster ${cluster}, but --cluster or QUORUM_LEVEL_CLUSTER says ${expected}. ` +
       'Correct that, or the node cannot join again after it has lost its directory'
     log.write('warn', message, { event: 'other-cluster', cluster, expected })

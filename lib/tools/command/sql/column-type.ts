@@ -23,12 +23,12 @@ export class ColumnType {
   readonly #budget: { fields: number }
   readonly #depth: number
   /** The fields of a struct, by their names in lower case. A list has its element under the empty name. */
-  readonly #parts = new Map<string, { name: string, type: ColumnType }>()
+  readonly #children = new Map<string, { name: string, type: ColumnType }>()
   /** For each kind, the number of values and the first row that has one. */
   readonly #seen = new Map<Kind, { count: number, readonly key: string }>()
   #declared: Kind | undefined
   /** Why no struct or list can hold its values. Without `key`, the cause is in the description. */
-  #unfit: { readonly cause: string, readonly key: string | undefined } | undefined
+  #jsonReason: { readonly cause: string, readonly key: string | undefined } | undefined
   /** Its first `ExactNumber`, or the first one that is rounded. */
   #long: { readonly number: ExactNumber, readonly key: string } | undefined
   #exceedsBigint = false
@@ -41,18 +41,18 @@ export class ColumnType {
 
   /** The number of columns that DuckDB stores for it. */
   get width (): number {
-    return this.#isJson ? 1 : [...this.#parts.values()].reduce((sum, { type }) => sum + type.width, 1)
+    return this.#isJson ? 1 : [...this.#children.values()].reduce((sum, { type }) => sum + type.width, 1)
   }
 
   /** Takes the type from the field's descriptions, one for each form of row that has it. Call it before `add()`. */
   declare (descriptions: Description[]): void {
     this.#declared = describedKind({ anyOf: descriptions })
     if (this.#declared === undefined) return
-    if (this.#depth === DEPTH_MAX) this.#refuse(`over ${DEPTH_MAX} levels`, undefined)
+    if (this.#depth === DEPTH_MAX) this.#fallBackToJson(`over ${DEPTH_MAX} levels`, undefined)
     else if (this.#declared === 'array') {
       const items = descriptions.flatMap(branchesOf)
         .flatMap(({ items, prefixItems = [] }) => prefixItems.concat(items ?? []))
-      this.#partOf('', undefined)?.declare(items)
+      this.#childOf('', undefined)?.declare(items)
     } else if (this.#declared === 'object') {
       for (const [name, each] of describedFields(descriptions)) this.#fieldOf(name, undefined)?.declare(each)
     }
@@ -65,23 +65,23 @@ export class ColumnType {
     const seen = this.#seen.get(kind)
     if (seen === undefined) this.#seen.set(kind, { count: 1, key })
     else seen.count++
-    if (this.#depth === DEPTH_MAX) this.#refuse(`over ${DEPTH_MAX} levels`, key)
+    if (this.#depth === DEPTH_MAX) this.#fallBackToJson(`over ${DEPTH_MAX} levels`, key)
     else if (value instanceof ExactNumber) this.#addLong(value, key)
-    else if (typeof value === 'object' && !this.#isJson) this.#addParts(value, key)
+    else if (typeof value === 'object' && !this.#isJson) this.#addChildren(value, key)
   }
 
   /** Makes a struct or list JSON, which takes one column. */
   flatten (): void {
-    const last = [...this.#parts.values()].at(-1)?.type as ColumnType
-    this.#refuse('one of more field names than fit in the memory', [...last.#seen.values()][0]?.key)
+    const last = [...this.#children.values()].at(-1)?.type as ColumnType
+    this.#fallBackToJson('one of more field names than fit in the memory', [...last.#seen.values()][0]?.key)
   }
 
   toString (): string {
     if (this.#isJson) return 'JSON'
     const kinds = this.#kinds
-    if (kinds.includes('array')) return `${this.#parts.get('')?.type ?? 'VARCHAR'}[]`
+    if (kinds.includes('array')) return `${this.#children.get('')?.type ?? 'VARCHAR'}[]`
     if (kinds.includes('object')) {
-      const fields = [...this.#parts.values()].map(({ name, type }) => `${identifier(name)} ${type}`)
+      const fields = [...this.#children.values()].map(({ name, type }) => `${identifier(name)} ${type}`)
       return fields.length === 0 ? 'JSON' : `STRUCT(${fields.join(', ')})`
     }
     if (kinds.length === 0 || !kinds.every(isNumber)) {
@@ -98,8 +98,8 @@ export class ColumnType {
   * warnings (path: string, nameRow: NameRow): Generator<string> {
     const kinds = this.#kinds
     const type = String(this)
-    if (this.#unfit !== undefined) {
-      const { cause, key } = this.#unfit
+    if (this.#jsonReason !== undefined) {
+      const { cause, key } = this.#jsonReason
       const source = key === undefined ? 'its description' : nameRow(key)
       yield `${path} is JSON, because ${source} has ${cause}. ${JSON_RULES}`
     } else if (this.#isJson) {
@@ -114,7 +114,7 @@ export class ColumnType {
       const cause = other === undefined ? '' : `, because ${nameRow(other.key)} has a fraction or a very large number`
       yield `${path} is a DOUBLE${cause}. It holds 15 digits, but ${nameRow(key)} has ${number.text.slice(0, 64)}`
     } else {
-      for (const part of this.#parts.values()) {
+      for (const part of this.#children.values()) {
         yield * part.type.warnings(kinds.includes('array') ? `${path}[]` : `${path}.${part.name}`, nameRow)
       }
     }
@@ -126,7 +126,7 @@ export class ColumnType {
   }
 
   get #isJson (): boolean {
-    if (this.#unfit !== undefined) return true
+    if (this.#jsonReason !== undefined) return true
     const kinds = this.#kinds
     return kinds.length > 1 && (kinds.includes('array') || kinds.includes('object'))
   }
@@ -141,8 +141,8 @@ export class ColumnType {
     return `${has(odd)}, and ${this.#declared === undefined ? has(usual) : `its description has ${kindNames[usual]}`}`
   }
 
-  #addParts (value: object, key: string): void {
-    if (Array.isArray(value)) for (const item of value) this.#partOf('', key)?.add(item, key)
+  #addChildren (value: object, key: string): void {
+    if (Array.isArray(value)) for (const item of value) this.#childOf('', key)?.add(item, key)
     else for (const [name, item] of Object.entries(value)) this.#fieldOf(name, key)?.add(item, key)
   }
 
@@ -153,24 +153,24 @@ export class ColumnType {
   }
 
   #fieldOf (name: string, key: string | undefined): ColumnType | undefined {
-    if (!NO_STRUCT_NAME.test(name)) return this.#partOf(name, key)
-    this.#refuse('a field whose name SQL does not allow', key)
+    if (!NO_STRUCT_NAME.test(name)) return this.#childOf(name, key)
+    this.#fallBackToJson('a field whose name SQL does not allow', key)
     return undefined
   }
 
-  #partOf (name: string, key: string | undefined): ColumnType | undefined {
+  #childOf (name: string, key: string | undefined): ColumnType | undefined {
     const folded = name.toLowerCase()
-    const part = this.#parts.get(folded)
+    const part = this.#children.get(folded)
     if (part?.name === name) return part.type
-    if (part !== undefined) this.#refuse('a field whose name differs from another only in case', key)
-    else if (this.#parts.size === FIELDS_MAX) this.#refuse(`one of over ${FIELDS_MAX} field names`, key)
-    else if (this.#budget.fields-- <= 0) this.#refuse('one of too many nested fields in this table', key)
-    else this.#parts.set(folded, { name, type: new ColumnType(this.#budget, this.#depth + 1) })
-    return this.#parts.get(folded)?.type
+    if (part !== undefined) this.#fallBackToJson('a field whose name differs from another only in case', key)
+    else if (this.#children.size === FIELDS_MAX) this.#fallBackToJson(`one of over ${FIELDS_MAX} field names`, key)
+    else if (this.#budget.fields-- <= 0) this.#fallBackToJson('one of too many nested fields in this table', key)
+    else this.#children.set(folded, { name, type: new ColumnType(this.#budget, this.#depth + 1) })
+    return this.#children.get(folded)?.type
   }
 
-  #refuse (cause: string, key: string | undefined): void {
-    this.#unfit ??= { cause, key }
+  #fallBackToJson (cause: string, key: string | undefined): void {
+    this.#jsonReason ??= { cause, key }
   }
 }
 

@@ -7,7 +7,7 @@ import { AdminClient, nodeHelp, nodeOptions } from '../admin/client.ts'
 import { yesOption } from '../admin/confirm.ts'
 import { sublevelOption } from '../admin/keys.ts'
 import type { Write } from '../admin/output-file.ts'
-import { confirmedPath, intoFile } from '../admin/output-file.ts'
+import { confirmedPath, writeAtomically } from '../admin/output-file.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine } from '../printable.ts'
@@ -27,7 +27,7 @@ const FILE_TYPES = ['.csv', '.parquet', '.duckdb'] as const
 type FileType = typeof FILE_TYPES[number]
 
 /** A database that has the copied tables. */
-interface Copy extends Workspace {
+interface LoadedDatabase extends Workspace {
   readonly duckDb: DuckDb
   readonly rows: number
   /** The query to run on it; empty if there is none. */
@@ -60,7 +60,7 @@ export const sql = command({
     await removeAbandonedCopies(duckDb, output)
     const client = await AdminClient.of(node, options, 'data')
     const text = typed === '-' ? await readQuery(output) : typed ?? ''
-    async function withCopy (fn: (copy: Copy) => Promise<number>): Promise<number> {
+    async function withCopy (fn: (copy: LoadedDatabase) => Promise<number>): Promise<number> {
       const run = (folder: string): Promise<number> => withDatabase(duckDb, folder, async connection => {
         const workspace = { connection, folder, output }
         const query = typed === undefined ? null : await parseQuery(connection, text)
@@ -78,9 +78,9 @@ export const sql = command({
     }
     const path = await confirmedPath(file, output, options.yes)
     if (path === null) return false
-    const rows = await intoFile(path, write => withCopy(copy => exportTo(write, type, format, copy)))
+    const rows = await writeAtomically(path, write => withCopy(copy => exportTo(write, type, format, copy)))
     if (format instanceof CsvWriter) warnOfChanges(output, format)
-    await output.tell({ file, rows }, `${file} has ${counted(rows, 'row', 'rows')}`)
+    await output.print({ file, rows }, `${file} has ${counted(rows, 'row', 'rows')}`)
     return true
   }
 })
@@ -102,13 +102,15 @@ async function readQuery (output: Output): Promise<string> {
   return text
 }
 
-async function select (copy: Copy, format: RowFormat): Promise<[Pages, columns: string[], isNumeric: boolean[]]> {
+async function select (
+  copy: LoadedDatabase, format: RowFormat
+): Promise<[Pages, columns: string[], isNumeric: boolean[]]> {
   const result = await withProgress(copy, 'Running the query', copy.connection.stream(copy.text))
   return [rowsOf(copy.duckDb, result, format), result.deduplicatedColumnNames(), numericColumns(copy.duckDb, result)]
 }
 
 /** Writes the result, or all tables if there is no query, and resolves with the number of rows. */
-async function exportTo (write: Write, type: FileType, format: RowFormat, copy: Copy): Promise<number> {
+async function exportTo (write: Write, type: FileType, format: RowFormat, copy: LoadedDatabase): Promise<number> {
   if (format instanceof CsvWriter) {
     return await withProgress(copy, 'Exporting', writeCsv(write, format, ...await select(copy, format)))
   }
@@ -133,7 +135,7 @@ async function exportTo (write: Write, type: FileType, format: RowFormat, copy: 
 }
 
 /** DuckDB writes a `HUGEINT`, such as any sum of integers, to Parquet as a `DOUBLE`. */
-async function warnOfRounding ({ connection, output }: Copy, source: string, file: string): Promise<void> {
+async function warnOfRounding ({ connection, output }: LoadedDatabase, source: string, file: string): Promise<void> {
   const columns = await (await connection.run(`describe ${source}`)).getRows()
   for (const [at, [name, type]] of columns.entries()) {
     if (!String(type).includes('HUGEINT')) continue

@@ -1,6 +1,6 @@
 import test from 'tape'
 import { Catalog } from '../../../../lib/add-ons/archive/catalog.ts'
-import { nameFile, nowhere } from '../../../../lib/add-ons/archive/names.ts'
+import { nameFile, ZERO_POINT } from '../../../../lib/add-ons/archive/names.ts'
 
 const line = 'a'.repeat(16)
 const history = new Map([[line, Infinity]])
@@ -8,7 +8,7 @@ let ids = 0
 
 function nameOf (kind: 'log' | 'state', after: number, end: number): string {
   const id = (++ids).toString(16).padStart(16, '0')
-  const from = kind === 'log' ? { line, number: after } : nowhere
+  const from = kind === 'log' ? { line, number: after } : ZERO_POINT
   return nameFile({ kind, time: end, after: from, end: { line, number: end }, id, isLast: kind === 'state' }).name
 }
 
@@ -23,7 +23,7 @@ test('the last file behind each state is the end of those that lead on from it',
       return nameOf('log', after, after + 1 + random(8))
     })
     const states = Array.from({ length: 4 }, () => nameOf('state', 0, random(45)))
-    for (const { state, logs: follow, last } of new Catalog([...logs, ...states]).stretches(history)) {
+    for (const { state, logs: follow, last } of new Catalog([...logs, ...states]).chains(history)) {
       if (last !== (follow().at(-1) ?? state.parts[0])) faults++
     }
   }
@@ -35,7 +35,7 @@ test('many states with many files behind them take little memory', { timeout: 20
   for (let i = 0; i < 500; i++) names.push(nameOf('state', 0, i * 80))
   const catalog = new Catalog(names)
   const before = process.memoryUsage().heapUsed
-  const stretches = catalog.stretches(history)
+  const stretches = catalog.chains(history)
   const mebibytes = (process.memoryUsage().heapUsed - before) / 2 ** 20
   t.equal(stretches.length, 500)
   t.ok(mebibytes < 20, `${mebibytes} MiB`)

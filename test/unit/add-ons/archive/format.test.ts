@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
 import { ContentWriter, readContent } from '../../../../lib/add-ons/archive/content.ts'
-import type { Head } from '../../../../lib/add-ons/archive/content.ts'
+import type { FileHeader } from '../../../../lib/add-ons/archive/content.ts'
 import type { ArchiveFile } from '../../../../lib/add-ons/archive/names.ts'
 import { nameFile, readName } from '../../../../lib/add-ons/archive/names.ts'
 import { seal, unseal } from '../../../../lib/add-ons/folders/seal.ts'
@@ -16,7 +16,7 @@ interface Vector {
   name: string
   key: string | null
   file: ArchiveFile
-  head: Head
+  head: FileHeader
   writes: Array<{ number: number, time: number, key: string, operations: TextOperation[] }>
   hex: string
 }

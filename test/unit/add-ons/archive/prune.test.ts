@@ -4,7 +4,7 @@ import { choose } from '../../../../lib/add-ons/archive/choice.ts'
 import { ContentWriter } from '../../../../lib/add-ons/archive/content.ts'
 import { branches, prune, verify } from '../../../../lib/add-ons/archive/index.ts'
 import type { ArchiveFile, Point } from '../../../../lib/add-ons/archive/names.ts'
-import { nameFile, nowhere } from '../../../../lib/add-ons/archive/names.ts'
+import { nameFile, ZERO_POINT } from '../../../../lib/add-ons/archive/names.ts'
 import type { Plan } from '../../../../lib/add-ons/archive/plan.ts'
 import { pruneBeside } from '../../../../lib/add-ons/archive/prune.ts'
 import { seal } from '../../../../lib/add-ons/folders/seal.ts'
@@ -29,7 +29,7 @@ async function fill (folder: MemoryFolder, line: string, first: number, last: nu
   for (let hour = first; hour < last; hour++) {
     const end = { line, number: hour * 100 + 100 }
     const time = start + hour * HOUR
-    if (hour % 24 === 0) await add(folder, { kind: 'state', time, after: nowhere, end: { line, number: hour * 100 + 50 } }, key)
+    if (hour % 24 === 0) await add(folder, { kind: 'state', time, after: ZERO_POINT, end: { line, number: hour * 100 + 50 } }, key)
     await add(folder, { kind: 'log', time: time + HOUR - 1, after, end }, key)
     after = end
   }
@@ -90,7 +90,7 @@ test('a copy that took long stays whole: writes went on while its parts were mad
   const folder = new MemoryFolder()
   await fill(folder, lineA, 0, 240)
   for (const name of folder.names('state').slice(1)) folder.files.delete(name)
-  const copy = { kind: 'state', time: start + 150 * HOUR, after: nowhere, id: 'c'.repeat(16) } as const
+  const copy = { kind: 'state', time: start + 150 * HOUR, after: ZERO_POINT, id: 'c'.repeat(16) } as const
   for (const part of [0, 1, 2]) await add(folder, { ...copy, end: { line: lineA, number: 15_010 + part * 150 }, part, isLast: part === 2 })
   await prune(folder, { keepMs: 3 * DAY })
   t.equal((await branches(folder))[0]?.moments[0]?.fromPosition, 15_310)
@@ -163,7 +163,7 @@ test('the only copy stays, also if files behind it are missing, or its history e
 test('with another key, nothing is marked', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   const key = Buffer.alloc(32, 1)
-  await add(folder, { kind: 'state', time: start - 9 * DAY, after: nowhere, end: { line: lineB, number: 1 } }, key)
+  await add(folder, { kind: 'state', time: start - 9 * DAY, after: ZERO_POINT, end: { line: lineB, number: 1 } }, key)
   await fill(folder, lineA, 0, 30, { line: lineA, number: 0 }, key)
   const count = folder.files.size
   for (const other of [undefined, Buffer.alloc(32, 2)]) t.equal(await verdict(prune(folder, { keepMs: DAY, key: other })), 'LEVEL_ARCHIVE_DAMAGED -')
@@ -198,7 +198,7 @@ test('a link that is listed late costs no snapshot', { timeout }, async (t) => {
   const folder = new MemoryFolder()
   // The only snapshot ends in a line without writes: nothing but the link ties it to the logs.
   const end = { line: lineA, number: 100 }
-  await add(folder, { kind: 'state', time: start, after: nowhere, end })
+  await add(folder, { kind: 'state', time: start, after: ZERO_POINT, end })
   await add(folder, { kind: 'link', time: start, after: end, end: { line: lineB, number: 200 } })
   await fill(folder, lineB, 1, 72, { line: 'c'.repeat(16), number: 99 })
   for (const name of folder.names('state').slice(1)) folder.files.delete(name)
@@ -254,7 +254,7 @@ test('verify() beside a pruning gives no false alarm, and hides no loss', { time
   // Two prunings mark files within one day, so that the third deletes two lists.
   for (const [i, day] of [0, 0.5, 1, 1.5, 2, 4].entries()) {
     const time = start + day * DAY
-    await add(source, { kind: 'state', time, after: nowhere, end: at(i * 100 + 50) })
+    await add(source, { kind: 'state', time, after: ZERO_POINT, end: at(i * 100 + 50) })
     await add(source, { kind: 'log', time: time + HOUR, after: at(i * 100), end: at(i * 100 + 100) })
     if (day === 4) source.delete = async name => { deletions.push(name) }
     if (day >= 1.5) await prune(source, { keepMs: DAY })

@@ -2,13 +2,13 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import test from 'tape'
-import type { Replica } from '../../../../lib/add-ons/exchange/courier.ts'
+import type { Replica } from '../../../../lib/add-ons/exchange/delta-transport.ts'
 import { DeltaCatalog } from '../../../../lib/add-ons/exchange/folder/catalog.ts'
 import type { EncryptedFolder } from '../../../../lib/add-ons/exchange/folder/encrypted-folder.ts'
-import { contentOf, decodeHead, encodeHead, nameOf } from '../../../../lib/add-ons/exchange/folder/files.ts'
+import { contentOf, decodeHead, encodeHead, fileNameOf } from '../../../../lib/add-ons/exchange/folder/files.ts'
 import { Importer } from '../../../../lib/add-ons/exchange/folder/importer.ts'
 import { HeaderPacker } from '../../../../lib/add-ons/exchange/folder/packed-vector.ts'
-import type { Patience } from '../../../../lib/add-ons/exchange/folder/patience.ts'
+import type { DeliveryTimeout } from '../../../../lib/add-ons/exchange/folder/delivery-timeout.ts'
 import type { Header } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import type { Vector } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import { EMPTY } from '../../../../lib/add-ons/exchange/model/vector.ts'
@@ -53,7 +53,7 @@ test('the heap of a catalog does not grow with deltas times writers', { timeout 
     return process.memoryUsage().heapUsed
   }
   const folder = { seal: async () => NOTHING, create: async () => {} } as unknown as EncryptedFolder
-  const catalog = new DeltaCatalog(folder, { env: realEnvironment, cluster: '' } as Replica, {} as Patience)
+  const catalog = new DeltaCatalog(folder, { env: realEnvironment, cluster: '' } as Replica, {} as DeliveryTimeout)
   const before = heapBytes()
   for (let i = 1; i <= 100; i++) {
     await catalog.createHead({ header: headerOf(i, vectorOf(1, 2000, i), vectorOf(1, 2000, i + 1)), body: NOTHING })
@@ -91,7 +91,7 @@ test('a site that only pushes compacts sooner if the other sites have many write
   const { header, body } = decodeHead(await contentOf(first, bytes, null))
   for (let i = 1; i <= 40; i++) {
     const other = { ...header, id: hexOf(i), site: `shop ${i}`, vector: vectorOf(1000 * i, 365, 1) }
-    const name = nameOf(other.id, 'head')
+    const name = fileNameOf(other.id, 'head')
     files.set(name, await seal(name, encodeHead({ header: other, body }), null))
   }
   for (let i = 0; i < 120 && sites.folder.namesOf('delete').length === 0; i++) {

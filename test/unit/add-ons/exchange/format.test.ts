@@ -4,7 +4,7 @@ import test from 'tape'
 import { decodeHeader, decodePiece, encodeHeader, encodePiece } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import { decodeHead, encodeHead, FIRST_BASE, firstHead } from '../../../../lib/add-ons/exchange/model/head.ts'
 import { decodeRow, RecordKeys, writeRow } from '../../../../lib/add-ons/exchange/model/records.ts'
-import { printOf } from '../../../../lib/add-ons/exchange/model/row.ts'
+import { fingerprintOf } from '../../../../lib/add-ons/exchange/model/row.ts'
 import { PREFIX } from '../../../../lib/add-ons/exchange/steps.ts'
 import { ByteWriter } from '../../../../lib/wire/bytes.ts'
 import { fromHex, toHex } from '../../../../lib/wire/hex.ts'
@@ -28,7 +28,7 @@ const piece = {
 }
 const row = {
   versions: [{ ...dot, kind: 'put' as const, time, site: 'oslo', bytes: 1, at: 5000, isOwn: false, isShown: true }],
-  shown: { print: printOf(bytes('v')), ends: 5000 },
+  shown: { print: fingerprintOf(bytes('v')), ends: 5000 },
   isPending: false,
   isConflict: false
 }

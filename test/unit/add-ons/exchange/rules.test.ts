@@ -138,7 +138,7 @@ test('a local write during an import is not lost, whenever it comes', { exchange
   const lost = []
   for (let i = 0; i < 30; i++) {
     await a.db.put(`k${i}`, 'a')
-    const delta = (await exported(a, (await b.site.standing()).vector))!
+    const delta = (await exported(a, (await b.site.summary()).vector))!
     const writing = sleep(b.machine.process, i / 4).then(() => b.db.put(`k${i}`, 'b'))
     await Promise.all([deliver(b, delta), writing])
     await everywhere()
@@ -326,7 +326,7 @@ test('a large delta changes nothing before its last piece, and is finished after
   await a.db.batch(puts(60))
   const delta = (await exported(a, EMPTY))!
   t.equal(await deliver(b, { ...delta, pieces: delta.pieces.slice(0, -1) }), 'stored')
-  t.same([await b.all(), (await b.site.standing()).inbox], [{}, { id: delta.header.id, pieces: delta.pieces.length - 1 }])
+  t.same([await b.all(), (await b.site.summary()).inbox], [{}, { id: delta.header.id, pieces: delta.pieces.length - 1 }])
   void b.site.receive(delta.header, delta.pieces.at(-1)!)
   while (await b.db.get('k1000') === undefined) await wait(0.1)
   b.machine.kill()
@@ -397,7 +397,7 @@ test('an import waits until a comparison has found the local writes', { exchange
   await b.db.batch(puts(200))
   await everywhere()
   await a.db.put('w', 'a')
-  const delta = (await exported(a, (await b.site.standing()).vector))!
+  const delta = (await exported(a, (await b.site.summary()).vector))!
   await b.stop()
   await b.db.put('w', 'b')
   await fillLog(b)
@@ -495,7 +495,7 @@ test('a damaged, foreign, oversized or newer delta gets its error, and changes n
     ['LEVEL_UPGRADE_NEEDED', {}, newer]
   ]
   for (const [code, changes, bytes] of cases) t.equal(await codeOf(b.site.receive(decodeHeader(encodeHeader({ ...header, ...changes })), bytes)), code)
-  t.same([await b.all(), (await b.site.standing()).vector.size], [{}, 0])
+  t.same([await b.all(), (await b.site.summary()).vector.size], [{}, 0])
 })
 
 for (const isTruncated of [false, true]) {
@@ -571,7 +571,7 @@ test('with 10,000 writers, a step still writes little', {}, async (t, { a, b }) 
   await b.restart()
   const before = b.machine.replicator.stats().logBytes
   await b.db.put('other', 'v')
-  t.equal((await b.site.standing()).vector.size, 10_002)
+  t.equal((await b.site.summary()).vector.size, 10_002)
   t.ok(b.machine.replicator.stats().logBytes - before < 2000)
 })
 
@@ -581,7 +581,7 @@ test('a deletion that races with the import of a losing put does not erase it', 
     await b.db.batch([{ type: 'put', key: `k${i}`, value: 'b' }, { type: 'put', key: `marker${i}`, value: '' }])
     await wait(10)
     await a.db.put(`k${i}`, 'a')
-    const delta = await exported(b, (await a.site.standing()).vector)
+    const delta = await exported(b, (await a.site.summary()).vector)
     const remove = () => a.machine.replicator.transaction(async tx => {
       if (await tx.get(`marker${i}`) !== undefined) return false
       await tx.del(`k${i}`)

@@ -1,12 +1,12 @@
 /** Stream couriers in virtual time, around replicas that hold nothing but a vector. */
 import { Conditions, sleep } from '../../../../lib/base/wait.ts'
 import type { WaitOptions } from '../../../../lib/base/wait.ts'
-import type { Direction, Outgoing, Receipt, Replica, Standing } from '../../../../lib/add-ons/exchange/courier.ts'
+import type { Direction, OutgoingDelta, Receipt, Replica, SiteSummary } from '../../../../lib/add-ons/exchange/delta-transport.ts'
 import type { Header } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import type { Vector } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, intersection, union } from '../../../../lib/add-ons/exchange/model/vector.ts'
 import type { StreamOptions } from '../../../../lib/add-ons/exchange/stream/index.ts'
-import { StreamCourier } from '../../../../lib/add-ons/exchange/stream/index.ts'
+import { StreamTransport } from '../../../../lib/add-ons/exchange/stream/index.ts'
 import type { Internals } from '../../../../lib/replicator/internals.ts'
 import type { Address } from '../../../../lib/net/network.ts'
 import type { NetworkBehaviour } from '../../../../lib/tools/sim/fabric.ts'
@@ -27,7 +27,7 @@ export class VectorReplica implements Replica {
   revision = 0
   vector: Vector = EMPTY
   horizon: Vector = EMPTY
-  inbox: Standing['inbox'] = null
+  inbox: SiteSummary['inbox'] = null
   /** Of the deltas that it exports. */
   shape = { pieces: 1, bytes: 100 }
   /** These calls reject. */
@@ -36,7 +36,7 @@ export class VectorReplica implements Replica {
   delays: Partial<Record<Call, number>> = {}
   readonly calls: Record<Call, number> = { standing: 0, export: 0, piece: 0, receive: 0 }
   readonly receipts: Receipt[] = []
-  readonly open = new Set<Outgoing>()
+  readonly open = new Set<OutgoingDelta>()
   running = 0
   readonly #changes: Conditions
 
@@ -60,20 +60,20 @@ export class VectorReplica implements Replica {
     return await this.#changes.until(() => this.revision !== revision, options)
   }
 
-  async standing (): Promise<Standing> {
+  async summary (): Promise<SiteSummary> {
     const { vector, inbox } = this
     await this.#call('standing')
     return { vector, inbox, bytes: 0 }
   }
 
-  async export (since: Vector): Promise<Outgoing | null> {
+  async export (since: Vector): Promise<OutgoingDelta | null> {
     const { name, site, vector, horizon, shape } = this
     await this.#call('export')
     if (covers(since, vector)) return null
     const id = toHex(this.env.randomBytes(8))
     const range: Header['range'] = [new Uint8Array(0), new Uint8Array(0)]
     let next = 0
-    const outgoing: Outgoing = {
+    const outgoing: OutgoingDelta = {
       header: { id, name, site, range, schema: 1, since: intersection(since, vector), vector, horizon },
       piece: async number => {
         if (!this.open.has(outgoing) || number > next || number >= shape.pieces) throw new Error(`no piece ${number}`)
@@ -123,7 +123,7 @@ export class VectorReplica implements Replica {
 
 export interface RigNode {
   readonly replica: VectorReplica
-  readonly courier: StreamCourier
+  readonly courier: StreamTransport
   readonly errors: Array<Error & { code?: string }>
   /** Like `connect b`. */
   readonly events: string[]
@@ -160,7 +160,7 @@ export class Rig {
     const replica = options.replica ?? new VectorReplica(env, name)
     const [errors, events]: [Error[], string[]] = [[], []]
     const note = (event: string) => (address: Address): void => { events.push(`${event} ${address.host}`) }
-    const courier = new StreamCourier(
+    const courier = new StreamTransport(
       { replica, direction, onError: error => { errors.push(error) } },
       { peers: dials.map(host => ({ host, port: 1 })), ...options },
       {

@@ -1,8 +1,8 @@
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { decoderOf } from '../../../../lib/database/decoder.ts'
-import { decodePlace, encodePlace } from '../../../../lib/replicator/feeds/place.ts'
-import type { Place } from '../../../../lib/replicator/feeds/place.ts'
+import { decodeFeedCursor, encodeFeedCursor } from '../../../../lib/replicator/feeds/feed-cursor.ts'
+import type { FeedCursor } from '../../../../lib/replicator/feeds/feed-cursor.ts'
 import { live } from '../../../../lib/add-ons/live/index.ts'
 import type { StreamOptions } from '../../../../lib/add-ons/live/index.ts'
 import { allReady, createTrio, rejection, Switchboard, written } from '../../replicator/trio.ts'
@@ -45,11 +45,11 @@ test('a position of a feed whose next key is outside its range gives the state o
   await db.put('m', '1')
   const options = { gte: 'm', lt: 'n', live: false }
   const { range } = decoderOf(db, db, options)
-  const place = decodePlace((await replicator.changes(options).next()).value.position, range) as Place
+  const place = decodeFeedCursor((await replicator.changes(options).next()).value.position, range) as FeedCursor
   await db.batch(['a', 'x'].map(key => ({ type: 'put', key, value: 'outside' })))
   for (const next of ['', 'z']) {
     const seen = []
-    const since = encodePlace({ ...place, next: Buffer.from(next) }, range)
+    const since = encodeFeedCursor({ ...place, next: Buffer.from(next) }, range)
     for await (const { entries, changes } of replicator.changes({ ...options, since })) seen.push(...entries ?? changes)
     t.deepEqual(seen, [['m', '1']])
   }

@@ -10,7 +10,7 @@ import type { Status, Watched } from '../../../../lib/add-ons/monitor/index.ts'
 import { page } from '../../../../lib/add-ons/monitor/page.ts'
 import { report } from '../../../../lib/add-ons/monitor/report.ts'
 import { describeSelf } from '../../../../lib/add-ons/monitor/self.ts'
-import { tell } from '../../../../lib/add-ons/monitor/words.ts'
+import { describeEvents } from '../../../../lib/add-ons/monitor/event-log.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 
 const timeout = 60_000
@@ -35,7 +35,7 @@ test('each pause keeps its own times', { timeout }, async (t) => {
     { at: at + ms, event: 'ready', epoch: 2, leads: false },
     { at: at + ms, event: 'resume', ms }
   ]
-  t.deepEqual(tell([...pause(1000, 400), ...pause(15_000, 400)], String), [
+  t.deepEqual(describeEvents([...pause(1000, 400), ...pause(15_000, 400)], String), [
     { at: 1000, text: 'Writes wait (reason 1000)' },
     { at: 1400, text: 'Writes commit again, after a pause of 400 ms' },
     { at: 15_000, text: 'Writes wait (reason 15000)' },
@@ -44,14 +44,14 @@ test('each pause keeps its own times', { timeout }, async (t) => {
   const silent: TraceEvent[] = [
     { at: 5900, event: 'lease', state: 'expired' }, ...pause(6000, 200).slice(0, 2), { at: 6200, event: 'resume', ms: 5200 }, { at: 6300, event: 'lease', state: 'valid' }
   ]
-  t.deepEqual(tell(silent, String).map(({ at, text }) => `${at} ${text}`), [
+  t.deepEqual(describeEvents(silent, String).map(({ at, text }) => `${at} ${text}`), [
     '1000 Writes wait (reason 6000)',
     '5900 Lease expired: consistent reads waited 400 ms',
     '6200 Writes commit again, after a pause of 5.2 s'
   ])
-  t.deepEqual(tell([{ at: 3000, event: 'resume', ms: 2000 }], String)[0], { at: 1000, text: 'Writes wait' }, 'also if no failover ended it')
+  t.deepEqual(describeEvents([{ at: 3000, event: 'resume', ms: 2000 }], String)[0], { at: 1000, text: 'Writes wait' }, 'also if no failover ended it')
   const error = { event: 'error', code: '', message: 'refused' } as const
-  t.deepEqual(tell([{ ...error, at: 1000, last: 9000, count: 3 }, { ...error, at: 10_000, last: 10_000, count: 1 }], String), [
+  t.deepEqual(describeEvents([{ ...error, at: 1000, last: 9000, count: 3 }, { ...error, at: 10_000, last: 10_000, count: 1 }], String), [
     { at: 10_000, text: 'Error: refused (4 times, first at 00:00:01)', count: 4, firstAt: 1000 }
   ])
 })

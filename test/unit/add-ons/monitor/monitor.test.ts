@@ -13,7 +13,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { DatabaseReplicator, ReplicatorStats } from '../../../../index.ts'
 import { Replicator, ReplicatorError } from '../../../../index.ts'
-import { askFor } from '../../../../lib/add-ons/monitor/ask.ts'
+import { fetchFromMonitor } from '../../../../lib/add-ons/monitor/ask.ts'
 import type { MonitorOptions, Status } from '../../../../lib/add-ons/monitor/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 
@@ -102,7 +102,7 @@ test('a login of other monitors is used, and shown nowhere', { timeout }, async 
 test('a login may have no name', { timeout }, async (t) => {
   const { server, url } = await listen(t)
   server.on('request', (request, response) => { response.end(JSON.stringify(request.headers.authorization ?? null)) })
-  const sent = async (login: string): Promise<unknown> => await askFor(new URL(url.replace('//', `//${login}`)), 'node.json', timeout)
+  const sent = async (login: string): Promise<unknown> => await fetchFromMonitor(new URL(url.replace('//', `//${login}`)), 'node.json', timeout)
   t.deepEqual([await sent(':t0ken@'), await sent('ann@'), await sent('')], [`Basic ${btoa(':t0ken')}`, `Basic ${btoa('ann:')}`, null])
 })
 
@@ -121,7 +121,7 @@ test('an answer may take as long as the asker waits, which fetch() alone would n
   const before = all[agent]!
   t.teardown(() => { all[agent] = before })
   all[agent] = new before.constructor({ headersTimeout: 1000 })
-  const asked = askFor(new URL(url), 'digest.json', timeout).catch(String)
+  const asked = fetchFromMonitor(new URL(url), 'digest.json', timeout).catch(String)
   const fetched = fetch(`${url}/digest.json`).then(String, (error: Error) => (error.cause as Error).message)
   await once(server, 'both')
   t.match(await fetched, /Headers Timeout/)
@@ -136,7 +136,7 @@ test('a host that dies before it has answered is found', { timeout }, async (t) 
   t.teardown(() => { Socket.prototype.setKeepAlive = setKeepAlive })
   const asked: unknown[] = []
   Socket.prototype.setKeepAlive = function (...how) { asked.push(how); return setKeepAlive.apply(this, how) }
-  await askFor(new URL(url), 'digest.json', timeout)
+  await fetchFromMonitor(new URL(url), 'digest.json', timeout)
   // The system asks it whether it is there: to make a host die takes more than a test may do.
   t.deepEqual(asked, [[true, 10_000]])
 })
@@ -148,7 +148,7 @@ test('why there is no answer is said in a few words', { timeout }, async (t) => 
     else if (request.url === '/lines/node.json') response.writeHead(503).end('Busy\nAll 3 members are live\n')
     else response.writeHead(200, { 'content-length': 9 }).write('{', () => { response.destroy() })
   })
-  const why = async (place: string): Promise<unknown> => await askFor(new URL(place, url), 'node.json', timeout).catch(String)
+  const why = async (place: string): Promise<unknown> => await fetchFromMonitor(new URL(place, url), 'node.json', timeout).catch(String)
   t.equal(await why('/proxy'), 'Error: Bad Gateway')
   t.equal(await why('/lines'), 'Error: Busy All 3 members are live', 'in one line')
   t.equal(await why('/'), 'Error: its answer broke off')

@@ -8,7 +8,7 @@ import { mock } from 'node:test'
 import type { Test } from 'tape'
 import test from 'tape'
 import type { ReplicatorStats, TraceEvent } from '../../../../index.ts'
-import { askFor } from '../../../../lib/add-ons/monitor/ask.ts'
+import { fetchFromMonitor } from '../../../../lib/add-ons/monitor/ask.ts'
 import type { Status } from '../../../../lib/add-ons/monitor/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { mergedBetween } from '../../../../lib/add-ons/monitor/merged-writes.ts'
@@ -33,7 +33,7 @@ async function loopback (t: Test): Promise<{ port: number, urlOf (n: number): st
   return { port, urlOf: n => `http://127.0.0.${n + 1}:${port}/`, listen }
 }
 
-const statusAt = async (url: string): Promise<Status> => await askFor(new URL(url), 'status.json', timeout) as Status
+const statusAt = async (url: string): Promise<Status> => await fetchFromMonitor(new URL(url), 'status.json', timeout) as Status
 const texts = (told: ReadonlyArray<{ text: string }>): string => told.map(({ text }) => text).join('\n')
 
 test('after blue/green the page is green, and a member that is down still shows', { timeout }, async t => {

@@ -5,7 +5,7 @@ import type { Status } from '../../../../lib/add-ons/monitor/index.ts'
 import { page } from '../../../../lib/add-ons/monitor/page.ts'
 import { report } from '../../../../lib/add-ons/monitor/report.ts'
 import { describeSelf } from '../../../../lib/add-ons/monitor/self.ts'
-import { tell } from '../../../../lib/add-ons/monitor/words.ts'
+import { describeEvents } from '../../../../lib/add-ons/monitor/event-log.ts'
 import type { SimMachine } from '../../../../lib/tools/sim/index.ts'
 import { startCluster } from '../../../sim/harness/slow-load.ts'
 
@@ -53,7 +53,7 @@ test('the monitor names a member that blocks, the cause and its demotions', { ti
 })
 
 test('waits of a few milliseconds are not listed', { timeout }, async (t) => {
-  t.same(tell([
+  t.same(describeEvents([
     { at: 1000, event: 'resume', ms: 0 },
     { at: 2000, event: 'lease', state: 'expired' },
     { at: 2000, event: 'lease', state: 'valid' },

@@ -72,7 +72,7 @@ test('the node, not the client, keeps hidden keys and membership out of reach', 
   const transcript = { auth, challenge: await ask('auth', auth) }
   await ask('open', new Uint8Array(0))
   t.equal((await ask('prove', encodeProof(secret.proof('dialler', transcript))))[0], 1)
-  link.seal(secret.seals('dialler', transcript))
+  link.seal(secret.frameMacs('dialler', transcript))
   const hello = encodeHello({ versions: { min: 99, max: 99 }, body: null })
   t.equal(await errorCode(ask('hello', hello)), 'LEVEL_CONNECTION_LOST', 'a member would get an answer')
 })

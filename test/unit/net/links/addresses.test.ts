@@ -65,9 +65,9 @@ test('addresses: an observer has hope while an address of a member has not faile
   owner.isObserver = true
   links.onResolve(at(2), 'b')
   fail(1)
-  t.notOk(links.isHopeless(0))
+  t.notOk(links.isQuorumUnreachable(0))
   fail(2)
-  t.ok(links.isHopeless(0))
+  t.ok(links.isQuorumUnreachable(0))
 })
 
 test('addresses: what is stored for the next run', { timeout }, async (t) => {

@@ -1,5 +1,5 @@
 import tape from 'tape'
-import { PORTION_BYTES, PORTION_BYTES_MAX, Portions, PORTIONS_EXTRA_BYTES } from '../../../../lib/core/catch-up/portions.ts'
+import { WINDOW_BYTES, WINDOW_BYTES_MAX, CatchUpWindow, SHARED_EXTRA_BYTES } from '../../../../lib/core/catch-up/catch-up-window.ts'
 import { Inbox } from '../../../../lib/net/links/inbox.ts'
 import type { Received } from '../../../../lib/net/links/inbox.ts'
 import { LinkOutbox } from '../../../../lib/net/links/outbox.ts'
@@ -103,7 +103,7 @@ tape('flow control: what breaks its rules is refused', { timeout }, async (t) =>
 
 tape('portions grow where latency limits a transfer, within one budget for all peers', { timeout }, async (t) => {
   const largest = (peers: number, roundMs: (bytes: number) => number): number => {
-    const portions = new Portions()
+    const portions = new CatchUpWindow()
     const transfers = Array.from({ length: peers }, () => ({ now: 0, bytes: 0 }))
     let most = 0
     for (let round = 0; round < 20; round++) {
@@ -115,8 +115,8 @@ tape('portions grow where latency limits a transfer, within one budget for all p
     }
     return most
   }
-  t.equal(largest(1, () => 200), PORTION_BYTES_MAX, 'a long line')
-  t.equal(largest(1, bytes => bytes / 50_000), 2 * PORTION_BYTES, 'a short one')
-  t.equal(largest(1, bytes => bytes / 8), PORTION_BYTES, 'a slow one')
-  t.equal(largest(100, () => 200), 100 * PORTION_BYTES + PORTIONS_EXTRA_BYTES, 'many long ones')
+  t.equal(largest(1, () => 200), WINDOW_BYTES_MAX, 'a long line')
+  t.equal(largest(1, bytes => bytes / 50_000), 2 * WINDOW_BYTES, 'a short one')
+  t.equal(largest(1, bytes => bytes / 8), WINDOW_BYTES, 'a slow one')
+  t.equal(largest(100, () => 200), 100 * WINDOW_BYTES + SHARED_EXTRA_BYTES, 'many long ones')
 })

@@ -1,6 +1,6 @@
 import test from 'tape'
 import type { Identity } from '../../../../lib/net/network.ts'
-import { Sightings, SIGHTINGS_MAX } from '../../../../lib/net/links/sightings.ts'
+import { PeerIncarnations, INCARNATIONS_MAX } from '../../../../lib/net/links/peer-incarnations.ts'
 import type { Sighting } from '../../../../lib/store/layout.ts'
 import { HISTORY_MAX } from '../../../../lib/wire/identity.ts'
 
@@ -28,14 +28,14 @@ class Disk {
   }
 }
 
-function observer (known = new Map<string, Sighting>()): Sightings {
-  return new Sightings(known, (id, sighting) => {
+function observer (known = new Map<string, Sighting>()): PeerIncarnations {
+  return new PeerIncarnations(known, (id, sighting) => {
     if (sighting === null) known.delete(id)
     else known.set(id, sighting)
   })
 }
 
-function sees (sightings: Sightings, disk: Disk): boolean {
+function sees (sightings: PeerIncarnations, disk: Disk): boolean {
   const identity = disk.identity()
   if (sightings.isStale(identity)) return false
   sightings.note(identity)
@@ -90,20 +90,20 @@ test('sightings: an image that was only stopped is as good as the node', { timeo
 test('sightings: what is noted changes with the start only, and is bounded', { timeout }, async (t) => {
   const changes: string[] = []
   const known = new Map<string, Sighting>()
-  const sightings = new Sightings(known, (id, sighting) => { changes.push(`${id} ${sighting?.start ?? 'gone'}`) })
+  const sightings = new PeerIncarnations(known, (id, sighting) => { changes.push(`${id} ${sighting?.start ?? 'gone'}`) })
   const disk = new Disk().run()
   sightings.note(disk.identity('a'))
   sightings.note(disk.identity('a'))
   t.deepEqual(changes, ['a 1'])
-  for (let i = 1; i < SIGHTINGS_MAX; i++) sightings.note(disk.identity(`n${i}`))
+  for (let i = 1; i < INCARNATIONS_MAX; i++) sightings.note(disk.identity(`n${i}`))
   sightings.note(disk.run().identity('a'))
   changes.length = 0
   sightings.note(disk.identity('new'))
   t.deepEqual(changes, ['new 2', 'n1 gone'], 'the one that was noted longest ago leaves')
 
   const order = (order: number): Sighting => ({ start: 1, nonce: 'x', order })
-  const full = new Map(Array.from({ length: SIGHTINGS_MAX }, (_, i) => [`p${i}`, order((i + 100) % SIGHTINGS_MAX)]))
+  const full = new Map(Array.from({ length: INCARNATIONS_MAX }, (_, i) => [`p${i}`, order((i + 100) % INCARNATIONS_MAX)]))
   changes.length = 0
-  new Sightings(full, (id, sighting) => { changes.push(`${id} ${sighting?.order ?? 'gone'}`) }).note(disk.identity('new'))
-  t.deepEqual(changes, [`new ${SIGHTINGS_MAX}`, `p${SIGHTINGS_MAX - 100} gone`], 'also after a restart')
+  new PeerIncarnations(full, (id, sighting) => { changes.push(`${id} ${sighting?.order ?? 'gone'}`) }).note(disk.identity('new'))
+  t.deepEqual(changes, [`new ${INCARNATIONS_MAX}`, `p${INCARNATIONS_MAX - 100} gone`], 'also after a restart')
 })

@@ -8,7 +8,7 @@ import { lastPosition } from '../../../../lib/core/model/entry.ts'
 import { Operations } from '../../../../lib/core/model/operations.ts'
 import { LogReader } from '../../../../lib/replicator/feeds/log-reader.ts'
 import { RangeIndex } from '../../../../lib/replicator/feeds/range-index.ts'
-import { Stretch } from '../../../../lib/replicator/feeds/stretch.ts'
+import { CachedLogSpan } from '../../../../lib/replicator/feeds/cached-log-span.ts'
 import { compareBytes } from '../../../../lib/wire/bytes.ts'
 import type { Operation } from '../../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
@@ -88,7 +88,7 @@ test('a stretch gives the same writes whether it is sorted or not, while it grow
   const reads = fc.array(fc.tuple(fc.nat(), fc.nat(), range), { maxLength: 20, size: 'max' })
   const text = (changes: Iterable<Operation>): string => [...changes].map(op => `${op.key.join()}=${op.type === 'put' ? op.value.join() : '-'}`).join(' ')
   await fc.assert(fc.asyncProperty(fc.array(fc.tuple(writes, reads)), async (steps) => {
-    const stretch = new Stretch([], async () => {})
+    const stretch = new CachedLogSpan([], async () => {})
     const log: Array<{ group: Group, writes: Operation[][] }> = []
     for (const [writes, reads] of steps) {
       log.push({ group: groupOf(log.length === 0 ? 1 : stretch.last + 1, writes), writes })
@@ -111,7 +111,7 @@ test('a stretch gives the same writes whether it is sorted or not, while it grow
 test('a large write is sorted over several turns, and stays one write', { timeout }, async (t) => {
   const write = Array.from({ length: 20_000 }, (_, i): Operation => ({ type: 'del', key: Uint8Array.of(i % 200, i / 200) }))
   let turns = 0
-  const stretch = new Stretch([groupOf(1, [write])], async () => { turns++ })
+  const stretch = new CachedLogSpan([groupOf(1, [write])], async () => { turns++ })
   const read = (): number[][] => stretch.touches(1, 1, [Uint8Array.of(7), Uint8Array.of(8)]).touches.map(({ changes }) => changes.map(({ key }) => key[1]!))
   for (let i = 0; i < 5; i++) read()
   await stretch.prepare()
@@ -126,7 +126,7 @@ test('feeds that are behind at different positions share the reads of the disk',
     reads.push(first)
     return log.slice(first - 1, first + 49)
   }, 0, async () => {})
-  const found = await Promise.all([...log].reverse().map(async group => (await reader.stretch(group.first)).group(group.first) === group))
+  const found = await Promise.all([...log].reverse().map(async group => (await reader.spanAt(group.first)).group(group.first) === group))
   t.ok(found.every(Boolean))
   t.deepEqual(reads, [100, 1, 51])
 })

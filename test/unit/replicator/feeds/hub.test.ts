@@ -1,7 +1,7 @@
 import test from 'tape'
 import { realEnvironment } from '../../../../lib/base/env.ts'
 import type { Group } from '../../../../lib/core/model/entry.ts'
-import { Hub } from '../../../../lib/replicator/feeds/hub.ts'
+import { FeedHub } from '../../../../lib/replicator/feeds/hub.ts'
 import type { Node } from '../../../../lib/node/node.ts'
 import { encodeOperations } from '../../../../lib/wire/operations.ts'
 
@@ -17,7 +17,7 @@ test('what is not applied yet may be cut: nobody keeps it', { timeout }, async (
   const core = { applied: 1, base: { position: 0 } }
   let log = [groupAt(1, 'one'), groupAt(2, 'cut')]
   const node = { core, watch: () => {}, readLog: async (from: number) => log.filter(({ first }) => first >= from) }
-  const hub = new Hub(node as unknown as Node, realEnvironment, 0, 1000)
+  const hub = new FeedHub(node as unknown as Node, realEnvironment, 0, 1000)
   t.equal(await hub.group(1), log[0])
 
   log = [groupAt(1, 'one'), groupAt(2, 'two'), groupAt(3, 'three')]
@@ -35,7 +35,7 @@ test('feeds that come and go do not make a reader of the log begin again', { tim
     if (++reads < 5) hub.unwatch(hub.watch([bytes('a'), bytes('b')]))
     return [groupAt(1, 'one')]
   }
-  const hub: Hub = new Hub({ core, watch: () => {}, readLog } as unknown as Node, realEnvironment, 0, 1000)
+  const hub: FeedHub = new FeedHub({ core, watch: () => {}, readLog } as unknown as Node, realEnvironment, 0, 1000)
   hub.watch(null)
   await hub.group(1)
   t.equal(reads, 1)

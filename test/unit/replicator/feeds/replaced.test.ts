@@ -3,9 +3,9 @@ import { realEnvironment } from '../../../../lib/base/env.ts'
 import type { Group } from '../../../../lib/core/model/entry.ts'
 import type { Lineage } from '../../../../lib/core/model/lineage.ts'
 import { lineAt } from '../../../../lib/core/model/lineage.ts'
-import type { Followed, News } from '../../../../lib/replicator/feeds/follow.ts'
+import type { FeedSource, RawFeedItem } from '../../../../lib/replicator/feeds/follow.ts'
 import { follow } from '../../../../lib/replicator/feeds/follow.ts'
-import { Hub } from '../../../../lib/replicator/feeds/hub.ts'
+import { FeedHub } from '../../../../lib/replicator/feeds/hub.ts'
 import type { Logged } from '../../../../lib/replicator/feeds/log-feed.ts'
 import { followLog } from '../../../../lib/replicator/feeds/log-feed.ts'
 import type { LogWatcher } from '../../../../lib/node/log-watcher.ts'
@@ -20,7 +20,7 @@ const textOf = (data: Uint8Array): string => new TextDecoder().decode(data)
 
 /** What an observer has on its disk, whose cluster may go on without its last writes. */
 class Replaceable {
-  readonly followed: Followed
+  readonly followed: FeedSource
   readonly data = new Map<string, string>()
   readonly #core = {
     applied: 0,
@@ -40,7 +40,7 @@ class Replaceable {
     }
     const entries = (): unknown => [[...this.data].sort().map(([key, value]) => [bytes(key), bytes(value)])]
     this.followed = {
-      hub: new Hub(node as unknown as Node, realEnvironment, 0, 1e9),
+      hub: new FeedHub(node as unknown as Node, realEnvironment, 0, 1e9),
       store: { entries } as unknown as Store,
       pieceBytes: 1e6,
       watchTrust: () => () => true,
@@ -79,7 +79,7 @@ function observer (): Replaceable {
 }
 
 /** Takes over what a feed gives. */
-function take (copy: Map<string, string>, news: readonly News[]): void {
+function take (copy: Map<string, string>, news: readonly RawFeedItem[]): void {
   for (const item of news) {
     if ('entries' in item) {
       copy.clear()
@@ -93,7 +93,7 @@ test('a consumer that is busy while the data are replaced gets the state anew', 
     const one = observer()
     const copy = new Map<string, string>()
     const feed = follow(one.followed, everything, null, new AbortController().signal)
-    const next = async (): Promise<void> => { take(copy, (await feed.next()).value as News[]) }
+    const next = async (): Promise<void> => { take(copy, (await feed.next()).value as RawFeedItem[]) }
     await next()
     one.write('k1', 'lost')
     await next()
@@ -113,9 +113,9 @@ test('a consumer that is busy while the data are replaced gets the state anew', 
 
 test('a copy of the log ends where the data were replaced while it was written', { timeout }, async (t) => {
   const one = observer()
-  const [state] = (await follow(one.followed, everything, null, new AbortController().signal).next()).value as News[]
+  const [state] = (await follow(one.followed, everything, null, new AbortController().signal).next()).value as RawFeedItem[]
   for (const key of ['lost', 'lost, too']) one.write(key, 'lost')
-  const feed = followLog(one.followed, (state as News).place)
+  const feed = followLog(one.followed, (state as RawFeedItem).place)
   t.equal(((await feed.next()).value as Logged).number, 6)
   one.recover(5)
   for (const key of ['x', 'y', 'z']) one.write(key, 'new')

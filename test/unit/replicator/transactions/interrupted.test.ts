@@ -110,7 +110,7 @@ test('a signal ends a transaction in line, whenever it aborts', { timeout }, asy
         })
         return synced
       },
-      moment: () => ({ snapshot: null, overlay: null, line: '', position: 0, isCurrent: true, isOfThisView: true, release: () => null }),
+      takeSnapshot: () => ({ snapshot: null, overlay: null, line: '', position: 0, isCurrent: true, isOfThisView: true, release: () => null }),
       hasKey: () => false,
       nextLink: () => 1,
       probe: async () => true,

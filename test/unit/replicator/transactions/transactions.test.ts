@@ -302,7 +302,7 @@ test('one that stands behind others is aborted at once', { timeout }, async (t) 
     healthCheck: () => () => true,
     // What both have read was written meanwhile, and then this node loses sight of the others.
     sync: () => conflicts === 0 ? null : returned,
-    moment: () => ({ snapshot: null, overlay: null, line: '', position: 0, isCurrent: true, isOfThisView: true, release: () => null }),
+    takeSnapshot: () => ({ snapshot: null, overlay: null, line: '', position: 0, isCurrent: true, isOfThisView: true, release: () => null }),
     submit: async () => {
       if (++conflicts > 2) return false
       if (conflicts === 2) refuse()

@@ -10,7 +10,7 @@ import type { DatabaseReplicator, ReplicatorError, ReplicatorOptions } from '../
 import { intercept } from '../../../../lib/database/intercept.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { readChunk } from '../../../../lib/store/copy.ts'
-import { acceptedKey, viewKey, vowKey } from '../../../../lib/store/layout.ts'
+import { acceptedKey, viewKey, promiseKey } from '../../../../lib/store/layout.ts'
 import { crc32c } from '../../../../lib/wire/crc32c.ts'
 import { defer, errorCode, tempDirectory } from '../../../support/toolkit.ts'
 import { DelayingGate } from '../../database/delaying-gate.ts'
@@ -263,7 +263,7 @@ test('after an early crash, a start checks more than the first tables', { timeou
   t.ok(existsSync(join(location, 'quorum-level', 'damaged')), 'and the next start knows')
 })
 
-for (const [name, key] of Object.entries({ vow: vowKey, accepted: acceptedKey, view: viewKey })) {
+for (const [name, key] of Object.entries({ vow: promiseKey, accepted: acceptedKey, view: viewKey })) {
   test(`a missing record '${name}' is noticed`, { timeout }, async t => {
     const location = await stopped(t)
     const plain = new ClassicLevel<Uint8Array>(location, { keyEncoding: 'view' })

@@ -12,7 +12,7 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { load } from '../../../../lib/add-ons/archive/index.ts'
 import { CONTENT_TYPE } from '../../../../lib/add-ons/http-api/protocol.ts'
-import { goingKey } from '../../../../lib/store/layout.ts'
+import { expiryKey } from '../../../../lib/store/layout.ts'
 import { DamageMarker } from '../../../../lib/store/leveldb/damage-marker.ts'
 import { streamDump } from '../../../../lib/tools/command/admin/dump-stream.ts'
 import { Output } from '../../../../lib/tools/command/output.ts'
@@ -143,7 +143,7 @@ test('a TTL that cannot be read costs a damaged directory no entry', { timeout }
   for (const key of 'abc') await db.put(key, '1', { ttlMs: 600_000 })
   await db.close()
   const plain = new ClassicLevel<Uint8Array, string>(directory, { keyEncoding: 'view' })
-  await plain.put(goingKey(Buffer.from('b')), '')
+  await plain.put(expiryKey(Buffer.from('b')), '')
   await plain.close()
   await new DamageMarker(join(directory, 'quorum-level')).write('a bad block')
   const ended = await runCommand(['dump', directory, '--ttl'])

@@ -50,7 +50,7 @@ test('output: control characters stay text, and a bar makes room', { timeout }, 
   const [stdout, stderr] = [new PassThrough(), Object.assign(new PassThrough(), { isTTY: true })]
   const output = new Output(false, { stdout, stderr })
   output.progress('copying', 0.5)
-  await output.tell(1, 'a\u001b[31m\u0007b\nc\u202ed')
+  await output.print(1, 'a\u001b[31m\u0007b\nc\u202ed')
   stdout.end()
   stderr.end()
   t.equal(await text(stdout), 'a\\x1b[31m\\x07b\nc\\u202ed\n')
@@ -60,7 +60,7 @@ test('output: control characters stay text, and a bar makes room', { timeout }, 
 test('output: JSON has no control characters either, and the same value', { timeout }, async (t) => {
   const stdout = new PassThrough()
   const value = { 'a\u009b': '\u001b\u007f\u0085\u202e\u2066\u2028\u061c' }
-  await new Output(true, { stdout, stderr: new PassThrough() }).tell(value, '')
+  await new Output(true, { stdout, stderr: new PassThrough() }).print(value, '')
   const line = await text(stdout.end())
   t.match(line, /^[ -~]+\n$/)
   t.deepEqual(JSON.parse(line), value)

@@ -1,5 +1,5 @@
 import test from 'tape'
-import { fitTable, formatTable, wrap } from '../../../../lib/tools/command/table.ts'
+import { fitTable, formatTable, wrap } from '../../../../lib/tools/command/text-table.ts'
 
 const timeout = 10_000
 

@@ -42,11 +42,11 @@ export function unintendedChange (
       continue
     }
     const array = path.slice(0, position)
-    if (remember(untouchedArrays, array, () => equalsJson(valueAt(given, array), valueAt(before, array)))) {
+    if (memoizeByField(untouchedArrays, array, () => equalsJson(valueAt(given, array), valueAt(before, array)))) {
       return difference
     }
     // The function or the schema may have moved the elements, so a value counts as kept in any position.
-    const lost = remember(lostByField, path, () => {
+    const lost = memoizeByField(lostByField, path, () => {
       const kept = new Set(textsAt(row, path))
       return new Set(textsAt(before, path).filter(text => !kept.has(text)))
     })
@@ -56,7 +56,7 @@ export function unintendedChange (
 }
 
 /** Computes a value once for all paths that differ only in their array positions. */
-export function remember<Value> (values: Map<string, Value>, path: ValuePath, compute: () => Value): Value {
+export function memoizeByField<Value> (values: Map<string, Value>, path: ValuePath, compute: () => Value): Value {
   const key = JSON.stringify(path.map(step => typeof step === 'number' ? 0 : step))
   if (!values.has(key)) values.set(key, compute())
   return values.get(key) as Value

@@ -3,21 +3,21 @@
  * An update that leaves such a value alone keeps it as it is. See `spec/tables.md`, "Strict tables".
  */
 import { pairOf } from '../element-groups.ts'
-import type { ElementPairs, Place, Validate } from '../element-pairs.ts'
-import { placeWithin, ROOT } from '../element-pairs.ts'
+import type { ElementPairs, PathPair, Validate } from '../element-pairs.ts'
+import { childPaths, ROOT } from '../element-pairs.ts'
 import {
-  asStored, equalsJson, fieldNameOf, isPlain, isRespelled, leavesOf, setField, textsAt, valueAt
+  asStored, equalsJson, fieldNameOf, isPlain, isLooselyEqual, leavesOf, setField, textsAt, valueAt
 } from '../../json.ts'
 import type { Row } from '../../keys.ts'
 import { isObject } from '../../keys.ts'
 import { assertNotReplaced } from '../replaced-values.ts'
-import { differences, remember } from './differences.ts'
+import { differences, memoizeByField } from './differences.ts'
 
 /** How often each value occurs, by its field and its JSON. */
 type Counts = ReadonlyMap<string, number>
 
 /** What one call of `restore()` knows and finds. */
-interface Pass {
+interface RestoreContext {
   readonly given: unknown
   readonly counts: Counts
   readonly pairs: ElementPairs
@@ -26,7 +26,7 @@ interface Pass {
   /** The kept values that the schema would do more to than respell, such as a version. By their object's path. */
   readonly outdated: Map<string, string>
   /** The values that the function has set, and that have come out of the schema as the old ones. */
-  readonly replaced: Place[]
+  readonly replaced: PathPair[]
 }
 
 export class UntouchedValues {
@@ -61,70 +61,72 @@ export class UntouchedValues {
    */
   async restore (validate: Validate, given: unknown, row: Row, pairs: ElementPairs): Promise<string[]> {
     const counts = this.#countsOf(given, ROOT)
-    const pass: Pass = { given, counts, pairs, kept: new Set(), outdated: new Map(), replaced: [] }
+    const pass: RestoreContext = { given, counts, pairs, kept: new Set(), outdated: new Map(), replaced: [] }
     await this.#restored(given, row, ROOT, pass, false)
-    await assertNotReplaced(validate, given, pass.replaced.flatMap(place => {
-      const path = place.input
+    await assertNotReplaced(validate, given, pass.replaced.flatMap(paths => {
+      const path = paths.input
       const cause = path.map((_, end) => pass.outdated.get(JSON.stringify(path.slice(0, end)))).find(Boolean)
-      return cause === undefined ? [] : [{ place, cause }]
+      return cause === undefined ? [] : [{ place: paths, cause }]
     }))
     return [...pass.kept]
   }
 
   /** What is stored in place of `output`. `isUntouched`: its array stays as it is, but for the stamps. */
-  async #restored (given: unknown, output: unknown, place: Place, pass: Pass, isUntouched: boolean): Promise<unknown> {
-    const field = fieldNameOf(place.input)
+  async #restored (
+    given: unknown, output: unknown, paths: PathPair, pass: RestoreContext, isUntouched: boolean
+  ): Promise<unknown> {
+    const field = fieldNameOf(paths.input)
     if (given === undefined || this.#stamps.includes(field) || equalsJson(given, output)) return output
     if (isPlain(given) && isObject(output)) {
       for (const [name, value] of Object.entries(given)) {
         const old = Object.hasOwn(output, name) ? output[name] : undefined
-        const restored = await this.#restored(value, old, placeWithin(place, name), pass, isUntouched)
+        const restored = await this.#restored(value, old, childPaths(paths, name), pass, isUntouched)
         if (restored !== old) setField(output, name, restored)
       }
       return output
     }
     if (!Array.isArray(given) || !Array.isArray(output)) {
-      if (!isUntouched && !this.#isKept(given, output, place, pass)) {
-        if (this.#isReplaced(given, output, place, pass)) pass.replaced.push(place)
+      if (!isUntouched && !this.#isKept(given, output, paths, pass)) {
+        if (this.#isReplaced(given, output, paths, pass)) pass.replaced.push(paths)
         return output
       }
-      if (output !== undefined && !isRespelled(given, output)) {
-        pass.outdated.set(JSON.stringify(place.input.slice(0, -1)), field)
+      if (output !== undefined && !isLooselyEqual(given, output)) {
+        pass.outdated.set(JSON.stringify(paths.input.slice(0, -1)), field)
       }
       pass.kept.add(field)
       return given
     }
 
-    const path = JSON.stringify(place.input)
-    if (this.#isKeptWhole(given, output, place)) this.#wholeArrays.add(path)
+    const path = JSON.stringify(paths.input)
+    if (this.#isKeptWhole(given, output, paths)) this.#wholeArrays.add(path)
     const isWhole = isUntouched || this.#wholeArrays.has(path)
     const elements = isWhole ? asStored({ given }).given as unknown[] : output
-    for (const pair of (await pass.pairs.of(given, output, place)).map(pairOf)) {
+    for (const pair of (await pass.pairs.of(given, output, paths)).map(pairOf)) {
       if (isWhole && (pair === undefined || pair[0] !== pair[1])) pass.kept.add(field)
       if (pair === undefined) continue
       const [i, at] = pair
-      elements[isWhole ? i : at] = await this.#restored(given[i], output[at], placeWithin(place, i, at), pass, isWhole)
+      elements[isWhole ? i : at] = await this.#restored(given[i], output[at], childPaths(paths, i, at), pass, isWhole)
     }
     return elements
   }
 
   /** The function may have moved the elements of an array, so a value within one counts in any position. */
-  #isKept (given: unknown, output: unknown, place: Place, pass: Pass): boolean {
-    if (this.#isSet(given, place, pass)) return false
-    if (!isInArray(place)) return !equalsJson(given, valueAt(this.#normalized, place.input))
-    const values = [...this.#countsOf(given, place).keys()]
+  #isKept (given: unknown, output: unknown, paths: PathPair, pass: RestoreContext): boolean {
+    if (this.#isSetByUpdate(given, paths, pass)) return false
+    if (!isInArray(paths)) return !equalsJson(given, valueAt(this.#normalized, paths.input))
+    const values = [...this.#countsOf(given, paths).keys()]
     if (values.length === 0 || values.some(value => this.#normalizedCounts.has(value))) return false
-    const fields = [...leavesOf(output, fieldNameOf(place.input), this.#stamps)].map(([field]) => field)
-    return fields.every(field => this.#changedFields.has(field)) || isRespelled(given, output)
+    const fields = [...leavesOf(output, fieldNameOf(paths.input), this.#stamps)].map(([field]) => field)
+    return fields.every(field => this.#changedFields.has(field)) || isLooselyEqual(given, output)
   }
 
-  #isSet (given: unknown, place: Place, pass: Pass): boolean {
-    if (!isInArray(place)) return !equalsJson(given, valueAt(this.#stored, place.input))
-    if (![...this.#countsOf(given, place).keys()].some(value => this.#isNew(value, pass.counts))) return false
+  #isSetByUpdate (given: unknown, paths: PathPair, pass: RestoreContext): boolean {
+    if (!isInArray(paths)) return !equalsJson(given, valueAt(this.#stored, paths.input))
+    if (![...this.#countsOf(given, paths).keys()].some(value => this.#isNew(value, pass.counts))) return false
     // The function may have given the same value to another element.
-    const outer = place.input.slice(0, -1)
-    if (typeof place.input.at(-1) === 'number') return true
-    const texts = remember(this.#storedObjects, outer, () => new Set(textsAt(this.#stored, outer)))
+    const outer = paths.input.slice(0, -1)
+    if (typeof paths.input.at(-1) === 'number') return true
+    const texts = memoizeByField(this.#storedObjects, outer, () => new Set(textsAt(this.#stored, outer)))
     return !texts.has(JSON.stringify(valueAt(pass.given, outer), (_, value) => typeof value === 'bigint' ? '' : value))
   }
 
@@ -133,25 +135,25 @@ export class UntouchedValues {
   }
 
   /** Another spelling of the old value rightly comes out as that value, unless the schema can have copied it. */
-  #isReplaced (given: unknown, output: unknown, place: Place, pass: Pass): boolean {
-    if (output === undefined || !this.#isSet(given, place, pass)) return false
-    if (!isInArray(place) && !equalsJson(output, valueAt(this.#normalized, place.input))) return false
-    if (![...this.#countsOf(output, place).keys()].every(value => this.#normalizedCounts.has(value))) return false
-    const outer = valueAt(pass.given, place.input.slice(0, -1))
-    return !isRespelled(given, output) ||
+  #isReplaced (given: unknown, output: unknown, paths: PathPair, pass: RestoreContext): boolean {
+    if (output === undefined || !this.#isSetByUpdate(given, paths, pass)) return false
+    if (!isInArray(paths) && !equalsJson(output, valueAt(this.#normalized, paths.input))) return false
+    if (![...this.#countsOf(output, paths).keys()].every(value => this.#normalizedCounts.has(value))) return false
+    const outer = valueAt(pass.given, paths.input.slice(0, -1))
+    return !isLooselyEqual(given, output) ||
       (typeof output === 'string' && output !== '' && isPlain(outer) && Object.values(outer).includes(output))
   }
 
   /** The function has left the array alone, the schema changes it anyway, and the update costs it no further value. */
-  #isKeptWhole (given: unknown[], output: unknown[], place: Place): boolean {
-    if (isInArray(place) || !equalsJson(given, valueAt(this.#stored, place.input))) return false
-    const normalized = valueAt(this.#normalized, place.input)
-    if (differences(given, normalized, this.#stamps, place.input).next().done === true) return false
-    const [remaining, now] = [this.#countsOf(normalized, place), this.#countsOf(output, place)]
-    return [...this.#countsOf(given, place).keys()].every(value => now.has(value) || !remaining.has(value))
+  #isKeptWhole (given: unknown[], output: unknown[], paths: PathPair): boolean {
+    if (isInArray(paths) || !equalsJson(given, valueAt(this.#stored, paths.input))) return false
+    const normalized = valueAt(this.#normalized, paths.input)
+    if (differences(given, normalized, this.#stamps, paths.input).next().done === true) return false
+    const [remaining, now] = [this.#countsOf(normalized, paths), this.#countsOf(output, paths)]
+    return [...this.#countsOf(given, paths).keys()].every(value => now.has(value) || !remaining.has(value))
   }
 
-  #countsOf (value: unknown, { input }: Place): Counts {
+  #countsOf (value: unknown, { input }: PathPair): Counts {
     const counts = new Map<string, number>()
     for (const [field, text] of leavesOf(value, fieldNameOf(input), this.#stamps)) {
       counts.set(`${field}=${text}`, (counts.get(`${field}=${text}`) ?? 0) + 1)
@@ -160,6 +162,6 @@ export class UntouchedValues {
   }
 }
 
-function isInArray ({ input }: Place): boolean {
+function isInArray ({ input }: PathPair): boolean {
   return input.some(step => typeof step === 'number')
 }

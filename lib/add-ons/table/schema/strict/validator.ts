@@ -13,7 +13,7 @@ import { addMissingFields } from '../missing-fields.ts'
 import type { Issue, Schema, Validation } from '../../types.ts'
 import { ignoredWarning, keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
 import type { RowUpdate, RowValidator } from '../validation.ts'
-import { andThen, attempt, storedRowOf } from '../validation.ts'
+import { andThen, tryValidate, storedRowOf } from '../validation.ts'
 import { SchemaWarnings } from '../warnings.ts'
 import type { Difference } from './differences.ts'
 import { differences, unintendedChange } from './differences.ts'
@@ -92,7 +92,7 @@ export class StrictValidator implements RowValidator {
    * value that the schema changes in the same way in the `accepted` row.
    */
   #issuesOf (schema: Schema, row: Row, accepted?: Row): readonly Issue[] | Promise<readonly Issue[]> {
-    return andThen(attempt(schema, copyOf(row)), output => {
+    return andThen(tryValidate(schema, copyOf(row)), output => {
       const result = storedFormOf(output, row)
       if (result.issues !== undefined) return result.issues
       const changes = [...differences(row, result.value, this.#stamps)].filter(each => !isStripped(each, output))
@@ -108,7 +108,7 @@ export class StrictValidator implements RowValidator {
   }
 
   #complete (schema: Schema, stored: Row): Completed | Promise<Completed> {
-    return andThen(attempt(schema, copyOf(stored)), (output): Completed => {
+    return andThen(tryValidate(schema, copyOf(stored)), (output): Completed => {
       const result = storedFormOf(output, stored)
       const before = completedBy(result, stored, this.#stamps)
       if (result.issues !== undefined) return { before }
@@ -127,7 +127,7 @@ export class StrictValidator implements RowValidator {
   async #keepValues (
     schema: Schema, stored: Row, given: unknown, row: Row, untouched: UntouchedValues | undefined
   ): Promise<string[]> {
-    const validate = (candidate: Row): ReturnType<typeof attempt> => attempt(schema, candidate)
+    const validate = (candidate: Row): ReturnType<typeof tryValidate> => tryValidate(schema, candidate)
     const pairs = new ElementPairs(validate, given, this.#stamps)
     const { kept, ignored, unpaired } = await keepUnknownFields(validate, pairs, stored, given, row)
     const keptFields = await untouched?.restore(validate, given, row, pairs) ?? []
@@ -186,7 +186,7 @@ function storedFormOf (output: Validation<unknown>, row: Row): Validation<Row> {
 }
 
 function revalidate (schema: Schema, row: Row): Validation<Row> | Promise<Validation<Row>> {
-  return andThen(attempt(schema, copyOf(row)), output => storedFormOf(output, row))
+  return andThen(tryValidate(schema, copyOf(row)), output => storedFormOf(output, row))
 }
 
 /** `row` itself, or a copy with the fields that the schema adds to it. */

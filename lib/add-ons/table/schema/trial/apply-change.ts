@@ -1,4 +1,4 @@
-import type { Turn } from '../../../handle/call-order.ts'
+import type { WriteSlot } from '../../../handle/call-order.ts'
 import { copyOf, equalsJson, isPlain } from '../../json.ts'
 import type { Row } from '../../keys.ts'
 
@@ -15,7 +15,7 @@ interface DefaultsSource {
  * whether a field is missing, and others rely on its default, so `withDefaults` tells when the copy gets those.
  */
 export async function applyChange (
-  validator: DefaultsSource, turn: Turn, stored: Row, change: (row: Row) => unknown,
+  validator: DefaultsSource, turn: WriteSlot, stored: Row, change: (row: Row) => unknown,
   withDefaults: 'always' | 'on failure' | 'never'
 ): Promise<unknown> {
   const run = async (draft: Row): Promise<unknown> => {

@@ -10,15 +10,16 @@ import { addMissingFields } from '../missing-fields.ts'
 import type { Issue, Schema, Validation } from '../../types.ts'
 import { ignoredWarning, keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
 import type { OnLoss, RowUpdate, RowValidator } from '../validation.ts'
-import { andThen, attempt, storedRowOf } from '../validation.ts'
+import { andThen, tryValidate, storedRowOf } from '../validation.ts'
 import { SchemaWarnings } from '../warnings.ts'
 import { applyChange } from './apply-change.ts'
 import { repeatedTransform, trial } from './transforms.ts'
 
 /** The most field names for which a table tries its schema. */
-const REMEMBERED_MAX = 256
+const TRIED_FIELDS_MAX = 256
 
-const TRANSFORMS = 'The schema changes its own output, so each update() would change this field again: convert or ' +
+const REPEATED_TRANSFORM =
+  'The schema changes its own output, so each update() would change this field again: convert or ' +
   'hash the value before the table gets it. If the schema sets the field at each write, make it optional, ' +
   "or give the table 'strict: true' and name the field in 'stamps'"
 
@@ -46,10 +47,10 @@ export class TrialValidator implements RowValidator {
     const check = (row: Row): Row => {
       const tried = this.#triedFields
       const before = tried.size
-      for (const name in row) if (row[name] !== null && tried.size < REMEMBERED_MAX) tried.add(name)
+      for (const name in row) if (row[name] !== null && tried.size < TRIED_FIELDS_MAX) tried.add(name)
       if (tried.size === before || equalsJson(given, row)) return row
-      obstacleToUpdate(schema, copyOf(given), copyOf(row)).then(issue => {
-        if (issue?.message === TRANSFORMS) this.#transformedFields.add(String(issue.path?.[0]))
+      findUpdateIssue(schema, copyOf(given), copyOf(row)).then(issue => {
+        if (issue?.message === REPEATED_TRANSFORM) this.#transformedFields.add(String(issue.path?.[0]))
         if (issue !== undefined) this.#warn('update() will refuse a row', issue)
       }, ({ message }: Error) => { this.#warn('update() will refuse a row', { message }) })
       return row
@@ -90,13 +91,13 @@ export class TrialValidator implements RowValidator {
   /** Completes the `row` that the schema has made of `given` in an update, and throws if that would spoil a value. */
   async #reconcile (schema: Schema, stored: Row, given: unknown, row: Row): Promise<void> {
     const path = equalsJson(given, row) ? undefined : await repeatedTransform(schema, stored, given, row)
-    if (path !== undefined) throw invalidRow([{ message: TRANSFORMS, path }])
+    if (path !== undefined) throw invalidRow([{ message: REPEATED_TRANSFORM, path }])
     for (const name of this.#transformedFields) {
       const isSpoiled = equalsJson((given as Row)[name], stored[name]) && !equalsJson(row[name], stored[name])
-      if (isSpoiled) throw invalidRow([{ message: TRANSFORMS, path: [name] }])
+      if (isSpoiled) throw invalidRow([{ message: REPEATED_TRANSFORM, path: [name] }])
     }
     const pairs = new ElementPairs(candidate => trial(schema, candidate), given, [])
-    const { ignored, unpaired } = await keepUnknownFields(row => attempt(schema, row), pairs, stored, given, row)
+    const { ignored, unpaired } = await keepUnknownFields(row => tryValidate(schema, row), pairs, stored, given, row)
     if (unpaired.length > 0) throw invalidRow(unpaired.map(unpairedIssue))
     for (const path of ignored) this.#warnings.print(ignoredWarning(path))
   }
@@ -127,13 +128,13 @@ export class TrialValidator implements RowValidator {
   #warn (what: string, { message, path = [] }: Issue): void {
     const field = fieldNameOf(path.map(step => typeof step === 'object' ? step.key : step) as ValuePath)
     const place = field === '' ? '' : `, at ${quoted(field)}`
-    const advice = message === TRANSFORMS ? '' : ". With 'strict: true', a table stores no such row"
+    const advice = message === REPEATED_TRANSFORM ? '' : ". With 'strict: true', a table stores no such row"
     this.#warnings.print(`${what}${place}. ${message}${advice}`, what + field)
   }
 }
 
 /** Why an update that changes nothing would refuse the `row` that was made of `given`; undefined if it would not. */
-async function obstacleToUpdate (schema: Schema, given: unknown, row: Row): Promise<Issue | undefined> {
+async function findUpdateIssue (schema: Schema, given: unknown, row: Row): Promise<Issue | undefined> {
   const result = await trial(schema, copyOf(row))
   if (result.issues !== undefined) {
     const message = `The schema refuses its own output after JSON, with ${quoted(describeIssues(result.issues))}: ` +
@@ -143,5 +144,5 @@ async function obstacleToUpdate (schema: Schema, given: unknown, row: Row): Prom
   const output = asStored(result.value)
   if (equalsJson(output, row)) return undefined
   const path = await repeatedTransform(schema, {}, given, row) ?? await repeatedTransform(schema, row, row, output)
-  return path && { message: TRANSFORMS, path }
+  return path && { message: REPEATED_TRANSFORM, path }
 }

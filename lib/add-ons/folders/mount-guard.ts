@@ -1,0 +1,55 @@
+import { stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+
+/** Notices that a directory has vanished, or that its disk is unmounted, so that nothing is written in its place. */
+export class MountGuard {
+  readonly #path: string
+  /** The file system on which the directory was last seen; null if it was not seen yet. */
+  #seen: { readonly device: number, readonly mountPoint: string } | null = null
+  #wasUnmounted = false
+
+  constructor (path: string) {
+    this.#path = path
+  }
+
+  /** Rejects with ENOENT while a directory that an earlier call has seen is away. */
+  async check (): Promise<void> {
+    const [seen, device] = [this.#seen, await deviceOf(this.#path)]
+    if (seen !== null && device !== seen.device) {
+      if (await mountPointOf(seen.mountPoint) !== seen.mountPoint) {
+        this.#wasUnmounted = true
+        throw missingError(`${this.#path} is away: mount its disk at ${seen.mountPoint}`)
+      }
+      // After an unmount, it may be a blank disk, on which the directory is made again.
+      if (device === null && !this.#wasUnmounted) {
+        throw missingError(`${this.#path} has vanished: bring it back, mount its disk, or create it again`)
+      }
+    }
+    this.#wasUnmounted = false
+    if (device === seen?.device) return
+    const mountPoint = device === null ? null : await mountPointOf(this.#path)
+    this.#seen = device === null || mountPoint === null ? null : { device, mountPoint }
+  }
+}
+
+/** Null if the path does not exist. */
+async function deviceOf (path: string): Promise<number | null> {
+  try {
+    return (await stat(path)).dev
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  }
+}
+
+/** The highest directory above or at `path` that is on the same file system; null if the path does not exist. */
+async function mountPointOf (path: string): Promise<string | null> {
+  const device = await deviceOf(path)
+  if (device === null) return null
+  while (dirname(path) !== path && await deviceOf(dirname(path)) === device) path = dirname(path)
+  return path
+}
+
+function missingError (message: string): Error {
+  return Object.assign(new Error(message), { code: 'ENOENT' })
+}

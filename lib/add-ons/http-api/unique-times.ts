@@ -1,0 +1,65 @@
+/**
+ * Refuses a time that a unique index has in another form. The node stores each time of a description in one form, but
+ * a program stores its own text, so the index alone would let the same time pass twice.
+ */
+import { codes } from '../../base/errors.ts'
+import { quoted } from '../../base/quoted.ts'
+import { nameOf } from '../../database/conditions.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import type { StoredEntry } from '../table/entries.ts'
+import { liveEntries } from '../table/entries.ts'
+import { TableError } from '../table/errors.ts'
+import { stringsIn } from '../table/indexed-times.ts'
+import type { Index, Row } from '../table/keys.ts'
+import { encodeTerm, ENTRY_LENGTH_MAX, entryPrefix } from '../table/keys.ts'
+import { entriesOnlyIn, foldCase } from '../table/row-entries.ts'
+import { entryAt } from '../table/storage.ts'
+import type { Term } from '../table/types.ts'
+import { normalTimeOf } from './times.ts'
+import type { OpenTable } from './write-context.ts'
+
+/** For each field of an index that is a time, the text that was sent for each of its terms. */
+type SentTimes = ReadonlyMap<string, ReadonlyMap<Term, string>>
+
+/** Call it before the times of `row` get their stored form. */
+export function sentTimesOf ({ stored, uniqueTimes }: OpenTable, row: Row): Map<Index, SentTimes> {
+  const indexes = stored.indexes.filter(({ unique, fields }) => unique && fields.some(field => uniqueTimes.has(field)))
+  return new Map(indexes.map(index => {
+    const textsIn = (field: string): Map<Term, string> => new Map(stringsIn(row, field).map(text =>
+      [foldCase(index, field, normalTimeOf(text) ?? text), foldCase(index, field, text)]))
+    return [index, new Map(index.fields.filter(field => uniqueTimes.has(field)).map(field => [field, textsIn(field)]))]
+  }))
+}
+
+/** Looks each new unique value of `after` up with its times as they were sent, and without their `.000`. */
+export async function assertTimesUnique (
+  tx: Transaction, { storage }: OpenTable, sent: ReadonlyMap<Index, SentTimes>,
+  key: string, before: Row | undefined, after: Row
+): Promise<void> {
+  for (const [index, times] of sent) {
+    const others = new Map<string, Term[]>()
+    const added = entriesOnlyIn(index, key, after, before ?? {}, storage.entryBudget(tx)) ?? []
+    for (const [own, { terms, isExclusive }] of added) {
+      for (const form of isExclusive ? otherFormsOf(index, times, terms) : []) {
+        const entry = entryPrefix(index.id) + form.map(encodeTerm).join('')
+        if (entry !== own && entry.length <= ENTRY_LENGTH_MAX) others.set(entry, form)
+      }
+    }
+    const entries = [...others.keys()]
+    const owners = await storage.read(tx, entries.map(entryAt))
+    const contested = entries.map((entry, i): StoredEntry => [entry, owners[i] ?? key])
+    const [taken] = await liveEntries(storage, tx, [index], contested.filter(([, owner]) => owner !== key))
+    if (taken === undefined) continue
+    const message = `Another row of the table ${storage.name} already has ` +
+      `${others.get(taken)?.map(nameOf).join(', ')} in the unique index ${quoted(index.name)}`
+    throw new TableError(codes.condition, message, { index: index.name, key })
+  }
+}
+
+function otherFormsOf ({ fields }: Index, times: SentTimes, terms: readonly Term[]): Term[][] {
+  const texts = fields.map(field => times.get(field))
+  return [
+    terms.map((term, i) => texts[i]?.get(term) ?? term),
+    terms.map((term, i) => texts[i] !== undefined && typeof term === 'string' ? term.replace(/\.000(?=Z$)/i, '') : term)
+  ]
+}

@@ -1,0 +1,255 @@
+import type { Context } from '../../base/context.ts'
+import { captureContext } from '../../base/context.ts'
+import type { Environment } from '../../base/env.ts'
+import { codes } from '../../base/errors.ts'
+import { abortable, backoff, nextTurnOf, retry, withSignal } from '../../base/wait.ts'
+import { isLegacyLockTicket } from '../../store/own-keys.ts'
+import type { Owner } from '../handle/index.ts'
+import { handleOf } from '../handle/index.ts'
+import { EnqueueBatcher } from './enqueue-batcher.ts'
+import type { LockQueues, Watched } from './queues.ts'
+import { HiddenLockQueues, LegacyLockQueues } from './queues.ts'
+
+/** The part of a replicator that a lock uses. */
+export interface Replicated extends Watched {
+  readonly ownedMs: number
+  ready(): Promise<void>
+  owning(): Promise<AbortSignal>
+  on(event: 'change' | 'ready', listener: () => void): unknown
+  off(event: 'change' | 'ready', listener: () => void): unknown
+  task?<Result>(fn: (signal: AbortSignal) => Promise<Result>, options?: { readOnly?: boolean }): Promise<Result>
+  stats(): {
+    readonly applied: number
+    readonly lease: string
+    readonly members: readonly unknown[]
+    readonly consistency?: string
+  }
+  transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
+}
+
+/** What takes a lock: a replicator, or a client that `connect()` has returned. */
+export type Lockable = Omit<Replicated, 'db' | 'on' | 'off' | 'stats'>
+
+/** A place, which need not be this node's. */
+export interface TicketRef {
+  readonly line: LockQueues
+  readonly key: string
+}
+
+/**
+ * A place in the line for a lock: an entry that goes with this node. The first place holds the lock. From level 3 on,
+ * the line is hidden, and what is left of the old line comes before it. See `spec/protocol.md`, "Locks".
+ */
+export class LockTicket implements TicketRef {
+  readonly key: string
+  readonly line: LockQueues
+  readonly #owner: Owner
+  readonly #replicator: Lockable
+  readonly #name: string
+  readonly #forget: () => void
+  /** Aborts when the entry may go. Null if that is not known. */
+  #owning: AbortSignal | null = null
+
+  /** Adds an entry behind all others. `forget`: this node does not wait here any more. */
+  static async take (
+    replicator: Lockable,
+    name: string,
+    signal: AbortSignal | undefined,
+    forget: () => void
+  ): Promise<LockTicket> {
+    const { env, processName } = handleOf(replicator)
+    const id = randomId(env) + (processName === undefined ? '' : `@${encodeURIComponent(processName)}`)
+    const entrant: Entrant = { id, spot: null, signal, context: captureContext() }
+    const { done, isShared } = await batcherOf(replicator, name).join(entrant)
+    const entered = done.catch(async (error: { code?: unknown }) => {
+      if (!isShared || error.code !== codes.tooLarge) throw error
+      await enqueue(replicator, prefixOf(name), [entrant])
+    })
+    const takeBack = (): void => {
+      retryCleanup(replicator, async () => { await entrant.spot?.line.del(entrant.spot.key) }).catch(() => {})
+    }
+    await abortable(entered, isShared ? signal : undefined).catch((error: unknown) => {
+      entered.then(takeBack, (error: unknown) => {
+        // It may get into the line yet, and keep the others waiting; but what this node writes later comes behind it.
+        const isThere = (error as { outcome?: string }).outcome === 'unknown'
+        if (isThere) takeBack()
+      })
+      throw error
+    })
+    const spot = entrant.spot as TicketRef
+    // It may have committed after the rise: then a hidden place may hold the lock already.
+    if (!spot.line.isHidden && handleOf(replicator).hidden.exists) {
+      await abortable(spot.line.del(spot.key).catch(takeBack), signal)
+      return await LockTicket.take(replicator, name, signal, forget)
+    }
+    const ticket = new LockTicket(replicator, name, spot, forget)
+    ticket.#owning = await ownsNow(ticket.#owner, handleOf(replicator).env)
+    return ticket
+  }
+
+  private constructor (replicator: Lockable, name: string, { line, key }: TicketRef, forget: () => void) {
+    this.#replicator = replicator
+    this.#name = name
+    this.#forget = forget
+    this.line = line
+    this.key = key
+    this.#owner = line.leaseOf?.(key) ?? replicator
+  }
+
+  /** Tells for how long the place is safe. */
+  static ownerOf (ticket: LockTicket): Owner { return ticket.#owner }
+
+  /** The place before this one. 'lost': this node has lost its place. */
+  async before (signal: AbortSignal | undefined): Promise<TicketRef | 'none' | 'lost'> {
+    const { line, key } = this
+    const prefix = prefixOf(this.#name)
+    return await this.#replicator.transaction(
+      async tx => {
+        const [isThere, before] = await Promise.all([line.has(tx, key), line.last(tx, prefix, key)])
+        if (!isThere) return 'lost'
+        if (before !== '') return { line, key: before }
+        return line.isHidden ? await lastLegacyTicket(this.#replicator, tx, prefix) : 'none'
+      },
+      { signal }
+    )
+  }
+
+  /** Resolves with a signal that aborts when this entry may go; with null if it has gone. */
+  async own (signal: AbortSignal | undefined): Promise<AbortSignal | null> {
+    if (this.#owning?.aborted === false) return this.#owning
+    // The node may have lost what it owned, and the entry be about to go: it has to belong to what the node is now.
+    const isThere = await this.#replicator.transaction(
+      async tx => {
+        if (!await this.line.has(tx, this.key)) return false
+        this.line.put(tx, this.key)
+        return true
+      },
+      { signal }
+    )
+    if (!isThere) return null
+    this.#owning = await withSignal([signal], done =>
+      Promise.race([this.#owner.owning(), untilDeleted(this, done).then(() => null)]))
+    return this.#owning
+  }
+
+  /**
+   * Resolves when the next one can have its turn. If it rejects, the entry is still deleted as soon as that can be
+   * done.
+   */
+  async leave (): Promise<void> {
+    this.#forget()
+    const leave = async (): Promise<void> => { await this.line.del(this.key) }
+    await leave().catch((error: unknown) => {
+      retryCleanup(this.#replicator, leave).catch(() => {})
+      // It goes with the node.
+      if (!isClosed(error)) throw error
+    })
+  }
+}
+
+/** Resolves when this entry is not there. */
+export async function untilDeleted ({ line, key }: TicketRef, signal = new AbortController().signal): Promise<void> {
+  for await (const news of line.changes(key, signal)) {
+    if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
+  }
+}
+
+/** Passes over the user's keys in the sublevel of the old line. */
+async function lastLegacyTicket (replicator: Lockable, tx: unknown, prefix: string): Promise<TicketRef | 'none'> {
+  const line = new LegacyLockQueues(replicator)
+  for (let key = `${prefix}:`; (key = await line.last(tx, `${prefix}0`, key)) !== '';) {
+    if (isLegacyLockTicket(new TextEncoder().encode(`!locks!${key}`))) return { line, key }
+  }
+  return 'none'
+}
+
+/** A caller that is to get a place. */
+interface Entrant {
+  readonly id: string
+  /** Set by each run of the transaction. */
+  spot: TicketRef | null
+  readonly signal: AbortSignal | undefined
+  /** For the hooks and events of the database. */
+  readonly context: Context
+}
+
+/** About how much one transaction writes for its entrants. */
+const GROUP_BYTES = 16 * 1024
+
+const batchers = new WeakMap<Lockable, Map<string, EnqueueBatcher<Entrant>>>()
+
+function batcherOf (replicator: Lockable, name: string): EnqueueBatcher<Entrant> {
+  const all = batchers.get(replicator) ?? new Map<string, EnqueueBatcher<Entrant>>()
+  batchers.set(replicator, all)
+  const prefix = prefixOf(name)
+  const known = all.get(name) ?? new EnqueueBatcher<Entrant>(
+    entrants => (entrants[0] as Entrant).context(() => enqueue(replicator, prefix, entrants)),
+    GROUP_BYTES / (prefix.length + 64),
+    () => { all.delete(name) }
+  )
+  all.set(name, known)
+  return known
+}
+
+/** Adds their entries behind all others. */
+async function enqueue (replicator: Lockable, prefix: string, entrants: readonly Entrant[]): Promise<void> {
+  await replicator.transaction(
+    async tx => {
+      const handle = handleOf(replicator)
+      const line = handle.hidden.exists ? new HiddenLockQueues(handle) : new LegacyLockQueues(replicator)
+      const last = await line.last(tx, prefix, `${prefix}~`)
+      let number = Number(last.slice(prefix.length).split('-')[0])
+      for (const entrant of entrants) {
+        const key = `${prefix}${String(++number).padStart(16, '0')}-${entrant.id}`
+        entrant.spot = { line, key }
+        entrant.context(() => { line.put(tx, key) })
+      }
+    },
+    // The signal of one must not end the wait of the others.
+    { signal: entrants.length === 1 ? entrants[0]?.signal : undefined }
+  )
+}
+
+/**
+ * Retries until it succeeds. Where this node closes or fails, or the cluster does not hear of it for long, its entries
+ * are deleted anyway. A client tries once: it no longer renews a place that it has failed to delete.
+ */
+async function retryCleanup (replicator: Lockable, action: () => Promise<void>): Promise<void> {
+  if (handleOf(replicator).isClient) return await action()
+  const attempt = async (): Promise<void> => {
+    if (await replicator.owning().then(() => true, () => false)) await action()
+  }
+  await retry(attempt, { when: error => !isClosed(error) || isLeaving(error), pause: pauseOf(replicator) })
+}
+
+export function pauseOf (replicator: Lockable): ReturnType<typeof backoff> {
+  return backoff(handleOf(replicator).env, 20, 1000)
+}
+
+/** A node that leaves its cluster refuses calls like one that closes, and may have to stay. */
+export function isLeaving (error: unknown): boolean {
+  return isClosed(error) && (error as { reason?: unknown }).reason === 'leaving'
+}
+
+/** Null unless this node owns its keys already: it may never do so again. */
+async function ownsNow (owner: Owner, env: Environment): Promise<AbortSignal | null> {
+  if (owner.ownedMs === 0) return null
+  return await Promise.race([owner.owning(), nextTurnOf(env).then(() => null)])
+}
+
+/** A program may close the database, and the replicator with it. */
+export function isClosed (error: unknown): boolean {
+  const { code } = error as { code?: unknown }
+  return code === codes.closed || code === 'LEVEL_DATABASE_NOT_OPEN'
+}
+
+/** Not `crypto.randomUUID()`: a page that is served by plain HTTP lacks it. */
+function randomId (env: Environment): string {
+  const hex = Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
+  // By the shape of a UUID, dump() of every version tells a place from a user's key.
+  return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+}
+
+function prefixOf (name: string): string {
+  return `${encodeURIComponent(name)}/`
+}

@@ -1,0 +1,314 @@
+/**
+ * Stores, finds and counts the deaths of ids. See `spec/queues.md`, "Deaths".
+ *
+ * Each death has a cursor, which is its id and a suffix that orders the deaths of that id. A death keeps its cursor
+ * when it moves. An id stands for its *latest* death, until that is revived by the id. The id then has none, and only
+ * cursors lead to its earlier deaths, so that no call by id runs an old payload after a newer one.
+ *
+ * A later success of the id *outlives* its deaths. They are still listed, counted and revived, but `get()` omits them.
+ */
+import { crc32c } from '../../wire/crc32c.ts'
+import type { QueueDraft } from './draft.ts'
+import type { StoredJob } from './job.ts'
+import { DEATH_SEPARATOR, parseJob, publicJob } from './job.ts'
+import type { Range, Storage } from './storage.ts'
+import { digitsOf, parseObject, TEXT, timeOf, within } from './storage.ts'
+
+export interface DeadLetter {
+  readonly id: string
+  readonly cursor: string
+  readonly key: string
+  readonly text: string
+  readonly job: StoredJob
+}
+
+interface Outlived {
+  /** The deaths of the id up to this suffix are outlived. */
+  readonly suffix: string
+  /** The id has a death that is not. */
+  readonly hasDiedSince?: boolean
+}
+
+/** Ends the `dueKey` of a death that has followed no other. */
+const FIRST_DEATH_MARK = '+'
+const encoder = new TextEncoder()
+
+export const idOfDeath = (idOrCursor: string): string => idOrCursor.split(DEATH_SEPARATOR, 1)[0] as string
+const isCursor = (idOrCursor: string): boolean => idOrCursor.includes(DEATH_SEPARATOR)
+const suffixOf = (cursor: string): string => cursor.slice(idOfDeath(cursor).length + DEATH_SEPARATOR.length)
+const hasPredecessor = ({ job: { dueKey } }: DeadLetter): boolean =>
+  dueKey !== undefined && !dueKey.endsWith(FIRST_DEATH_MARK)
+
+/** The keys that `putDeath()` reads first. A caller can load them along with its own reads, to save a round trip. */
+export function deathKeysOf (storage: Storage, id: string): string[] {
+  return [storage.deadPrefix + id, storage.revivedKey(id), storage.outlivedKey(id)]
+}
+
+/** Stores the latest death of an id under that id, which is the only place where 0.6.0 looks for it. */
+export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: number): Promise<void> {
+  const { storage } = draft
+  await draft.load(deathKeysOf(storage, job.id))
+  const previous = await moveToEarlier(draft, job.id)
+  const outlived = await readOutlived(draft, job.id)
+  const cursors = [previous?.cursor, draft.loaded(storage.revivedKey(job.id))].filter(cursor => cursor !== undefined)
+  const before = [...cursors.map(suffixOf), ...outlived === undefined ? [] : [outlived.suffix]]
+  // The suffix sorts after those of the earlier deaths, whatever the clocks of their workers said.
+  const time = Math.max(storage.clock.now(), ...before.map(suffix => timeOf(suffix) + 1))
+  // It also orders the deaths of a group within one millisecond.
+  const isOrdered = before.length > 0 || job.group !== undefined
+  const mark = before.length > 0 ? '' : FIRST_DEATH_MARK
+  const dead = { ...publicJob(job), ...isOrdered && { dueKey: storage.newKey(time) + mark } }
+  put(draft, storage.deadPrefix + job.id, JSON.stringify(dead), keepMs)
+  if (outlived === undefined) return
+  const key = storage.outlivedKey(job.id)
+  draft.put(key, JSON.stringify({ ...outlived, hasDiedSince: true }), Math.max(1, await draft.timeLeft(key)))
+}
+
+/** Records a success of this id. Only the first success after a death reads that death. */
+export async function outliveDeaths (draft: QueueDraft, id: string, keepMs: number): Promise<void> {
+  const { storage } = draft
+  const outlived = await readOutlived(draft, id)
+  if (outlived !== undefined && outlived.hasDiedSince !== true) return
+  const death = await read(draft, storage.deadPrefix + id)
+  // The suffix is at least the current time, so that deaths under other keys are outlived too, without a range scan.
+  const suffix = [digitsOf(storage.clock.now()), suffixOf(death?.cursor ?? ''), outlived?.suffix ?? ''].sort().at(-1)
+  const leftMs = death === undefined ? 0 : await draft.timeLeft(death.key)
+  draft.put(storage.outlivedKey(id), JSON.stringify({ suffix }), Math.max(keepMs, leftMs))
+}
+
+/** The latest death of this id, unless a success has outlived it. */
+export async function findFinalDeath (draft: QueueDraft, id: string): Promise<DeadLetter | undefined> {
+  const [death, outlived] = await Promise.all([findDeath(draft, id), readOutlived(draft, id)])
+  return death !== undefined && suffixOf(death.cursor) > (outlived?.suffix ?? '') ? death : undefined
+}
+
+async function readOutlived (draft: QueueDraft, id: string): Promise<Outlived | undefined> {
+  const stored = parseObject(await draft.get(draft.storage.outlivedKey(id)) ?? 'null')
+  return typeof stored?.suffix === 'string' ? stored as Outlived : undefined
+}
+
+/** Moves the death that is stored under this id to the earlier ones. Resolves with it, if there is one. */
+export async function moveToEarlier (draft: QueueDraft, id: string): Promise<DeadLetter | undefined> {
+  const death = await read(draft, draft.storage.deadPrefix + id)
+  if (death !== undefined) await move(draft, death, draft.storage.earlierPrefix + death.cursor)
+  return death
+}
+
+/** The death with this cursor, or the latest of this id. */
+export async function findDeath (draft: QueueDraft, idOrCursor: string): Promise<DeadLetter | undefined> {
+  const { storage } = draft
+  if (!isCursor(idOrCursor)) {
+    const [[last], revived] =
+      await Promise.all([readLastTwoDeaths(draft, idOrCursor), draft.get(storage.revivedKey(idOrCursor))])
+    return last !== undefined && last.cursor > (revived ?? '') ? last : undefined
+  }
+  const { deadPrefix, earlierPrefix } = storage
+  const keys = [deadPrefix + idOfDeath(idOrCursor), deadPrefix + idOrCursor, earlierPrefix + idOrCursor]
+  // In 0.7.0, the cursor of an id's first death has an empty suffix.
+  const isFirst = (death: DeadLetter): boolean => suffixOf(idOrCursor) === '' && !hasPredecessor(death)
+  return (await readAll(draft, keys)).find(death => death.cursor === idOrCursor || isFirst(death))
+}
+
+/** Deletes a death for its revival, and resolves with the job to add. Flush the draft only if that is added. */
+export async function takeDeath (draft: QueueDraft, idOrCursor: string): Promise<StoredJob | undefined> {
+  const death = await findDeath(draft, idOrCursor)
+  if (death === undefined) return undefined
+  await (isCursor(idOrCursor) ? deleteDeath(draft, death) : deleteLatest(draft, death))
+  const { diedAt, onDeadError, ...job } = publicJob(death.job)
+  // A death that another has followed has moved.
+  const mayHaveOthers = hasPredecessor(death) || death.key !== draft.storage.deadPrefix + death.id
+  return { ...job, attempts: 0, ...mayHaveOthers && { hasDeaths: true } }
+}
+
+/** Deletes this death alone. If it was the latest, the one before it becomes the latest. */
+async function deleteDeath (draft: QueueDraft, death: DeadLetter): Promise<void> {
+  const { storage } = draft
+  del(draft, death.key)
+  if (death.key !== storage.deadPrefix + death.id) return
+  const range = within(storage.earlierPrefix + death.id + DEATH_SEPARATOR)
+  const [previous] = await readAll(draft, await lastKeys(draft, range, 1))
+  if (previous !== undefined) await move(draft, previous, death.key)
+}
+
+/** Deletes the latest death of an id, and leaves the id without one. */
+async function deleteLatest (draft: QueueDraft, latest: DeadLetter): Promise<void> {
+  const [, previous] = await readLastTwoDeaths(draft, latest.id)
+  del(draft, latest.key)
+  // The deaths that 0.7.0 has left in `dead` may be too many to move.
+  if (previous !== undefined) draft.put(draft.storage.revivedKey(latest.id), previous.cursor)
+}
+
+/** Deletes the death with this cursor, or all of this id. False if there is none. */
+export async function deleteDead (draft: QueueDraft, idOrCursor: string): Promise<boolean> {
+  const { storage, tx } = draft
+  if (isCursor(idOrCursor)) {
+    const death = await findDeath(draft, idOrCursor)
+    if (death !== undefined) await deleteDeath(draft, death)
+    return death !== undefined
+  }
+  const id = idOrCursor
+  const keysIn = (prefix: string): Promise<string[]> => storage.keysIn(tx, within(prefix + id + DEATH_SEPARATOR))
+  const [further, earlier] = await Promise.all([
+    keysIn(storage.deadPrefix), keysIn(storage.earlierPrefix), draft.load(deathKeysOf(storage, id))
+  ])
+  const keys = [...further, ...earlier]
+  if (draft.loaded(storage.deadPrefix + id) !== undefined) keys.push(storage.deadPrefix + id)
+  for (const key of keys) del(draft, key)
+  for (const key of [storage.revivedKey(id), storage.outlivedKey(id)]) {
+    if (draft.loaded(key) !== undefined) draft.del(key)
+  }
+  return keys.length > 0
+}
+
+/** The latest deaths of the ids after `after`. */
+export async function listLatest (draft: QueueDraft, after: string | undefined, limit: number): Promise<DeadLetter[]> {
+  const page: DeadLetter[] = []
+  const ids = placesById(draft, after)
+  try {
+    for (let isDone = false; !isDone && page.length < limit;) {
+      const candidates: Array<[string, string[]]> = []
+      while (!isDone && page.length + candidates.length < limit) {
+        const next = await ids.next()
+        if (next.done === true) isDone = true
+        else candidates.push(next.value)
+      }
+      page.push(...await latestAmong(draft, candidates))
+    }
+    return page
+  } finally {
+    await ids.return()
+  }
+}
+
+/** The deaths after the cursor `after`, in the order of their ids, and the oldest of an id first. */
+export async function listDeaths (draft: QueueDraft, after: string | undefined, limit: number): Promise<DeadLetter[]> {
+  const { storage, tx } = draft
+  // One more, because the death that is stored under an id has the first key of that id, but may be its last death.
+  const found = await Promise.all([storage.deadPrefix, storage.earlierPrefix].map(prefix =>
+    storage.keysIn(tx, { ...rangeAfter(prefix, after), limit: limit + 1 })))
+  const idAt = (key: string): string => idOfDeath(placeOf(storage, key))
+  const keys = found.flat().sort((a, b) => compareKeys(idAt(a), idAt(b)) || compareKeys(a, b))
+  const lastId = idAt(keys[limit - 1] ?? keys.at(-1) ?? '')
+  const wanted = keys.filter((key, i) => i < limit || idAt(key) === lastId)
+  if (after !== undefined && suffixOf(after) !== '') wanted.push(storage.deadPrefix + idOfDeath(after))
+  // Only the value of a death that is stored under its id tells its cursor.
+  await draft.load(wanted.filter(key => !isCursor(placeOf(storage, key))))
+  const cursors = await Promise.all(wanted.map(async key =>
+    ({ key, cursor: isCursor(placeOf(storage, key)) ? placeOf(storage, key) : (await read(draft, key))?.cursor })))
+  const page = cursors.filter((each): each is { key: string, cursor: string } => each.cursor !== undefined)
+    .filter(({ cursor }) => after === undefined || compareCursors(cursor, after) > 0)
+    .sort((a, b) => compareCursors(a.cursor, b.cursor))
+  return await readAll(draft, page.slice(0, limit).map(({ key }) => key))
+}
+
+/** Of these ids, each with its places in `dead`, the latest deaths. */
+export async function latestAmong (
+  draft: QueueDraft, ids: Array<[id: string, places: string[]]>
+): Promise<DeadLetter[]> {
+  const { storage } = draft
+  const keysOf = (places: string[]): string[] => places.map(place => storage.deadPrefix + place)
+  await draft.load(ids.flatMap(([id, places]) => [storage.revivedKey(id), ...keysOf(places)]))
+  const latest: DeadLetter[] = []
+  for (const [id, places] of ids) {
+    const [last] = latestFirst(await readAll(draft, keysOf(places)))
+    if (last !== undefined && last.cursor > (draft.loaded(storage.revivedKey(id)) ?? '')) latest.push(last)
+  }
+  return latest
+}
+
+/** Adds the next place of an id in `dead`. Only the first and the last of them can have its latest death. */
+export function withPlace (places: string[] | undefined, place: string): string[] {
+  return [...places?.slice(0, 1) ?? [], place]
+}
+
+/** The ids in `dead` after `after`, each with the places that can have its latest death. It reads no values. */
+async function * placesById (
+  { storage, tx }: QueueDraft, after: string | undefined
+): AsyncGenerator<[id: string, places: string[]], void> {
+  const { deadPrefix, handle: { db } } = storage
+  // An id is open until the keys have passed its deaths. Only an id that goes on with a NUL lies among them.
+  const open = new Map<string, string[]>()
+  for await (const key of tx.keys<string>({ db, ...rangeAfter(deadPrefix, after), ...TEXT })) {
+    const place = key.slice(deadPrefix.length)
+    for (const entry of open) {
+      if (place.startsWith(`${entry[0]}\0`)) break
+      open.delete(entry[0])
+      yield entry
+    }
+    const id = idOfDeath(place)
+    if (id === place || after === undefined || compareKeys(id, after) > 0) open.set(id, withPlace(open.get(id), place))
+  }
+  yield * open
+}
+
+/** The last two deaths of an id in `dead`, the later one first. Only 0.7.0 stores more than one there. */
+async function readLastTwoDeaths (draft: QueueDraft, id: string): Promise<DeadLetter[]> {
+  const key = draft.storage.deadPrefix + id
+  const [further] = await Promise.all([lastKeys(draft, within(key + DEATH_SEPARATOR), 2), draft.load([key])])
+  return latestFirst(await readAll(draft, [key, ...further]))
+}
+
+async function lastKeys ({ storage, tx }: QueueDraft, range: Range, limit: number): Promise<string[]> {
+  // In reverse over an empty range, LevelDB would step over the deleted keys of all jobs that were revived before.
+  if ((await storage.keysIn(tx, { ...range, limit: 1 })).length === 0) return []
+  return await storage.keysIn(tx, { ...range, limit, reverse: true })
+}
+
+function latestFirst (deaths: DeadLetter[]): DeadLetter[] {
+  return deaths.sort((a, b) => compareCursors(b.cursor, a.cursor))
+}
+
+function rangeAfter (prefix: string, after: string | undefined): Range {
+  return after === undefined ? within(prefix) : { gt: prefix + after, lt: within(prefix).lt }
+}
+
+function compareCursors (a: string, b: string): number {
+  return compareKeys(idOfDeath(a), idOfDeath(b)) || compareKeys(a, b)
+}
+
+/** The order of UTF-8, which is that of code points. */
+function compareKeys (a: string, b: string): number {
+  let i = 0
+  while (i < a.length && a[i] === b[i]) i++
+  return (a.codePointAt(i) ?? -1) - (b.codePointAt(i) ?? -1)
+}
+
+/** The key of a death, without the prefix of its sublevel. */
+function placeOf ({ deadPrefix, earlierPrefix }: Storage, key: string): string {
+  return key.slice((key.startsWith(deadPrefix) ? deadPrefix : earlierPrefix).length)
+}
+
+async function readAll (draft: QueueDraft, keys: string[]): Promise<DeadLetter[]> {
+  await draft.load(keys)
+  return (await Promise.all(keys.map(key => read(draft, key)))).filter(death => death !== undefined)
+}
+
+async function read (draft: QueueDraft, key: string): Promise<DeadLetter | undefined> {
+  const text = await draft.get(key)
+  if (text === undefined) return undefined
+  const place = placeOf(draft.storage, key)
+  const id = idOfDeath(place)
+  const job = parseJob(id, text)
+  if (isCursor(place)) return { id, cursor: place, key, text, job }
+  const suffix = job.dueKey ?? `${digitsOf(job.diedAt ?? 0)}+${crc32c(encoder.encode(text)).toString(16)}`
+  return { id, cursor: id + DEATH_SEPARATOR + suffix, key, text, job }
+}
+
+/** The death keeps its deadline. */
+async function move (draft: QueueDraft, { key, text }: DeadLetter, to: string): Promise<void> {
+  const leftMs = await draft.timeLeft(key)
+  del(draft, key)
+  put(draft, to, text, Math.max(1, leftMs))
+}
+
+function put (draft: QueueDraft, key: string, text: string, ttlMs: number): void {
+  const sample = draft.storage.deathSample(key)
+  draft.put(key, text, ttlMs)
+  if (sample !== undefined) draft.put(sample, '', ttlMs)
+}
+
+function del (draft: QueueDraft, key: string): void {
+  const sample = draft.storage.deathSample(key)
+  draft.del(key)
+  if (sample !== undefined) draft.del(sample)
+}

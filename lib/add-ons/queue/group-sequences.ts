@@ -1,0 +1,104 @@
+/**
+ * Numbers the jobs of a group. A tail that was written as bytes may be too low, so a job takes a place only if the
+ * transaction has read it as free. The places that are likely to be next are read together with the tail.
+ */
+import type { QueueDraft } from './draft.ts'
+import { groupPrefix } from './job.ts'
+import type { Storage } from './storage.ts'
+import { digitsOf } from './storage.ts'
+
+/** So many places after the last known tail are read with the tail. */
+const READ_AHEAD = 4
+/**
+ * In a group that has jobs, a client reads up to a multiple of this number. Contending adds and repeated runs then
+ * mostly read the same places, which are cached or prefetched, and need no round trip.
+ */
+const CLIENT_BLOCK = 32
+const CHECKED_MAX = 1024
+const REMEMBERED_TAILS_MAX = 4096
+
+/** What one transaction knows of a group. */
+interface FreeSequences {
+  /** One for each call that adds to the group. */
+  readonly drafts: Set<QueueDraft>
+  /** The numbers from `from` to before `to` were read as free. */
+  from: number
+  to: number
+  checking?: Promise<void> | undefined
+}
+
+const freeByTransaction = new WeakMap<object, Map<string, FreeSequences>>()
+
+/** Loads `keys`, the group's tail and the next places: in one round trip, unless the tail is not the expected one. */
+export async function loadWithGroup (draft: QueueDraft, keys: string[], group: string | undefined): Promise<void> {
+  if (group === undefined) return await draft.load(keys)
+  const { storage } = draft
+  const free = freeSequencesOf(draft, group)
+  const { drafts } = free
+  const isFirstLoad = !drafts.has(draft)
+  if (drafts.size === 0) {
+    const guess = (storage.lastTails.get(group) ?? 0) + 1
+    free.checking = read(draft, group, guess, READ_AHEAD, free).finally(() => { free.checking = undefined })
+  }
+  drafts.add(draft)
+  await Promise.all([draft.load([...keys, storage.tailKey(group)]), free.checking])
+  const tail = draft.loaded(storage.tailKey(group))
+  // Concurrent calls check their places here, where they still share their round trips.
+  if (isFirstLoad && (tail !== undefined || drafts.size > 1)) await firstFree(draft, group, Number(tail ?? 0) + 1)
+}
+
+/** Resolves with the number of the group's new last job: 0 if the group was empty. */
+export async function extendGroup (draft: QueueDraft, group: string): Promise<number> {
+  const { lastTails } = draft.storage
+  const key = draft.storage.tailKey(group)
+  const tail = await draft.get(key)
+  const sequence = tail === undefined ? 0 : await firstFree(draft, group, Number(tail) + 1)
+  draft.put(key, String(sequence))
+  lastTails.delete(group)
+  if (lastTails.size >= REMEMBERED_TAILS_MAX) lastTails.delete(lastTails.keys().next().value as string)
+  if (sequence > 0) lastTails.set(group, sequence)
+  return sequence
+}
+
+async function firstFree (draft: QueueDraft, group: string, start: number): Promise<number> {
+  const free = freeSequencesOf(draft, group)
+  while (free.checking !== undefined) await free.checking
+  if (start >= free.from && start < free.to) return start
+  free.checking = check(draft, group, start, free).finally(() => { free.checking = undefined })
+  await free.checking
+  return free.from
+}
+
+/** Finds the first free places from `start` on: a place for each call, as far as they follow each other. */
+async function check (draft: QueueDraft, group: string, start: number, free: FreeSequences): Promise<void> {
+  let first = Number.isSafeInteger(start) ? Math.max(1, start) : 1
+  for (let wanted = Math.max(1, free.drafts.size); ; wanted *= 2) {
+    await read(draft, group, first, Math.min(wanted, CHECKED_MAX), free)
+    if (free.from < free.to) return
+    first = free.to
+  }
+}
+
+/** Reads at least `count` places, without their jobs, and notes those after the last taken one as free. */
+async function read (
+  draft: QueueDraft, group: string, first: number, count: number, free: FreeSequences
+): Promise<void> {
+  const { storage, tx } = draft
+  const block = storage.handle.isClient && first > 1 ? CLIENT_BLOCK : 1
+  const end = Math.ceil((first + count) / block) * block
+  const areTaken = await storage.has(tx, sequenceKeys(storage, group, first, end - first))
+  free.from = first + areTaken.lastIndexOf(true) + 1
+  free.to = end
+}
+
+function freeSequencesOf ({ storage, tx }: QueueDraft, group: string): FreeSequences {
+  const groups = freeByTransaction.get(tx) ?? new Map<string, FreeSequences>()
+  const key = storage.tailKey(group)
+  const free = groups.get(key) ?? { drafts: new Set(), from: 0, to: 0 }
+  freeByTransaction.set(tx, groups.set(key, free))
+  return free
+}
+
+function sequenceKeys (storage: Storage, group: string, first: number, count: number): string[] {
+  return Array.from({ length: count }, (_, i) => storage.keyAt(groupPrefix(group) + digitsOf(first + i)))
+}

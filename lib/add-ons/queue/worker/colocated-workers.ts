@@ -1,0 +1,117 @@
+/** What a worker can do for a job that has to run alone: start it, let its other jobs end first, or neither. */
+export type Isolation = 'now' | 'soon' | 'never'
+
+/** How a worker holds suspects: beside other suspects, or as the only one. */
+export type SuspectLock = 'shared' | 'exclusive'
+
+/** Why a worker lets its neighbours claim nothing: a suspect waits until their jobs have ended, or runs alone. */
+export type ClaimStop = 'draining' | 'alone'
+
+interface ColocatedHost {
+  /** The monotonic clock. */
+  now (): number
+  wake (): void
+  /** How soon the worker can be without jobs, if nobody waits for one that has run for so many leases. */
+  isolation (leases: number): Isolation
+  /** Whether all of the worker's suspects have run for so long that other workers no longer wait for them. */
+  hasOnlyLongSuspects (): boolean
+  /** Without it, the crash of another job spends an attempt of this worker's suspects, which may be their last. */
+  readonly retrySharedCrashes: boolean
+}
+
+interface Shared {
+  readonly members: Set<ColocatedWorkers>
+  readonly locks: Map<ColocatedWorkers, SuspectLock>
+  stop?: { readonly of: ColocatedWorkers, readonly kind: ClaimStop, readonly since: number } | undefined
+  /** No worker stops the claims of the others before this time. */
+  freeUntil: number
+}
+
+const sharedByOwner = new WeakMap<object, Shared>()
+
+/**
+ * The workers on one replicator or client crash together. So they have one lock for running suspects, and one of them
+ * at a time can stop the claims of the others.
+ */
+export class ColocatedWorkers {
+  readonly #shared: Shared
+  readonly #host: ColocatedHost
+
+  constructor (owner: object, host: ColocatedHost) {
+    this.#shared = sharedByOwner.get(owner) ?? { members: new Set(), locks: new Map(), freeUntil: -Infinity }
+    this.#host = host
+    this.#wakeOthers()
+    this.#shared.members.add(this)
+    sharedByOwner.set(owner, this.#shared)
+  }
+
+  get exist (): boolean { return this.#shared.members.size > 1 }
+  get hasLock (): boolean { return this.#shared.locks.has(this) }
+
+  /** The strongest lock with which this worker can claim a further suspect. */
+  get available (): SuspectLock | undefined {
+    const { locks } = this.#shared
+    if (locks.size === 0) return 'exclusive'
+    const held = [...locks].filter(([member]) => member === this || !this.#host.retrySharedCrashes ||
+      !member.#host.retrySharedCrashes || !member.#host.hasOnlyLongSuspects())
+    if (held.length === 0) return 'exclusive'
+    return held.some(([, lock]) => lock === 'exclusive') ? undefined : 'shared'
+  }
+
+  /** Why this worker stops the claims of the others, if it does. */
+  get claimStop (): ClaimStop | undefined {
+    const { stop } = this.#shared
+    return stop?.of === this ? stop.kind : undefined
+  }
+
+  /** After a stop, the others may claim for as long as they had to wait, so that none starves. */
+  get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
+
+  /** How soon all other workers can be without jobs. */
+  isolation (leases: number): Isolation {
+    const others = [...this.#shared.members].filter(member => member !== this)
+    const all = others.map(member => member.#host.isolation(leases))
+    return all.includes('never') ? 'never' : all.includes('soon') ? 'soon' : 'now'
+  }
+
+  /** Whether another worker stops this one's claims. If so, that one learns when this one has no jobs left. */
+  mustYield (): boolean {
+    const { stop } = this.#shared
+    if (stop === undefined || stop.of === this) return false
+    if (stop.kind === 'draining' && this.#host.isolation(Infinity) === 'now') stop.of.#host.wake()
+    return true
+  }
+
+  /** Begins, changes or ends this worker's stop of the others' claims. It must not begin one while it makes way. */
+  setClaimStop (kind: ClaimStop | undefined): void {
+    if (this.claimStop === kind) return
+    const now = this.#host.now()
+    const since = this.#shared.stop?.since ?? now
+    if (kind === undefined) this.#shared.freeUntil = now + (now - since)
+    this.#shared.stop = kind && { of: this, kind, since }
+    this.#wakeOthers()
+  }
+
+  /** Takes, weakens or releases this worker's lock. */
+  hold (lock: SuspectLock | undefined): void {
+    const { locks } = this.#shared
+    if (locks.get(this) === lock) return
+    if (lock === undefined) locks.delete(this)
+    else locks.set(this, lock)
+    this.wakeAll()
+  }
+
+  wakeAll (): void {
+    for (const member of this.#shared.members) member.#host.wake()
+  }
+
+  leave (): void {
+    this.#shared.members.delete(this)
+    this.setClaimStop(undefined)
+    this.hold(undefined)
+  }
+
+  #wakeOthers (): void {
+    for (const member of this.#shared.members) if (member !== this) member.#host.wake()
+  }
+}

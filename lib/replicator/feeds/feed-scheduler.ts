@@ -1,0 +1,48 @@
+import type { Environment } from '../../base/env.ts'
+
+/** So many steps of feeds run before the event loop gets a turn. */
+const STEPS_MAX = 256
+
+/** Spreads the work of many feeds over turns of the event loop, first come, first served. */
+export class FeedScheduler {
+  readonly #env: Pick<Environment, 'nextTurn'>
+  #left = STEPS_MAX
+  /** The steps of the coming turns. */
+  readonly #turns: Array<Array<() => void>> = []
+
+  constructor (env: Pick<Environment, 'nextTurn'>) {
+    this.#env = env
+  }
+
+  /** Calls `step` now, or in a later turn if this slice is used up. */
+  run (step: () => void): void {
+    if (this.#take()) step()
+    else this.#defer(step)
+  }
+
+  /** Null if the caller may take a step now; else resolves when it may. */
+  wait (): Promise<void> | null {
+    return this.#take() ? null : new Promise(resolve => { this.#defer(resolve) })
+  }
+
+  #take (): boolean {
+    if (this.#left === 0) return false
+    this.#left--
+    return true
+  }
+
+  #defer (step: () => void): void {
+    const last = this.#turns.at(-1)
+    if (last !== undefined && last.length < STEPS_MAX) last.push(step)
+    else if (this.#turns.push([step]) === 1) this.#schedule()
+  }
+
+  #schedule (): void {
+    this.#env.nextTurn(() => {
+      const steps = this.#turns.shift() ?? []
+      if (this.#turns.length > 0) this.#schedule()
+      this.#left = STEPS_MAX - steps.length
+      for (const step of steps) step()
+    })
+  }
+}
