@@ -1,4 +1,4 @@
-/** As abstract-level has it. Only of a write has it an outcome, but it is always true. */
+/** Matches abstract-level's AbortError. `outcome` matters only for writes, but is true of any call. */
 class AbortError extends Error {
   readonly code = 'LEVEL_ABORTED'
   readonly outcome = 'aborted'
@@ -10,9 +10,9 @@ export function abortError (message: string, cause: unknown): Error {
   return new AbortError(message, { cause })
 }
 
-/** Throws a TypeError unless this can tell a call when to end. */
+/** Throws a TypeError unless `signal` is absent or an AbortSignal. */
 export function assertSignal (signal: AbortSignal | null | undefined): void {
-  // That of another realm is as good.
+  // Duck typing also accepts signals of other realms.
   if (signal == null || typeof (signal as Partial<AbortSignal>).addEventListener === 'function') return
   throw new TypeError("The option 'signal' must be an AbortSignal")
 }

@@ -1,9 +1,8 @@
 import type { AbstractLevel } from 'abstract-level'
 
 /**
- * Any database with such keys and values. TypeScript compares the hooks of two classes in such depth that
- * `ClassicLevel` is an `AbstractLevel<any, any, any>` for it or not, depending on what it compared before. So it shall
- * not look at them.
+ * Any abstract-level database. `hooks` is `any`, because TypeScript's deep comparison of hooks makes `ClassicLevel`
+ * assignable to `AbstractLevel` or not, depending on what it compared before.
  */
 export interface AnyLevel<K = any, V = any> extends AbstractLevel<any, K, V> {
   hooks: any

@@ -1,2 +1,2 @@
-/** What `await using` looks for. Where the runtime has no such symbol yet, nothing can ask for the method. */
+/** The symbol of `await using`, or a placeholder on runtimes without it. */
 export const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol('asyncDispose')

@@ -1,10 +1,10 @@
-/** Stands in the results of a batch for a call that has to run alone. */
+/** The result with which `together()` asks to run a call alone. */
 export const ALONE = Symbol('alone')
 
 export interface BatchPolicy<Item, Result> {
-  /** Calls `flush` when a batch takes no more calls. Requests from sockets meet only if that is in the next turn. */
+  /** Calls `flush` to close the batch. Requests from sockets share a batch only if this waits for the next turn. */
   schedule (flush: () => void): void
-  /** The most that the sizes of a batch add up to. A larger call runs alone. */
+  /** The largest total size of a batch. A larger call runs alone. */
   readonly sizeMax: number
   /** Default: 1. */
   sizeOf? (item: Item): number

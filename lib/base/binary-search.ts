@@ -1,4 +1,6 @@
-/** The first index from `low` to before `high` of which `holds` is false, or `high`. It holds of no later one. */
+/**
+ * Returns the first index in [`low`, `high`) where `holds` is false, or `high`. `holds` must stay false from there on.
+ */
 export function skipWhile (low: number, high: number, holds: (index: number) => boolean): number {
   while (low < high) {
     const middle = (low + high) >>> 1
@@ -8,7 +10,7 @@ export function skipWhile (low: number, high: number, holds: (index: number) => 
   return low
 }
 
-/** How many items at the beginning `holds` is true of. It is true of no later one. */
+/** Counts the leading items that satisfy `holds`. No later item may satisfy it. */
 export function countWhile<Item> (items: ArrayLike<Item>, holds: (item: Item) => boolean): number {
   return skipWhile(0, items.length, index => holds(items[index] as Item))
 }

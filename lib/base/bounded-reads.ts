@@ -7,9 +7,9 @@ import { codes } from './errors.ts'
 /** A read ends with the entry that reaches this size. A character of text counts as one byte. */
 export const READ_BYTES = 4 * 2 ** 20
 
-/** A store tells the size of a value only by reading it, so a node gets no more keys at once. */
+/** The most keys per `getMany()` on a node, since a value's size is unknown until it is read. */
 const [FIRST_STEP_KEYS, STEP_KEYS] = [16, 128]
-/** If a node refuses to send so many values at once, a client asks for this fraction of them. */
+/** After LEVEL_TOO_LARGE, a client retries with this fraction of the keys. */
 const RETRY_SHARE = 1 / 8
 
 /**
@@ -19,14 +19,14 @@ const RETRY_SHARE = 1 / 8
 export const IN_PIECES = { highWaterMarkBytes: READ_BYTES, pieceSize: READ_BYTES } as const
 
 export const AS_BYTES = { keyEncoding: 'utf8', valueEncoding: 'view' } as const
-/** A client then rejects with LEVEL_TOO_LARGE where it would split the read into several calls. */
+/** Makes a client reject with LEVEL_TOO_LARGE, instead of splitting the read. */
 const IN_ONE_CALL = { ...AS_BYTES, inOneCall: true } as const
 
 export type TextEntry = [key: string, value: string]
 
 export interface BoundedEntries {
   readonly entries: TextEntry[]
-  /** The read has ended at `READ_BYTES`, so the range may have more. */
+  /** Whether the read stopped at `READ_BYTES`, so the range may have more. */
   readonly isCut: boolean
 }
 
@@ -63,9 +63,9 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 export const textOf = (value: Bytes): string | undefined => value && decoder.decode(value)
 
 /**
- * Gets values of one kind, such as the rows of a table, in steps that follow the sizes of the last ones. Where large
- * values follow small ones, a step is too large. So values arrive as bytes, which lie outside of the heap, and only
- * those that fit become text. A client's step has no limit of keys, because its node limits the size of an answer.
+ * Reads similar values, such as rows, in batches sized by the previous batch. That estimate can be too low, so values
+ * arrive as off-heap bytes, and only those that fit become text. A client's batch has no key limit, because its node
+ * limits the answer's size.
  */
 export class ValueReader {
   readonly #isClient: boolean
@@ -81,7 +81,7 @@ export class ValueReader {
   /** How many values a read is expected to give. */
   get fitting (): number { return Math.ceil(READ_BYTES / this.#meanBytes) }
 
-  /** The values of the first keys, and at least of one. */
+  /** Reads values until they reach `READ_BYTES`, at least one. */
   async read<Key> (keys: readonly Key[], getMany: GetMany<Key>): Promise<Array<string | undefined>> {
     const texts: Array<string | undefined> = []
     for (let left = READ_BYTES; left > 0 && texts.length < keys.length;) {
@@ -94,7 +94,7 @@ export class ValueReader {
     return texts
   }
 
-  /** The first of these values, which were read in another way. */
+  /** Cuts values that were read elsewhere at `READ_BYTES`. */
   first (texts: ReadonlyArray<string | undefined>): Array<string | undefined> {
     this.#measure(texts)
     let left = READ_BYTES

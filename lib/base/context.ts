@@ -1,6 +1,6 @@
 import type { Environment } from './env.ts'
 
-/** Calls a function in one async context: each AsyncLocalStorage has the store there that it had at the capture. */
+/** Calls a function in a captured async context, with its AsyncLocalStorage values. */
 export type Context = <Result>(fn: () => Result) => Result
 
 // Not imported: browsers have no async context.
@@ -13,7 +13,7 @@ export function captureContext (): Context {
   return fn => resource.runInAsyncScope(fn)
 }
 
-/** The same environment, whose timers belong to `context`: they neither run in that of their caller, nor keep it. */
+/** Wraps `env` so that timers run in `context`, and do not retain their caller's context. */
 export function inContext (env: Environment, context: Context): Environment {
   return {
     now: () => env.now(),

@@ -56,7 +56,7 @@ export class CsvWriter {
     return this.join(values.map((value, at) => this.field(value, isNumeric?.[at])))
   }
 
-  /** The record of these results of `field()`. */
+  /** Joins results of `field()` into one record. */
   join (fields: readonly string[]): string {
     // Many readers skip an empty line.
     return `${fields.join(this.separator) || '""'}\r\n`
@@ -82,7 +82,7 @@ function textWithoutFormulas (text: string): string {
   return (LEADING_FORMULA.test(text) ? "'" : '') + text.replace(INNER_FORMULA, "'$&")
 }
 
-/** Only the strings of JSON can have such a sign, so an escape keeps the value. */
+/** In JSON, formula signs occur only inside strings, so escaping them preserves the value. */
 function jsonWithoutFormulas (json: string): string {
   return json.replace(INNER_FORMULA, sign => `\\u${sign.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

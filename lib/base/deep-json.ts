@@ -1,6 +1,6 @@
 /** `JSON.parse()` reads any depth of nesting, but `JSON.stringify()` exhausts the stack after a few thousand levels. */
 
-/** So many parts of a text are joined at once, since each takes far more memory than its characters. */
+/** Fragments are joined at this count, since each takes far more memory than its characters. */
 const PARTS_MAX = 4096
 
 /** A container that is being written. An array has no `names`. */

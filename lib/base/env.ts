@@ -8,9 +8,8 @@ export interface Environment {
   /** The wall clock, in milliseconds; it may jump. */
   wall (): number
   /**
-   * Calls `fn` once, not before `delayMs` milliseconds, however many these are. Keeps the process alive until then,
-   * unless told not to. A timer that only polls has `idleMs`, which tells for how long from now it would find nothing
-   * to do. A simulator may postpone it by that much.
+   * Calls `fn` once after `delayMs`, which may be arbitrarily large. Keeps the process alive by default. A polling
+   * timer passes `idleMs`: how long it would find nothing to do, and so how far a simulator may postpone it.
    */
   setTimer (fn: () => void, delayMs: number, keepsAlive?: boolean, idleMs?: () => number): Timer
   /** Calls `fn` when the current turn of the event loop is over. */
@@ -27,7 +26,7 @@ const nextTurn: (fn: () => void) => void = typeof setImmediate === 'function'
   ? (fn) => { setImmediate(fn) }
   : viaMessageChannel()
 
-/** With a longer time, `setTimeout` fires at once. */
+/** With a longer delay, `setTimeout` fires immediately. */
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1
 
 /** Lets the process exit while `timer` is pending. In browsers and Electron's renderers, a timer is only a number. */
@@ -61,7 +60,7 @@ function viaMessageChannel (): (fn: () => void) => void {
   const queue: Array<() => void> = []
   const channel = new MessageChannel()
   channel.port1.onmessage = () => queue.shift()?.()
-  // WebKit drops the messages of a page that is in its back/forward cache. One that is not needed does no harm.
+  // WebKit drops a page's messages in the back/forward cache, so resend them. Duplicates are harmless.
   globalThis.addEventListener?.('pageshow', () => { queue.forEach(() => { channel.port2.postMessage(null) }) }, true)
 
   return (fn) => {

@@ -4,7 +4,7 @@ import type { Environment } from './env.ts'
 const FORGET_MS = 300_000
 const REMEMBERED_MAX = 1000
 
-/** Passes on each error once, however many retries have it. It is new again when cleared, or absent for 5 minutes. */
+/** Reports a recurring error once, and again only after it was cleared, or absent for 5 minutes. */
 export class ErrorReporter {
   readonly #env: Pick<Environment, 'now'>
   readonly #onError: (error: Error) => void
@@ -30,12 +30,12 @@ export class ErrorReporter {
     if (isNew) queueMicrotask(() => { this.#onError(error) })
   }
 
-  /** This error, or the one with this key, is over. */
+  /** Forgets an error or key, so that its next occurrence is reported. */
   clear (error: Error | string | null | undefined): void {
     if (error != null) this.#seen.delete(typeof error === 'string' ? error : keyOf(error))
   }
 
-  /** All errors are over, except those with these keys. */
+  /** Forgets all errors, except those with these keys. */
   clearAll (except: readonly string[] = []): void {
     const kept = new Set(except)
     for (const key of this.#seen.keys()) if (!kept.has(key)) this.#seen.delete(key)

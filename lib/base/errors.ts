@@ -19,7 +19,7 @@ export const codes = {
   inDoubt: 'LEVEL_IN_DOUBT',
   /** The write was withdrawn before it got a position in the log. */
   withdrawn: 'LEVEL_WITHDRAWN',
-  /** The log has another write under the same idempotencyKey. */
+  /** Another write has used the same idempotencyKey. */
   keyReused: 'LEVEL_KEY_REUSED',
   /** Other writes kept changing what a transaction had read. */
   conflict: 'LEVEL_CONFLICT',
@@ -33,7 +33,7 @@ export const codes = {
   invalidCursor: 'LEVEL_INVALID_CURSOR',
   /** An index of a table is not built yet, or was dropped. */
   indexNotReady: 'LEVEL_INDEX_NOT_READY',
-  /** A program declares a table's key or an index otherwise than it is stored. */
+  /** A table's declared key or index differs from the stored definition. */
   tableMismatch: 'LEVEL_TABLE_MISMATCH',
   /** The payload of a job does not fit the schema of its queue, or is no JSON. */
   invalidJob: 'LEVEL_INVALID_JOB',
@@ -88,9 +88,9 @@ export const codes = {
   damaged: 'LEVEL_DAMAGED',
   /** The members hold different data, and no majority of them agrees. */
   noMajority: 'LEVEL_NO_MAJORITY',
-  /** The data of this node are being copied from another: they are not a state of the database yet. */
+  /** This node is receiving a snapshot transfer, so its data are not consistent yet. */
   incomplete: 'LEVEL_INCOMPLETE',
-  /** A start of this node id older than one seen, or a second live one: a copied or restored disk. */
+  /** The node's disk was cloned or restored: a newer or concurrent incarnation of its id was seen. */
   staleIdentity: 'LEVEL_STALE_IDENTITY',
   /** A node that would join a cluster holds data of its own. */
   hasData: 'LEVEL_HAS_DATA',
@@ -116,7 +116,7 @@ export const codes = {
   exchangeMismatch: 'LEVEL_EXCHANGE_MISMATCH',
   /** An exchange has found most of its keys deleted, and waits for `accept()` or `reset()`. */
   exchangeHeld: 'LEVEL_EXCHANGE_HELD',
-  /** Another site has writes of this node's writer that this node has not made. */
+  /** Another site has writes under this node's writer id that this node does not know. */
   exchangeRolledBack: 'LEVEL_EXCHANGE_ROLLED_BACK',
   /** The `merge` function of an exchange has thrown, or its result cannot be stored. */
   mergeFailed: 'LEVEL_MERGE_FAILED',
@@ -148,7 +148,7 @@ export interface ReplicatorErrorOptions {
   transaction?: string
 }
 
-/** Names all writes that were rejected before they were submitted. */
+/** The `transaction` of every write that was rejected before submission. */
 export const NEVER_SUBMITTED = '0:0'
 
 export class ReplicatorError extends Error {
@@ -160,7 +160,7 @@ export class ReplicatorError extends Error {
    * accident.
    */
   declare readonly trace?: ReadonlyArray<{ readonly at: number, readonly event: string }>
-  /** Only on errors of writes: what `outcome()` takes. */
+  /** Only on errors of writes: the id to pass to `outcome()`. */
   declare readonly transaction?: string
   /** Only with LEVEL_CONDITION_FAILED: the key whose condition did not hold. */
   declare readonly key?: unknown
@@ -183,30 +183,29 @@ export class ReplicatorError extends Error {
   }
 }
 
-/** An error that is not given a reason has that of its cause, or comes from the storage. */
+/** Inherits the cause's close reason, or defaults to 'database'. */
 function reasonIn (cause: unknown): CloseReason {
   return (cause instanceof ReplicatorError ? cause.reason : undefined) ?? 'database'
 }
 
-/** `outcome`: for writes. */
 export function closedError (reason: CloseReason, outcome?: 'aborted'): ReplicatorError {
   const message = reason === 'leaving' ? 'This node is leaving its cluster' : 'The replicator is closed'
   return new ReplicatorError(codes.closed, message, outcome === undefined ? { reason } : { reason, outcome })
 }
 
-/** The error of a write that failed before it was submitted, as in a read. */
+/** Adds the outcome 'aborted' to an error that occurred before the write was submitted. */
 export function notWritten (error: unknown): unknown {
   if (!(error instanceof ReplicatorError) || error.outcome !== undefined) return error
   return new ReplicatorError(error.code, error.message, { cause: error, outcome: 'aborted' })
 }
 
-/** A read has given up on a cluster that may come back. */
+/** Whether a read timed out, so that a retry may succeed. */
 export function isReadTimeout (error: unknown): boolean {
   const { code } = error as { code?: unknown }
   return code === codes.timeout || code === codes.inDoubt
 }
 
-/** Formats milliseconds for people. */
+/** Formats milliseconds as rounded seconds. */
 export function secondsOf (ms: number): string {
   return `${ms < 10_000 ? Number((ms / 1000).toPrecision(2)) : Math.round(ms / 1000)} s`
 }

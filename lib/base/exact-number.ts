@@ -12,7 +12,7 @@ export class ExactNumber {
 
   get isInteger (): boolean { return /^-?\d+$/.test(this.text) }
 
-  /** As a double, it would be printed with other digits. */
+  /** Whether converting to a double would change the digits. */
   get isRounded (): boolean { return String(Number(this.text)) !== this.text }
 
   toJSON (): string | number { return this.isRounded ? this.text : Number(this.text) }

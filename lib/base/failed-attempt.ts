@@ -9,7 +9,7 @@ export interface FailedAttempt {
   readonly isInbound?: boolean
 }
 
-/** Not properties of the errors, which programs print and compare. */
+/** Kept outside the errors, because programs print and compare their properties. */
 export const failedAttempts = new WeakMap<Error, FailedAttempt>()
 
 export function attemptError (code: ErrorCode, what: string, attempt: FailedAttempt, cause: unknown): ReplicatorError {

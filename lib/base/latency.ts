@@ -1,16 +1,15 @@
-/** In milliseconds. */
+/** The upper bounds of the buckets, in milliseconds. */
 const BOUNDS = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000]
 
-/** How long something has taken, each time since the start. */
+/** A histogram of durations since the start. */
 export interface Latency {
-  /** How many times. */
+  /** The number of samples. */
   count: number
   sumMs: number
-  /** How many times it took at most so many milliseconds. */
+  /** Cumulative buckets: `count` samples took at most `ms`. */
   atMost: Array<[ms: number, count: number]>
 }
 
-/** Counts durations by their size. */
 export class LatencyCounter {
   readonly #counts = BOUNDS.map(() => 0)
   #count = 0

@@ -7,7 +7,7 @@ export class LazyList<Item> implements Iterable<Item> {
   /** Takes an index from 0 to below `length`. */
   readonly at: (index: number) => Item
 
-  /** The list is as long as `source`, also if that grows. */
+  /** The list's length follows that of `source`. */
   constructor (source: { readonly length: number }, at: (index: number) => Item) {
     this.#source = source
     this.at = at

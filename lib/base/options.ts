@@ -21,8 +21,8 @@ type Read<Options, Shape extends Declarations<Options>> =
   { -readonly [Name in keyof Required<Options>]: Resolved<ReturnType<Shape[Name]>, Options[Name]> }
 
 /**
- * The mistakes that a released call has ignored, and that therefore only get a warning: an argument that is no object,
- * or also the names of unknown options. A new call tolerates neither.
+ * The mistakes that only get a warning, because earlier releases ignored them: a non-object argument, or also unknown
+ * options. New calls tolerate neither.
  */
 type Tolerance = 'any argument' | 'any option'
 
@@ -92,7 +92,7 @@ export function checked (
 ): Option<AsDeclared> {
   return (value, name) => {
     if (accepts(value)) return value
-    // A number from the environment or from a file looks right in the message without this.
+    // Point out a numeric string, as from an environment variable, which would otherwise look valid.
     const isDigits = typeof value === 'string' && value !== '' && accepts(Number(value))
     throw new ErrorClass(`The option '${name}' must be ${wanted}${isDigits ? ', and not a string' : ''}`)
   }
@@ -161,7 +161,7 @@ export function signal (value: AbortSignal | null | undefined): AbortSignal | un
   return value ?? undefined
 }
 
-/** An option that the code that uses it checks, such as a key, an encoding, or one that depends on other options. */
+/** Passes on an option that is validated where it is used, such as a key or an encoding. */
 export function unchecked (value: any): AsDeclared | undefined {
   return value
 }

@@ -8,8 +8,8 @@ export function isOutdated (db: object): boolean {
 }
 
 /**
- * Whether it is classic-level or browser-level, which `level` exports, or a sublevel of one. They need guards that
- * reach only their present versions: against LevelDB's split keys, and against other tabs.
+ * Whether `db` is classic-level, browser-level, or a sublevel of one. Their guards, against split keys and other tabs,
+ * work only with current versions.
  */
 export function isLevelStore (db: object): boolean {
   const { prefix, db: parent } = db as { prefix?: unknown, db?: object }

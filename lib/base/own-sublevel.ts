@@ -5,10 +5,7 @@ export type OwnSublevel<Value> = AbstractSublevel<AnyLevel, any, string, Value>
 
 const sublevels = new WeakMap<AnyLevel, Map<string, OwnSublevel<any>>>()
 
-/**
- * The same one each time, as long as the database is open: it keeps all of its sublevels until it closes, and closes
- * them with it.
- */
+/** Returns a cached sublevel, because a database retains every sublevel until it closes. Replaces a closed one. */
 export function ownSublevel<Value> (db: AnyLevel, name: string, valueEncoding: string): OwnSublevel<Value> {
   const all = sublevels.get(db) ?? new Map<string, OwnSublevel<Value>>()
   sublevels.set(db, all)

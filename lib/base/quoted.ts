@@ -6,7 +6,7 @@ export function quoted (text: string): string {
   })}'`
 }
 
-/** The same for what may be a URL: no password shall get into a log. */
+/** Like `quoted()`, but strips a URL's credentials, to keep them out of logs. */
 export function quotedAddress (text: string): string {
   return quoted(text.replace(/^(\s*[\w+.-]+:\/\/)?.*@/s, '$1'))
 }

@@ -1,14 +1,16 @@
-/** A fair semaphore: callers get their turn in the order of their calls. */
+/** A first-in, first-out semaphore. */
 export class Semaphore {
   #free: number
-  /** In the order of their calls. */
   readonly #waiting = new Set<() => void>()
 
   constructor (count: number) {
     this.#free = count
   }
 
-  /** Calls `onTurn` when it is the caller's turn, perhaps at once. The result ends the turn or the wait, once. */
+  /**
+   * Calls `onAcquired` when a permit is free, possibly synchronously. Call the result once, to release or to stop
+   * waiting.
+   */
   acquire (onAcquired: () => void): () => void {
     this.#waiting.add(onAcquired)
     this.#grant()

@@ -4,8 +4,8 @@ const LEVELDB_SHORTAGE = /^IO error: .*: (Too many open files( in system)?|No fi
 const HARMLESS_CALLS = /^(open|scandir|stat|read|listen)$/
 
 /**
- * Whether this error, or one of its causes, says that the system lacked descriptors or kernel memory for a call that
- * then did nothing. That passes, and says nothing about the data. A failed write or fsync is never a shortage.
+ * Whether the error, or a cause, is a transient lack of descriptors or kernel memory, in a call that had no effect. A
+ * failed write or fsync never counts.
  */
 export function isShortage (error: unknown): boolean {
   if (!(error instanceof Error)) return false

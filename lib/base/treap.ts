@@ -4,7 +4,7 @@ export type Tree<Item> = {
   readonly left: Tree<Item>
   readonly right: Tree<Item>
   readonly priority: number
-  /** The greatest item of this subtree in the second order: see `Treap`. */
+  /** The greatest item of this subtree according to the treap's `greater`. */
   readonly top: Item
 } | null
 

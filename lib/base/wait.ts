@@ -1,4 +1,7 @@
-/** The one way to wait for something, and to retry. Time comes from an `Environment`, so a simulator controls it. */
+/**
+ * This folder has the utilities of all layers, such as `errors.ts` and `env.ts`. This file is the one way to wait and
+ * retry. Its time comes from an `Environment`, so a simulator controls it.
+ */
 import { countWhile } from './binary-search.ts'
 import { abortError } from './abort-error.ts'
 import type { Environment, Timer } from './env.ts'
@@ -80,7 +83,7 @@ export class Conditions extends WaitQueue<() => boolean> {
     return condition() || await this.add(condition, 0, options)
   }
 
-  /** `count`: evaluates only so many conditions, the oldest first. */
+  /** Evaluates up to `count` conditions, oldest first. */
   check (count = Infinity): void {
     if (this.waiters.size === 0) return
     for (const waiter of this.waiters) {
@@ -96,7 +99,7 @@ export class Conditions extends WaitQueue<() => boolean> {
 
 /** Waits for a number that rises, such as a log position. `advance()` touches only the waits that are due. */
 export class PositionWaits<Item = void> extends WaitQueue<Item> {
-  /** By position. Waits that have ended early stay here until they are the majority. */
+  /** The waits, sorted by position. Ended ones are removed once they are the majority. */
   #sorted: Array<Waiter<Item>> = []
 
   /** Resolves with true at the next `advance()` to `position` or beyond. `item` is passed to `reposition()`. */
@@ -138,7 +141,7 @@ export interface RetryOptions {
   readonly when: (error: Error & { readonly code?: unknown, readonly reason?: unknown }) => boolean
   /** Awaited before the next attempt: see `backoff()`. Default: no pause, for attempts that wait by themselves. */
   readonly pause?: (failures: number, signal: AbortSignal | undefined) => Promise<unknown>
-  /** No attempt begins after it has aborted: the call rejects with LEVEL_ABORTED. A running attempt is awaited. */
+  /** Stops further attempts, with LEVEL_ABORTED. A running attempt is awaited. */
   readonly signal?: AbortSignal | undefined
 }
 

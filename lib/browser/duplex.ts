@@ -3,7 +3,7 @@ import type { DuplexOptions, Stream } from 'streamx'
 
 type Callback = (error?: Error | null) => void
 
-/** What a class that is derived from `stream.Duplex` of Node.js brings along. */
+/** The methods that a subclass of Node.js's `stream.Duplex` implements. */
 interface Methods {
   _read (): void
   _write (chunk: unknown, encoding: string, callback: Callback): void
@@ -12,9 +12,8 @@ interface Methods {
 }
 
 /**
- * The duplex stream of streamx, for classes that are derived from that of Node.js, and for callers that ask it what
- * this package asks a stream. A derived class must have `_read()`, `_destroy()`, and `_write()` or `_writev()`. A
- * string is written in UTF-8.
+ * Adapts streamx to the parts of Node.js's `Duplex` that this package uses. A subclass must have `_read()`,
+ * `_destroy()`, and `_write()` or `_writev()`. Strings are written in UTF-8.
  */
 export class Duplex extends streamx.Duplex {
   constructor ({ highWaterMark = 65_536 }: { highWaterMark?: number } = {}) {
@@ -43,7 +42,7 @@ export class Duplex extends streamx.Duplex {
       })
       return await destruction
     }
-    // They take the place of the methods of the derived class, which have the same names.
+    // These callbacks shadow the subclass's methods, whose names streamx also uses.
     super({
       highWaterMark,
       mapWritable: (chunk) => typeof chunk === 'string' ? new TextEncoder().encode(chunk) : chunk,
@@ -52,7 +51,7 @@ export class Duplex extends streamx.Duplex {
         _read.call(this as never)
         callback(null)
       },
-      // At once: streamx waits for a write that is under way, and that may wait for this.
+      // Destroy early: streamx waits for a write in flight, which may be waiting for the destruction.
       predestroy () { void destroyOnce(this) },
       destroy (callback) { void destroyOnce(this).then(callback as Callback) }
     })

@@ -1,6 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 
-/** Takes its place in the main entry point, so that only the pages that use it pay for it. */
+/** A stub for the main entry point, so that only pages that import the real class bundle it. */
 export class EventualReplicator {
   constructor () {
     throw new ReplicatorError(

@@ -2,7 +2,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type * as files from '../store/open-log.ts'
 import { StoreMedium } from '../store/store-medium.ts'
 
-// They take the place of the log in files, which is a tenth of this package.
+// Stubs that keep the file log, a tenth of this package, out of browser bundles.
 
 export const fileLog: typeof files.fileLog = () => {
   throw new ReplicatorError(codes.notSupported, 'There are no files in a browser: the log is in the store')

@@ -9,7 +9,7 @@ export function assertTcp (): never {
   )
 }
 
-// Not now: a peer that this node only hears of is no reason to throw.
+// Throws only on dialling, since merely learning of a peer is no error.
 export const tcpTransport: typeof tcp.tcpTransport = () => assertTcp
 
 export const readTls: typeof tcp.readTls = ({ tls }) => tls ? assertTcp() : null
@@ -25,7 +25,7 @@ export class TcpSockets {
   }
 }
 
-// Only the transport knows what a host is.
+// Only the transport can validate a host.
 export const readHost: typeof tcp.readHost = host => host
 export const isSameHost: typeof tcp.isSameHost = (a, b) => a === b
 

@@ -15,28 +15,25 @@ import { handshakeBytesMax } from '../wire/handshake.ts'
 import { MESSAGES_MAX } from '../wire/messages.ts'
 import { OPERATIONS_MAX } from '../wire/operations.ts'
 
-// Every bound of this package. What belongs to the protocol or to the wire format is defined there; a test holds
-// docs/reference/limits.md and spec/limits.md to this file. The comment of each says what is bounded | what happens
-// beyond. These words are comments so that browsers need not load them.
+// All limits of this package. Those of the protocol and wire format are imported. Each comment reads "what is limited |
+// what happens beyond it", and a test compares them with docs/reference/limits.md and spec/limits.md. They are comments
+// so that browsers need not load them.
 
 const KIB = 2 ** 10
 const MIB = 2 ** 20
 
-/** One bound. */
 export interface Limit {
-  /**
-   * If an option sets it, the default. Bytes or milliseconds where the name ends with that, perhaps with `Max` behind.
-   */
+  /** The limit, or its default if an option sets it. Its name gives the unit. */
   readonly value: number
 }
 
-/** One that the option of the same name sets, within bounds of its own. */
+/** A limit that the option of the same name sets, from `min` to `max`. */
 export interface OptionLimit extends Limit {
   readonly min: number
   readonly max: number
 }
 
-/** No write of a user is larger, whatever the options say. */
+/** The largest user write that any option can allow. */
 export const WRITE_BYTES_LIMIT = 24 * MIB
 
 const TIMER_MS_MAX = 2 ** 31 - 1

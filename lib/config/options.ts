@@ -1,3 +1,7 @@
+/**
+ * This folder declares the replicator's options (here) and limits (`limits.ts`). `lib/replicator/read-options.ts`
+ * validates the options into `Settings`.
+ */
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { AutopilotConfig } from '../core/model/autopilot.ts'
@@ -6,7 +10,7 @@ import type { Address } from '../wire/identity.ts'
 import type { TlsOption } from './tls-options.ts'
 import type { TlsSource } from './tls-source.ts'
 
-/** A name behind which peers are: each address of a host, at one port; or each target of a service. */
+/** A DNS name for discovering peers: all addresses of a host at one port, or all SRV targets. */
 export type PeerName =
   | { readonly dns: string, readonly port: number }
   | { readonly srv: string }
@@ -71,8 +75,8 @@ export interface ReplicatorOptions {
    */
   consistency?: 'strong' | 'eventual' | undefined
   /**
-   * After so many failed dials of a peer in a row, the node emits `fail`, and goes on dialling. If too few peers are
-   * left then, writes reject at once. It may be `Infinity`.
+   * After this many consecutive failed dials of a peer, the node emits `fail`, and keeps dialling. If too few peers are
+   * left then, writes reject immediately. It may be `Infinity`.
    * @defaultValue 16
    */
   failAfter?: number | undefined
@@ -214,9 +218,9 @@ export interface ReplicatorOptions {
    */
   cluster?: string | undefined
   /**
-   * How many nodes must be there to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or `srv`
-   * peers, a node without it only joins; start just so many nodes. With addresses, it needs `minConsensus` and disables
-   * `overwrite`, and so many begin without the missing ones if they are a majority and hold no data.
+   * How many nodes must be present to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or
+   * `srv` peers, a node without it only joins; start exactly this many nodes. With addresses, it needs `minConsensus`
+   * and disables `overwrite`, and this many begin without the missing ones if they are a majority and hold no data.
    * @defaultValue all peers
    */
   founders?: number | undefined
@@ -293,15 +297,15 @@ type WithDefaults<Options> = { readonly [Name in keyof Options]-?: Exclude<Optio
 /** The options, checked. If they are not given, `name`, `cluster` and `replaces` are empty, and `founders` is 0. */
 export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted>> {
   readonly address: Address | null
-  /** Those that were given by their addresses. */
+  /** The peers given by address. */
   readonly peers: readonly Address[]
-  /** Those that were given by name. This node does not wait for them as founders. */
+  /** The peers given by DNS name. This node does not wait for them as founders. */
   readonly discovery: readonly PeerName[]
-  /** False: this node only joins an existing cluster. */
+  /** Whether this node may found a cluster, rather than only join one. */
   readonly mayFound: boolean
   /** Null: as many as there are peers. */
   readonly minConsensus: number | null
-  /** Null: not given, and strong. */
+  /** Null if not given, which means strong. */
   readonly consistency: 'strong' | 'eventual' | null
   readonly transport: Transport | null
   readonly tls: TlsSource | null
@@ -310,11 +314,11 @@ export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted
   /** The prefix of the keys that an observer holds; null: all. */
   readonly part: Uint8Array | null
   readonly autopilot: AutopilotConfig | null
-  /** The options are those of a service, which waits for a directory that another process has. */
+  /** Whether to wait for a directory that another process holds, as a service does. */
   readonly awaitsDirectory: boolean
-  /** A port that is in use is awaited even if the directory was free. */
+  /** Whether to wait for a busy port even if the directory was free. */
   readonly awaitsPort: boolean
-  /** This node asks an existing cluster to rise to it. */
+  /** The protocol level that this node asks an existing cluster to rise to. */
   readonly wantedLevel: number
   readonly schema: Schema
   readonly logger: Logger | null

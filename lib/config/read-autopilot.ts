@@ -5,7 +5,7 @@ import { fixedLimits } from './limits.ts'
 import type { AutopilotOptions, ReplicatorOptions, Settings } from './options.ts'
 
 const readAutopilot = optionsOf<AutopilotOptions>()({
-  // One place stays free for a node that joins before another leaves.
+  // Leaves room for a node that joins before another leaves.
   members: integer({ min: 3, max: fixedLimits.members.value - 1 }),
   deadAfterMs: optional(integer({ min: 1 }), 600_000)
 })

@@ -29,7 +29,7 @@ export interface TlsOptions
   requestCert?: boolean | undefined
   /** The name that the certificate of each dialled node must have. Default: the host that is dialled. */
   servername?: string | undefined
-  /** Replaces the check of that name, as in `tls.connect()`. */
+  /** Replaces the check of the server's name, as in `tls.connect()`. */
   checkServerIdentity?: ConnectionOptions['checkServerIdentity']
   /**
    * False verifies nothing, on either side, so an attacker on the path can read the data. It gets a warning.
@@ -57,12 +57,12 @@ export interface TlsStats {
   mode: TlsMode
   /** When the certificate, or one of its issuers, expires, in milliseconds since 1970; null without a certificate. */
   expiresAt: number | null
-  /** That is within `expiryWarningMs`, or has passed. */
+  /** Whether `expiresAt` is within `expiryWarningMs`, or has passed. */
   expiresSoon: boolean
   /** Why the files, or the result of the function, are not in use; null if they are. */
   renewalError: string | null
   /** How many accepted connections of nodes and clients are in plain text. */
   plainConnections: number
-  /** When the last of them was open; null if there was none. */
+  /** When a plain-text connection was last open; null if never. */
   plainLastUsed: number | null
 }

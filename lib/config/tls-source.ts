@@ -6,9 +6,9 @@ import type { TlsMode, TlsOption, TlsOptions, TlsStats } from './tls-options.ts'
 
 export interface OwnCertificate {
   readonly validFrom: number
-  /** Of the certificate, or of an issuer that expires sooner. */
+  /** The earliest expiry of the certificate and its issuers. */
   readonly expiresAt: number
-  /** The subject of that issuer; null if the certificate itself expires then. */
+  /** The subject of the issuer that expires first; null if the certificate itself does. */
   readonly expiringAuthority: string | null
 }
 

@@ -131,7 +131,7 @@ export class Core implements Host {
         this.#pinned = input.position
         break
       case 'truncate':
-        // Only a finished step tells how far the applies are durable.
+        // An empty write makes the store report its durably applied position.
         this.persist({})
         this.#truncateLog(input.position)
         break
@@ -419,7 +419,7 @@ export class Core implements Host {
   get agreement (): ViewConsensus { return this.#parts.consensus }
   get submissions (): Submissions { return this.#parts.submissions }
   get ownership (): Ownership { return this.#parts.ownership }
-  /** Whether this start of the node owns ephemeral keys, according to the applied state. */
+  /** Whether this incarnation owns ephemeral keys, according to the applied state. */
   get owns (): boolean {
     const row = this.table.get(this.submissions.id)
     return row !== undefined && owns(row)
@@ -458,7 +458,7 @@ export class Core implements Host {
   get connected (): MemberId[] { return this.#parts.peers.connected }
   /** Whether the store holds a whole state of the database, and not part of a snapshot transfer. */
   get complete (): boolean { return this.#parts.installer.complete }
-  /** Null unless the data are a copy that no independent member has agreed with yet. */
+  /** Set while an installed snapshot awaits confirmation by an independent member. */
   get unconfirmed (): Unconfirmed | null { return this.#parts.installer.unconfirmed }
   /** Whether the log holds every entry that this node has ever acknowledged. */
   get intact (): boolean { return this.#parts.log.intact }
@@ -467,7 +467,6 @@ export class Core implements Host {
   /** Whether the store holds a replica of the cluster's data. */
   get hasCopy (): boolean { return this.#parts.eligibility.hasCopy }
   get isCurrent (): boolean { return this.#parts.eligibility.isCurrent }
-  /** Whether this node is an observer. */
   get observes (): boolean { return this.#parts.observer !== null }
 
   /** On an observer, the number of the latest `sync()` call that it has caught up with. */
@@ -524,7 +523,6 @@ export class Core implements Host {
   /** The position up to which applies must not be deferred, as set by the input `demand`. */
   get demanded (): number { return this.#parts.deferral.demanded }
 
-  /** Whether the input `flush` would have anything to do. */
   get needsFlush (): boolean { return this.#parts.role.coordinator?.needsFlush === true }
 
   /** Whether this node is the founder that must write its data into the log, and can begin now. */

@@ -6,7 +6,7 @@ import type { Message } from './model/messages.ts'
 import { epochOf, membersOnly, allowedFromObservers } from './model/messages.ts'
 import type { View } from './model/view.ts'
 
-/** Routes each message to its part, if the sender may send it, and if it belongs to the view that this node is in. */
+/** Routes each message to its component, after checking the sender's role and the epoch. */
 export class MessageRouter {
   readonly #host: Host
   readonly #parts: Parts
@@ -78,7 +78,7 @@ export class MessageRouter {
         break
       case 'deny':
         if (!isMember) break
-        // The coordinator shall not do later what it has refused.
+        // Cancel the denied request, so that it is not carried out later.
         if (viewState.onRemove(message.id, false, false)) consensus.onRequestsChanged()
         this.#host.emit({ type: 'denied', id: message.id, why: message.why })
         break
@@ -119,7 +119,7 @@ export class MessageRouter {
         coordinator?.sequencer.onWithdraw(from, message.origin, message.number)
         break
       case 'renew':
-        // One that was removed only gives its keys up.
+        // A removed member may only release its ephemeral keys.
         if (isMember || isObserver || message.ends) coordinator?.sequencer.onRenew(from, message)
         break
       case 'renewed':

@@ -1,8 +1,8 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 
 /**
- * `values`: of many keys that a store has read. browser-level also resolves if it could not read some of them, and
- * leaves these out: they would be taken for absent.
+ * Throws if a multi-key read returned a sparse array. browser-level omits the keys that it failed to read, which would
+ * look absent.
  */
 export function assertNoHoles<Values extends readonly unknown[]> (values: Values): Values {
   for (let i = 0; i < values.length; i++) {

@@ -2,22 +2,20 @@ import type { Throttle } from '../store/store-guard.ts'
 import type { PrivateChainedBatch, PrivateLevel } from './private-api.ts'
 import { isLevelDb } from './private-api.ts'
 
-/** Lies between the replicators of one LevelDB and its files. See `spec/leveldb.md`, "Split keys". */
+/** Protects the replicators of one LevelDB from a compaction bug. See `spec/leveldb.md`, "Split keys". */
 export interface StorageGuard {
   /** While this is set, no batch may begin. */
   readonly heldUntil: Promise<unknown> | null
-  /** Runs a batch. */
   write (call: () => Promise<void>): Promise<void>
-  /** Writes the present value or deletion of these keys again, above all their versions. */
+  /** Rewrites the current value or deletion of these keys, so that it supersedes all older versions. */
   rewrite (keys: readonly Uint8Array[]): Promise<void>
   /** Compares `get()` with iterators for the keys with this prefix, and heals those that differ. */
   checkReads (prefix: Uint8Array, pace: Throttle): Promise<void>
 }
 
-/** The state that all writers of one storage share. */
 export class SharedWriteState {
   readonly inFlight = new Set<Promise<void>>()
-  /** Of the first write that failed since the storage was opened. */
+  /** The first write error since the storage was opened. */
   failure: { readonly error: unknown } | null = null
   guard: StorageGuard | null = null
   readonly #root: PrivateLevel
@@ -26,18 +24,19 @@ export class SharedWriteState {
     this.#root = root
   }
 
-  /** Returns the error of the first write that failed. */
+  /** Records a write error, and returns the first one recorded. */
   fail (error: unknown): unknown {
     if (this.failure === null) {
       this.failure = { error }
-      // Not when a sublevel is: that leaves the storage open. And a hook that fails closes it without saying so.
+      // Reset only when the root reopens: reopening a sublevel leaves the storage open, and a failing hook closes it
+      // without an event.
       this.#root.once('opening', () => { this.failure = null })
     }
     return this.failure.error
   }
 }
 
-/** By root: several sublevels of one can be replicated. */
+/** Keyed by root database, since several of its sublevels can be replicated. */
 const all = new WeakMap<PrivateLevel, SharedWriteState>()
 const watched = new WeakSet<PrivateLevel>()
 
@@ -48,8 +47,8 @@ export function writeStateOf (root: PrivateLevel): SharedWriteState {
 }
 
 /**
- * Where only a sublevel is replicated, the program writes into the rest by itself. If one of these writes fails,
- * LevelDB may not find later ones, either: so it counts like one of ours. Other stores take no harm.
+ * Tracks the application's direct writes outside a replicated sublevel. After any failed write, LevelDB may lose later
+ * ones, including ours. Other stores are unaffected.
  */
 export function watchWrites (root: PrivateLevel): void {
   if (watched.has(root) || !isLevelDb(root)) return
@@ -68,7 +67,7 @@ export function watchWrites (root: PrivateLevel): void {
     return write
   }
   for (const name of ['_put', '_del', '_batch', '_clear'] as const) {
-    // Nothing waits for a long clear(), which ends as soon as it fails.
+    // Batches do not wait for a clear(), which can be long and ends as soon as it fails.
     const track = name === '_clear' ? trackFailure : watch
     const original = root[name] as (...args: unknown[]) => Promise<void>
     Object.defineProperty(root, name, {

@@ -4,7 +4,7 @@ import type { PrivateLevel } from './private-api.ts'
 
 type Closer = Pick<WriteGate, 'onCloseCalled' | 'onCloseSettled' | 'drained'>
 
-/** Several sublevels of one database may be wrapped. */
+/** A database can have several gates, one per wrapped sublevel. */
 const watched = new WeakMap<PrivateLevel, { readonly gates: Set<Closer>, readonly properties: OwnProperties }>()
 
 /**
@@ -26,12 +26,12 @@ export function interceptCloseCalls (level: PrivateLevel, gate: Closer): () => v
 function watch (level: PrivateLevel): NonNullable<ReturnType<typeof watched.get>> {
   const [gates, properties] = [new Set<Closer>(), new OwnProperties(level)]
   const [open, close] = [properties.original('open'), properties.original('close')]
-  /** Calls that wait do so in the same way, and so keep their order. */
+  /** Delays `open()` and `close()` by the same number of microtasks, which preserves their order. */
   const after = (waits: Array<Promise<unknown> | null>, call: () => Promise<void>): Promise<void> =>
     waits.some(wait => wait !== null) ? Promise.all(waits).then(call) : call()
 
   const closeNow = (): Promise<void> => {
-    // It is returned as it is: any later, and its caller would find that a queued `open()` has begun.
+    // Return this very promise: with any delay, a queued `open()` would start before the caller resumes.
     const closed = close().call(level)
     const onSettled = (): void => { for (const gate of gates) gate.onCloseSettled() }
     open().call(level, { passive: true }).then(onSettled, onSettled)

@@ -2,10 +2,10 @@ import { Batcher, joined, splitLike } from '../base/batcher.ts'
 import { copyData } from './formats.ts'
 import type { Data, PrivateOptions } from './private-api.ts'
 
-/** No more keys at a time, so that one thread of the store is not busy for long. */
+/** Limits a combined read, so that it does not occupy a store thread for long. */
 const KEYS_MAX = 64
 
-/** Joins small reads, called one right after the other, into one read of the store: that is a fraction of the work. */
+/** Combines consecutive small reads into one store read, which is much cheaper. */
 export class CoalescedReads<T> {
   readonly #one: (key: Data, options: PrivateOptions) => Promise<T>
   readonly #many: (keys: Data[], options: PrivateOptions) => Promise<T[]>
@@ -25,7 +25,7 @@ export class CoalescedReads<T> {
     if (this.#open === null || !areAlike(this.#open.options, options)) {
       this.#open = { options, batcher: this.#batcherFor(options) }
     }
-    // The memory of the keys is the caller's again when this returns.
+    // Copy the keys, since the caller may reuse its buffers.
     return this.#open.batcher.add(keys.map(copyData))
   }
 

@@ -6,9 +6,9 @@ import type { PrivateLevel } from './private-api.ts'
 import { rootOf } from './private-api.ts'
 import type { ConditionOptions } from './write-options.ts'
 
-/** What a key has to be for a write to take place. */
+/** A write's precondition on one key. */
 export interface Condition {
-  /** As the caller gave it. */
+  /** The key as the caller gave it, for errors. */
   readonly name: unknown
   /** Whether the key has to be absent. */
   readonly isAbsent: boolean
@@ -30,7 +30,7 @@ export function hasCondition (options: ConditionOptions<unknown>): boolean {
   return options.ifAbsent !== undefined || 'ifValue' in options
 }
 
-/** The condition of an operation on `level`, whose `valueEncoding` is still that of the caller; null if it has none. */
+/** Builds an operation's condition; null if it has none. Its `valueEncoding` must still be the caller's. */
 export function conditionOf (
   level: PrivateLevel,
   operation: ConditionOptions<unknown> & { readonly key: unknown, readonly valueEncoding?: any }
@@ -49,7 +49,7 @@ export function conditionOf (
       const value = encoding.decode(dataOf(rootOf(level))(stored, encoding.format))
       return compareBytes(toBytes(encoding.encode(value)), expected) === 0
     } catch {
-      // Another encoding has written it.
+      // The value was written with another encoding.
       return false
     }
   }
@@ -68,7 +68,6 @@ export function assertHolds ({ name, isAbsent, matches }: Condition, stored: Uin
   if (!matches(stored)) throw new ConditionError(name, 'has another value')
 }
 
-/** A key, for messages. */
 export function nameOf (key: unknown): string {
   const text = typeof key === 'string' ? JSON.stringify(key) : String(key)
   return text.length > 100 ? `${text.slice(0, 100)}…` : text

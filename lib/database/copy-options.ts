@@ -9,7 +9,10 @@ export function extended<A extends object, B extends object> (options: A, more: 
   return Object.assign({}, options, more)
 }
 
-/** abstract-level adds to options in that way. V8 does not have the flaw if a property is not enumerable. */
+/**
+ * Adds a non-enumerable property, which avoids V8's slow path (see `extended()`) when abstract-level spreads these
+ * options.
+ */
 export function cheapToSpread<T extends object> (ownCopy: T): T {
   return Object.defineProperty(ownCopy, COPIED, hidden)
 }

@@ -19,11 +19,11 @@ export interface Decoder<K, V> {
   key (bytes: Uint8Array): K
   /** If the value cannot be decoded, the error has this `key`. */
   value (bytes: Uint8Array, key?: K): V
-  /** The part of the range from one key to the one before the other; null: to its end. */
+  /** Returns decoded bounds from `from` up to, but excluding, `next` (null: the range's end). */
   between (from: Uint8Array, next: Uint8Array | null): Bounds<K>
 }
 
-/** Of a database within a replicated one. */
+/** Creates a decoder for `db`, which is the replicated database `whole` or its sublevel. */
 export function decoderOf<K, V> (
   db: AnyLevel,
   whole: AnyLevel,
@@ -55,7 +55,7 @@ export function decoderOf<K, V> (
   }
 }
 
-/** Throws as abstract-level does if it cannot be decoded. */
+/** Runs `decode`, and wraps its error as abstract-level does. */
 function decoded<T> (decode: () => T, what: string, key?: unknown): T {
   try {
     return decode()
@@ -65,7 +65,7 @@ function decoded<T> (decode: () => T, what: string, key?: unknown): T {
   }
 }
 
-/** Decodes the item of a feed, and gives an error the item's `position`. */
+/** Decodes a feed's item, and adds `position` to any error. */
 export function decodedAt<Item> (position: string, decode: () => Item): Item {
   try {
     return decode()
@@ -85,7 +85,7 @@ export function keyBytesOf (db: AnyLevel, whole: AnyLevel, key: unknown, keyEnco
   return concat(prefixOf(level, root).subarray(prefixOf(privateApi(whole), root).length), toBytes(encoded))
 }
 
-/** The database that these options name, by `db` or by `sublevel`; undefined if none. */
+/** Returns the option `db` or its alias `sublevel`. */
 export function databaseOptionOf ({ db, sublevel }: { readonly db?: unknown, readonly sublevel?: unknown }): any {
   if (db != null && sublevel != null && db !== sublevel) {
     throw new TypeError("The options 'db' and 'sublevel' mean the same, and name different databases")

@@ -1,7 +1,7 @@
 import type { StoreGate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
 
-/** Marks the options of the replicator's own calls, which wait for no apply: an apply may be waiting for them. */
+/** Marks the replicator's own calls. They must not wait for an apply, which may be waiting for them. */
 export const UNGATED = Symbol('ungated')
 
 /**

@@ -2,10 +2,10 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Data, Format, PrivateLevel } from './private-api.ts'
 
 const encoder = new TextEncoder()
-/** V8 keeps so many bytes in its heap. The encoder allocates outside it, which is slow. */
+/** V8 keeps typed arrays up to this size on its heap. TextEncoder allocates off-heap, which is slower. */
 const SHORT_TEXT_MAX = 64
 
-/** Key or value as bytes. Not a copy, if it was bytes already. */
+/** Encodes a string as UTF-8; returns bytes without copying. */
 export function toBytes (data: Data): Uint8Array {
   if (typeof data !== 'string') return data
   if (data.length > SHORT_TEXT_MAX) return encoder.encode(data)
@@ -29,9 +29,9 @@ export function assertEncoded (data: Data | null | undefined, what: 'key' | 'val
   throw Object.assign(new TypeError(message), { code: `LEVEL_INVALID_${what.toUpperCase()}` })
 }
 
-/** The same key or value in memory of its own, for what outlives the call that passed it. */
+/** Copies a key or value that must outlive the call that passed it. */
 export function copyData (data: Data): Data {
-  // Not `data.slice()`, which is a view if it is a Buffer. This is a copy, and still a Buffer if it was one.
+  // A Buffer's own `slice()` returns a view. This call copies, and preserves the type.
   return typeof data === 'string' ? data : Uint8Array.prototype.slice.call(data)
 }
 
@@ -42,23 +42,22 @@ export function concat (a: Uint8Array, b: Uint8Array): Uint8Array {
   return result
 }
 
-/** How one database keeps bytes. */
 export interface NativeFormat {
   readonly format: 'buffer' | 'view'
-  /** These bytes as an object that the store may keep. */
+  /** Returns the bytes in a form that the store may retain, copying if necessary. */
   keep (bytes: Uint8Array): Uint8Array
 }
 
-/** Throws if the database can only keep text: then bytes would have to be stored as something else. */
+/** Determines the store's binary format. Throws if it can store only text. */
 export function nativeFormat (root: PrivateLevel): NativeFormat {
   const format = binaryFormat(root)
 
-  // A store that takes text as well as bytes has to bring them to one form of its own, so it copies.
+  // A store that accepts both text and bytes must convert them, so it already copies.
   const copies = root.keyEncoding('utf8').format === 'utf8'
   if (copies) return { format, keep: (bytes) => bytes }
 
-  // Any other may keep the very object that it is given, or (as IndexedDB does) clone all of the memory below a
-  // view. A value that is cut out of a network frame must not keep the whole frame alive.
+  // Other stores may retain the given object, or clone its whole underlying buffer (IndexedDB). A value sliced from a
+  // network frame must not keep that frame alive.
   const view = root.valueEncoding('view')
   const asBuffer = view.format === 'buffer'
 
@@ -75,7 +74,7 @@ export function nativeFormat (root: PrivateLevel): NativeFormat {
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** Bytes as the store would give them in one of its formats, in memory of their own. Text stays as it is. */
+/** Returns a function that copies bytes into a format, as the store would return them. Strings pass unchanged. */
 export function dataOf (root: PrivateLevel): (bytes: Data, format: Format | undefined) => Data {
   // A store that has both binary formats, like classic-level, gives a Buffer for either.
   const givesBuffers = binaryFormat(root) === 'buffer'

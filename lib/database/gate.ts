@@ -3,18 +3,15 @@ import type { ByteRange } from '../store/keys.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { TransactionView } from './transaction-view.ts'
 
-/** What the log has for the keys of a point read, as of its call. */
+/** The unapplied writes to a point read's keys, as of its call. */
 export interface Lookup {
   /** The last unapplied operation of every key. Empty if no key has one: then read the store, in this turn. */
   readonly operations: readonly Operation[]
-  /**
-   * Resolves with true when these operations are committed, or with false if the read has to begin again. Null if there
-   * are none.
-   */
+  /** Resolves with true once `operations` are committed, or false if the read must restart. Null without operations. */
   readonly confirmed: Promise<boolean> | null
 }
 
-/** What the log has for a range, as of the call of its read. */
+/** The unapplied writes to a range, as of the read's call. */
 export interface RangeLookup extends Pick<Lookup, 'confirmed'> {
   /** The unapplied operations in the range, in the order of the log. Read the rest from the store, in this turn. */
   readonly operations: readonly Operation[]
@@ -23,68 +20,65 @@ export interface RangeLookup extends Pick<Lookup, 'confirmed'> {
 /** Gets the writes of an intercepted database, and may delay its `close()`. */
 export interface WriteGate {
   /**
-   * Submits one write (see `encodeOperations`). Resolves when it has committed and is visible here. Rejects with a
-   * ReplicatorError that has an `outcome`. `key`: its `idempotencyKey`, empty if none. `level`: the first at which
-   * nodes can read it. `owns`: some of its keys are ephemeral.
+   * Submits one write (see `encodeOperations`), and resolves once it is committed and visible here. Errors have an
+   * `outcome`. `key` is the idempotency key or empty, `level` the required protocol level, and `owns` whether any key
+   * is ephemeral.
    */
   write (body: Uint8Array, key: string, level: number, owns: boolean): Promise<void>
-  /** The same for a write that depends on what is stored: `fn` is the function of a transaction. */
+  /** Runs `fn` as a transaction, for a write that depends on stored data. */
   transact (fn: (view: TransactionView) => Promise<void>, idempotencyKey: string | undefined): Promise<unknown>
-  /** The age of the log, by which keys expire. */
+  /** The time on the log's clock, by which keys expire. */
   readonly age: number
-  /** A write was called with an option of this name, which means nothing here. May be called for each write. */
+  /** Reports an ignored write option. May be called for every write. */
   onUnknownOption (option: string): void
-  /** A write was called with `sync: true`. May be called for each write. */
+  /** Reports a write with `sync: true`. May be called for every write. */
   onSync? (): void
-  /** Logs this warning, unless it has done so before. */
+  /** Logs each distinct warning once. */
   warn (warning: string): void
-  /** `close()` was called. Null if the database may close at once; else it stays open until the promise resolves. */
+  /** Called by `close()`, which waits for the returned promise, if any. */
   onCloseCalled (): Promise<unknown> | null
-  /** The same promise for a `close()` that waits; null if none does. */
+  /** The promise for which a pending `close()` waits, if any. */
   readonly drained: Promise<unknown> | null
-  /** `close()` has settled. If it was refused, the database is still open. */
+  /** Called when `close()` has settled. If it was refused, the database is still open. */
   onCloseSettled (): void
   /**
-   * The database begins to close. Before `onStoreClosing()`, it waits for its user's iterators and chained batches, and
-   * some of these for writes.
+   * Called when the database starts closing. `onStoreClosing()` follows only after its iterators and chained batches
+   * have closed, which may wait for writes.
    */
   onClosing (): void
 }
 
 /** Decides when the storage of an intercepted database may be read, and is told when it opens and closes. */
 export interface StoreGate {
-  /**
-   * True if any read may be served at once: this node is readable and no write is pending. The fast path
-   * of every read looks at nothing else.
-   */
+  /** Whether this node is readable and no write is pending. The fast path of reads checks only this. */
   readonly passes: boolean
-  /** Throws while the data are not trusted, as during a copy or a repair: for a read that cannot wait. */
+  /**
+   * Throws during a snapshot transfer, a repair, or whenever else the data are untrusted. For reads that cannot wait.
+   */
   assertComplete (): void
-  /** For a read that cannot wait: the groups that it has to see on top of the storage. */
+  /** Returns the visible but unapplied groups, which synchronous reads must overlay on the storage. */
   unapplied (): readonly Group[]
-  /** A snapshot is taken. They are cheaper without unapplied writes, so none are deferred for a while. */
+  /** Stops deferring applies for a while, since snapshots are cheaper without unapplied writes. */
   onSnapshot (): void
   /** Null if all visible writes are in the storage; else resolves when they are. */
   waitForStore (): Promise<unknown> | null
-  /** Null if the log cannot answer this read now: then it uses `waitForKeys()`. */
+  /** Looks up the keys in the unapplied log. If it returns null, use `waitForKeys()`. */
   lookUp (keys: readonly Uint8Array[]): Lookup | null
-  /** The same for a range, which then uses `waitForRange()`. */
+  /** Looks up a range in the unapplied log. If it returns null, use `waitForRange()`. */
   lookUpRange (range: ByteRange): RangeLookup | null
   /** Null if the storage may be read now, else a promise; after it, the read must be issued in the same turn. */
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null
-  /** The same for a range. */
+  /** Like `waitForKeys()`, for a range. */
   waitForRange (range: ByteRange): Promise<void> | null
-  /**
-   * The database is about to open. If this rejects, it does not. Not called if it was opening before it was wrapped.
-   */
+  /** Called before the database opens, unless it was already opening when wrapped. A rejection prevents the opening. */
   onStoreOpening (): Promise<void>
-  /** The storage can be used. The database is open to its user when the promise resolves. */
+  /** Called once the storage is usable. The user's `open()` waits for the result. */
   onStoreOpen (): Promise<void>
-  /** The database could not be opened. Its user hears of that when the promise resolves. */
+  /** Called when opening has failed, before the user gets the error. */
   onStoreUnopened (error: unknown): Promise<void>
-  /** The database is closing; its storage can be used until the promise resolves. */
+  /** Called during closing. The storage stays usable until the promise resolves. */
   onStoreClosing (): Promise<void>
 }
 
-/** What stands between the intercepted database and the replication core. */
+/** Connects an intercepted database to its node or client. */
 export interface Gate extends WriteGate, StoreGate {}

@@ -1,7 +1,7 @@
 import type { Data, PrivateIterator } from './private-api.ts'
 import { copyData } from './formats.ts'
 
-/** An error with one of abstract-level's own codes, for what users know from any of its iterators. */
+/** Mimics the errors of abstract-level's own iterators. */
 class IteratorError extends Error {
   readonly code: string
 
@@ -16,25 +16,21 @@ export function abortedError (): Error {
   return new IteratorError('LEVEL_ABORTED', 'AbortError', 'Operation has been aborted')
 }
 
-/** What a feed needs of the iterator below it. */
 export type InnerIterator = Omit<PrivateIterator, '_seek'>
 
 export interface GatedOptions {
-  /** Null if the iterator below may be opened at once. */
+  /** Delays opening the inner iterator; null opens it immediately. */
   wait: Promise<void> | null
-  /** Opens the iterator below. Called at most once, in the turn in which the wait ends. */
+  /** Opens the inner iterator. Called at most once, as soon as the wait ends. */
   open: () => InnerIterator
-  /** Turns an item of the iterator below into one of ours. */
+  /** Converts each item of the inner iterator. */
   map: ((item: unknown) => unknown) | null
   signal: AbortSignal | null | undefined
   /** Called if the wait ends without a call of `open`. */
   onAbandoned?: () => void
 }
 
-/**
- * What the three kinds of iterators have in common: they wait until their range may be read, then open an
- * iterator of the store and forward to it.
- */
+/** Waits until a range may be read, then opens an inner iterator and forwards to it. */
 export class GatedIterator {
   readonly #open: () => InnerIterator
   readonly #map: ((item: unknown) => unknown) | null
@@ -56,7 +52,7 @@ export class GatedIterator {
     }
 
     this.#opened = new Promise((resolve, reject) => { this.#settle = { resolve, reject } })
-    // The user may never read.
+    // Avoid an unhandled rejection if the user never reads.
     this.#opened.catch(() => {})
     wait.then(() => this.#onReady(), (error) => this.#abandon(error))
     if (signal != null) this.#listen(signal)
@@ -80,11 +76,11 @@ export class GatedIterator {
 
   seek (target: Data, options: object): void {
     if (this.#inner !== null) this.#inner.seek(target, options)
-    // Only the last of several matters.
+    // Only the last seek before opening matters.
     else this.#seek = { target: copyData(target), options }
   }
 
-  /** The user closes the iterator. Ends the wait, because closing waits for a pending next(). */
+  /** Cancels the wait, because `close()` would otherwise block on a pending `next()`. */
   onClose (): void {
     if (this.#settle === null) return
     this.#abandon(new IteratorError('LEVEL_ITERATOR_NOT_OPEN', 'Error', 'Iterator is not open: it was closed'))

@@ -1,25 +1,25 @@
-/** Warns of the arguments that abstract-level ignores, and without which a program means something else. */
+/** Warns about arguments that abstract-level silently ignores, although the application relies on them. */
 import type { WriteGate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
 
 type Warner = Pick<WriteGate, 'warn'>
 
-/** `options` and `last` are the two places in which a program of levelup passes a callback. */
+/** Warns if `options` or `last` is a levelup-style callback. */
 export function warnOfCallback (warner: Warner | undefined, options: unknown, last?: unknown): void {
   if (typeof options !== 'function' && typeof last !== 'function') return
   warner?.warn('A callback is never called: await the promise that the method returns')
 }
 
 /**
- * Wraps the methods of `level` that do not write. `isBelowRoot`: it is a sublevel of a wrapped root, which sees the
- * options of its iterators. `warnerOf` returns undefined once the database is released.
+ * Adds these warnings to the non-writing methods of `level`. With `isBelowRoot`, the wrapped root already checks
+ * iterator options. `warnerOf` returns undefined after release.
  */
 export function checkArguments (
   level: object, isBelowRoot: boolean, properties: OwnProperties, warnerOf: () => Warner | undefined
 ): void {
   const check = (options: any, last?: unknown): void => {
     if (typeof options === 'function' || last !== undefined) warnOfCallback(warnerOf(), options, last)
-    // A read of the transaction itself has its step as `snapshot`.
+    // Reads made through the transaction have `snapshot` set, and need no warning.
     if (options?.tx != null && options.snapshot == null) {
       warnerOf()?.warn("The option 'tx' of a read has no effect, so updates can be lost: use tx.get(key, { db })")
     }
@@ -44,7 +44,7 @@ export function checkArguments (
     check(args[0])
     return ofClose.close.apply(level, args)
   })
-  // These two are written out, because looking a method up by a variable name slows such a short read by a tenth.
+  // `get` and `getSync` have separate wrappers, because a dynamic method lookup slows them by a tenth.
   properties.wrap('get', function (_key, options) {
     check(options, arguments.length > 2 ? arguments[2] : undefined)
     return ofGet.get.apply(level, arguments)

@@ -8,16 +8,15 @@ export interface IndexedOptions {
   readonly candidates: Candidates
   readonly range: KeyRange
   readonly reverse: boolean
-  /** Negative: none. */
+  /** Negative means unlimited. */
   readonly limit: number
-  /** The most entries of one `nextv()`. */
   readonly nextvMax: number
-  /** Leads from the root database to the wrapped one. */
+  /** The wrapped database's key prefix in the root database. */
   readonly prefix: Uint8Array
   readonly getMany: (keys: readonly Uint8Array[]) => Promise<Array<Uint8Array | undefined>>
 }
 
-/** Gives what an iterator of the store would, by getting the keys that a `KeyIndex` names. */
+/** Emulates a store iterator with point reads of the keys in a `KeyIndex`. */
 export class IndexedIterator implements ChunkIterator {
   readonly #options: IndexedOptions
   #keys: Iterator<Uint8Array, void, void>
@@ -52,7 +51,6 @@ export class IndexedIterator implements ChunkIterator {
     this.#keys = candidates(isInside ? rest : [to, to], reverse)
   }
 
-  /** It holds nothing of the store. */
   async close (): Promise<void> {
     this.#left = 0
   }

@@ -1,3 +1,8 @@
+/**
+ * This folder intercepts the user's database, and connects it to a `Gate`. Writes pass through `write-calls.ts` and
+ * `submission.ts` to the gate. Reads (`point-reads.ts`, `range-reads.ts`) go to the storage, and wait for or merge
+ * pending writes. The node itself bypasses the gate through `RawStore`.
+ */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
@@ -28,7 +33,7 @@ import { registerKeys, TransactedKeys } from './transacted-keys.ts'
 import { overlayPacer, STORE_ONLY, UnappliedWrites } from './unapplied.ts'
 import type { WriteOptions } from './write-options.ts'
 
-/** Where a root database keeps the prefixes that are wrapped in it, for all copies of this package in one process. */
+/** The property in which a root database lists its wrapped prefixes. All copies of this package share it. */
 const wrapped = Symbol.for('quorum-level')
 
 const otherCopy =
@@ -36,7 +41,7 @@ const otherCopy =
   'If this program is bundled, leave abstract-level and quorum-level out of the bundle, like the store. ' +
   'If not, run npm dedupe: npm ls abstract-level has to show the same copy for these two'
 
-/** The longest prefix that names a directory. A longer one is replaced by its hash. */
+/** The longest prefix used in a directory name. A longer one is hashed. */
 const PREFIX_MAX = 121
 
 const kinds = ['_iterator', '_keys', '_values'] as const satisfies readonly IteratorKind[]
@@ -48,7 +53,7 @@ export interface InterceptOptions extends Partial<WriteLimits> {
   readonly nextTurn?: () => Promise<void>
   /** Gets the error of each failed read, the user's or the node's, if the storage is one like LevelDB. */
   readonly onReadError?: (error: unknown) => void
-  /** Called before each attempt to open the storage, once no other node of this process has it. */
+  /** Frees disk space before each attempt to open the storage, once no other node of this process uses it. */
   readonly makeRoom?: (() => Promise<void>) | undefined
   /** Opens the storage with `attempt`, perhaps several times. Resolves with false if it is to stay detached for now. */
   readonly open?: (attempt: () => Promise<void>) => Promise<boolean>
@@ -57,9 +62,11 @@ export interface InterceptOptions extends Partial<WriteLimits> {
 export interface Interception {
   /** The storage itself. Works from `gate.onStoreOpen()` until the promise of `gate.onStoreClosing()` settles. */
   readonly store: RawStore
-  /** The path for this database's own files, inside its directory; null if it has none. It may be no LevelDB. */
+  /**
+   * The path for the replicator's files inside the database's directory, which need not be a LevelDB's; null without a
+   * directory.
+   */
   readonly directory: string | null
-  /** Whether `store` can be used now. */
   readonly isOpen: boolean
   /**
    * Checks whether the database has opened. If it was wrapped while opening, no event says so until its hooks have run,
@@ -72,21 +79,20 @@ export interface Interception {
   readonly isOpenedHere: boolean
   /** Closes the storage alone, after `closeResources`, which has to close its iterators and snapshots. */
   detach (closeResources: () => Promise<void>): Promise<void>
-  /** Opens a detached storage again. */
   attach (): Promise<void>
   /** Restores the database's own methods. Waiting reads still end through the gate. Idempotent. */
   uninstall (): void
 }
 
 /**
- * Puts `gate` between a database and its storage, on this very instance: its private methods are replaced, so that
- * encodings, sublevels, hooks, events and deferred operations remain those of abstract-level. Keys and values are
- * replicated as bytes. `options` limit keys to 64 KiB, values and writes to 16 MiB by default.
+ * Puts `gate` between a database and its storage by replacing the instance's private methods, so abstract-level still
+ * handles encodings, sublevels, hooks, events and deferred operations. By default, keys are limited to 64 KiB, values
+ * and writes to 16 MiB.
  *
- * Throws LEVEL_ALREADY_WRAPPED, and LEVEL_NOT_SUPPORTED for a database that cannot keep bytes.
+ * Throws LEVEL_ALREADY_WRAPPED, or LEVEL_NOT_SUPPORTED if the database cannot store bytes.
  *
- * If `db` is a sublevel: sublevels of it that are open already at that moment go on bypassing the gate with clear() and
- * iterators until they are reopened, so make them afterwards (or in the same turn).
+ * If `db` is a sublevel, clear() and iterators of its already open sublevels bypass the gate until those reopen. So
+ * create them afterwards, or in the same turn.
  */
 export function intercept (
   db: AnyLevel, gate: Gate, options: InterceptOptions = {}
@@ -137,7 +143,7 @@ export function intercept (
   if (!isRoot) watchWrites(root)
   const instance = new OwnProperties(level)
 
-  // A root that begins to close while a sublevel opens does not close that one, and nothing would end the node.
+  // A closing root does not close a sublevel that is still opening, so its node would never stop.
   const isOrphan = (): boolean => !isRoot && root.status !== 'open'
   const onOpen = async (): Promise<void> => {
     // `close()` is refused while an opening hook runs. The event `open` then calls this function again.
@@ -266,7 +272,10 @@ function directoryOf (root: PrivateLevel, prefix: Uint8Array): string | null {
   return `${location}/quorum-level${prefix.length === 0 ? '' : `-${name}`}`
 }
 
-/** Two replicators must not keep their records in one key space, nor one replicate the records of another. */
+/**
+ * Claims a prefix, and returns a function that releases it. Overlapping replicators would overwrite or replicate each
+ * other's records.
+ */
 function register (root: PrivateLevel, prefix: string): () => void {
   const holder = root as PrivateLevel & { [wrapped]?: Set<string> }
   if (holder[wrapped] === undefined) {
@@ -289,7 +298,7 @@ function register (root: PrivateLevel, prefix: string): () => void {
   }
 }
 
-/** The original methods if `root` is the wrapped database; else those that it has when they are called. */
+/** Captures the root's methods before they are replaced. If only a sublevel is wrapped, returns the root itself. */
 function rawApi (root: PrivateLevel, isRoot: boolean): RawApi {
   if (!isRoot) return root
   const { _get, _getSync, _getMany, _batch, _chainedBatch, _iterator, _keys, _values } = root

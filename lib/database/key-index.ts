@@ -8,20 +8,19 @@ import type { Operation } from '../wire/operations.ts'
 /** The keys of a range that may be in the store, in order or in reverse. */
 export type Candidates = (range: KeyRange, reverse: boolean) => Iterator<Uint8Array, void, void>
 
-/** What a batch does in the ranges that are watched. */
+/** A batch's operations on indexed ranges. */
 export type IndexChanges = Array<{ readonly range: WatchedRange, readonly isPut: boolean, readonly key: Uint8Array }>
 
 interface WatchedRange {
   readonly from: Uint8Array
   readonly to: Uint8Array
-  /** Null unless it is indexed, or being loaded. */
   index: Index | null
   deletions: number
-  /** The deletions before its last read. A bulk deletion has none, so nothing is loaded that no read would use. */
+  /** `deletions` as of the last read. Deletions that no read follows thus load no index. */
   deletionsAtRead: number
-  /** With so many `deletionsRead`, it is loaded. */
+  /** The index is loaded once `deletionsAtRead` reaches this value. */
   loadThreshold: number
-  /** The number of its last read, and how many changes have followed. */
+  /** The sequence number of the range's last read. `unreadChanges` counts the writes since then. */
   readAt: number
   unreadChanges: number
 }
@@ -29,22 +28,22 @@ interface WatchedRange {
 interface Index {
   keys: Tree<Uint8Array>
   bytes: number
-  /** The keys that were deleted while it is being loaded, by their hex digits; null once it is complete. */
+  /** The hex-encoded keys deleted during loading; null once the index is complete. */
   deleted: Set<string> | null
 }
 
 const RANGES_MAX = 16
-/** So many deleted keys cost an iterator next to nothing. */
+/** Fewer deletions barely slow an iterator, so they justify no index. */
 const DELETIONS_MIN = 32
-/** Each deletion pays for loading so many keys, so a large range with few deletions is left alone. */
+/** How many keys may be loaded per deletion. A large range with few deletions gets no index. */
 const KEYS_PER_DELETION = 16
-/** Of one index; each key counts with `KEY_BYTES` more. */
+/** The size limit of one index, including `KEY_OVERHEAD` per key. */
 const BYTES_MAX = 8 * 2 ** 20
 const KEY_OVERHEAD = 128
 const KEYS_MAX = BYTES_MAX / KEY_OVERHEAD
-/** The keys of an index of up to this size may be loaded into others too. */
+/** An index up to this size does not block the loading of overlapping ranges. */
 const SHARED_BYTES_MAX = BYTES_MAX / RANGES_MAX
-/** A range is forgotten after so many changes without a read, and may be after so many reads of others. */
+/** An unread range is dropped after this many changes, and evicted first after this many reads of other ranges. */
 const IDLE_MAX = 2 ** 16
 /** `!`, around the name of a sublevel. */
 const SEPARATOR = 0x21
@@ -68,13 +67,13 @@ export class KeyIndex {
   #reads = 0
   #batches = 0
 
-  /** `scan`: the keys of a range, from a snapshot that is taken when iterating begins. */
+  /** `scan` yields a range's keys from a snapshot taken when iteration begins. */
   constructor (scan: (range: KeyRange) => AsyncIterable<Uint8Array[]>, nextTurn: () => Promise<void>) {
     this.#scan = scan
     this.#nextTurn = nextTurn
   }
 
-  /** The store is closed: others may write to it. */
+  /** Drops all indexes, since others may write to a closed or released store. */
   clear (): void {
     this.#ranges = []
   }
@@ -84,8 +83,8 @@ export class KeyIndex {
   }
 
   /**
-   * A short read of `range` begins. Null if it has to iterate. `within`: a wider range that such reads share; default:
-   * its sublevel.
+   * Records a short read, and returns its candidate keys; null if no index covers it. `within` is a wider range that
+   * similar reads share.
    */
   read (range: KeyRange, snapshot: object | null, within = sublevelOf(range)): Candidates | null {
     this.#reads++
@@ -105,7 +104,7 @@ export class KeyIndex {
     return indexed === undefined ? null : ([from, to], reverse) => this.#treap.between(indexed.keys, from, to, reverse)
   }
 
-  /** A batch begins: `note()` each of its operations, unless this returns null, and then `end()` it. */
+  /** Starts a batch. Call `note()` for each operation unless this returns null, and always call `end()`. */
   begin (): IndexChanges | null {
     this.#batches++
     return this.#ranges.length === 0 ? null : []
@@ -123,12 +122,12 @@ export class KeyIndex {
     }
   }
 
-  /** `noted`: null unless the batch was written. */
+  /** Ends a batch. Pass null if it was not written. */
   end (changes: IndexChanges | null): void {
     this.#batches--
     if (this.#ranges.length === 0) return
     for (const { range, isPut, key } of changes ?? []) {
-      // It may have been deleted earlier in this batch.
+      // Add the key again, since an earlier operation of this batch may have removed it.
       if (isPut) this.#add(range, key)
       else this.#remove(range, key)
     }
@@ -153,7 +152,7 @@ export class KeyIndex {
   #watch ([from, to]: KeyRange): void {
     if (this.#ranges.some(range => compareBytes(range.from, from) === 0 && compareBytes(range.to, to) === 0)) return
     if (this.#ranges.length === RANGES_MAX) {
-      // The ranges of bulk deletions, which no read has followed, would otherwise keep out each new queue.
+      // Give no weight to deletions that no read has followed, or bulk deletions would crowd out new queues.
       const worthOf = ({ readAt, deletions, deletionsAtRead, loadThreshold }: WatchedRange): number =>
         this.#reads - readAt > IDLE_MAX ? -1 : deletionsAtRead === 0 && deletions >= loadThreshold ? 0 : deletions
       const least = this.#ranges.reduce((a, b) => (worthOf(a) - worthOf(b) || a.readAt - b.readAt) <= 0 ? a : b)
@@ -183,7 +182,7 @@ export class KeyIndex {
         if (left < 0) return this.#drop(range)
       }
     } catch {
-      // Reads go on iterating, and their callers get the error of the store.
+      // Reads fall back to iterators, which report the store's error.
       return this.#drop(range)
     }
     for (const [i, chunk] of chunks.entries()) {
@@ -192,7 +191,7 @@ export class KeyIndex {
       for (const key of chunk) if (!deleted.has(toHex(key))) this.#add(range, new Uint8Array(key))
     }
     index.deleted = null
-    // It serves the reads of these, too.
+    // Drop the ranges that the new index covers.
     this.#ranges = this.#ranges.filter(other => other === range || !covers(range, [other.from, other.to]))
   }
 
@@ -229,8 +228,8 @@ function covers ({ from, to }: WatchedRange, range: KeyRange): boolean {
 }
 
 /**
- * Whether `range` is not loaded yet, because the other may hold many of its keys. A reader whose bounds move, like the
- * search for expired keys, would otherwise get the same keys into memory once for each of its ranges.
+ * Whether an overlapping index postpones loading `range`. Otherwise a reader with moving bounds, like the expiry sweep,
+ * would load the same keys many times.
  */
 function delaysLoad ({ from, to, index }: WatchedRange, range: WatchedRange): boolean {
   if (index === null || compareBytes(from, range.to) >= 0 || compareBytes(range.from, to) >= 0) return false

@@ -9,27 +9,29 @@ import type { RangeRead } from './read-tracker.ts'
 
 type Entry = readonly [key: Data, value: Data]
 
-/** The most that is read of the store at once. */
 const CHUNK_ENTRIES_MAX = 1000
 const CLOSED: ChunkIterator = { nextv: async () => [], seek () {}, async close () {} }
 
 export interface MergedOptions {
-  /** Of the same range and direction; gives keys as they are in the root, and as bytes if any are `written`. */
+  /**
+   * The store's iterator over the same range and direction. Its keys have the root's prefix, and must be bytes unless
+   * `written` is empty.
+   */
   stored: ChunkIterator
-  /** In the order of the iterator. */
+  /** The operations to overlay, in iteration order. */
   readonly written: readonly Operation[]
   readonly reverse: boolean
   readonly limit: number
-  /** How many bytes lead from the root to the wrapped database. */
+  /** The length of the wrapped database's key prefix in the root. */
   readonly prefixLength: number
-  /** Whether a key is in the range, so that an iterator may jump there. */
+  /** Whether a key is a valid target for `seek()`. */
   readonly covers: (key: Uint8Array) => boolean
   readonly read: RangeRead
   /** `nextv()` ends early once its entries exceed this size, by `sizeOf`. */
   readonly bytesMax: number
   readonly sizeOf: (key: Data, value: Data) => number
   readonly signal: AbortSignal | null | undefined
-  /** `isStored`: the entry comes from `stored`, not from `written`. */
+  /** Builds a result item. `isStored` is false for entries from `written`. */
   readonly item: (key: Data, value: Data, isStored: boolean) => unknown
 }
 
@@ -38,7 +40,7 @@ export class MergedIterator implements InnerIterator {
   readonly #options: MergedOptions
   #chunk: Entry[] = []
   #at = 0
-  /** Few at first: a read of one entry must not wait for a thousand. */
+  /** Starts small, so that reading one entry does not fetch a thousand. */
   #chunkSize = 1
   #ended = false
   /** The next index in `written`. */
@@ -69,7 +71,7 @@ export class MergedIterator implements InnerIterator {
     this.#chunkSize = Math.max(this.#chunkSize, Math.min(size, CHUNK_ENTRIES_MAX))
     while (items.length < size && bytesLeft >= 0) {
       if (this.#at === this.#chunk.length && !this.#ended) {
-        // A written key may hide a stored one. Without those, the limit tells how many entries are still needed.
+        // Overlaid writes may hide stored entries, so `limit` bounds the read only if there are none.
         const needed = limit < 0 || written.length > 0 ? Infinity : Math.max(1, limit - this.#returned - items.length)
         this.#chunk = await stored.nextv(Math.min(this.#chunkSize, needed)) as Entry[]
         this.#at = 0
@@ -98,7 +100,7 @@ export class MergedIterator implements InnerIterator {
       bytesLeft -= sizeOf(key, value as Data)
       items.push(item(key, value as Data, order < 0))
     }
-    // Text with a replacement character does not tell which bytes it was.
+    // A key with a replacement character has unknown bytes, so count the whole range as read.
     if (typeof last === 'string' && last.includes('\ufffd')) read.end()
     else if (last !== undefined) read.reach(new Uint8Array(toBytes(last)))
     this.#returned += items.length

@@ -3,16 +3,16 @@ import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
 
-/** Writes of a transaction that is not committed: of each key the last, for reads that see them. */
+/** The last operation on each key among uncommitted or unapplied writes, which reads see on top of the store. */
 export class Overlay {
   readonly #parent: Overlay | null
   readonly #operations = new Map<string, Operation>()
-  /** Of keys that were written while earlier calls had not arrived: the call that did it last. */
+  /** For keys written out of call order, the number of the latest call that wrote each. */
   readonly #calls = new Map<string, number>()
-  /** By key; null after a new key. */
+  /** The operations sorted by key; null after any change. */
   #sorted: Operation[] | null = []
 
-  /** `below`: those of transactions that come before this one. */
+  /** `below` holds earlier writes, which this overlay shadows. */
   constructor (below: Overlay | null = null) {
     this.#parent = below
   }
@@ -30,7 +30,10 @@ export class Overlay {
     return this.#operations.get(mapKeyOf(key)) ?? this.#parent?.get(key)
   }
 
-  /** `call`: its number. `overtakes`: earlier ones have not arrived yet; they change nothing here any more. */
+  /**
+   * Records an operation of call number `call`. Set `overtakes` if earlier calls are outstanding, so that they cannot
+   * overwrite it.
+   */
   set (operation: Operation, call = 0, overtakes = false): void {
     const name = mapKeyOf(operation.key)
     if (this.#calls.size > 0 && call < (this.#calls.get(name) ?? 0)) return
@@ -39,12 +42,12 @@ export class Overlay {
     this.#sorted = null
   }
 
-  /** Adds later writes to these. */
+  /** Merges a later overlay into this one. */
   take (other: Overlay): void {
     for (const operation of other.operations) this.set(operation)
   }
 
-  /** Those whose keys are from the first on, and before the second, in order. */
+  /** Returns the operations in `[from, to)`, sorted by key. */
   between (from: Uint8Array, to: Uint8Array): Operation[] {
     this.#sorted ??= [...this.#operations.values()].sort(byKey)
     const own = this.#sorted.slice(lowerBound(this.#sorted, from), lowerBound(this.#sorted, to))
@@ -55,8 +58,8 @@ export class Overlay {
 }
 
 /**
- * One for each key. Long ones have two characters for each byte, and short ones, which is faster, one: so none is the
- * name of another.
+ * Converts a key to a unique string. Short keys use one character per byte, for speed; long keys use hex, so lengths
+ * never collide.
  */
 export function mapKeyOf (key: Uint8Array): string {
   return key.length > 1000 ? toHex(key) : String.fromCharCode.apply(null, key as unknown as number[])
@@ -66,7 +69,6 @@ function byKey (a: Operation, b: Operation): number {
   return compareBytes(a.key, b.key)
 }
 
-/** Of the first operation whose key is not before this one. */
 function lowerBound (operations: readonly Operation[], key: Uint8Array): number {
   return countWhile(operations, operation => compareBytes(operation.key, key) < 0)
 }

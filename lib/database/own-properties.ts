@@ -1,6 +1,6 @@
 type Method = (this: any, ...args: any[]) => any
 
-/** Sets properties of an object that were (mostly) its prototype's, and puts back exactly what was there. */
+/** Overrides properties on one object, and can restore them exactly. */
 export class OwnProperties {
   readonly #target: object
   readonly #before = new Map<PropertyKey, PropertyDescriptor | undefined>()
@@ -15,19 +15,22 @@ export class OwnProperties {
     Object.defineProperty(this.#target, name, { value, configurable: true, enumerable: false, writable: true })
   }
 
-  /** For a public method, which programs patch, too. Theirs stays at `restore()`, and goes on calling the wrapper. */
+  /**
+   * Overrides a public method. If the application patches it later, `restore()` leaves that patch, which still calls
+   * the wrapper.
+   */
   wrap (name: PropertyKey, wrapper: Method): void {
     this.define(name, wrapper)
     this.#wrappers.set(name, wrapper)
   }
 
-  /** What a call of this name would reach without the wrapper. The prototype may be patched at any time. */
+  /** Returns a getter for the unwrapped method, since the prototype may be patched at any time. */
   original (name: PropertyKey): () => Method {
     const holder = this.holder(name)
     return () => holder[name]
   }
 
-  /** An object that has that method under the same name. */
+  /** Returns an object whose property `name` is the unwrapped method. */
   holder (name: PropertyKey): any {
     const own = Object.hasOwn(this.#target, name) ? Reflect.get(this.#target, name) : undefined
     return own == null ? Object.getPrototypeOf(this.#target) : { [name]: own }

@@ -11,14 +11,14 @@ import { assertNoHoles } from './assert-no-holes.ts'
 export type PointApi = Pick<PrivateLevel, '_get' | '_getSync' | '_getMany' | '_has' | '_hasMany'>
 
 type Read<T> = (keys: Data[]) => Promise<T[]>
-/** The result of a read for a value that is not from the store; null is a deleted key. */
+/** Converts a value from the log or an overlay (null: deleted) into a read's result. */
 type ToResult<T> = (value: Uint8Array | null) => T
 
 const exists: ToResult<boolean> = value => value !== null
 
 /**
- * The methods that replace those of `db`. With an open gate each adds one look at it and one call. `offset` is the
- * length of the prefix that the keys carry here.
+ * Creates the replacements for the point reads of `db`. Their fast path only checks `gate.passes`. `offset` is the
+ * length of the keys' sublevel prefix.
  */
 export function pointReads (
   db: PrivateLevel,
@@ -34,7 +34,7 @@ export function pointReads (
   // UTF-8 has no byte 0xff, so text is never reserved.
   const isReserved = (key: Data) => typeof key !== 'string' && isReservedAt(key, offset)
 
-  /** One call of `read` for the keys that have no `known` value. */
+  /** Completes `known` by reading the remaining keys in one call. */
   async function fill<T> (keys: Data[], known: Array<{ value: T } | undefined>, read: Read<T>): Promise<T[]> {
     const others = keys.filter((_, i) => known[i] === undefined)
     const results = others.length === 0 ? [] : await read(others)
@@ -64,7 +64,7 @@ export function pointReads (
     })
   }
 
-  /** The same for one key, which may be the caller's buffer. */
+  /** Like `gated()`, for one key, which need not be a copy. */
   function gatedOne<T> (key: Data, toResult: ToResult<T>, read: (key: Data) => Promise<T>): Promise<T> {
     const lookup = gate.lookUp([canonical(key)])
     if (lookup?.confirmed === null) return read(key)
@@ -82,7 +82,7 @@ export function pointReads (
   const valueOf = ({ valueEncoding }: PrivateOptions): ToResult<Data | undefined> =>
     value => (value === null ? undefined : toData(value, valueEncoding))
 
-  /** In a transaction: what it has written itself, or else what the store has in its snapshot. */
+  /** Reads in a transaction: from its own writes, otherwise from its snapshot. */
   async function transacted<T> (
     keys: Data[],
     { view }: TransactionStep,
@@ -101,7 +101,7 @@ export function pointReads (
   const hasMany = (keys: Data[], options: PrivateOptions): Promise<boolean[]> =>
     original._hasMany.call(db, keys, options).then(assertNoHoles)
 
-  // Many transactions begin together: when what they have waited for is applied.
+  // Coalesce reads, because one apply often wakes many transactions.
   const gets = new CoalescedReads<Data | undefined>(
     (key, options) => original._get.call(db, key, options),
     getMany
@@ -111,7 +111,6 @@ export function pointReads (
     hasMany
   )
 
-  /** The same for one key. */
   function transactedOne<T> (
     key: Data,
     { view }: TransactionStep,

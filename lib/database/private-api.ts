@@ -1,6 +1,6 @@
 import type { AnyLevel } from '../base/any-level.ts'
 
-/** What abstract-level hands to a store: a key or value in one of its formats, 'utf8', 'buffer' or 'view'. */
+/** An encoded key or value. */
 export type Data = string | Uint8Array
 
 export type Format = 'utf8' | 'buffer' | 'view'
@@ -39,9 +39,9 @@ export interface PrivateOperation {
   readonly ifAbsent?: boolean | undefined
   readonly ifValue?: unknown
   readonly idempotencyKey?: string | undefined
-  /** Left over only if a hook has set it. */
+  /** Present only if a hook has set it. */
   readonly db?: unknown
-  /** Left over only if the operation is for a database that is not below the one that gets the batch. */
+  /** Present only if the operation targets a sublevel outside the batch's database. */
   readonly sublevel?: object | null
 }
 
@@ -51,7 +51,6 @@ export interface PrivateEncoding {
   decode (data: Data): unknown
 }
 
-/** What any iterator of abstract-level offers, whatever its items are. */
 export interface PrivateIterator {
   next (): Promise<unknown>
   nextv (size: number, options?: object): Promise<unknown[]>
@@ -61,10 +60,8 @@ export interface PrivateIterator {
   _seek (target: Data, options: object): void
 }
 
-/** An iterator that is only read in chunks. */
 export type ChunkIterator = Pick<PrivateIterator, 'nextv' | 'seek' | 'close'>
 
-/** What a store offers that takes the operations of a batch one by one. */
 export interface PrivateChainedBatch {
   _put (key: Data, value: Data, options: object): void
   _del (key: Data, options: object): void
@@ -72,7 +69,7 @@ export interface PrivateChainedBatch {
   _write (options: object): Promise<void>
 }
 
-/** The side of an abstract-level database that faces its store. Part of its contract, but not of its public types. */
+/** The API that abstract-level defines for store implementations, which its public types omit. */
 export interface PrivateLevel {
   readonly status: 'opening' | 'open' | 'closing' | 'closed'
   readonly parent: PrivateLevel | null

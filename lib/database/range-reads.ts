@@ -36,7 +36,7 @@ const iterators = {
   _values: ReplicaValueIterator
 } as const
 
-// One write of clear(): small enough not to hold up the writes of others.
+// Limits for each write of clear(), so that it does not delay other writes.
 const clearKeysMax = fixedLimits.clearKeys.value
 const clearBytesMax = fixedLimits.clearBytes.value
 
@@ -54,9 +54,9 @@ export interface RangeReadsOptions {
   store: RawStore
   submission: WriteSubmitter
   unapplied: UnappliedWrites
-  /** Leads from the root database to the wrapped one. */
+  /** The wrapped database's key prefix in the root database. */
   rootPrefix: Uint8Array
-  /** Which kinds of iterators the root makes by methods of its own. The others are made of `_iterator`. */
+  /** Which iterator kinds the root implements natively. The others derive from `_iterator`. */
   native: Readonly<Record<IteratorKind, boolean>>
   toData: ToData
 }
@@ -82,10 +82,7 @@ export class RangeReads {
     this.#toData = options.toData
   }
 
-  /**
-   * An iterator of the root database itself, by the method that it has for it: nothing stands between it and the user,
-   * unless it has to wait.
-   */
+  /** Creates an iterator of the root database: the store's own, unless it must wait for or merge pending writes. */
   iterateRoot (
     view: KeyScope, kind: IteratorKind, original: PrivateLevel[IteratorKind], options: PrivateRangeOptions
   ): PrivateIterator {
@@ -95,7 +92,7 @@ export class RangeReads {
     const wait = this.#wait(view, options)
 
     if (wait === null) {
-      // Those that are not native come back here with kind `_iterator`.
+      // The default `_keys` and `_values` call `_iterator`, and so re-enter this method.
       if (!this.#native[kind]) return original.call(view.db, options)
       const { lte, lt, reverse } = options
       const clamped = clamp(options)
@@ -106,7 +103,7 @@ export class RangeReads {
     return this.#replicaIterator(view, kind, wait, options)
   }
 
-  /** An iterator of a sublevel. Always one of ours, because the prefix must be added and removed. */
+  /** Creates an iterator of a sublevel. It always needs a wrapper, which adds and strips the prefix. */
   iterateSublevel (view: KeyScope, kind: IteratorKind, options: PrivateRangeOptions): PrivateIterator {
     const step = this.#unapplied.stepOf(options)
     const merged = step === null ? this.#withPending(view, kind, options) : this.#transacted(view, kind, step, options)
@@ -163,7 +160,6 @@ export class RangeReads {
     if (batch.length > 0) await submit()
   }
 
-  /** In a transaction: all at once, with the others of its writes. */
   async #clearInTransaction (step: TransactionStep, view: KeyScope, options: PrivateRangeOptions): Promise<void> {
     step.view.isWrite = true
     for await (const keys of this.#mergedKeys(view, step, options)) step.write(keys.map(key => ({ type: 'del', key })))
@@ -189,11 +185,11 @@ export class RangeReads {
     }
   }
 
-  /** What a transaction sees of a range, with its own writes. */
+  /** Creates an iterator over a transaction's snapshot and its own writes. */
   #transacted (
     view: KeyScope, kind: IteratorKind, step: TransactionStep, options: PrivateRangeOptions
   ): PrivateIterator {
-    // Where a sublevel is still opening, abstract-level would never end an iterator that throws here.
+    // Reject instead of throwing: on a sublevel that is still opening, abstract-level would never end the iterator.
     const refusal = step.view.refusalOf(halfOpen(canonicalRange(view, options)))
     return new iterators[kind](view.db, options, {
       wait: refusal === null ? step.after : Promise.reject(refusal),
@@ -203,7 +199,10 @@ export class RangeReads {
     })
   }
 
-  /** A short range as of now, with its unapplied writes from the log. Null if it has none, or has to wait for them. */
+  /**
+   * Merges a short range with its unapplied writes. Returns null if there are none, or the read must wait for their
+   * apply.
+   */
   #withPending (view: KeyScope, kind: IteratorKind, options: PrivateRangeOptions): PrivateIterator | null {
     const { limit, snapshot, signal } = options
     if (limit < 0 || limit > MERGED_MAX || snapshot != null || this.#gate.passes) return null
@@ -224,7 +223,7 @@ export class RangeReads {
     }
     const wait = lookup.confirmed.then(async isConfirmed => {
       if (isConfirmed) return
-      // The log was cut, so the read begins again.
+      // The log was rolled back, so restart the read.
       drop()
       await this.#gate.waitForRange(range)
     })
@@ -237,7 +236,7 @@ export class RangeReads {
     const { flushes } = this.#store
     const hasKeys = kind !== '_values' && options.keys !== false
     const hasValues = kind === '_values' || (kind === '_iterator' && options.values !== false)
-    // LevelDB makes new buffers for each read, so they need no copy. The keys of a `KeyIndex` are no buffers.
+    // LevelDB's Buffers are fresh, and need no copy. Keys from a `KeyIndex` are plain Uint8Arrays, and need conversion.
     const own = (data: Data, format: Format | undefined, isStored: boolean): Data =>
       isStored && flushes && format !== 'utf8' && data.constructor !== Uint8Array ? data : this.#toData(data, format)
     const toKey: ItemFormat['item'] = (key, _, isStored) =>
@@ -251,7 +250,7 @@ export class RangeReads {
     return { item, sizeOf, bytesMax: this.#bytesMaxOf(options), hasValues }
   }
 
-  /** The limit of one `nextv()`, as classic-level has it. A transaction's iterators have none by default. */
+  /** Returns the byte limit of one `nextv()`, as in classic-level. Transactions have none by default. */
   #bytesMaxOf (options: PrivateRangeOptions): number {
     if (typeof options.pieceSize === 'number') return options.pieceSize
     if (!this.#store.flushes) return Infinity
@@ -270,7 +269,7 @@ export class RangeReads {
     const isOpen = reverse && range.lt === RESERVED
     const isShort = limit >= 0 && limit <= SHORT_MAX && snapshot !== null && !isOpen
     const written = writes.between(...keys)
-    // Text from the store costs a fraction of a buffer and its decoding. Exact sizes and comparisons need bytes.
+    // Reading text is much cheaper than decoding buffers, but exact sizes and comparisons need bytes.
     const isUnsized = items.bytesMax === Infinity || items.bytesMax === options.pieceSize
     const stored = this.#store.iterate(range, {
       reverse,
@@ -287,7 +286,7 @@ export class RangeReads {
       reverse,
       limit,
       prefixLength: this.#rootPrefix.length,
-      // One that goes backwards may jump to behind all keys.
+      // A reverse iterator without an upper bound may seek beyond all keys.
       covers: rangeFilter(isOpen ? behind : range),
       read,
       signal: options.signal,
@@ -326,9 +325,8 @@ export class RangeReads {
   }
 
   /**
-   * An iterator refuses to seek beyond its range, so with the reserved space cut off, a reverse one would find nothing
-   * when told to start from a key in there. It has to find the last key of the user, unless the user's own upper bound
-   * (`lte` or `lt`) excludes that key.
+   * Redirects a reverse iterator's seek into the reserved space to the last user key, unless the user's `lte` or `lt`
+   * excludes the target. The clamped iterator would otherwise find nothing.
    */
   #guardSeek (iterator: PrivateIterator, lte: Data | undefined, lt: Data | undefined): PrivateIterator {
     const original = iterator._seek
@@ -348,7 +346,7 @@ export class RangeReads {
     return iterator
   }
 
-  /** The last of all keys before the reserved space that keep to the limit on the length of keys. */
+  /** Returns the highest possible key below the reserved space, given `keyBytesMax`. */
   #lastKey (): Uint8Array {
     if (this.#last === null) {
       const last = new Uint8Array(Math.max(8, this.#submission.limits.keyBytesMax)).fill(0xff)
@@ -359,7 +357,7 @@ export class RangeReads {
   }
 }
 
-/** What turns an item of the iterator below into one of `kind`. Null if they are the same. */
+/** Returns a converter from the inner iterator's items to those of `kind`; null if none is needed. */
 function mapper (kind: IteratorKind, native: boolean, prefixLength: number): ((item: unknown) => unknown) | null {
   const strip = (key: unknown) => key === undefined ? key : stripPrefix(key as Data, prefixLength)
 
@@ -378,8 +376,8 @@ function mapper (kind: IteratorKind, native: boolean, prefixLength: number): ((i
 }
 
 /**
- * clear() is a read and several writes, and rejects like a write: before the first is done with the outcome of that
- * one, or `'aborted'` if the read failed; later with `'unknown'`, for something was applied.
+ * Gives a failed clear() an outcome: `'unknown'` once any key was deleted, otherwise the first write's outcome, or
+ * `'aborted'` if the read failed.
  */
 function clearError (error: unknown, deleted: number): unknown {
   if (deleted === 0 && error instanceof ReplicatorError && error.outcome !== undefined) return error

@@ -5,8 +5,8 @@ import { RESERVED } from '../store/keys.ts'
 import { compareBytes } from '../wire/bytes.ts'
 
 /**
- * A database whose ranges are read: the wrapped one, or a sublevel below it. `prefix` leads from the wrapped database
- * to it (empty for itself), `rootPrefix` from the root database to the wrapped one (empty if it is the root).
+ * The wrapped database or one of its sublevels. `prefix` is its key prefix within the wrapped database, and
+ * `rootPrefix` is the wrapped database's within the root. Either may be empty.
  */
 export interface KeyScope {
   readonly db: PrivateLevel
@@ -14,10 +14,10 @@ export interface KeyScope {
   readonly rootPrefix: Uint8Array
 }
 
-/** True if `key` lies in the reserved space, where the first `offset` bytes are a prefix that does not count. */
+/** Whether `key`, ignoring its first `offset` bytes, is in the reserved space. */
 export function isReservedAt (key: Uint8Array, offset: number): boolean {
   assertEncoded(key, 'key')
-  // Almost every key leaves here.
+  // The fast path for almost all keys.
   if (key[offset] !== 0xff) return false
   if (key.length < offset + 8) return false
   for (let i = offset + 1; i < offset + 8; i++) if (key[i] !== 0xff) return false
@@ -25,9 +25,8 @@ export function isReservedAt (key: Uint8Array, offset: number): boolean {
 }
 
 /**
- * Lowers the upper bound in `options` so that the range ends before the reserved space. Returns true if it had to.
- * The bound is bytes even where the format is 'utf8': there is no text above all text, and the stores that take
- * text natively look at the type of each bound.
+ * Lowers the upper bound to exclude the reserved space, and returns whether it changed. The bound is bytes even with
+ * 'utf8': no string sorts above all strings, and stores check each bound's type.
  */
 export function clamp (options: PrivateRangeOptions): boolean {
   const upper = options.lte ?? options.lt
@@ -61,7 +60,7 @@ export function canonicalRange (view: KeyScope, options: PrivateRangeOptions): B
   return range
 }
 
-/** The same range in the key space of the root. */
+/** Translates a range into the root database's key space. */
 export function rootRange (rootPrefix: Uint8Array, range: ByteRange): ByteRange {
   const result: ByteRange = {}
   const whole = rootPrefix.length === 0
@@ -79,7 +78,7 @@ export function rootRange (rootPrefix: Uint8Array, range: ByteRange): ByteRange 
   return result
 }
 
-/** The key after all that begin with a prefix, which ends in the (ASCII) separator of a sublevel. */
+/** Returns the exclusive upper bound of a sublevel's prefix, which ends in an ASCII separator. */
 function upperBound (prefix: Uint8Array): Uint8Array {
   const bound = new Uint8Array(prefix)
   bound[bound.length - 1] = (bound[bound.length - 1] as number) + 1

@@ -34,24 +34,23 @@ export type RawApi = Pick<
   '_get' | '_getSync' | '_getMany' | '_batch' | '_chainedBatch' | '_iterator' | '_keys' | '_values'
 >
 
-// Where abstract-level's iterators look for the encodings with which they decode. Not in its public types.
+// The option keys under which abstract-level's iterators find their encodings. Its public types omit them.
 const { keyEncoding, valueEncoding } = AbstractIterator as unknown as { keyEncoding: symbol, valueEncoding: symbol }
 
-// A hint for stores that read ahead in bytes, without which classic-level gives few entries at a time.
+// The read-ahead size. With its default, classic-level returns few entries per call.
 const highWaterMarkBytes = 256 * 1024
 /** See `isInPieces`. */
 const INDEXED_NEXTV_MAX = 16
 
-/** Behind all keys, also those of a database in which this one is a sublevel. */
+/** Sorts after all keys, including those outside a replicated sublevel. */
 const AFTER_ALL_KEYS = new Uint8Array(64).fill(0xff)
 
-/** A batch that changes nothing: no record has this key. Stores do nothing for an empty one. */
+/** A no-op batch that deletes an unused key, since stores skip empty batches. */
 const NO_CHANGE: readonly Operation[] = [{ type: 'del', key: RESERVED }]
 
-/** The storage is given so many operations in one turn of the event loop, if it takes them in pieces. */
 const OPERATIONS_PER_TURN = 5000
 
-/** Called after each sync of a storage: what that covers is durable when the promise resolves; null: it is already. */
+/** Called after each synced write, which is durable once the result resolves. Null means that it already is. */
 export type Settle = () => Promise<void> | null
 
 export interface RawRangeOptions {
@@ -60,19 +59,21 @@ export interface RawRangeOptions {
   snapshot?: object | null
   /** Few entries will be read, so the key index may serve them. */
   isShort?: boolean
-  /** The reader may stop at a size, which the key index cannot tell in advance, so that gets few values at once. */
+  /**
+   * Whether the reader may stop at a byte limit. Indexed reads then fetch few values at a time, since their sizes are
+   * unknown.
+   */
   isInPieces?: boolean
   /** See `Store.keys()`. */
   within?: KeyRange
-  /** With 'utf8', which the storage must have, `iterate()` may give text. */
+  /** With 'utf8', which the storage must support natively, `iterate()` may return strings. */
   keyEncoding?: Format | undefined
   valueEncoding?: Format | undefined
 }
 
 /**
- * Reaches the storage of the root database through its private methods. A sublevel could forward to its parent, but
- * only through the public methods, which refuse while the parent closes (just when the log has to be finished), and
- * run the hooks of users on keys that are not theirs.
+ * Accesses the root database's storage through its private methods. The public methods would refuse during closing,
+ * when the log must still be written, and would run users' hooks on internal keys.
  */
 export class RawStore implements Store {
   readonly #root: PrivateLevel
@@ -89,19 +90,19 @@ export class RawStore implements Store {
   isShared: boolean
   /** Null unless the storage can report corruption. */
   readErrors: ReadErrors | null = null
-  /** Hears of each value before it is stored. */
+  /** Called with each value's size before it is stored. */
   onPut: ((key: Uint8Array, bytes: number) => void) | undefined
   /** See `Directory`. */
   fence: (() => WriteFence) | undefined
-  /** `'released'`: nobody tells any more when the storage opens and closes. */
+  /**
+   * `begin()` opens, and `end()` closes. After `release()`, the root's own status decides whether the store is usable.
+   */
   #state: 'closed' | 'open' | 'released' = 'closed'
   /** The iterators that abstract-level will not close before the storage. */
   readonly #iterators = new Set<ChunkIterator>()
-  /** The batches that have begun and not ended. */
   #batchesInFlight = 0
   /** While this is set, reads and writes wait for it. */
   #held: Promise<void> | null = null
-  /** How often `hold()` has succeeded. */
   #holdCount = 0
   readonly #index = new KeyIndex(([gte, lt]) => this.keys({ gte, lt }), () => nextTurnOf(realEnvironment))
 
@@ -121,10 +122,9 @@ export class RawStore implements Store {
   }
 
   /**
-   * LevelDB goes on after a batch that failed, but it may not find what it writes then when it is opened again, synced
-   * or not. So nothing is written after one until the root is opened again, and none that was under way at the same
-   * time is believed: which of them came first in the log file of the store is unknown. They all reject with the first
-   * error.
+   * Writes atomically. After a failed batch, LevelDB accepts more writes but may lose them on reopening, even if
+   * synced. So later batches reject with the first error until the root reopens. Concurrent batches do too, since their
+   * order in LevelDB's log is unknown.
    */
   async batch (operations: Iterable<Operation>, { sync }: { sync: boolean }): Promise<void> {
     if (this.#held !== null) await this.#held
@@ -178,12 +178,13 @@ export class RawStore implements Store {
   }
 
   /**
-   * LevelDB's sync covers its newest log file only, and it does not say that it could not write a table. So:
+   * Makes all earlier writes durable. LevelDB's sync covers only its newest log file, and it does not report a failed
+   * table write. So:
    *
-   * 1. A synced write makes its newest log file durable.
-   * 2. `compactRange()`, of a range behind all keys, waits until the log file before that one is in a table, synced.
-   *    Mostly it begins a new one, and waits for the newest, too; but not if another write takes it along.
-   * 3. After a table that could not be written, LevelDB takes no writes. So one that succeeds shows that all were.
+   * 1. A synced write makes the newest log file durable.
+   * 2. `compactRange()` beyond all keys waits until the previous log file is in a synced table. It flushes the newest
+   *    too, unless it is grouped with another write.
+   * 3. LevelDB refuses writes after a failed table write, so one more write proves success.
    *
    * (`DBImpl::TEST_CompactMemTable`, `MakeRoomForWrite` and `BuildBatchGroup`, db/db_impl.cc.)
    */
@@ -193,7 +194,7 @@ export class RawStore implements Store {
     }
     if (root.status !== 'open') return false
     await this.batch(NO_CHANGE, { sync: true })
-    // Unlike the methods around it, this one refuses as soon as the store begins to close.
+    // Unlike the private methods, `compactRange()` rejects once the store begins to close.
     if (root.status !== 'open') return false
     await root.compactRange(AFTER_ALL_KEYS, AFTER_ALL_KEYS, { keyEncoding: this.#native.format, [UNGATED]: true })
     await this.batch(NO_CHANGE, { sync: false })
@@ -208,7 +209,7 @@ export class RawStore implements Store {
     return value as Uint8Array | undefined
   }
 
-  /** Undefined also if the storage cannot be read synchronously, or not now. */
+  /** Reads synchronously. Also returns undefined if that is unsupported or currently impossible. */
   peek (key: Uint8Array): Uint8Array | undefined {
     const { getSync } = (this.#root as unknown as { supports: { getSync?: boolean } }).supports
     if (getSync !== true || !this.usable || this.#held !== null) return undefined
@@ -223,7 +224,10 @@ export class RawStore implements Store {
     return assertNoHoles(values) as Array<Uint8Array | undefined>
   }
 
-  /** A check takes too long to keep the storage from being reopened, so it then begins again. */
+  /**
+   * Compares point reads with iterators. This takes too long to block `hold()`, so it restarts if a reopening
+   * interrupts it.
+   */
   async checkReads (pace: Throttle): Promise<void> {
     if (this.#held !== null) await this.#held
     const holds = this.#holdCount
@@ -237,7 +241,7 @@ export class RawStore implements Store {
 
   async sizeAfter (key: Uint8Array): Promise<number> {
     this.assertUsable()
-    // An addition of some stores, of which LevelDB's is one; not part of abstract-level.
+    // Only some stores, such as classic-level, have this method.
     const { approximateSize } = this.#root as {
       approximateSize?: (start: Uint8Array, end: Uint8Array, options: object) => Promise<number>
     }
@@ -246,7 +250,7 @@ export class RawStore implements Store {
       keyEncoding: this.#native.format,
       [UNGATED]: true
     })
-    // It is for people only: nothing shall fail for it.
+    // The size is only for display, so ignore errors.
     return await size.catch(() => 0)
   }
 
@@ -261,7 +265,6 @@ export class RawStore implements Store {
     }
   }
 
-  /** Only the keys. */
   async * keys (range: ByteRange, options: RawRangeOptions = {}, size = 1000): AsyncGenerator<Uint8Array[]> {
     const length = this.#prefix.length
     for await (const chunk of this.#chunks(range, options, false, size)) {
@@ -270,8 +273,8 @@ export class RawStore implements Store {
   }
 
   /**
-   * The node reads until it has stopped, so `db.close()` must not end this. It would wait for a user's snapshot. If
-   * LevelDB has skipped a block, this throws at the latest when its caller leaves the loop.
+   * Reads in chunks. The iterator survives `db.close()` until the node stops, unless it uses a snapshot, for which
+   * closing would wait. If LevelDB skipped a damaged block, this throws by the time the caller leaves the loop.
    */
   async * #chunks (
     range: ByteRange, options: RawRangeOptions, values: boolean, size: number
@@ -281,7 +284,7 @@ export class RawStore implements Store {
     const probe = this.flushes && signals?.iterators === true ? new StatusProbe() : null
     const iterator = this.iterate(range, options, values, probe)
     const { limit = -1 } = options
-    // False once the iterator has ended or failed, and so has given its status.
+    // Whether the iterator may hold an error that LevelDB reports only at its end.
     let mayHideError = false
     if (this.#state === 'open' && options.snapshot == null) {
       this.#root.detachResource(iterator)
@@ -306,10 +309,7 @@ export class RawStore implements Store {
     }
   }
 
-  /**
-   * Opens an iterator of the root as it is, with bounds in the key space of the root. Its items are in the formats that
-   * `options` names, not decoded.
-   */
+  /** Opens a native iterator, with bounds in the root's key space. Its items are not decoded. */
   open (kind: '_iterator' | '_keys' | '_values', options: PrivateRangeOptions): PrivateIterator {
     this.assertUsable()
     const iterator = this.#raw[kind](extended(options, {
@@ -338,14 +338,14 @@ export class RawStore implements Store {
     return true
   }
 
-  /** The storage is open. Returns whether that is news. */
+  /** Marks the storage as open. Returns whether the state changed. */
   begin (): boolean {
     if (this.#state !== 'closed') return false
     this.#state = 'open'
     return true
   }
 
-  /** The storage closes next. */
+  /** Closes the remaining iterators, before the storage closes. */
   async end (): Promise<void> {
     if (this.#state === 'open') this.#state = 'closed'
     this.#index.clear()
@@ -354,7 +354,7 @@ export class RawStore implements Store {
     this.#iterators.clear()
   }
 
-  /** The interception ends: from now on, the database closes all iterators itself. */
+  /** Ends the interception, after which the database closes all iterators itself. */
   release (): void {
     this.#state = 'released'
     this.#index.clear()
@@ -362,7 +362,6 @@ export class RawStore implements Store {
     else for (const iterator of this.#iterators) this.#root.attachResource(iterator)
   }
 
-  /** A snapshot of the storage was taken in this turn. */
   onSnapshot (snapshot: object): void {
     this.#index.onSnapshot(snapshot)
   }
@@ -376,12 +375,15 @@ export class RawStore implements Store {
     if (failure !== null) throw failure.error
   }
 
-  /** Its items are bytes, and the keys those of the root. With a `probe`, the caller must keep the limit. */
+  /**
+   * Opens an iterator of undecoded entries, whose keys include the root's prefix. With a `probe`, the caller must
+   * enforce `limit`.
+   */
   iterate (
     range: ByteRange, options: RawRangeOptions, values = true, probe: StatusProbe | null = null
   ): ChunkIterator {
     const { reverse = false, limit = -1, snapshot = null, within, isShort = within !== undefined } = options
-    // Only a store that compacts keeps deleted keys.
+    // The key index helps only stores that keep tombstones, like LevelDB.
     if (isShort && this.flushes && this.#state === 'open') {
       const keys = halfOpen(range)
       const candidates = this.#index.read(keys, snapshot, within)
@@ -412,7 +414,7 @@ export class RawStore implements Store {
   }
 }
 
-/** Whatever reads the whole storage ends with the same error, wherever it was when the database closed. */
+/** Calls `nextv()`, and reports a closed iterator as a closed database, so that interrupted scans fail uniformly. */
 async function nextOf (iterator: ChunkIterator, size: number): Promise<unknown[]> {
   try {
     return await iterator.nextv(size)

@@ -2,7 +2,7 @@ import type { Data, PrivateIterator, PrivateLevel, PrivateOptions } from './priv
 
 type PointApi = Pick<PrivateLevel, '_get' | '_getSync' | '_getMany' | '_has' | '_hasMany'>
 
-/** The side of an iterator that faces its store. `cached` is classic-level's: the entries that it has read ahead. */
+/** An iterator's private API. `cached` counts the entries that classic-level has read ahead. */
 interface StoreIterator {
   readonly cached?: number
   _next (): Promise<unknown>
@@ -17,7 +17,7 @@ export class ReadErrors {
     this.#onError = onError
   }
 
-  /** Returns the same promise, so that its caller waits no longer. */
+  /** Reports a rejection of `read`. Returns the same promise, to add no latency. */
   watch<Result> (read: Promise<Result>): Promise<Result> {
     read.then(undefined, this.#onError)
     return read

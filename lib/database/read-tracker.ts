@@ -7,12 +7,11 @@ import { concat } from './formats.ts'
 
 const ZERO = new Uint8Array(1)
 
-/** The first key after this one. */
 function successorOf (key: Uint8Array): Uint8Array {
   return concat(key, ZERO)
 }
 
-/** The same range, from its first key to the first that is not in it. */
+/** Converts bounds to `[from, to)`. */
 export function halfOpen ({ gte, gt, lte, lt }: ByteRange): KeyRange {
   return [gte ?? (gt === undefined ? new Uint8Array(0) : successorOf(gt)), lte !== undefined
     ? successorOf(lte)
@@ -20,8 +19,7 @@ export function halfOpen ({ gte, gt, lte, lt }: ByteRange): KeyRange {
 }
 
 /**
- * What one iterator has read: all from where it began to the last key that it gave, or to the end of its range, and all
- * that it has jumped over.
+ * The keys that an iterator has covered, from its start to the furthest key reached, including any skipped by seeks.
  */
 export class RangeRead {
   readonly #range: KeyRange
@@ -50,9 +48,9 @@ export class RangeRead {
   }
 }
 
-/** What transactions have read. */
+/** Collects the keys and ranges that transactions read, for conflict detection. */
 export class ReadTracker {
-  /** Of the keys that were looked up. */
+  /** The hashes of the keys of point reads. */
   readonly hashes = new Set<number>()
   readonly #ranges: RangeRead[] = []
 
@@ -64,7 +62,7 @@ export class ReadTracker {
     this.hashes.add(readHash(key))
   }
 
-  /** The TTL of this key is read, too. A read set needs no more than `onKey()` for that. */
+  /** A hook for reads of a key's TTL. For the read set, `onKey()` suffices. */
   onTtl (_key: Uint8Array): void {}
 
   onRange (range: KeyRange, reverse: boolean): RangeRead {
@@ -78,7 +76,7 @@ export class ReadTracker {
   }
 }
 
-/** The read set of these, in the state with this name. */
+/** Combines the trackers into one read set, at the given history id (`line`) and position. */
 export function readsAt (
   trackers: readonly ReadTracker[],
   { line, position }: { readonly line: string, readonly position: number },

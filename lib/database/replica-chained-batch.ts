@@ -9,12 +9,12 @@ import { lifetimeOf } from './write-options.ts'
 type AnyLevel = AbstractLevel<unknown, unknown, unknown>
 
 /**
- * Collects operations and submits them as one write, in place of the chained batch of a store, which may write
- * natively. An invalid operation rejects write(), as in a batch of one array.
+ * Replaces the store's chained batch, which could bypass replication, and submits its operations as one write. An
+ * invalid operation rejects `write()`.
  */
 export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown, unknown> {
   readonly #submission: WriteSubmitter
-  /** Null when nothing can come of it any more. */
+  /** Null after an invalid operation or `close()`. */
   #writer: WriteDraft | null = new WriteDraft()
   #error: unknown = null
 
@@ -39,8 +39,8 @@ export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown,
 
   async _write (options: WriteOptions & PutOptions): Promise<void> {
     if (this.#writer === null) throw this.#error
-    // The database waits for its resources before it tells the gate that it closes. A write that cannot commit must
-    // not hold that up: the gate settles it.
+    // Detach, or a write that cannot commit would block `close()`: the database waits for its resources before
+    // notifying the gate, which settles the write.
     this.db.detachResource(this)
     await this.#submission.submit(this.#writer.withLifetime(lifetimeOf(options.ttlMs, options.ephemeral)), options)
   }

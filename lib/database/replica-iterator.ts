@@ -3,8 +3,8 @@ import type { GatedOptions } from './gated-iterator.ts'
 import type { Data, PrivateIterator, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
 import { GatedIterator } from './gated-iterator.ts'
 
-// The public types leave out both the constructor's private options and the private methods. All three classes are
-// the same but for what abstract-level decodes, so one mixin makes them.
+// abstract-level's types omit the iterators' private API. Its three iterator classes differ only in decoding, so one
+// mixin extends them all.
 interface BaseIterator {
   close (): Promise<void>
 }
@@ -17,7 +17,7 @@ function derive (Parent: Base): Derived {
     readonly #gated: GatedIterator
 
     constructor (db: PrivateLevel, options: PrivateRangeOptions, gated: GatedOptions) {
-      // First, because it may throw, and the parent's constructor attaches this to the database.
+      // Opening may throw, so it precedes `super()`, which attaches this iterator to the database.
       const opened = new GatedIterator(gated)
       super(db, options)
       this.#gated = opened

@@ -1,10 +1,10 @@
 import { AbstractChainedBatch } from 'abstract-level'
 import type { Format, PrivateChainedBatch, PrivateLevel, PrivateOperation } from './private-api.ts'
 
-/** That of a chained batch which only gathers operations, for a batch as a whole. */
+/** The default `_put`, which identifies a store without native chained batches. */
 const { _put: noPut } = AbstractChainedBatch.prototype as unknown as PrivateChainedBatch
 
-/** LevelDB's bindings read a chained batch faster than an array: from so many small operations on, that counts. */
+/** From this many small operations on, LevelDB's bindings take a chained batch faster than an array. */
 const CHAINED_MIN = 32
 const CHAINED_MIN_BYTES_MAX = 32 * 1024
 /** Only the garbage collector frees the native memory of a chained batch, so it is reused, up to this size. */
@@ -12,17 +12,16 @@ const SPARE_BYTES_MAX = 1024 * 1024
 
 type BatchApi = Pick<PrivateLevel, '_batch' | '_chainedBatch'>
 
-/** The chained batches of one storage. */
 export class ChainedBatchPool {
   readonly api: BatchApi
   readonly formats: { readonly keyEncoding: Format, readonly valueEncoding: Format }
-  /** They serve for speed, and not only to spread a large batch over several turns. */
+  /** Whether chained batches are faster than arrays. Otherwise they only spread large batches over several turns. */
   readonly areFast: boolean
-  /** An empty one. */
+  /** An empty batch for reuse. */
   spare: PrivateChainedBatch | null = null
   readonly #root: PrivateLevel
 
-  /** Before the methods of `root` are replaced. */
+  /** Must run before the methods of `root` are replaced. */
   constructor (root: PrivateLevel, api: BatchApi, format: Format, isLevelDb: boolean) {
     this.#root = root
     this.api = api
@@ -31,13 +30,13 @@ export class ChainedBatchPool {
     this.areFast = isLevelDb && ownerOf(root, '_batch') === ownerOf(root, '_chainedBatch')
   }
 
-  /** Null if the storage takes all operations at once. */
+  /** Returns an empty native chained batch; null if the storage has none. */
   take (): PrivateChainedBatch | null {
     const { spare } = this
     this.spare = null
     if (spare !== null) return spare
     const batch = this.api._chainedBatch()
-    // It is not the user's, and does not end when the database begins to close.
+    // This internal batch must stay usable while the database closes.
     this.#root.detachResource(batch)
     return batch._put === noPut ? null : batch
   }
@@ -55,7 +54,7 @@ export class StoreBatch {
     this.#pool = pool
   }
 
-  /** `value`: null for a del. */
+  /** Adds a put, or a deletion if `value` is null. */
   add (key: Uint8Array, value: Uint8Array | null): void {
     const { formats, areFast } = this.#pool
     const { keyEncoding, valueEncoding } = formats
@@ -73,7 +72,7 @@ export class StoreBatch {
     if (areFast && this.count === CHAINED_MIN && this.#bytes <= CHAINED_MIN_BYTES_MAX) this.chain()
   }
 
-  /** Hands the operations to the storage from now on, as they are added. Returns false if it cannot take them so. */
+  /** Switches to a native chained batch. Returns false if the storage has none. */
   chain (): boolean {
     const chained = this.#chained ??= this.#pool.take()
     if (chained === null) return false
@@ -88,7 +87,7 @@ export class StoreBatch {
     return this.#chained === null ? this.#pool.api._batch(this.#operations, options) : this.#chained._write(options)
   }
 
-  /** It is written. */
+  /** Recycles the chained batch after a successful write. */
   release (): void {
     if (this.#chained === null || !this.#pool.areFast || this.#bytes > SPARE_BYTES_MAX) return
     this.#chained._clear()

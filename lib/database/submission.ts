@@ -19,22 +19,18 @@ import type { TransactionStep, TransactionView } from './transaction-view.ts'
 import { stepOf } from './transaction-view.ts'
 
 export interface WriteLimits {
-  /** Largest key, in bytes. */
   keyBytesMax: number
-  /** Largest value, in bytes. */
   valueBytesMax: number
-  /** Largest encoded write, in bytes. */
   writeBytesMax: number
 }
 
-/** A write that is being put together. */
 export class WriteDraft extends OperationsWriter {
   /** The operations with a condition; null if there are none. */
   conditional: Array<{ index: number, isAbsent: boolean, ifValue: unknown, name: Data }> | null = null
   /** The indexes of the puts with `keepTtl`; null if there are none. */
   keepTtlAt: number[] | null = null
 
-  /** The same write, with this default for how long its puts last. This draft must not be used afterwards. */
+  /** Returns the write with a default lifetime for its puts. Do not use this draft afterwards. */
   withLifetime (lasts: Lifetime | undefined): WriteDraft {
     if (lasts === undefined) return this
     const draft = Object.assign(new WriteDraft(), { conditional: this.conditional, keeping: this.keepTtlAt })
@@ -67,9 +63,7 @@ export class WriteSubmitter {
     this.limits = limits
   }
 
-  /**
-   * Submits these operations as one write. They are encoded before this returns, so their memory is the caller's again.
-   */
+  /** Submits these operations as one write. They are encoded synchronously, so the caller may reuse its buffers. */
   write (operations: readonly PrivateOperation[], options: CallOptions): Promise<void> {
     const { length } = operations
     assertSize(length, 0, this.limits)
@@ -84,7 +78,7 @@ export class WriteSubmitter {
   /** Submits a single put or del. */
   writeOne (type: 'put' | 'del', key: Data, value: Data | undefined, options: CallOptions): Promise<void> {
     const { ttlMs, ephemeral, keepTtl } = options
-    // A literal is faster than a copy of the options. It does not compile if it lacks one.
+    // A literal is faster than copying the options. Its type ensures that none is forgotten.
     const literal: Record<'type' | 'key' | 'value' | keyof PutOptions, unknown> =
       { type, key, value, ttlMs, ephemeral, keepTtl }
     const operation = literal as PrivateOperation
@@ -125,7 +119,7 @@ export class WriteSubmitter {
       ;(writer.conditional ??= []).push({ index: writer.count, isAbsent: isToBeAbsent(operation), ifValue, name: key })
     }
     if (type === 'del') {
-      // Not refused: programs spread the same options over puts and dels, and the key is gone either way.
+      // Only warn: applications pass the same options to puts and deletions, and the key is deleted either way.
       for (const name of putOptions as ReadonlyArray<keyof PutOptions>) {
         if (isSet(operation, name) && (isOnly || operation[name] !== call[name])) this.#gate.onUnknownOption(name)
       }
@@ -184,7 +178,7 @@ export class WriteSubmitter {
 
 const noOptions: CallOptions = Object.freeze({})
 
-/** Checks the conditions of a write in this view, and gives its operations with the TTLs that they keep. */
+/** Checks a write's conditions in this view, and returns its operations with `keepTtl` resolved. */
 type Resolve = (view: TransactionView) => Promise<Operation[]>
 
 /** Adds a write to its transaction. The promise settles with the transaction. */

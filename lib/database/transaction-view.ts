@@ -10,7 +10,7 @@ import type { Data, Format } from './private-api.ts'
 import type { RangeRead, ReadTracker } from './read-tracker.ts'
 
 interface StoredSnapshot {
-  /** Only on a client: the error of a read that the node is to blame for. No run that has read here counts then. */
+  /** On a client, a read error caused by the node. It invalidates every attempt that read this snapshot. */
   readonly failure?: unknown
   ref (): void
   unref (): void
@@ -18,9 +18,9 @@ interface StoredSnapshot {
 
 /** The TTL of a key in a transaction. */
 export interface Ttl {
-  /** 0 if its time is up. */
+  /** 0 once the key has expired. */
   readonly leftMs: number
-  /** The age of the log at which it expires; absent if the TTL starts with the commit. */
+  /** The expiry time on the log's clock; absent if the TTL starts at commit. */
   readonly deadline?: number
 }
 
@@ -28,33 +28,30 @@ export function withTtl (put: Operation & { type: 'put' }, { leftMs, deadline }:
   return { ...put, lasts: Math.max(1, leftMs), ...deadline === undefined ? {} : { deadline } }
 }
 
-/**
- * What one run of a transaction sees: the database in some state, with the writes of this run, which are in no store
- * yet.
- */
+/** The data that one attempt of a transaction sees: a snapshot, overlaid with its uncommitted writes. */
 export class TransactionView {
-  /** Of the store; null if it has none, and its newest state is read. */
+  /** Null if reads use the store's latest state, as when it lacks snapshots. */
   readonly snapshot: StoredSnapshot | null
   readonly reads: ReadTracker
   readonly writes: Overlay
-  /** Settles with the transaction: what was written happens then. */
+  /** Settles when the transaction commits or fails. */
   readonly settled: Promise<void>
   settle: (ending: { readonly value: unknown } | { readonly error: unknown }) => void = () => {}
   readonly bytesMax: number
-  /** The run has called a write that depends on what it reads, and so may have written nothing. */
+  /** Whether the attempt called a write that depends on reads, even if it wrote nothing. */
   isWrite = false
   /**
-   * Like `isWrite`, for the calls with which a program ensures at its start that something exists: `schedule()` and
-   * `ifAbsent`. An observer that starts offline answers from its own data that these have nothing to do.
+   * Like `isWrite`, for create-if-missing calls: `schedule()` and `ifAbsent`. An observer that starts offline may
+   * decide from local data that they change nothing.
    */
   isEnsuring = false
   readonly #replicatedPrefix: ReplicatedPrefix | null
-  /** What `timeLeft()` has last said of a key, by its hex digits; null before the first. */
+  /** The latest result of `timeLeft()` for each hex-encoded key. */
   #reportedTtls: Map<string, Ttl> | null = null
   #bytes = 0
   #ended = false
 
-  /** `part`: what an observer holds of the data; null: all. */
+  /** `part` is an observer's replicated prefix; null means all keys. */
   constructor (
     snapshot: StoredSnapshot | null,
     reads: ReadTracker,
@@ -76,7 +73,7 @@ export class TransactionView {
     this.settled.catch(() => {})
   }
 
-  /** Of what it has written. */
+  /** The size of the attempt's writes. */
   get bytes (): number {
     return this.#bytes
   }
@@ -86,12 +83,12 @@ export class TransactionView {
     return new TransactionView(this.snapshot, reads, this.writes, this.bytesMax, this.#replicatedPrefix)
   }
 
-  /** The function has returned: nothing more belongs to it. */
+  /** Refuses further calls, once the transaction's function has returned. */
   end (): void {
     this.#ended = true
   }
 
-  /** Why nothing more belongs to it; null if something may. */
+  /** The error for calls after `end()`; null before. */
   get ending (): ReplicatorError | null {
     return this.#ended
       ? new ReplicatorError(
@@ -107,7 +104,7 @@ export class TransactionView {
     if (ending !== null) throw ending
   }
 
-  /** The value that this run has written, null if it has deleted the key; undefined if the store is to tell. */
+  /** Records a read of `key`, and returns its overlaid value: null if deleted, undefined if the store must be read. */
   written (key: Uint8Array): Uint8Array | null | undefined {
     this.assertOpen()
     if (!isInPrefix(this.#replicatedPrefix, key)) throw notHeldError()
@@ -116,19 +113,19 @@ export class TransactionView {
     return operation?.type === 'put' ? operation.value : operation === undefined ? undefined : null
   }
 
-  /** Why it reads nothing in this range; null if it may. */
+  /** Returns the error that forbids reading this range, or null. */
   refusalOf (range: KeyRange): ReplicatorError | null {
     return this.ending ?? (isRangeInPrefix(this.#replicatedPrefix, range) ? null : notHeldError())
   }
 
-  /** An iterator begins. */
+  /** Starts tracking an iterator's reads. */
   range (range: KeyRange, reverse: boolean): RangeRead {
     const refusal = this.refusalOf(range)
     if (refusal !== null) throw refusal
     return this.reads.onRange(range, reverse)
   }
 
-  /** They must have memory of their own. `call`, `overtakes`: see `Overlay.set()`. */
+  /** Adds operations without copying their buffers. See `Overlay.set()` for `call` and `overtakes`. */
   write (operations: Iterable<Operation>, call: number, overtakes: boolean): void {
     this.assertOpen()
     for (const operation of operations) {
@@ -145,12 +142,12 @@ export class TransactionView {
     }
   }
 
-  /** The function was told the TTL of this key. */
+  /** Remembers the TTL reported to the transaction's function, for `#keepDeadline()`. */
   tell (key: Uint8Array, ttl: Ttl): void {
     (this.#reportedTtls ??= new Map()).set(toHex(key), ttl)
   }
 
-  /** A put with just the time that was left means the same deadline, not one that is later by the commit latency. */
+  /** Keeps the old deadline if a put's TTL equals the reported time left, so that commit latency does not extend it. */
   #keepDeadline (operation: Operation): Operation {
     if (operation.type === 'del' || operation.deadline !== undefined) return operation
     const ttl = this.#reportedTtls?.get(toHex(operation.key))
@@ -158,7 +155,7 @@ export class TransactionView {
   }
 }
 
-/** Outside of the part, a missing key would prove nothing. */
+/** The error for keys outside an observer's replicated prefix, which would falsely appear absent. */
 function notHeldError (): ReplicatorError {
   return new ReplicatorError(
     codes.notSupported,
@@ -168,23 +165,25 @@ function notHeldError (): ReplicatorError {
 }
 
 /**
- * One call of a transaction on the database. It takes the place of a snapshot among the options, which abstract-level
- * hands on through all sublevels, so that encodings, hooks and events are as ever.
+ * One database call within a transaction. It travels as the option `snapshot`, which abstract-level forwards through
+ * all sublevels, so encodings, hooks and events work as usual.
  */
 export class TransactionStep {
   readonly view: TransactionView
-  /** Null, or resolves when all writes that were called before have arrived: until then, it reads nothing. */
+  /**
+   * Resolves once the transaction's earlier writes are in its overlay; null if they already are. Reads must wait for
+   * it.
+   */
   readonly after: Promise<void> | null
-  /** Reads that were called before wait for that, too, and must not see what this writes. */
+  /** Whether earlier reads are still waiting, and must not see this call's writes. */
   readonly isBehindReads: boolean
   readonly #callNumber: number
-  /** The call has arrived here, and what it writes can be read. */
+  /** Whether this call's writes have reached the overlay. */
   hasEntered = false
   onEnter: (() => void) | null = null
   #carriers: Array<{ snapshot?: unknown }> | null = null
   #refs = 0
 
-  /** `number`: of the call. */
   constructor (view: TransactionView, number: number, after: Promise<void> | null, isBehindReads = false) {
     this.view = view
     this.#callNumber = number
@@ -196,14 +195,14 @@ export class TransactionStep {
     this.view.write(operations, this.#callNumber, this.after !== null)
   }
 
-  /** These options have carried the step, and will be emitted: it leaves them when it has arrived. */
+  /** Makes `enter()` remove this object from `options`, so that event listeners do not see it. */
   hideIn (options: { snapshot?: unknown }): void {
     (this.#carriers ??= []).push(options)
   }
 
   /**
-   * The call reads nothing more, so it releases the snapshot. Its promise settles only with the transaction, which may
-   * first wait for that snapshot to close.
+   * Marks the call's work as done, and releases the snapshot early: the call settles only with the transaction, which
+   * may first wait for that snapshot to close.
    */
   enter (): void {
     while (this.#refs > 0) this.unref()
@@ -212,8 +211,8 @@ export class TransactionStep {
     this.onEnter?.()
   }
 
-  // What abstract-level does with snapshots. Where a sublevel is still opening, it does so later, and would never end
-  // an iterator if that threw.
+  // abstract-level calls `ref()` and `unref()` on snapshots. They must not throw, or an iterator deferred by an opening
+  // sublevel would never end.
 
   ref (): void {
     if (this.view.ending !== null) return
@@ -228,10 +227,9 @@ export class TransactionStep {
   }
 }
 
-/** The step that these options belong to; null if to none. */
 export function stepOf (options: { readonly snapshot?: object | null }): TransactionStep | null {
   return options.snapshot instanceof TransactionStep ? options.snapshot : null
 }
 
-/** Turns bytes into what the store would have given in this format. */
+/** Converts bytes to a format, as the store would return them. */
 export type ToData = (bytes: Data, format: Format | undefined) => Data

@@ -13,10 +13,10 @@ interface SnapshotOption {
 /** An option of `db.snapshot()`: the caller reads the unapplied writes by itself, so they may stay unapplied. */
 export const STORE_ONLY = Symbol('store only')
 
-/** Of the reads that an overlay answers, one in so many takes a turn of the event loop. */
+/** Reads answered from an overlay yield to the event loop once per this many. */
 const READS_PER_TURN = 64
 
-/** Passes on what a read has found in an overlay. It keeps a loop that polls a key from blocking the event loop. */
+/** Returns a result from an overlay, occasionally a turn later, so that polling a key cannot block the event loop. */
 export type OverlayPacer = <Result>(result: Result) => Promise<Result>
 
 /** Without `nextTurn`, no read waits. */
@@ -38,19 +38,19 @@ export interface HeldOverlay {
 export class UnappliedWrites {
   readonly #groups: () => readonly Group[]
   readonly #pinned = new WeakMap<object, Overlay>()
-  /** The overlay of `count` groups. It grows with later ones, unless it is held. */
+  /** The cached overlay of `count` groups. Later groups extend it, unless it is held. */
   #last: { readonly first: Group, readonly overlay: Overlay, count: number, holders: number } | null = null
 
   constructor (groups: () => readonly Group[]) {
     this.#groups = groups
   }
 
-  /** What a read with these options has to see on top of the store, or of its snapshot; null if nothing. */
+  /** Returns the writes that this read must see on top of the store or its snapshot, if any. */
   overlayOf ({ snapshot }: SnapshotOption): Overlay | null {
     return snapshot == null ? this.#current() : this.#pinned.get(snapshot) ?? null
   }
 
-  /** This snapshot of the store was taken in this turn. */
+  /** Attaches the current unapplied writes to a snapshot taken in this turn. */
   pin (snapshot: object): void {
     const held = this.hold()
     if (held !== null) this.#pinned.set(snapshot, held.overlay)
@@ -64,10 +64,7 @@ export class UnappliedWrites {
     return { overlay, release: () => { last.holders-- } }
   }
 
-  /**
-   * The step of the transaction that a read belongs to. A snapshot with an overlay is read like a transaction that has
-   * written it. Null for all other reads.
-   */
+  /** Returns a read's transaction context, or a synthetic one for a snapshot with unapplied writes; otherwise null. */
   stepOf (options: SnapshotOption): TransactionStep | null {
     if (options.snapshot == null) return null
     const overlay = this.overlayOf(options)
@@ -98,7 +95,7 @@ export class UnappliedWrites {
   }
 }
 
-/** Reads an overlay on top of a snapshot, or of the store as it is, like a transaction that has written it. */
+/** Creates a synthetic transaction context, to read `overlay` on top of a snapshot or the live store. */
 export function stepOver (snapshot: Snapshot | null, overlay: Overlay): TransactionStep {
   return new TransactionStep(new TransactionView(snapshot, new ReadTracker(), overlay, 0, null), 0, null)
 }

@@ -3,7 +3,7 @@ import { flag, hintFor, integer, optional } from '../base/options.ts'
 import type { Lifetime } from '../wire/operations.ts'
 import { TTL_MS_MAX } from '../wire/operations.ts'
 
-/** What put(), del(), batch() and the write() of a chained batch take beside the options of the database. */
+/** Additional options of put(), del(), batch() and a chained batch's write(). */
 export interface WriteOptions {
   /**
    * Makes it safe to repeat a write, on any node. Of all writes with this key, one takes effect, and the others resolve
@@ -14,12 +14,11 @@ export interface WriteOptions {
   idempotencyKey?: string | undefined
 }
 
-/** What a put takes, also in a batch. */
+/** The options of a put, alone or in a batch. */
 export interface PutOptions {
   /**
-   * The key expires after so many milliseconds, on all nodes at once, unless it is written again before. It is a whole
-   * number from 1 to 2^48. The TTL runs on through restarts and failovers, and depends on wall clocks only while no
-   * node is up.
+   * The key expires after this many milliseconds, on all nodes at once, unless it is overwritten first. An integer from
+   * 1 to 2^48. The TTL continues through restarts and failovers, and depends on wall clocks only while no node is up.
    */
   ttlMs?: number | undefined
   /**
@@ -34,7 +33,7 @@ export interface PutOptions {
   keepTtl?: boolean | undefined
 }
 
-/** When a write takes place. Otherwise it rejects with LEVEL_CONDITION_FAILED. */
+/** The preconditions of a write. If one fails, the write rejects with LEVEL_CONDITION_FAILED. */
 export interface ConditionOptions<V> {
   /** The write happens only if the key is absent. */
   ifAbsent?: boolean | undefined
@@ -45,7 +44,7 @@ export interface ConditionOptions<V> {
   ifValue?: V | undefined
 }
 
-/** In which database: the one that is replicated, or a sublevel of it. */
+/** Selects the replicated database or one of its sublevels. */
 export interface In<K, V> {
   /** The sublevel to act on. Both names mean the same. */
   db?: AnyLevel<K, V> | undefined
@@ -55,7 +54,7 @@ export interface In<K, V> {
 /** What a call does with an option: it uses it, writes without it and warns, or throws a TypeError. */
 type Handling = 'use' | 'warn' | 'refuse'
 
-/** How the calls other than a put, which uses every option, handle one. */
+/** How each method handles an option. A put uses them all. */
 interface Rule {
   readonly del: Handling
   readonly clear: Handling
@@ -84,20 +83,17 @@ export const writeRules: Readonly<Record<WriteOption, Rule>> = {
   sync: { del: 'use', clear: 'use', write: 'use' }
 }
 
-/** The names of the options whose rules match. */
 export function writeOptionsWhere (matches: (rule: Rule) => boolean): readonly string[] {
   return Object.entries(writeRules).filter(([, rule]) => matches(rule)).map(([name]) => name)
 }
 
 export const writeOptions: ReadonlySet<string> = new Set(Object.keys(writeRules))
 
-/** The options that only a put takes. */
 export const putOptions = writeOptionsWhere(({ del }) => del !== 'use')
 
-/** The options that make a write conditional. */
 export const conditionOptions = writeOptionsWhere(({ clear }) => clear === 'refuse')
 
-/** The warning about an option that a write has ignored, with what its caller may have had in mind. */
+/** Builds the warning for an ignored write option, with a hint. */
 export function ignoredOptionWarning (name: string): string {
   const warning = `The option '${name}' of a write has no effect`
   if (!writeOptions.has(name)) return warning + hintFor(/idem/i.test(name) ? 'idempotencyKey' : name, writeOptions)
@@ -131,10 +127,10 @@ export function lifetimeOf (ttlMs: number | undefined, ephemeral: boolean | unde
   return ttlOption(ttlMs, 'ttlMs')
 }
 
-/** Where abstract-level declares `sublevel` itself. */
+/** For option types in which abstract-level already declares `sublevel`. */
 type InDb = Pick<In<any, any>, 'db'>
 
-// So that they can be given to any database. What is merged has to have the same parameters.
+// Adds these options to abstract-level's types. Merged interfaces must repeat the type parameters, even unused ones.
 /* eslint-disable @typescript-eslint/no-unused-vars */
 declare module 'abstract-level' {
   interface AbstractPutOptions<K, V> extends WriteOptions, PutOptions, ConditionOptions<V>, In<any, any> {}

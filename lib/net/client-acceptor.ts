@@ -2,7 +2,7 @@ import type { ErrorCode } from '../base/errors.ts'
 import type { RpcLink } from './rpc-link.ts'
 import type { Secret } from './secret.ts'
 
-/** Takes the connections of clients out of the handshake. See `spec/client.md`, "Handshake". */
+/** Takes over client connections after authentication. See `spec/client.md`, "Handshake". */
 export interface ClientAcceptor {
   readonly secrets: readonly Secret[]
   /**

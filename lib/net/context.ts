@@ -5,17 +5,16 @@ import type { Address, Identity } from './network.ts'
 import type { Secret } from './secret.ts'
 import type { SessionTable } from './session-table.ts'
 
-/** What the parts of one running network share. */
 export interface NetContext extends SessionContext {
   readonly sessions: SessionTable
-  /** Random bytes in hex that only this running network tells. */
+  /** A random hex id, by which a node detects that it has dialled itself. */
   readonly instance: string
   /** This node dials with the first, and accepts a peer that proves any of them. Empty: no authentication. */
   readonly secrets: readonly Secret[]
   /** Absent or null while this node serves no clients. */
   clients?(): ClientAcceptor | null
-  /** The handler's onError, as long as the network is not closed. */
+  /** Calls `handler.onError()`, unless the network is closed. */
   report (error: Error, address: Address | null): void
-  /** The handler's onRefused, as long as the network is not closed. */
+  /** Calls `handler.onRefused()`, unless the network is closed. */
   refused (peer: Identity, code: ErrorCode, address: Address | null): void
 }

@@ -1,4 +1,4 @@
-// In a browser, `lib/browser/diagnosis.ts` takes the place of this file: there are no sockets to fail like this.
+// Browsers have no sockets, so they use `lib/browser/diagnosis.ts` instead.
 import type { Duplex } from 'node:stream'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { explainAlert } from './tls/alerts.ts'
@@ -15,13 +15,13 @@ const causes: Readonly<Record<string, string>> = {
   EAI_AGAIN: 'no DNS server answers'
 }
 
-/** What the system says of a connection or a look-up that failed, for people. */
+/** Returns a human-readable reason for a failed connection or DNS lookup. */
 export function explainFailure ({ code, message, name, syscall }: NodeJS.ErrnoException): string {
-  // Of a look-up, some codes are about the DNS server.
+  // In a DNS query, these codes refer to the DNS server.
   const isQuery = syscall?.startsWith('query') === true
   const cause = isQuery && (code === 'ECONNREFUSED' || code === 'ETIMEOUT') ? causes['EAI_AGAIN'] : causes[code ?? '']
   if (cause !== undefined) return `${code}, ${cause}`
-  // OpenSSL gives a line of a log, with places in its source.
+  // OpenSSL's message is a log line with source locations.
   const reason = /:SSL routines:[^:]*:([^:]+)/.exec(message)?.[1]
   return reason === undefined ? message || code || name : `${code}, ${explainTls(reason)}`
 }
@@ -32,7 +32,7 @@ function explainTls (reason: string): string {
   return alert === undefined ? reason : `the other side says "${alert}"`
 }
 
-/** Each with how its first bytes look, one character for one byte. */
+/** Patterns for a connection's first bytes, read as Latin-1. */
 const foreignProtocols: ReadonlyArray<readonly [first: RegExp, what: string]> = [
   [/^HTTP\//, 'an HTTP server'],
   [/^(GET|HEAD|POST|PUT|DELETE|OPTIONS|CONNECT|PRI) /, 'an HTTP client'],
@@ -40,20 +40,20 @@ const foreignProtocols: ReadonlyArray<readonly [first: RegExp, what: string]> = 
   [/^[ -~\r\n]{4}/, 'another kind of program']
 ]
 
-/** Whether these first bytes are a plain HTTP request. One for an upgrade comes from a node with a wrong transport. */
+/** Whether the first bytes are a plain HTTP request. An upgrade request comes from a node with the wrong transport. */
 export function isHttpCheck (first: Uint8Array): boolean {
   const text = String.fromCharCode(...first.subarray(0, 2048))
   return /^(GET|HEAD|OPTIONS) /.test(text) && !/\nupgrade:/i.test(text)
 }
 
-/** The error for first bytes that are no frame; null if they may come from a node. A TLS client gets an answer. */
+/** Explains first bytes that are not a frame, and answers a TLS client. Returns null if a node may have sent them. */
 export function refuseForeignProtocol (first: unknown, stream: Duplex, cause: unknown): ReplicatorError | null {
   if (!(first instanceof Uint8Array)) return null
   const alert = explainAlert(first)
   if (alert !== null) return new ReplicatorError(codes.tls, alert)
   const what = detectProtocol(first)
   if (what === null) return null
-  // Any text tells it that this is no TLS server. A closed connection alone would not.
+  // Unlike a closed connection, plain text shows the client that this is not a TLS server.
   if (what === 'a TLS client' && stream.writable) stream.write(new TextEncoder().encode('No TLS here\n'))
   const advice = what.startsWith('a TLS')
     ? "not a node in plain text. Give both sides the option 'tls', or neither"
@@ -61,9 +61,9 @@ export function refuseForeignProtocol (first: unknown, stream: Duplex, cause: un
   return new ReplicatorError(codes.protocol, `the other side is ${what}, ${advice}`, { cause })
 }
 
-/** Which program begins like that; null for what may be a node. */
+/** Returns null if the sender may be a node. */
 function detectProtocol (first: Uint8Array): string | null {
-  // Of any version from SSL 3.0 on: an alert, with which a server answers what is not TLS, or a handshake.
+  // Record types since SSL 3.0: 0x15 is an alert (a server's answer to plain text), 0x16 a handshake.
   if (first[1] === 3 && first[0] === 0x15) return 'a TLS server'
   if (first[1] === 3 && first[0] === 0x16) return 'a TLS client'
   const text = String.fromCharCode(...first.subarray(0, 8))

@@ -14,9 +14,9 @@ import { isAt, RECHECK_MS } from './peer-address.ts'
 /**
  * Keeps one address connected.
  *
- * reconnect-core says when to try again. It never sees a socket: it trips over errors that come late or
- * twice, over dials that throw, and over connections that are accepted and dropped. Each
- * attempt is an emitter that emits `connect` once, when there is a session, and then `close` once.
+ * reconnect-core only schedules retries. It never sees a socket, because it mishandles late or repeated errors, dials
+ * that throw, and connections that are accepted and dropped. Instead, each `Attempt` emits `connect` once a session
+ * exists, and then `close` once.
  */
 export class Dialler {
   readonly #context: NetContext
@@ -29,7 +29,6 @@ export class Dialler {
   #attempts = 0
   #delayMs = 0
   #peerId: string | null = null
-  /** The last node that answered there was this one. */
   #isOwnAddress = false
 
   constructor (context: NetContext, address: Address, transport: Transport, onLink: (link: RpcLink) => void) {
@@ -42,13 +41,13 @@ export class Dialler {
     this.#reconnect = reconnect<undefined, Attempt>(() => this.#attempt())({
       strategy: 'exponential',
       initialDelay: reconnectMinMs,
-      // It wants the one to be larger than the other.
+      // The backoff requires `maxDelay > initialDelay`.
       maxDelay: Math.max(reconnectMaxMs, reconnectMinMs + 1),
-      // Nodes that lost the same peer shall not come back at the same moment.
+      // Jitter keeps nodes that lost the same peer from reconnecting together.
       randomisationFactor: 0.5
     })
     this.#reconnect.on('reconnect', (_n, delayMs) => { this.#delayMs = delayMs })
-    // It only emits this if an attempt does, and none does. But an unheard 'error' would throw.
+    // No attempt emits 'error', but an unhandled one would throw.
     this.#reconnect.on('error', () => {})
   }
 
@@ -57,7 +56,7 @@ export class Dialler {
     this.#reconnect.connect(undefined)
   }
 
-  /** For good. Leaves no timer behind: reset() does nothing more than that once `reconnect` is false. */
+  /** Stops permanently. Once `reconnect` is false, `reset()` only cancels the retry timer. */
   stop (): void {
     if (this.#stopped) return
     this.#stopped = true
@@ -74,21 +73,21 @@ export class Dialler {
     return attempt
   }
 
-  /** The session with the node that answered there last. */
+  /** The session with the node that last answered at this address. */
   get #session (): LiveSession | undefined {
     return this.#peerId === null ? undefined : this.#context.sessions.get(this.#peerId)
   }
 
   #dial (attempt: Attempt): void {
     if (this.#attempts++ > 0) {
-      // reconnect-core calls from a timer, a turn of its own.
+      // reconnect-core retries from a timer, so this call is not re-entrant.
       this.#context.handler.onReconnect(this.#address, this.#attempts - 1, this.#delayMs)
       if (this.#stopped) return
     }
     this.#connect(attempt, outcome => { this.#onOutcome(attempt, outcome) })
   }
 
-  /** Asks who is there now. A failure is not reported while the node that was there is connected. */
+  /** Checks which node has the address now. Failures are not reported while its previous node is connected. */
   #recheck (attempt: Attempt): void {
     this.#connect(attempt, outcome => {
       const session = this.#session
@@ -118,7 +117,7 @@ export class Dialler {
         this.#failures = 0
         this.#isOwnAddress = false
         const session = this.#session
-        // None if only the peer knows of it yet, or only the peer does not know that it is dead.
+        // There is no session if only the peer has started it yet, or has not noticed that it died.
         return session === undefined ? attempt.close() : this.#watchSession(attempt, session)
       }
 
@@ -146,8 +145,8 @@ export class Dialler {
   }
 
   /**
-   * An address of our own may lead to another node later: if it is a name for several, or goes to another machine.
-   * Until then, nobody need hear of it.
+   * Silently schedules another dial of this node's own address, which may later lead elsewhere: a name can cover
+   * several nodes, or move to another machine.
    */
   #recheckLater (attempt: Attempt): void {
     this.#attempts = 0
@@ -157,8 +156,8 @@ export class Dialler {
   }
 
   /**
-   * There is no need to dial as long as there is a session with the peer, whichever side dialled for it. But if the
-   * session does not show that the peer is still at this address, another node may have taken it.
+   * Suspends dialling while a session with the peer exists, whichever side dialled. Rechecks the address if the session
+   * does not confirm it, because another node may have taken it.
    */
   #watchSession (attempt: Attempt, session: LiveSession): void {
     this.#failures = 0
@@ -180,12 +179,11 @@ export class Dialler {
 }
 
 class Attempt extends EventEmitter {
-  /** How to give it up. */
   onEnd: () => void = () => {}
   #closed = false
 
-  // Both events in a later turn: reconnect-core listens only when it was given the attempt, and what it
-  // does on an event may be the next attempt.
+  // Both events are deferred: reconnect-core adds its listeners only after it receives the attempt, and a listener may
+  // start the next attempt.
   open (): void {
     queueMicrotask(() => { if (!this.#closed) this.emit('connect') })
   }
@@ -196,7 +194,7 @@ class Attempt extends EventEmitter {
     queueMicrotask(() => { this.emit('close') })
   }
 
-  /** Gives it up. reconnect-core's disconnect() calls this, too. */
+  /** Cancels the attempt. Also called by reconnect-core's `disconnect()`. */
   end (): void {
     this.onEnd()
     this.close()

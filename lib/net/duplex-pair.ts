@@ -2,10 +2,7 @@ import { Duplex } from './duplex.ts'
 
 type Callback = (error?: Error | null) => void
 
-/**
- * Two streams of bytes: what is written to the one can be read from the other. They are destroyed together, unless both
- * have ended.
- */
+/** Creates two connected byte streams. Destroying one destroys the other, unless both directions have ended. */
 export function duplexPair (Class: new () => PairEnd = PairEnd): [Duplex, Duplex] {
   const [a, b] = [new Class(), new Class()]
   a.other = b
@@ -38,12 +35,12 @@ export class PairEnd extends Duplex {
     callback(error)
     // After both directions have ended, the other end may still have something to read.
     const isClean = this.readableEnded && this.writableFinished
-    // First: a failed write shall be no failure of a stream that is destroyed without one.
+    // Destroy the other end first, so that failing its pending write does not emit an error.
     if (!isClean) this.other.destroy(error ?? undefined)
     held?.(error ?? new Error('The other end was destroyed'))
   }
 
-  /** For the other end. The callback asks for more: the writer waits as long as the reader has enough. */
+  /** Accepts a chunk from the other end. For backpressure, `callback` waits while the read buffer is full. */
   receive (chunk: Uint8Array, callback: Callback): void {
     if (this.destroyed || this.push(chunk)) callback()
     else this.#onRead = callback

@@ -1,2 +1,2 @@
-// The one place where the streams of Node.js come in: in a browser, `lib/browser/duplex.ts` takes its place.
+// Shared code imports Node.js streams only here. Browsers use `lib/browser/duplex.ts` instead.
 export { Duplex } from 'node:stream'

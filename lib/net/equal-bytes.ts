@@ -1,4 +1,4 @@
-/** Takes as long wherever the first difference is: so the time of a refusal does not reveal a tag byte by byte. */
+/** Compares in constant time, so that timing does not reveal a tag byte by byte. */
 export function equalBytes (a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false
   let difference = 0

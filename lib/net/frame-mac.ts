@@ -6,15 +6,14 @@ import type { Hmac } from './hmac.ts'
 /** The first half of an HMAC-SHA256. */
 export const tagBytes = 16
 
-/** The two directions of one connection, as one side sees them. */
 export interface FrameMacs {
   sending: FrameMac
   receiving: FrameMac
 }
 
 /**
- * Makes, or checks, the tags of the frames of one direction. Each covers the number of the frame, too: so an attacker
- * between the two sides can read and stop frames, but not change, add, repeat, swap or leave out any.
+ * Computes or verifies the frame tags of one direction. Each tag covers the frame's sequence number, so a man in the
+ * middle can read and block traffic, but not modify, inject, replay, reorder or skip frames.
  */
 export class FrameMac {
   readonly #hmac: Hmac
@@ -34,7 +33,7 @@ export class FrameMac {
     return this.#hmac(this.#number, ...parts).subarray(0, tagBytes)
   }
 
-  /** The next frame without its tag. Throws a WireError if that is wrong. */
+  /** Strips the next frame's tag. Throws a WireError if the tag is wrong. */
   open (sealed: Uint8Array): Uint8Array {
     if (sealed.length < tagBytes) throw new WireError('a frame without a tag')
     const frame = sealed.subarray(0, sealed.length - tagBytes)

@@ -1,11 +1,11 @@
 import { hmac } from '@noble/hashes/hmac.js'
 import { sha256 } from '@noble/hashes/sha2.js'
 
-/** The HMAC-SHA256 of parts that belong together, with one key. */
+/** Computes the HMAC-SHA256 of the concatenated parts. */
 export type Hmac = (...parts: Uint8Array[]) => Uint8Array
 
-// A hundred times as fast for large frames. Not imported, for browsers do not have it, and what they have instead is
-// asynchronous.
+// `node:crypto` is a hundred times as fast for large frames. It is not imported, because browsers have only the
+// asynchronous Web Crypto.
 const native = globalThis.process?.getBuiltinModule?.('node:crypto')
 
 export const hmacWith: (key: Uint8Array) => Hmac = native === undefined
@@ -19,11 +19,11 @@ export const hmacWith: (key: Uint8Array) => Hmac = native === undefined
       }
     }
 
-/** The same, wherever JavaScript runs. */
+/** The pure JavaScript fallback. */
 export function portableHmac (key: Uint8Array): Hmac {
   const keyed = hmac.create(sha256, key)
   return (...parts) => {
-    // A copy of what has taken in the key: to begin anew would cost two blocks more.
+    // Cloning the keyed state saves hashing two blocks.
     const mac = keyed.clone()
     for (const part of parts) mac.update(part)
     return mac.digest()

@@ -1,12 +1,12 @@
 import { isIP, isIPv6 } from 'node:net'
 import { quotedAddress } from '../base/quoted.ts'
 
-/** An address as URLs have it: a scheme, a host, a port and a path, of which only the host must be there. */
+/** Matches `[scheme://]host[:port][/path]`. */
 const urlParts = /^(?:[a-z][\w+.-]*:\/\/)?(\[[^\]]+\]|[^\s:/?#@[\]]+)(?::(\d+))?(?:[/?#].*)?$/i
 
 /**
- * The host in a text as people have it: with spaces around it, or an IPv6 address in the brackets of a URL. Throws a
- * TypeError for what is no host, and says what to write instead. `option` names it in the error.
+ * Strips surrounding spaces and IPv6 brackets from a host. For an invalid host, throws a TypeError that names `option`
+ * and suggests a correction.
  */
 export function readHost (text: string, option: string): string {
   const host = withoutBrackets(text.trim())
@@ -21,13 +21,13 @@ export function readHost (text: string, option: string): string {
   )
 }
 
-/** Whether two texts name the same host, each in its own spelling. */
+/** Whether two hosts are equal after normalisation. */
 export function isSameHost (a: string, b: string): boolean {
   return a === b || canonicalHost(a) === canonicalHost(b)
 }
 
 function canonicalHost (host: string): string {
-  // A URL has an address in its shortest form. The name of a network interface, behind a %, has no place there.
+  // `URL` shortens an IPv6 address, but rejects a zone id such as `%eth0`.
   if (isIPv6(host) && !host.includes('%')) return new URL(`http://[${host}]`).hostname
   return host.toLowerCase().replace(/\.$/, '')
 }

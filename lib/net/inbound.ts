@@ -24,8 +24,8 @@ import type { Transcript } from './secret.ts'
 import { bestOf, inferredAddress } from './peer-address.ts'
 
 /**
- * The handshake on the side that was dialled. Where there is a secret, nothing that the dialler says counts, and it is
- * told nothing, before it has shown that it has the secret, too.
+ * The accepting side of the handshake: `auth`, `prove`, `hello`, `start`. If a secret is set, this node trusts nothing
+ * from the dialler, and does not reveal its identity, until the dialler has proved that it has the secret.
  */
 export class Inbound implements LinkHandler {
   readonly link: RpcLink
@@ -42,7 +42,7 @@ export class Inbound implements LinkHandler {
   #version = 0
   #hasHello = false
 
-  /** `onSettled` is called when there is a session, or when the connection takes up nothing more. */
+  /** `onSettled` is called when the handshake succeeds, or the connection is released. */
   constructor (context: NetContext, stream: Duplex, onSettled: (inbound: Inbound) => void) {
     this.#context = context
     this.#stream = stream
@@ -62,7 +62,7 @@ export class Inbound implements LinkHandler {
     return this.#secret !== null
   }
 
-  /** Makes room for others. Strangers shall not fill the log of errors with that. */
+  /** Drops the connection to make room. Reports no error, so unauthenticated peers cannot flood the log. */
   evict (): void {
     const error = new ReplicatorError(codes.queueFull, 'too many others are connecting')
     log('inbound connection evicted: %s', error.message)
@@ -89,7 +89,7 @@ export class Inbound implements LinkHandler {
   onClose (error: ReplicatorError): void {
     log('inbound connection closed in the handshake: %s %s', error.code, error.message)
     this.#settle()
-    // A health check leaves by itself. If it was a node after all, that side reports the failure.
+    // Health checks disconnect by themselves. If this was really a node, that node reports the failure.
     if (this.#clients !== null || (this.link.isHealthCheck && error.code !== codes.timeout)) return
     const from = this.#peer === null ? '' : ` from ${nameOf(this.#peer)}`
     const address = this.#peer?.address ?? null
@@ -120,21 +120,21 @@ export class Inbound implements LinkHandler {
     if (this.#clients === null) this.#refuse(codes.notSupported, undefined)
   }
 
-  // The dialler first: so a stranger gets nothing on which it could try secrets at its leisure.
+  // The dialler proves first, so an attacker gets no material for guessing the secret offline.
   #onProve (payload: Uint8Array, reply: (payload: Uint8Array) => void): void {
     const { secrets } = this.#clients ?? this.#context
     const transcript = this.#transcript
     if (transcript === null || this.isProven) throw new WireError('"prove" without a challenge')
 
     const proof = decodeProof(payload)
-    // All are tried, so the time does not depend on the proof.
+    // Try every secret, so timing does not depend on the proof.
     const index = secrets.map(secret => proof !== null && secret.isProof(proof, 'dialler', transcript)).indexOf(true)
     const secret = secrets[index]
     if (secret === undefined) {
       reply(encodeProof(null))
       return this.#refuseAndReport(codes.unauthorized, 'did not show that it has the secret')
     }
-    // With that secret only: whoever has one of them learns nothing about the others.
+    // Answer with the same secret, so the dialler learns nothing about the others.
     reply(encodeProof(secret.proof('acceptor', transcript)))
     this.link.seal(secret.frameMacs('acceptor', transcript))
     this.#secret = index
@@ -216,7 +216,7 @@ export class Inbound implements LinkHandler {
     if (sessions.decides(ownId, peer)) {
       const code = sessions.conflict(ownId, peer)
       order = code === null ? sessions.nextOrder() : 0
-      // Before the session starts, which may send frames.
+      // Reply first, because starting the session may send frames.
       reply(encodeVerdict({ code, order }))
       if (code !== null) return this.#refuse(code, peer)
     } else {
@@ -231,7 +231,7 @@ export class Inbound implements LinkHandler {
     })
   }
 
-  /** A stranger may be one of the nodes whose options are wrong: so this side has to report it, too. */
+  /** Reports failed authentication on this side too, because the dialler may be a misconfigured node. */
   #refuseAndReport (code: ErrorCode, why: string): void {
     this.#refuse(code, undefined)
     if (this.#clients !== null) return this.#clients.onWrongSecret(this.#stream)
@@ -240,12 +240,12 @@ export class Inbound implements LinkHandler {
     this.#context.report(new ReplicatorError(code, message), null)
   }
 
-  // The refused side reports it. Here, only the debug log shows it.
+  // The refused side reports the error. This side only writes a debug log.
   #refuse (code: ErrorCode, peer: Identity | undefined): void {
     log('inbound connection of %s refused: %s', peer === undefined ? 'a stranger' : nameOf(peer), code)
     this.link.handler = ignore
     this.#timer.cancel()
-    // It counts until it is gone, for the other side may take its time to read this.
+    // The connection counts towards `handshakesMax` until closed, because the peer may read the refusal slowly.
     this.link.closed.then(() => { this.#onSettled(this) })
     this.link.end(new ReplicatorError(code, `refused: ${code}`))
   }

@@ -2,14 +2,14 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Identity } from './network.ts'
 
-/** The name of the exchange that a replicator with `consistency: 'eventual'` has. */
+/** The name of the exchange behind `consistency: 'eventual'`. */
 export const EVENTUAL_NAME = 'quorum-level/eventual'
 
 /** "qlvl-ex" in hex. A cluster draws its id at random, so it never begins like that. */
 const EXCHANGE = '716c766c2d6578'
 const EVENTUAL = `${EXCHANGE}01`
 
-/** What the nodes of an exchange give as their cluster. `digest`: of its name, in hex. */
+/** Returns the cluster id that an exchange presents. `digest` is the hex digest of `name`. */
 export function exchangeCluster (name: string, digest: string): string {
   return (name === EVENTUAL_NAME ? EVENTUAL : `${EXCHANGE}00`) + digest.slice(0, 16)
 }

@@ -27,12 +27,12 @@ export interface LiveSessionOptions {
 
 const noBytes = new Uint8Array(0)
 
-/** A link after its handshake. Watches over it, and passes frames on. */
+/** A connection after its handshake. Forwards frames, and times out a silent peer. */
 export class LiveSession implements Session, LinkHandler {
   readonly peer: Identity
   readonly address: Address | null
   readonly outbound: boolean
-  /** Numbers the connections on which the deciding side started a session. */
+  /** The session's sequence number, assigned by the node with the smaller id. */
   readonly order: number
   readonly version: number
   readonly secret: number | null
@@ -77,7 +77,7 @@ export class LiveSession implements Session, LinkHandler {
     this.end(new ReplicatorError(reason, `This node ended the connection with ${this.#name}: ${reason}`))
   }
 
-  /** The same with an error of the caller's. */
+  /** Like `close()`, with the caller's error. */
   end (error: ReplicatorError): void {
     if (error.code === codes.timeout) this.#link.destroy(error)
     else this.#link.end(error)
@@ -87,13 +87,13 @@ export class LiveSession implements Session, LinkHandler {
     this.#link.call('ping', noBytes, Infinity, error => { if (error === null) onAnswer() })
   }
 
-  /** Closes the session soon unless the peer shows that it is there. */
+  /** Closes the session unless the peer responds within `heartbeatMs`. */
   probe (): void {
     if (this.#error !== null || this.#probe !== null) return
     const { received } = this.#link
     this.#ping()
     this.#probe = this.#context.env.setTimer(() => {
-      // After this process was busy, an answer may be there that is still to be read.
+      // After an event loop stall, the reply may still be unread.
       this.#context.env.nextTurn(() => {
         this.#probe = null
         if (this.#link.received === received) this.#endSilent()
@@ -101,7 +101,7 @@ export class LiveSession implements Session, LinkHandler {
     }, this.#context.limits.heartbeatMs)
   }
 
-  /** Makes the handler's onClose happen now, if it is still to come. */
+  /** Calls the handler's pending `onClose()` immediately. */
   reportClose (): void {
     if (this.#isCloseReported || this.#error === null) return
     this.#isCloseReported = true
@@ -138,7 +138,7 @@ export class LiveSession implements Session, LinkHandler {
     this.#timer?.cancel()
     this.#probe?.cancel()
     this.#context.sessions.remove(this, this.#context.env.wall())
-    // The caller may be the handler itself, so not now.
+    // Deferred, because the handler itself may be the caller.
     queueMicrotask(() => { this.reportClose() })
   }
 
@@ -146,8 +146,8 @@ export class LiveSession implements Session, LinkHandler {
     return this.peer.id.slice(0, 8)
   }
 
-  // Silence is counted in turns, not taken from the clock: after this process was stopped or busy for
-  // long, what the peer sent meanwhile is still to be read.
+  // Silence is counted in timer ticks, not clock time: after a long stall of this process, the peer's data may still be
+  // unread.
   #watch (): void {
     const { heartbeatMs, failureTimeoutMs } = this.#context.limits
     const { received, sent } = this.#link
@@ -158,7 +158,7 @@ export class LiveSession implements Session, LinkHandler {
       if (this.#silentTicks > 1 && this.#silentTicks * heartbeatMs >= failureTimeoutMs) return this.#endSilent()
 
       if (this.#silentTicks > 0) this.#ping()
-      // The peer's question may be stuck behind a large frame of its own, so it shall also hear us unasked.
+      // The peer's ping may be stuck behind its own large frame, so send a sign of life unasked.
       else if (this.#link.sent === sent) this.#link.send('ping', noBytes)
 
       this.#watch()
@@ -168,7 +168,7 @@ export class LiveSession implements Session, LinkHandler {
   #ping (): void {
     if (this.#pinged) return
     this.#pinged = true
-    // However long the answer takes: it may be stuck behind a large frame, of which each byte is a sign of life.
+    // No timeout: the reply may be stuck behind a large frame, whose bytes show that the peer is alive.
     this.#link.call('ping', noBytes, Infinity, () => { this.#pinged = false })
   }
 

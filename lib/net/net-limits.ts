@@ -18,17 +18,17 @@ const defaults: NetLimits = {
   failureTimeoutMs: optionLimits.failureTimeoutMs.value,
   handshakeTimeoutMs: fixedLimits.handshakeMs.value,
   dialTimeoutMs: fixedLimits.dialMs.value,
-  // Twice what all other members can have at a time, so that they do not push out each other.
+  // Twice the concurrent handshakes of all other members, so they never evict each other.
   handshakesMax: fixedLimits.handshakes.value,
   reconnectMinMs: fixedLimits.reconnectMinMs.value,
   reconnectMaxMs: fixedLimits.reconnectMaxMs.value,
   failAfter: optionLimits.failAfter.value
 }
 
-// Far below what makes Node's timers fire at once, as they are also given multiples.
+// Far below the overflow of Node.js timers, because multiples of these limits are used too.
 const timerMsMax = 0x0fffffff
 
-/** The limits that the user gave, and the defaults. Throws a TypeError on what cannot be meant. */
+/** Applies the defaults. Throws a TypeError for an invalid limit. */
 export function netLimits (options: Partial<NetLimits>): NetLimits {
   const limits = { ...defaults }
   for (const name of Object.keys(defaults) as Array<keyof NetLimits>) {

@@ -47,7 +47,7 @@ export class Outbound implements LinkHandler {
   #timer: Timer
   #link: RpcLink | null = null
   #deadline = 0
-  /** What this node says that it speaks, to this peer. */
+  /** The protocol versions offered in this handshake. */
   readonly #versions: VersionRange
   #version = 0
   #done = false
@@ -70,7 +70,7 @@ export class Outbound implements LinkHandler {
     this.#open(transport)
   }
 
-  /** Gives up. There is no outcome then. */
+  /** Cancels the attempt without calling `onOutcome`. */
   abort (): void {
     if (this.#done) return
     this.#done = true
@@ -104,7 +104,8 @@ export class Outbound implements LinkHandler {
       opening = Promise.reject(err)
     }
 
-    // A promise turns a TypeError below into an outcome. A stream is taken over at once: it may fail any time.
+    // The `catch` also turns a TypeError of `#adopt()` into an outcome. A stream is adopted immediately, because it may
+    // fail at any time.
     if (isPromise(opening)) opening.then((stream) => { this.#adopt(stream) }).catch((err) => { this.#onNoStream(err) })
     else this.#tryAdopt(opening)
   }
@@ -153,7 +154,7 @@ export class Outbound implements LinkHandler {
     else this.#authenticate(link, secret)
   }
 
-  /** Shows that we have the secret, and has the peer show it: before that, it is not told who we are. */
+  /** Authenticates both sides by the secret, before this node reveals its identity. */
   #authenticate (link: RpcLink, secret: Secret): void {
     const nonce = toHex(this.#context.env.randomBytes(challengeBytes))
     const auth = encodeAuth({ versions: this.#versions, nonce })
@@ -185,7 +186,7 @@ export class Outbound implements LinkHandler {
     })
   }
 
-  /** One step of the handshake, with the time that is left for all of it. */
+  /** Makes one call, within the deadline of the whole handshake. */
   #call (link: RpcLink, method: Method, payload: Uint8Array, onReply: (payload: Uint8Array) => void): void {
     const timeoutMs = Math.max(1, this.#deadline - this.#context.env.now())
     link.call(method, payload, timeoutMs, (error, reply) => {
@@ -208,7 +209,7 @@ export class Outbound implements LinkHandler {
 
     const mismatch = mismatchOf(own, peer)
     if (mismatch !== null) {
-      // An older node that has no cluster yet lets anyone in.
+      // A node of an older release admits anyone until it has a cluster.
       if (welcome.code === null) this.#sendRefusal(link, codes.clusterMismatch)
       return this.#fail(mismatch.code, mismatch.message)
     }
@@ -239,7 +240,7 @@ export class Outbound implements LinkHandler {
     }
   }
 
-  /** The peer decides on duplicates, and this is its decision. */
+  /** Handles the peer's decision on whether this connection is a duplicate. */
   #onVerdict (link: RpcLink, peer: Identity, payload: Uint8Array): void {
     const { code, order } = decodeVerdict(payload)
     if (code !== null) return this.#onRefused(code, peer)

@@ -7,7 +7,7 @@ import type { PeerName } from '../config/options.ts'
 import type { Warn } from '../config/option-values.ts'
 import { readPort, warnOfWhitespace } from '../config/option-values.ts'
 
-/** Checks the option `peers`: those that are given by their addresses, and those that are given by name. */
+/** Validates the option `peers`, and splits it into addresses and DNS names. */
 export function readPeers (
   options: unknown,
   own: Address | null,
@@ -26,7 +26,7 @@ export function readPeers (
       continue
     }
     const address = readAddress(peer, `peers[${i}].`, isTcp, warn)
-    // A node among its own peers, or one peer twice, would count for what it is not.
+    // Skip this node's own address and duplicates, which would inflate the peer count.
     if (![own, ...peers].some(other => other !== null && isSame(other, address))) peers.push(address)
   }
   if (peers.length + discovery.length > fixedLimits.peers.value) {
@@ -36,8 +36,8 @@ export function readPeers (
 }
 
 /**
- * Checks an address that a caller gave. `what` names it in errors: `'peers[0].'`, for example. Only a transport of the
- * caller's (not `isTcp`) knows what its hosts are.
+ * Validates an address. `what` names it in errors, such as `'peers[0].'`. Host syntax is checked only for TCP, because
+ * a custom transport defines its own.
  */
 export function readAddress (address: unknown, what: string, isTcp: boolean, warn: Warn): Address {
   if (typeof address === 'string') return readAddress(splitAddress(address, what), what, isTcp, warn)
@@ -93,7 +93,7 @@ function readListenTarget (options: unknown): number | ListenOptions {
   return options
 }
 
-/** Null if it is not given by name. */
+/** Returns null unless the peer has `dns` or `srv`. */
 function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null {
   if (typeof peer !== 'object' || peer === null) return null
   const { dns, srv, host, port } = peer as { dns?: unknown, srv?: unknown, host?: unknown, port?: unknown }
@@ -116,7 +116,7 @@ function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null
   return { srv: readHost(name, `${what}.srv`) }
 }
 
-/** Programs that pass unknown properties must go on working, but they may rely on them. */
+/** Only warns: programs that pass unknown properties must keep working, but may expect an effect. */
 function warnOfUnknownKeys (peer: object, known: readonly string[], what: string, warn: Warn): void {
   const others = Object.entries(peer)
     .filter(([name, value]) => value !== undefined && !known.includes(name))

@@ -3,7 +3,7 @@ import { codes } from '../base/errors.ts'
 
 export const secretAdvice = "The option 'secret' must be the same on all nodes, including a newline at its end"
 
-/** Why one node does not let in another, as the end of a sentence that says who refused whom. */
+/** Returns the clause that ends a refusal message with its reason. */
 export function reasonFor (code: ErrorCode): string {
   switch (code) {
     case codes.clusterMismatch:

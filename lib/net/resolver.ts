@@ -4,37 +4,34 @@ import { readFile } from 'node:fs/promises'
 import type { SearchList } from './search-list.ts'
 import { namesFor, readSearchList } from './search-list.ts'
 
-/** How names become addresses. Both reject if the name leads nowhere. */
+/** DNS lookups. Both methods reject if the name has no records. */
 export interface Resolver {
   /** All addresses of a host, of both families if this machine has both. */
   addresses (name: string): Promise<string[]>
-  /** The targets of the SRV records of a service. Once `signal` aborts, nobody needs them any more. */
+  /** Returns the targets of a service's SRV records. `signal` cancels the query. */
   services (name: string, signal: AbortSignal): Promise<Array<{ name: string, port: number }>>
 }
 
-// As for sockets: where there is no IPv6, say, its addresses would be dialled in vain for ever. Windows would not find
-// `localhost` then, where there is no network.
+// Like sockets, skip address families that this machine lacks, whose dials would always fail. Not on Windows, which
+// would then not resolve `localhost` offline.
 const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG
 
-/**
- * As the system resolves names, and as it is set up now: its servers and search domains may change while this process
- * runs.
- */
+/** Uses the system's current DNS settings, because servers and search domains may change while the process runs. */
 export const systemResolver: Resolver = {
   addresses: async (name) => (await dns.promises.lookup(name, { all: true, hints })).map(({ address }) => address),
   services: async (name, signal) => {
     const list = await searchList()
     signal.throwIfAborted()
     const client = newClient()
-    // Where no server answers, it would keep the process alive for half a minute.
+    // An unanswered query would keep the process alive for half a minute.
     signal.addEventListener('abort', () => { client.cancel() })
     return await findServices(name, list, client)
   }
 }
 
 /**
- * Asks for the name in each search domain, as the system does for hosts. Rejects with what was wrong with the name
- * itself, or with a server.
+ * Queries the name in each search domain, as the system does for hosts. Rejects with the bare name's error, or a
+ * server's.
  */
 export async function findServices (
   name: string, list: SearchList, client: Pick<DnsClient, 'resolveSrv'>
@@ -45,10 +42,10 @@ export async function findServices (
       return await client.resolveSrv(candidate)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
-      // A server refuses what is in none of its zones, as search domains often are.
+      // A server refuses names outside its zones, which is common for search domains.
       const isUncertain = code === 'ESERVFAIL' || code === 'EREFUSED'
       if (code !== 'ENOTFOUND' && code !== 'ENODATA' && !isUncertain) throw error
-      // The name may be in the domain whose server has failed, whatever was said of the others.
+      // SERVFAIL takes precedence, because the name may exist in the failed server's domain.
       if (code === 'ESERVFAIL') failure = error
       else if (candidate === name || isUncertain) failure ??= error
     }
@@ -58,12 +55,12 @@ export async function findServices (
 
 const firstServers = String(new DnsClient().getServers())
 
-/** Node.js reads the servers of the system when it makes a client, and never again. */
+/** Node.js reads the system's DNS servers only when it creates a client. */
 function newClient (): DnsClient {
   const client = new DnsClient()
-  // Imported by its name, it would be that of before.
+  // A named import of `getServers` would miss a later `setServers()`.
   const servers = dns.getServers()
-  // Others than those of the system: the program has called dns.setServers().
+  // A difference means that the program has called `dns.setServers()`.
   if (String(servers) !== firstServers) client.setServers(servers)
   return client
 }

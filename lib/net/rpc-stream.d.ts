@@ -1,4 +1,4 @@
-/** Raw mode only: frames are arrays, and bytes are bytes. */
+/** Declares only raw mode, in which frames are unserialised arrays. */
 declare module 'rpc-stream' {
   type Callback = (error: null, payload: Uint8Array) => void
 

@@ -1,11 +1,11 @@
-/** Where a system looks for names that are not complete. See resolv.conf(5). */
+/** The search domains for unqualified names. See resolv.conf(5). */
 export interface SearchList {
   readonly domains: readonly string[]
-  /** A name with so many dots is first taken as it is. */
+  /** A name with at least this many dots is tried unchanged first. */
   readonly dots: number
 }
 
-/** `text`: the file resolv.conf. Of several lines of one kind, the last one counts. */
+/** Parses resolv.conf. The last line of each kind wins. */
 export function readSearchList (text: string): SearchList {
   let domains: string[] = []
   for (const line of text.split('\n')) {
@@ -17,7 +17,7 @@ export function readSearchList (text: string): SearchList {
   return { domains: domains.filter(domain => domain !== '.').map(domain => domain.replace(/\.$/, '')), dots }
 }
 
-/** What to ask for, one after the other. A name with a dot at its end is complete. */
+/** Lists the names to query, in order. A trailing dot means fully qualified. */
 export function namesFor (name: string, { domains, dots }: SearchList): string[] {
   if (name.endsWith('.')) return [name]
   const inDomains = domains.map(domain => `${name}.${domain}`)

@@ -10,7 +10,7 @@ import type { FrameMacs } from './frame-mac.ts'
 
 export type Role = 'dialler' | 'acceptor'
 
-/** What the two sides of one connection have said so far, byte by byte. Holds a nonce of each. */
+/** The raw handshake messages, each containing its sender's nonce. */
 export interface Transcript {
   auth: Uint8Array
   challenge: Uint8Array
@@ -19,8 +19,7 @@ export interface Transcript {
 const keyLabel = new TextEncoder().encode('quorum-level secret')
 
 /**
- * The secret that the nodes of a cluster share. It is never told: each side of a connection shows the other that it has
- * it. See `spec/wire.md`, "Secret".
+ * The cluster's shared secret. It is never sent: each side only proves that it has it. See `spec/wire.md`, "Secret".
  */
 export class Secret {
   readonly #hmac: Hmac
@@ -29,10 +28,7 @@ export class Secret {
     this.#hmac = hmacWith(hkdf(sha256, secret, undefined, keyLabel, 32))
   }
 
-  /**
-   * What only a node with the secret can say in that role. The role is part of it: so no side can be answered with its
-   * own proof.
-   */
+  /** Computes the proof for `role`. Including the role prevents reflecting a proof back to its sender. */
   proof (role: Role, transcript: Transcript): Uint8Array {
     return this.#derive(`${role} proof`, transcript)
   }
@@ -41,7 +37,7 @@ export class Secret {
     return proof.length === proofBytes && equalBytes(proof, this.proof(role, transcript))
   }
 
-  /** For what follows on the connection, on the side that has this role. */
+  /** Derives the connection's frame MACs for the side with `role`. */
   frameMacs (role: Role, transcript: Transcript): FrameMacs {
     const other = role === 'dialler' ? 'acceptor' : 'dialler'
     return {

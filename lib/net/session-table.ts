@@ -6,11 +6,11 @@ import { log } from './log.ts'
 import type { Identity, SecretUse } from './network.ts'
 
 /**
- * The live sessions, at most one for each peer.
+ * The live sessions, at most one per peer.
  *
- * Both sides of two crossing connections must keep the same one. So of two nodes, the one with the smaller
- * id decides: it alone starts sessions, one at a time, and numbers them. The other follows what it is told,
- * unless it was told something later already: connections do not keep order among each other.
+ * When two nodes dial each other, both must keep the same connection. So the node with the smaller id alone starts and
+ * numbers the sessions, one at a time. The other keeps the highest number, because decisions on different connections
+ * may arrive out of order.
  */
 export class SessionTable {
   readonly #sessions = new Map<string, LiveSession>()
@@ -35,14 +35,14 @@ export class SessionTable {
     return ++this.#order
   }
 
-  /** Why there can be no new session with this peer, as far as this side may judge, or null. */
+  /** Returns the code with which an existing session rules out a new one, or null. */
   conflict (ownId: string, peer: Identity): ErrorCode | null {
     const old = this.#sessions.get(peer.id)
     if (old === undefined || peer.start > old.peer.start) return null
     if (peer.start < old.peer.start) return codes.staleIdentity
     if (!this.decides(ownId, peer)) return null
 
-    // If the old connection is dead and nobody has noticed, then the next try shall succeed.
+    // If the old connection has silently died, this lets the next attempt succeed.
     old.probe()
     return codes.duplicate
   }
@@ -73,7 +73,6 @@ export class SessionTable {
     return session
   }
 
-  /** `wall`: the time now. */
   useOf (secret: number, wall: number): SecretUse {
     const connections = this.all().filter(session => session.secret === secret).length
     return { connections, lastUsed: connections > 0 ? wall : this.#ended.get(secret) ?? null }

@@ -1,3 +1,8 @@
+/**
+ * Connections between nodes. `StreamNetwork` runs one `Dialler` per address, and accepts inbound streams. Each stream
+ * becomes an `RpcLink`, passes the `Outbound` or `Inbound` handshake, and enters the `SessionTable` as a `LiveSession`.
+ * `links/` carries the core's messages over these sessions.
+ */
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { Environment } from '../base/env.ts'
@@ -42,7 +47,7 @@ export class StreamNetwork implements Network {
   readonly #limits: NetLimits
   readonly #secrets: readonly Secret[]
   readonly #sessions = new SessionTable()
-  /** What to dial, and with whom: null until the start. */
+  /** The addresses to dial. Each `dialler` is null until `start()`. */
   readonly #addresses = new Map<string, { address: Address, dialler: Dialler | null }>()
   readonly #handshakes = new Set<Inbound>()
   readonly #links = new Set<RpcLink>()
@@ -102,8 +107,8 @@ export class StreamNetwork implements Network {
   }
 
   /**
-   * A stream of bytes for one inbound connection: `server.pipe(con).pipe(server)`. Destroys the connection
-   * when it is closed. Its `error` event, which need not be listened to, tells why.
+   * Returns a stream for one inbound connection: `server.pipe(con).pipe(server)`. Closing it destroys the connection.
+   * Its `error` event gives the reason, and needs no listener.
    */
   createServer (): Duplex {
     const { outer, inner } = serverStream()
@@ -112,8 +117,8 @@ export class StreamNetwork implements Network {
   }
 
   /**
-   * Listens for TCP connections until close(). Rejects as `net.Server` fails, and with a TypeError for a host that is
-   * none. An IPv6 address may have the brackets of a URL, as those of peers may.
+   * Listens for TCP connections until `close()`. Rejects with the error of `net.Server`, or a TypeError for an invalid
+   * host. An IPv6 address may be in brackets.
    */
   async listen (options: number | ListenOptions): Promise<Listener> {
     if (this.#closing !== null) throw closedError()
@@ -129,11 +134,11 @@ export class StreamNetwork implements Network {
 
   async #close (): Promise<void> {
     const error = closedError()
-    // The handler may be the caller: it is told of the closed sessions when this turn is over.
+    // The handler may be the caller, so avoid calling it re-entrantly.
     await undefined
 
     for (const { dialler } of this.#addresses.values()) dialler?.stop()
-    // Those that are refused may still read why.
+    // Already refused connections linger, so their peers can read the reason.
     for (const { link } of [...this.#handshakes]) link.destroy(error)
     for (const session of this.#sessions.all()) session.end(error)
     // Only the links of clients are still open.
@@ -149,7 +154,7 @@ export class StreamNetwork implements Network {
       this.#track(link)
     })
     dialled.dialler = dialler
-    // Not now: a transport that fails at once must not call the handler back while it is calling us.
+    // Deferred, so a transport that fails synchronously cannot re-enter the handler.
     this.#env.nextTurn(() => { if (this.#closing === null) dialler.start() })
   }
 
@@ -170,8 +175,8 @@ export class StreamNetwork implements Network {
   }
 
   /**
-   * Strangers may not fill the memory, nor keep others out: the one that has taken longest makes room, for an honest
-   * peer needs a few round trips only. Peers with the secret stay, as long as there are others.
+   * Drops the oldest handshake, preferring unauthenticated ones, so attackers can neither exhaust memory nor lock out
+   * peers. A genuine peer needs only a few round trips.
    */
   #evict (): void {
     const all = [...this.#handshakes]

@@ -3,17 +3,17 @@ import { connect, getDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import type { LookupFunction, NetConnectOpts, Socket } from 'node:net'
 import type { Transport } from './transport.ts'
 
-/** What one address of a name gets at first. Newer versions of Node.js would give it twice as much. */
+/** The initial connect timeout per IP address. Newer Node.js versions default to twice this. */
 const ATTEMPT_MS_MIN = 250
-/** The longest time that one address of a name gets. Two such addresses fit into the time for a dial. */
+/** The maximum connect timeout per IP address. Two fit into the dial timeout. */
 const ATTEMPT_MS_MAX = 2000
-/** How long an address counts that came too late for a dial: longer than the pause before the next one. */
+/** How long a late DNS answer stays usable. Exceeds the pause between dials. */
 const LATE_MS = 10_000
 
 /**
- * Dials one peer over TCP. Node.js tries the addresses of a name one after the other, and gives each but the last so
- * much time. A short one is not enough for a peer that is far away, and a long one would let the last of many addresses
- * wait for ever. So each dial that fails doubles the time for the next one, up to a limit, and then it begins again.
+ * Dials one peer over TCP. Node.js tries a name's addresses in order, with a timeout for all but the last. A short
+ * timeout fails distant peers, and a long one never reaches the last of many addresses. So the timeout doubles after
+ * each dial that hits it, up to a limit, and then resets.
  */
 export function tcpTransport (open: (options: NetConnectOpts) => Socket = connect): Transport {
   const firstMs = Math.min(ATTEMPT_MS_MIN, getDefaultAutoSelectFamilyAttemptTimeout())
@@ -32,12 +32,12 @@ export function tcpTransport (open: (options: NetConnectOpts) => Socket = connec
 }
 
 /**
- * For one name, and one dial after the other. The system looks up few names at a time, and a look-up cannot be
- * cancelled. Where no DNS server answers, each dial gives up before its look-up does: so the next one waits for the
- * same answer. Otherwise they would add up, other look-ups of the process would wait behind them, and so would its end.
+ * Shares one DNS lookup among successive dials of a name. The system runs few lookups concurrently, and cannot cancel
+ * them. If no DNS server answers, they outlast their dials, and would pile up, delaying other lookups and the process's
+ * exit.
  *
- * If only the first of several servers is dead, each look-up takes a little longer than a dial may: so an answer for
- * which `isGivenUp` says that it comes too late is for the next dial.
+ * If only the first DNS server is dead, each lookup slightly outlasts its dial. So an answer that arrives when
+ * `isGivenUp()` is true is kept for the next dial.
  */
 function sharedLookup (isGivenUp: () => boolean): LookupFunction {
   type Callback = Parameters<LookupFunction>[2]

@@ -1,4 +1,4 @@
-// All that shared code needs of TCP, TLS and DNS. In a browser, `lib/browser/tcp.ts` takes the place of this file.
+// Shared code reaches TCP, TLS and DNS only here. Browsers use `lib/browser/tcp.ts` instead.
 export { readTls } from './tls/watcher.ts'
 export { isSameHost, readHost } from './host.ts'
 export { systemResolver } from './resolver.ts'
@@ -6,5 +6,5 @@ export { TcpSockets } from './tcp-sockets.ts'
 export { tcpTransport } from './tcp-transport.ts'
 export { tlsTransport } from './tls/dial.ts'
 
-/** Throws where no peer can be dialled without a transport. */
+/** Only the browser version throws, because browsers need a `transport`. */
 export function assertTcp (): void {}

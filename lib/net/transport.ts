@@ -1,8 +1,8 @@
 import type { Duplex } from 'node:stream'
 
 /**
- * Connects to an address. The stream carries bytes, and may be written to before it is connected. It is destroyed
- * when the connection is given up, also before.
+ * Connects to an address. The byte stream may be written to before it is connected. It is destroyed when the connection
+ * is abandoned, even while connecting.
  */
 export type Transport = (port: number, host: string) => Duplex | Promise<Duplex>
 
@@ -12,7 +12,7 @@ export function setNoDelay (stream: Duplex): void {
   socket.setNoDelay?.(true)
 }
 
-/** A socket of Node.js, with TLS or without. */
+/** Whether the stream is a Node.js TCP or TLS socket. */
 export function isSocket (stream: Duplex): boolean {
   return 'resetAndDestroy' in stream
 }

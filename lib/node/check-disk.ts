@@ -5,11 +5,11 @@ import type { Settings } from '../config/options.ts'
 import type { RecoveredDisk } from '../store/recovery.ts'
 import { levelError, prefixMismatchError, incompatibleError } from './member-changes.ts'
 
-/** Throws if the node whose disk this is may not start with these settings. */
+/** Throws if the recovered state is stale, or incompatible with these settings. */
 export function checkDisk ({ identity, recovered, stale, part }: RecoveredDisk, settings: Settings): void {
   const { view, accepted, data } = recovered
   if (stale) throw staleIdentityError()
-  // One that joins or observes has data of the cluster before it has a view.
+  // A joining node or an observer can hold the cluster's data before it has a view.
   const hasOthers = view === null && accepted === null
     ? recovered.copy !== null || recovered.applied > 0
     : [view, accepted].some(each => each?.members.some(id => id !== identity?.id) === true)
@@ -27,9 +27,9 @@ export function checkDisk ({ identity, recovered, stale, part }: RecoveredDisk, 
   }
   const level = Math.max(view?.level ?? 1, accepted?.level ?? 1)
   if (level > settings.level) throw levelError(level, settings.level)
-  // If it was away only for a moment, the view is the same, and none tells it any more.
+  // After a short restart, no new view arrives to trigger the core's schema check.
   const { newest, oldest } = settings.schema
-  // One that is no member may have missed that it rose.
+  // A non-member may have missed a schema upgrade, so an old version proves nothing.
   const isMember = identity !== null && view?.members.includes(identity.id) === true
   const isOld = isMember && Math.max(view.schema, accepted?.schema ?? 1) < oldest
   if (isOld || (view !== null && view.schema > newest)) throw incompatibleError('schema', settings.role)

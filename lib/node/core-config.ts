@@ -4,14 +4,17 @@ import { fixedLimits } from '../config/limits.ts'
 import type { Settings } from '../config/options.ts'
 import { expiryKey } from '../store/layout.ts'
 
-/** Not with names: they do not tell how many nodes are missing behind them. */
+/**
+ * Whether a cluster may bootstrap while listed nodes are missing. Never with DNS discovery, which cannot show how many
+ * are missing.
+ */
 export function allowsMissingFounders ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {
   return founders > 0 && minConsensus !== null && discovery.length === 0 && autopilot === null
 }
 
 /**
- * The configuration of the core: the user's settings, and limits that are no options. `freshCluster`: the id of a
- * cluster that this node founds. `compares`: see `CoreConfig`. `defers`: it may defer applies.
+ * Combines the user's settings with the fixed limits. `freshCluster` is the cluster id to use if this node founds one;
+ * `defers` allows deferred applies.
  */
 export function coreConfig (
   settings: Settings,

@@ -11,9 +11,7 @@ import type { Tracer } from './tracer.ts'
 
 interface CoreLoopHost extends StopState {
   readonly requests: Requests
-  /** Stops the node with this error. */
   fail (error: ReplicatorError): void
-  /** Whether the node has stopped. */
   readonly stopped: boolean
   /** Called after inputs, when the core's state may have changed. */
   observe (): void

@@ -9,20 +9,15 @@ import { snapshotRemedy } from '../store/store-error.ts'
 export const BUSY_STORE = 'the database of this node is busy with a write, or hangs'
 export const REPAIRING = 'its data differ from those of the majority, and are being repaired'
 
-/** What the links of a node know of the others. */
 export interface PeerStatusSource {
-  /** Addresses without a connected peer, and names that lead nowhere, each with its last error. */
+  /** Addresses without a connected peer, and unresolved host names, each with its last error. */
   readonly missing: readonly string[]
   /** Connected peers that have been silent for a while. */
   readonly silent: readonly MemberId[]
-  /** What to call a peer. */
   labelOf (id: MemberId): string
 }
 
-/**
- * What keeps a node from being ready, for people. `minConsensus`: as its options say, null if they do not. Empty if
- * nothing does.
- */
+/** Explains why a node is not ready; empty if nothing blocks it. `minConsensus` is null if the option is unset. */
 export function describeWaiting (core: Core | null, minConsensus: number | null, others: PeerStatusSource): string {
   const reason = describeBlocker(core, minConsensus, others)
   const progress = core?.progress
@@ -61,7 +56,7 @@ function describeBlocker (core: Core | null, minConsensus: number | null, others
   return reasons.join('; ') || 'the members are agreeing on who takes part'
 }
 
-/** What a delayed write waits for, for people. */
+/** Describes what a delayed write is waiting for. */
 export function describeDelay (core: Core | null, waitingFor: string, others: PeerStatusSource): string {
   const view = (core?.isLearner === true ? core.knownView : core?.installedView) ?? null
   if (waitingFor !== '' || core === null || view === null) return waitingFor
@@ -76,7 +71,7 @@ export function describeDelay (core: Core | null, waitingFor: string, others: Pe
   return late.length === 0 ? '' : `no acknowledgement from ${late.join(', ')}`
 }
 
-/** Why writes pause, for people. Never empty. */
+/** Explains why writes are paused. Never returns an empty string. */
 export function describePause (core: Core | null, waitingFor: string, others: PeerStatusSource): string {
   if (waitingFor === BUSY_STORE) return waitingFor
   if (core?.observes === true && core.ready) return 'no decision from the coordinator'
@@ -93,7 +88,7 @@ function adviceToFounders (founding: Founding | null, minConsensus: number | nul
   return option === '' ? '' : `; a first cluster can begin without some: see the option '${option}'`
 }
 
-/** Empty if the missing nodes are not what a founder waits for. */
+/** Describes a founder's wait for missing nodes; empty if there is no such wait. */
 function describeBootstrap (bootstrap: BootstrapStatus | null, missing: string): string {
   if (bootstrap === null) return ''
   const { there, listed, needed, hasData, leftMs } = bootstrap
@@ -129,7 +124,7 @@ function whyNotReady (core: Core, minConsensus: number | null, others: PeerStatu
   return `${waitingFor}${whyNoMajority(core, others) || whyAllAreNeeded(core, minConsensus, others)}`
 }
 
-/** A view without leases excludes nobody, although a majority is there. */
+/** Explains why a majority is not enough: a view without leases cannot exclude any member. */
 function whyAllAreNeeded (
   { self, connected, knownView }: Core, minConsensus: number | null, others: PeerStatusSource
 ): string {
@@ -140,7 +135,10 @@ function whyAllAreNeeded (
   return ` (${cause} all ${knownView.members.length} members are needed; away: ${labels})`
 }
 
-/** Nodes that were started with new disks are other members: all that are up may be connected, and too few. */
+/**
+ * Lists the members missing for a majority. All running nodes may be connected, since one restarted with a new disk has
+ * a new id.
+ */
 function whyNoMajority ({ self, connected, knownView }: Core, others: PeerStatusSource): string {
   if (knownView === null || isQuorum([self, ...connected], knownView, true)) return ''
   const { members } = knownView
@@ -151,7 +149,7 @@ function whyNoMajority ({ self, connected, knownView }: Core, others: PeerStatus
   )
 }
 
-/** Where the others go on, and this node asks for more members than are live. */
+/** Explains that fewer members are live than this node's `minConsensus` requires. */
 function whyTooFew (core: Core, minConsensus: number | null, others: PeerStatusSource): string {
   const { installedView: view, self } = core
   if (core.ready || view === null || !view.live.some(({ id }) => id === self)) return ''
@@ -163,7 +161,7 @@ function whyTooFew (core: Core, minConsensus: number | null, others: PeerStatusS
   return `${asked}, and these are away: ${away.map(id => others.labelOf(id)).join(', ')}`
 }
 
-/** A node that joins has to reach all live members, and a majority has to let it in. */
+/** Explains a delayed join, which needs connections to all live members and a majority's consent. */
 function describeJoining ({ agreement, connected }: Core, knownView: View, others: PeerStatusSource): string {
   const isReached = (id: MemberId): boolean =>
     connected.some(other => agreement.statusOf(other)?.connected.includes(id) === true)

@@ -30,20 +30,17 @@ import { ExpirySweeper } from './expiry-sweeper.ts'
 const UNSYNCED_BYTES = fixedLimits.unsyncedBytes.value
 
 export interface DiskHost {
-  /** Reports the result of an effect to the core. */
   input (input: Input): void
-  /** Stops the node because the store or the log files have failed. */
   fail (error: ReplicatorError): void
   /** Reports a harmless failure: the next start does what was left undone. */
   warn (error: Error): void
 }
 
-/** An effect that is carried out here. */
 export type DiskEffect = Effect & { type: 'persist' | 'apply' | 'restore' | 'load' | 'chunk' | 'digest' }
 
 /** Carries out the core's disk effects for one run of a node: log appends, applies, and reads for peers. */
 export class Disk {
-  /** This node's id, and the number and the nonces of this start. */
+  /** This node's id, its incarnation number, and the nonces of its recent incarnations, newest first. */
   readonly identity: { readonly id: string, readonly start: number, readonly history: readonly string[] }
   readonly #store: Store
   readonly #guard: StoreGuard | undefined
@@ -93,7 +90,8 @@ export class Disk {
       const id = identity?.id ?? toHex(env.randomBytes(16))
       const start = (identity?.start ?? 0) + 1
       const history = [toHex(env.randomBytes(nonceBytes)), ...identity?.history ?? []].slice(0, HISTORY_MAX)
-      // Synced, so that all that the store recovered is durable before this node tells any other of it.
+      // Regardless of this option, the start record below is fsynced, so that the recovered state is durable before any
+      // peer hears of it.
       const sync = settings.durability === 'disk'
       const expiry = new ExpiryTracker()
       expiry.invalidate()
@@ -165,10 +163,9 @@ export class Disk {
 
   get logLocation (): 'files' | 'store' { return this.#log.atomic ? 'store' : 'files' }
 
-  /** Whether the ephemeral keys of an ended owner are waiting to be deleted. */
   get needsOwnerSweep (): boolean { return this.#expiryTracker.needsOwnerSweep }
 
-  /** For an erasure, whose code pages do not load. */
+  /** Exposes the writers to the erasure code, which is separate so that browsers need not load it. */
   get parts (): readonly [Applier, LogWriter, FileLog | null] { return [this.#applier, this.#writer, this.#files] }
 
   get hasExpiringKeys (): boolean { return this.#expiryTracker.mayHaveKeys }
@@ -228,12 +225,12 @@ export class Disk {
   }
 
   /**
-   * Writes repaired data, bypassing the log. Applies wait from the turn in which `operations` is called; it must leave
-   * out the keys of an apply that is under way. If the store refuses, the node fails.
+   * Writes repaired data, bypassing the log. New applies wait from the moment `operations` is called, which must omit
+   * the keys of any apply in flight. A store error fails the node.
    */
   async repair (operations: () => readonly Operation[]): Promise<void> {
     try {
-      // The new values must not survive a power cut that takes the applies of their writes.
+      // Flush first: a repaired value must not survive a power cut that loses the apply of its write.
       if (this.#sync && this.#store.flushes) await this.#store.flush()
       if (this.#ending) return
       const batch = operations()
@@ -249,13 +246,13 @@ export class Disk {
     }
   }
 
-  /** An image has replaced the data. */
+  /** Resets the expiry tracker after an image has replaced the data. */
   onImage (): void { this.#expiryTracker.invalidate() }
 
-  /** A scrub has restored entries of the expiry index. */
+  /** Called when a scrub has restored entries of the expiry index. */
   onIndexed (): void { this.#expiryTracker.onIndexed() }
 
-  /** The age of the log before which no key expires. */
+  /** No key expires before this time on the log's clock. */
   get nextExpiry (): number { return this.#expiryTracker.nextSweepAge }
 
   onTick (core: Core): void {
@@ -268,12 +265,12 @@ export class Disk {
     return this.#log.read(from, bytesMax)
   }
 
-  /** See `lastingIn()`. Costs nothing if no key expires or is ephemeral. */
+  /** Returns the lifetimes of a range's keys that have a TTL or are ephemeral. */
   async lifetimesIn (range: KeyRange, age: number): Promise<ReadonlyMap<string, Lifetime>> {
     return this.#expiryTracker.mayHaveKeys ? await lifetimesIn(this.#store, range, age) : new Map()
   }
 
-  /** The age of the log at which this key expires; null if it has no TTL. */
+  /** Returns the key's deadline on the log's clock; null if it has no TTL. */
   async expiresAt (key: Uint8Array): Promise<number | null> {
     const expiry = await readExpiry(this.#store, key)
     return expiry?.by === 'time' ? expiry.at : null
@@ -287,8 +284,8 @@ export class Disk {
   }
 
   /**
-   * Marks this disk as a clone or an old state of a node that has moved on. Does nothing if a later start has used this
-   * very store, as when another page opens a browser's database.
+   * Marks this disk as a clone or an outdated backup. Does nothing if a later incarnation has used this same store, as
+   * when another browser tab opens it.
    */
   markStale (): void {
     const marking = this.#store.get(identityKey).then(async record => {
@@ -299,11 +296,11 @@ export class Disk {
     this.#track('A record of the state could not be written', marking, () => {})
   }
 
-  /** Resolves when all disk work has ended. `isSound`: the disk has not failed, so the last applies are synced. */
+  /** Waits for all disk work. If `isSound` (no failure occurred), also syncs the last applies. */
   async end (isSound: boolean): Promise<void> {
     this.#ending = true
     await this.#writer.stop()
-    // The core applies what it has deferred, each apply after the one before.
+    // A finished apply may make the core start the next deferred one.
     for (let last = null; last !== this.#applying;) await (last = this.#applying)
     await Promise.all(this.#inFlight)
     if (isSound) {

@@ -18,15 +18,13 @@ const debugWrite = createDebug('quorum-level:write')
 interface EffectsHost extends StopState {
   readonly requests: Requests
   readonly images: Images | undefined
-  /** What keeps this node from being ready, for people. */
   readonly waitingFor: string
 }
 
-/** Carries out what the core asks for, each effect by its own part. */
+/** Dispatches each effect of the core to the component that carries it out. */
 export class EffectExecutor {
-  /** Is told what is applied; null: none. */
   watcher: LogWatcher | null = null
-  /** What is being applied. */
+  /** The groups of the most recently started apply. */
   applying: readonly Group[] = []
   readonly #host: EffectsHost
   readonly #info: NodeInfo

@@ -6,20 +6,22 @@ import { findExpiring, nextExpiry } from '../store/expiry-tracker.ts'
 import type { Store } from '../store/store.ts'
 
 const KEYS_MAX = 5000
-/** If only a reader of the log's clock has come to think so. */
+/** The minimum delay with which a sweep schedules the next. */
 const SWEEP_INTERVAL_MS = 100
-/** How long the others leave it to the coordinator: then they find what to clear up, and not the keys themselves. */
+/** Other nodes sweep this much later than the coordinator, so they usually find only stale index entries. */
 const FOLLOWER_DELAY_MS = 1000
 
-/** Finds the keys whose time has come. The coordinator deletes them; other nodes then delete only what finds them. */
+/** Finds expired keys, which the coordinator deletes through the log. Each node cleans its own expiry index. */
 export class ExpirySweeper {
   readonly #store: Store
   readonly #tracker: ExpiryTracker
   readonly #input: (input: Input) => void
   #isSweeping = false
-  /** That of the log, as it was known here last. */
   #lastLogAge = 0
-  /** Nothing goes before `to`, unless more was stored since. Records of keys that were written again may stay there. */
+  /**
+   * The last search that found nothing: no key expires before `to`, unless more was applied since. Avoids rescanning
+   * stale index entries.
+   */
   #searched: { readonly swept: object, readonly stored: number, readonly to: number } | null = null
 
   constructor (store: Store, tracker: ExpiryTracker, input: (input: Input) => void) {
@@ -28,10 +30,10 @@ export class ExpirySweeper {
     this.#input = input
   }
 
-  /** Null if it is not time to look. */
+  /** Returns null if no sweep was started. */
   sweepIfDue (core: Core): Promise<void> | null {
     const { age } = core.clock
-    // It was ahead here, while the machine of the coordinator was suspended.
+    // Our estimate of the log's clock ran ahead, as when the coordinator's machine was suspended.
     if (age < this.#lastLogAge) {
       this.#searched = null
       this.#tracker.nextSweepAge = 0
@@ -51,7 +53,7 @@ export class ExpirySweeper {
     const searched = this.#searched?.swept === swept && this.#searched.stored === applyCount ? this.#searched.to : 0
     this.#tracker.nextSweepAge = Infinity
     let deletesStale = false
-    // Nothing that is written from now on goes before this.
+    // Stale index entries up to `settled` can be deleted: no later write expires that early.
     const keys = await findExpiring(
       this.#store,
       { by: 'time', at: Math.max(swept.to, searched) },
@@ -76,7 +78,7 @@ export class ExpirySweeper {
     )
   }
 
-  /** The keys of owners that have ended. Returns whether there are any left. */
+  /** Reports the ephemeral keys of ended owners. Returns whether any may remain. */
   async #sweepOwners (core: Core): Promise<boolean> {
     let isLeft = false
     for (let owner = 0; ; owner++) {
@@ -91,7 +93,7 @@ export class ExpirySweeper {
         { by: 'owner', at: owner + 1 },
         KEYS_MAX,
         () => {
-          // Behind records that do not count any more, there may be others.
+          // More keys may follow these stale index entries.
           isLeft = true
           return true
         }
@@ -102,7 +104,10 @@ export class ExpirySweeper {
     }
   }
 
-  /** The node may have been outvoted during the search. Keys that are left out are found again by the next one. */
+  /**
+   * Passes expired keys to the core, unless a scrub has found this node damaged meanwhile. A later sweep finds them
+   * again.
+   */
   #report (core: Core, position: number, keys: readonly Uint8Array[]): void {
     if (!core.isDamaged) this.#input({ type: 'due', position, keys })
   }

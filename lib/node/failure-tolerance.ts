@@ -2,8 +2,8 @@ import type { Core } from '../core/core.ts'
 import { holders, isLive, majority } from '../core/model/view.ts'
 
 /**
- * How many more members may fail, whichever they are, before the writes of this node stop: the others have to be a
- * majority, and enough for its `minConsensus`. Null unless this node is a member with data.
+ * Returns how many more members may fail before this node's writes lack a majority or `minConsensus`. Null unless this
+ * node is a member with data.
  */
 export function failureToleranceOf (core: Core | null, isReady: boolean): number | null {
   const view = core?.knownView ?? null

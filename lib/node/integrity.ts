@@ -8,7 +8,6 @@ import type { Throttle, StoreGuard, TableCheck } from '../store/store-guard.ts'
 import { WireError } from '../wire/bytes.ts'
 import type { NodeInfo } from './node-info.ts'
 
-/** One step of a log check reads about this much. */
 const LOG_READ_BYTES = 128 * 1024
 
 interface IntegrityHost {
@@ -40,7 +39,10 @@ export class IntegrityChecker {
     this.#guard = guard
   }
 
-  /** The local part of a scrub: all tables, what `get()` finds in them, and the log files. Null for unknown tables. */
+  /**
+   * Checks all table files, point reads from them, and the log files. Returns null if the store's files cannot be
+   * checked.
+   */
   checkTables (options: CheckOptions = {}): Promise<TableCheck | null> {
     return this.#check(options, async (guard, pace) => {
       const result = await guard.checkTables(this.#store, null, pace)
@@ -50,23 +52,23 @@ export class IntegrityChecker {
     })
   }
 
-  /** The tables that overlap these ranges (null: all), at full speed. */
+  /** Checks the table files that overlap these ranges (null: all), unthrottled. */
   async checkRanges (ranges: readonly KeyRange[] | null, signal: AbortSignal): Promise<void> {
     await this.#check({ signal }, (guard, pace) => guard.checkTables(this.#store, ranges, pace))
   }
 
-  /** The gate for data that leave the cluster: resolves when a range (null: all data) has passed every check. */
+  /** Checks a range's files and compares it with peers, before it leaves the cluster. Null means all data. */
   async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
     await this.checkRanges(range === null ? null : [range], signal)
     await this.compare?.(range, signal)
   }
 
-  /** A read of the store has failed, for whichever caller. */
+  /** Fails the node if a read error indicates corruption. */
   onReadError (error: unknown): void {
     if (corruptionIn(error) !== null && !this.#host.stopped) this.#host.fail(storeError('A read has failed', error))
   }
 
-  /** A start reads the log too, but by then the same disk may have cost another member its copy. */
+  /** Checks the log files. Waiting for the next restart to find damage would risk losing another replica meanwhile. */
   async #checkLog (pace: Throttle): Promise<void> {
     const { disk, core } = this.#host.info
     if (disk?.logLocation !== 'files' || core === null) return

@@ -8,13 +8,15 @@ interface LearnerReadsHost {
 }
 
 /**
- * Numbers the reads that wait, and wakes them on a learner: once it has applied what a live member had in its log after
- * their calls. The store then has all that they must see.
+ * Numbers waiting reads. On a learner, wakes each once its read index is applied: the end of a live member's log, as of
+ * some time after the call.
  */
 export class LearnerReads<Read extends { readonly number: number }> {
   readonly #host: LearnerReadsHost
   readonly #queue: PositionWaits<Read>
-  /** The number of the last read, of the last that the core was told of, and of the last that it has confirmed. */
+  /**
+   * The number of the latest read. The next two fields are the latest numbers passed to the core, and confirmed by it.
+   */
   #lastCalled = 0
   #lastRequested = 0
   #lastConfirmed = 0
@@ -26,7 +28,7 @@ export class LearnerReads<Read extends { readonly number: number }> {
 
   nextNumber (): number { return ++this.#lastCalled }
 
-  /** Returns a function that tells whether a learner is still getting the answer for a read that waits now. */
+  /** Returns a predicate: whether this learner still awaits the read index of a read called before now. */
   watchWaiting (): () => boolean {
     const called = this.#lastCalled
     return () => {
@@ -35,7 +37,7 @@ export class LearnerReads<Read extends { readonly number: number }> {
     }
   }
 
-  /** Wakes the reads that are confirmed. Returns true if that has discarded the positions of the others. */
+  /** Wakes newly confirmed reads. If it returns true, the remaining reads' positions must be recomputed. */
   wake (): boolean {
     const confirmed = this.#host.core?.confirmedRead ?? 0
     if (confirmed <= this.#lastConfirmed) return false
@@ -45,7 +47,6 @@ export class LearnerReads<Read extends { readonly number: number }> {
     return true
   }
 
-  /** Tells the core of a learner about the reads that were called since. */
   requestReadIndex (): void {
     if (this.#host.core?.isLearner !== true || this.#lastRequested === this.#lastCalled) return
     this.#lastRequested = this.#lastCalled

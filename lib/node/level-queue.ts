@@ -5,7 +5,7 @@ import type { Node } from './node.ts'
 import { reachLevel } from './reach-level.ts'
 import { queueFullError, refuse } from './refusal.ts'
 
-/** Holds back writes until the cluster is known to have the level that they need, and later writes behind them. */
+/** Holds back a write until the cluster has the protocol level that it needs. Later writes queue behind it. */
 export class LevelQueue {
   readonly #settings: Settings
   readonly #env: Environment
@@ -26,7 +26,7 @@ export class LevelQueue {
     if (refusal !== null) return refuse(this.#env, refusal)
     held.size++
     held.bytes += body.length
-    // All wait at the same time: where the cluster is away, their timeouts would else add up.
+    // The writes wait concurrently, or their timeouts would add up while the cluster is unreachable.
     const reached = Promise.resolve().then(() =>
       suffices ? null : reachLevel(node, 'TTLs and ephemeral keys', level))
     const turn = Promise.allSettled([this.#last, reached]).then(() => reached)

@@ -2,12 +2,12 @@ import type { Core } from '../core/core.ts'
 import type { Group } from '../core/model/entry.ts'
 import type { ReplicatorError } from '../base/errors.ts'
 
-/** Is told of the log as it gets into the data. */
+/** Receives the log's groups as they are applied. */
 export interface LogWatcher {
-  /** The position up to which it needs the log applied without delay. Asked after each step of the core. */
+  /** Returns the position up to which applies must not be deferred. Called after each core step. */
   neededThrough (core: Core): number
   onApplied (groups: readonly Group[]): void
-  /** A copy begins: what is applied next does not follow on what was applied last. */
+  /** Called when a snapshot transfer begins, which leaves a gap in the applied groups. */
   onReset (): void
   onStopped (error: ReplicatorError): void
 }

@@ -11,16 +11,12 @@ import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import { Conditions } from '../base/wait.ts'
 import { toHex } from '../wire/hex.ts'
 
-/** The node whose cluster is to change. */
 export interface MemberChangesHost {
   readonly id: MemberId
   readonly core: Core | null
   readonly stopping: boolean
-  /** For callers that come when the node stops. */
   readonly stopError: ReplicatorError
-  /** Writes that were called here are not settled. */
   readonly requests: { readonly callers: { readonly size: number } }
-  /** What keeps this node from being ready, for people; empty if nothing does. */
   readonly waitingFor: string
 }
 
@@ -29,18 +25,17 @@ interface Removal {
   denial: ReplicatorError | null
 }
 
-/** Changes of the members that are called for here: what was asked, until it is done, denied, or has taken too long. */
+/** Tracks the membership changes requested on this node until they complete, are denied or time out. */
 export class MemberChanges {
-  /** Callers that want this node to leave: one may have given up before the others. */
+  /** The number of pending `leave()` calls. One may time out before the others. */
   #leaveCalls = 0
-  /** It is not needed any more. */
   #isRemovalConfirmed = false
   readonly #host: MemberChangesHost
   readonly #env: Environment
   readonly #limitMs: number
   readonly #input: (input: Input) => void
   readonly #removals = new Map<MemberId, Removal>()
-  /** The members of the newest call of `recover()`. */
+  /** The members passed to the latest `recover()` call. */
   #survivors: readonly MemberId[] = []
   readonly #changed: Conditions
 
@@ -52,29 +47,27 @@ export class MemberChanges {
     this.#changed = new Conditions(env)
   }
 
-  /** This node is leaving. */
   get leaving (): boolean { return this.#leaveCalls > 0 }
 
-  /** This node was removed, and the others know it. */
+  /** Whether this node was removed, and the remaining members know it. */
   get isRemovalConfirmed (): boolean { return this.#isRemovalConfirmed }
 
-  /** Throws if leaving is out of the question. */
   assertMayLeave (): void {
     const { core, id } = this.#host
-    // Removed already, it stays until the others go on without it; and if they do, it has left.
+    // A node that is already removed may call `leave()`, which then only waits for the members' confirmation.
     const isRemoved = core?.knownView?.members.includes(id) === false && core.joining === null
     if (!isRemoved && this.#requireMember().knownView?.members.length === 1) {
       throw refused('This node is the last member of its cluster, and cannot leave it: close it instead')
     }
   }
 
-  /** Waits for the writes that were called before, and has this node removed. If that fails, it goes on as before. */
+  /** Waits for earlier writes, then requests this node's removal. On failure, the node accepts writes again. */
   async leave (force: boolean): Promise<void> {
     this.assertMayLeave()
     this.#leaveCalls++
     try {
       if (this.#isWriting) await this.#changed.until(() => !this.#isWriting)
-      // They also settle where this node stops.
+      // The writes may have settled only because this node stopped.
       this.#assertRunning()
       if (!this.#isRemovalConfirmed) await this.#remove(this.#host.id, force)
     } finally {
@@ -82,23 +75,20 @@ export class MemberChanges {
     }
   }
 
-  /** `member`: its id or name. Resolves when the cluster goes on without it, and its disk is not needed any more. */
+  /** Removes a member, given by id or name. Resolves once the cluster no longer needs that member's disk. */
   async remove (member: string, force: boolean): Promise<void> {
     const core = this.#requireMember()
     const id = idOf(core, member)
     if (id === this.#host.id) throw refused('A node cannot remove itself: call leave()')
     const { members, before } = core.knownView as View
-    // It may be gone already, or have joined a moment ago.
+    // An unknown member may already be removed, or may have only just joined.
     if (!members.includes(id) && (!before.includes(id) || core.agreement.isInstalled)) {
       throw refused(`This node knows no member with the name or id '${member}': see stats().members`)
     }
     await this.#remove(id, force)
   }
 
-  /**
-   * Last resort: these members, named by ids or names, go on as a new cluster. The same has to be called on each of
-   * them.
-   */
+  /** Forms a new cluster from these members (ids or names), as a last resort. Each of them must make the same call. */
   async recover (members: readonly string[]): Promise<void> {
     const core = this.#requireMember()
     const { knownView } = core
@@ -109,7 +99,8 @@ export class MemberChanges {
     if (ids.every(id => knownView.witnesses.includes(id))) {
       throw refused('All these members are witnesses: one that holds the data must be among them')
     }
-    // Without a majority, the core stays ready until its lease ends; a witness does beside any coordinator.
+    // `ready` alone is not enough: without a majority, a member stays ready until its lease ends, and a witness while
+    // it reaches any coordinator.
     if (core.ready && this.#hasMajority) {
       throw refused('The cluster works: there is nothing to recover')
     }
@@ -120,7 +111,7 @@ export class MemberChanges {
       )
     }
     const { seeder } = core
-    // One that is not live may only lack what the others have.
+    // Only a live node knows that seeding is unfinished; any other may just be behind.
     if (seeder !== null && !ids.includes(seeder) && isLive(knownView, this.#host.id)) {
       throw refused(
         `The data with which this cluster begins are not whole without ${labelOf(knownView, seeder)}: release() the ` +
@@ -135,17 +126,17 @@ export class MemberChanges {
     await this.#recover(ids, knownView.cluster)
   }
 
-  /** What was asked for may be done: called after each step of the core. */
+  /** Wakes the callers whose change has completed. Called after each core step. */
   observe (): void { this.#changed.check() }
 
-  /** This node is no member any more, and the others know it. Returns whether a caller here asked for it. */
+  /** Handles the confirmation of this node's removal. Returns whether `leave()` requested it. */
   onRemoved (): boolean {
     this.#isRemovalConfirmed = true
     this.observe()
     return this.leaving
   }
 
-  /** Returns whether a caller has asked for this removal. */
+  /** Rejects the callers that wait for this removal. Returns whether there were any. */
   onDenied (id: MemberId, why: Denial): boolean {
     const removal = this.#removals.get(id)
     if (removal === undefined) return false
@@ -176,7 +167,10 @@ export class MemberChanges {
     }
   }
 
-  /** A caller that hears this deletes that disk: no member may need it any more, whichever of them is restarted. */
+  /**
+   * Whether the removal is final. The caller may then delete the member's disk, so no restart may make it necessary
+   * again.
+   */
   #isRemoved (id: MemberId): boolean {
     const { core, id: self } = this.#host
     return id === self
@@ -184,7 +178,6 @@ export class MemberChanges {
       : core?.knownView?.members.includes(id) === false && core.agreement.isInstalled
   }
 
-  /** The error for a caller that has waited too long for this removal. */
   #timeoutError (id: MemberId, force: boolean): ReplicatorError {
     const { knownView, connected } = this.#host.core ?? {}
     const isSelf = id === this.#host.id
@@ -198,7 +191,7 @@ export class MemberChanges {
               `keep its disk until another call says that there is no such member${missing}`
       )
     }
-    // Without a coordinator, no member denies it.
+    // Without a coordinator no denial arrives, so derive the same error here.
     const isDown = connected?.includes(id) === false && !isSelf
     if (!force && knownView?.leaseFree === true && isDown) return this.#downError()
     const advice = isSelf || this.#hasMajority ? 'It may still be: see stats().members' : tooFew
@@ -209,7 +202,7 @@ export class MemberChanges {
     )
   }
 
-  /** A person's word is no help if too few are left to agree. */
+  /** Suggests `force` only if a majority is connected, since it cannot help otherwise. */
   #downError (): ReplicatorError {
     return this.#hasMajority
       ? deniedError('down')
@@ -220,13 +213,12 @@ export class MemberChanges {
     return this.#host.requests.callers.size > 0 || this.#host.core?.mustSeed === true
   }
 
-  /** A majority of the members is there, this node included. */
   get #hasMajority (): boolean {
     const { core, id } = this.#host
     return core?.knownView != null && isQuorum([id, ...core.connected], core.knownView, true)
   }
 
-  /** Who or what a change waits for, beside this member, to be appended to a message. */
+  /** Describes what a change waits for, as the suffix of an error message. */
   #waitingSuffix (except: MemberId): string {
     const { core, waitingFor, id: self } = this.#host
     if (waitingFor !== '') return ` (${waitingFor})`
@@ -274,15 +266,14 @@ export class MemberChanges {
   }
 }
 
-/** As people call it. */
 function labelOf (view: View, id: MemberId): string {
   const name = nameOf(view, id)
   return name === '' ? id : name
 }
 
 /**
- * The id of the member with this id, else with this name; else the text. Also of one that was removed, as long as this
- * node has not installed that. A name may be the id of another member: then it is that one's.
+ * Resolves a member's id or name to its id, with ids taking precedence. Finds a removed member until its removal is
+ * installed here. Returns unknown text unchanged.
  */
 function idOf ({ knownView, installedView: view }: Core, member: string): MemberId {
   const views = [knownView, view].filter(view => view !== null)
@@ -330,7 +321,7 @@ export function removedError (): ReplicatorError {
   )
 }
 
-/** This node cannot belong to the cluster that it has reached. */
+/** The error for a node whose data, role or schema do not fit its cluster. */
 export function incompatibleError (
   why: 'hasData' | 'role' | 'schema', role: 'member' | 'witness' | 'observer', isFounder = false, hasAutopilot = false
 ): ReplicatorError {
@@ -343,7 +334,7 @@ export function incompatibleError (
     )
   }
   if (why === 'role') {
-    // It can only leave in the role that it has.
+    // A member must leave in its old role before it can take another.
     const [is, was] =
       role === 'observer'
         ? ['a member', "'member' (or 'witness', if it was one)"]
@@ -363,7 +354,6 @@ export function incompatibleError (
         : `, or ${isFounder ? "leave the option 'founders' out and " : ''}say overwrite: true to have them deleted`))
 }
 
-/** A cluster never goes back to an earlier level. */
 export function levelError (level: number, known: number): ReplicatorError {
   return new ReplicatorError(
     codes.upgrade,
@@ -372,7 +362,6 @@ export function levelError (level: number, known: number): ReplicatorError {
   )
 }
 
-/** Founders contradict one another. */
 export function founderConflictError (of: 'names' | 'data', why: string): ReplicatorError {
   return of === 'names'
     ? new ReplicatorError(codes.nameTaken, `These nodes cannot found a cluster: ${why}. Give each a name of its own`)
@@ -383,7 +372,6 @@ export function founderConflictError (of: 'names' | 'data', why: string): Replic
     )
 }
 
-/** An observer cannot change which part it holds. */
 export function prefixMismatchError (): ReplicatorError {
   return refused(
     "This database holds another part of the data than the option 'sublevel' says, " +

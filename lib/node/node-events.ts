@@ -5,35 +5,31 @@ import type { CloseReason, ReplicatorError } from '../base/errors.ts'
 import type { LinkEvents } from '../net/links/owner.ts'
 import type { DamageRecord } from '../store/damage.ts'
 
-/** What a node tells its replicator. */
 export interface NodeEvents extends Omit<
   LinkEvents,
   'onInput' | 'onOutput' | 'onRefused' | 'onSighting' | 'onAddresses'
 > {
   onReady(): void
   onNotReady(): void
-  /** Something is applied. */
   onApplied(): void
-  /** The program listens for that. */
   hasChangeListeners(): boolean
-  /** The set-asides of damaged data that this node still reports. */
+  /** Lists the still reported occasions on which this node moved damaged data aside. */
   setAsides?(): readonly DamageRecord[]
-  /** This node has learned of a newer view. */
+  /** Called when this node learns of a newer view. */
   onView(view: View): void
   onSync(progress: Progress): void
-  /** A snapshot transfer keeps starting again. */
+  /** Warns that a snapshot transfer keeps restarting. */
   onTransferRestart(warning: string): void
   onAutopilot(effect: AutopilotEffect): void
-  /** This node has stopped taking part. */
+  /** Called when an error has stopped this node, and no restart will follow. */
   onFailed(error: ReplicatorError): void
 }
 
-/** What a node needs to know of its life cycle. */
 export interface NodeLifecycle {
-  /** It takes nothing new, and will not run again. */
+  /** Whether the node is shutting down irrevocably. */
   readonly stopping: boolean
-  /** Why it takes no writes; null if it does. */
+  /** Why the node refuses writes; null if it accepts them. */
   readonly refusal: CloseReason | null
-  /** The node has failed. If another will take its place, returns the error for the callers of this one. */
+  /** Called when the node fails. Returns the error for its callers if a new node will replace it, otherwise null. */
   restart? (error: ReplicatorError): ReplicatorError | null
 }

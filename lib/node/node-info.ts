@@ -9,14 +9,11 @@ import type { Settings } from '../config/options.ts'
 import type { Lifetime } from '../wire/operations.ts'
 import type { Disk } from './disk.ts'
 
-/**
- * Who a node is, and what it may do now: by its settings, its disk and its core. Before it has read its disk, it has no
- * id yet, and may do nothing.
- */
+/** A node's identity and current abilities, derived from its settings, disk and core. */
 export class NodeInfo implements LinkOwner {
   disk: Disk | null = null
   core: Core | null = null
-  /** A state that was read at or before this position may have had entries that a scrub has repaired since. */
+  /** Reads at or before this position may have seen entries that a scrub has since repaired. */
   repairedAt = -1
   readonly #settings: Settings
   readonly #env: Environment
@@ -26,14 +23,14 @@ export class NodeInfo implements LinkOwner {
     this.#env = env
   }
 
-  /** Empty until it is known. */
+  /** Empty until the node has recovered from disk. */
   get id (): string { return this.disk?.identity.id ?? '' }
 
   get start (): number { return this.disk?.identity.start ?? 0 }
 
   get history (): readonly string[] { return this.disk?.identity.history ?? [] }
 
-  /** A member keeps the name with which it joined: that is the one by which it is called. */
+  /** A member keeps the name with which it joined, even if the option changes. */
   get name (): string {
     return this.knownView?.members.includes(this.id) === true ? nameOf(this.knownView, this.id) : this.#settings.name
   }
@@ -50,15 +47,14 @@ export class NodeInfo implements LinkOwner {
 
   get floor (): number { return this.core?.floor ?? 1 }
 
-  /** Where the log is; null until that is known. */
   get logLocation (): 'files' | 'store' | null { return this.disk?.logLocation ?? null }
 
-  /** Any read may be served at once. */
+  /** Whether the node is readable and no write is pending. */
   get canReadDirectly (): boolean { return this.core !== null && this.core.pending.empty && this.readable }
 
   get readable (): boolean { return this.core?.readable(this.#env.now(), this.#env.wall()) === true }
 
-  /** This node answers consistent reads: by itself, or as a learner. */
+  /** Whether this node answers consistent reads, by itself or as a learner. */
   get answersReads (): boolean {
     const { core } = this
     return this.readable || (core?.isLearner === true && core.ready && !core.isDamaged)
@@ -66,24 +62,24 @@ export class NodeInfo implements LinkOwner {
 
   get lease (): LeaseState { return this.core?.lease(this.#env.now(), this.#env.wall()) ?? 'none' }
 
-  /** False while the data are half of a copy. */
+  /** False while a snapshot transfer is needed or unfinished. */
   get complete (): boolean { return this.core === null || (this.core.complete && !this.core.mustCopy) }
 
-  /** With autopilot, an empty node that has known a cluster holds no state of the database until it has a copy. */
+  /** Whether this node is empty and waits to rejoin its cluster by autopilot, so its data must not be served. */
   get lacksCopy (): boolean {
     return this.core?.knownView === null && this.core.autopilot !== null && this.#settings.cluster !== ''
   }
 
-  /** For how long, in milliseconds, this node surely owns its keys; 0: maybe no more. */
+  /** How many more milliseconds this node certainly owns its ephemeral keys; 0 if they may have expired. */
   get ownedMs (): number { return this.core?.ownership.remainingMs(this.#env.now(), this.#env.wall()) ?? 0 }
 
-  /** After how many milliseconds this key goes; null if it stays. */
+  /** Returns the milliseconds until this key expires; null if it has no TTL. */
   async timeLeft (key: Uint8Array): Promise<number | null> {
     const at = (await this.disk?.expiresAt(key)) ?? null
     return at === null ? null : Math.max(0, at - (this.core?.clock.age ?? 0))
   }
 
-  /** How long the keys of a range last that go by themselves, as of what is applied; by their hex digits. */
+  /** Returns the lifetimes of a range's TTL and ephemeral keys at the applied position, by hex-encoded key. */
   async lifetimesIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>> {
     return await (this.disk as Disk).lifetimesIn(range, this.core?.lineageApplied.stamp.age ?? 0)
   }

@@ -50,8 +50,13 @@ import { VerdictHandler } from './verdicts.ts'
 const debug = createDebug('quorum-level:node')
 
 /**
- * One run of a node, from the opening of its store to the closing: executes what the core asks for, on the store and
- * over the network, and keeps the promises of callers. All of the protocol's decisions are the core's.
+ * Runs the core, which makes all protocol decisions, from the opening of a store to its closing.
+ *
+ * `Requests` takes callers' reads and writes. `CoreLoop` feeds inputs to the core, and `EffectExecutor` hands its
+ * effects to `Disk`, `Links` and `WriteWaiters`.
+ *
+ * A node recovers from disk, is then `started`, becomes `stopping` on shutdown or failure, and finally `stopped`. It
+ * never runs again.
  */
 export class Node {
   readonly #store: Store
@@ -63,25 +68,24 @@ export class Node {
   readonly #events: NodeEvents
   readonly #lifecycle: NodeLifecycle
 
-  /** Who it is, and what it may do now. */
   readonly info: NodeInfo
   readonly requests: Requests
   readonly changes: MemberChanges
   readonly session: OwnerSession
   readonly integrity: IntegrityChecker
   readonly scrubber: Scrubber
-  /** Absent unless the store is a whole LevelDB. */
+  /** Undefined unless the replicated database is an entire LevelDB. */
   readonly images: Images | undefined
-  /** Of work that was under way when this node failed. */
+  /** Further errors of work that was in flight when this node failed, if it is being replaced. */
   readonly laterFailures: ReplicatorError[] = []
-  /** Also gets the scrubber's messages, some of which carry those of an erasure. */
+  /** A second listener for scrub messages, because erasure messages travel inside them. */
   declare onScrub?: LinkEvents['onScrub']
 
   readonly #links: Links
   readonly #peerRecords: PeerRecordWriter
   readonly #effects: EffectExecutor
   readonly #loop: CoreLoop
-  /** Those who wait until nothing is left to do, or for the first attempts to connect. */
+  /** Waits for shutdown conditions, or for the first connection attempts. */
   readonly #conditions: Conditions
   readonly #ticker: Ticker
   readonly #readiness: Readiness
@@ -91,7 +95,7 @@ export class Node {
   readonly #pins = new Map<object, number>()
 
   #starting: Promise<void> = Promise.resolve()
-  /** Set when nothing is decided here any more. Resolves when the store is not used any more. */
+  /** Set when the core stops. Resolves once the store is no longer in use. */
   #ending: Promise<void> | null = null
   #failure: ReplicatorError | null = null
   #isRestarting = false
@@ -99,7 +103,7 @@ export class Node {
   #progress: Progress | null = null
   #wasComplete = true
 
-  /** `directory`: where a log can be that is not in the store; null if nowhere. */
+  /** `directory` is where log files may be kept outside the store, if anywhere. */
   constructor (
     store: Store,
     directory: Directory | null,
@@ -206,7 +210,7 @@ export class Node {
 
   // Starting and stopping.
 
-  /** Recovers from disk and starts to connect. If the disk is not as it should be, changes nothing and fails. */
+  /** Recovers from disk and starts connecting. Invalid stored state fails the node, and is left unchanged. */
   run (prepared?: Promise<void>): void {
     const opening = prepared?.then(() => this.#open()) ?? this.#open()
     this.#starting = opening.catch((error: unknown) => { this.fail(error as ReplicatorError) })
@@ -243,7 +247,7 @@ export class Node {
       found.recovered, this.#settings.peers.length, this.#env.now(), this.#env.wall()
     )
     this.info.core = core
-    // Do not tell of a view that was recovered from the disk.
+    // Emit no event for the recovered view.
     this.#lastView = core.knownView
     this.#tracer.onStart(core, this.info.label)
     debug(
@@ -262,8 +266,8 @@ export class Node {
   }
 
   /**
-   * While the node is ready, waits until earlier writes have settled, earlier reads have reached the store and the log
-   * is applied, for as long as a write may take. `isBusy`: more to wait for.
+   * Waits until writes have settled, earlier reads have reached the store, the log is applied and `isBusy()` is false.
+   * Gives up at the write timeout, or if the node is not ready.
    */
   settle (isBusy = (): boolean => false): Promise<unknown> {
     const isReading = this.requests.reads.watchWaiting()
@@ -272,28 +276,28 @@ export class Node {
     return this.#conditions.until(isDone, { timeoutMs: this.#settings.writeTimeoutMs })
   }
 
-  /** Settles what it can, and rejects the rest. Resolves when the store is not used any more. */
+  /** Lets pending calls finish if possible, and rejects the rest. Resolves once the store is no longer in use. */
   async stop (): Promise<void> {
     this.#loop.flush(false)
     await this.settle()
     const { core, disk } = this.info
     if (core?.ownership.isActive === true) {
-      // If its puts were rejected or repeated, no session ends.
+      // If all ephemeral puts were rejected or deduplicated, there is no owner session to end.
       const resigns = core.owns
-      // Callers that rely on its keys have to know before other nodes do.
+      // Callers must learn that their ephemeral keys are lost before other nodes do.
       this.session.end(this.stopError)
       this.input({ type: 'resign' })
       await this.settle(() => resigns && (core.owns || disk?.needsOwnerSweep === true))
     }
     await this.#starting
     if (this.core?.autopilot != null && !this.stopped) await this.#offerToLeave(this.core)
-    // What was decided last is told before the connections end.
+    // Announce the last commits before the connections close.
     this.#loop.flush(true)
     await this.#end('closed')
     if (this.core?.intact === true && this.#failure === null) await this.info.disk?.markIntact()
   }
 
-  /** Stays while autopilot removes the closing members that the cluster can spare, this one perhaps included. */
+  /** Waits while autopilot removes the closing members that the cluster can spare, possibly including this node. */
   async #offerToLeave (core: Core): Promise<void> {
     const isMember = (): boolean => core.knownView?.members.includes(this.id) === true
     if (!isMember()) return
@@ -303,16 +307,12 @@ export class Node {
     await this.#conditions.until(isDone, { timeoutMs: this.#settings.drainTimeoutMs })
   }
 
-  /**
-   * Resolves with false once this node has had a connection, or has stopped. Resolves with true if an attempt at each
-   * address has failed before that, or the time is over.
-   */
+  /** Resolves with true if every address fails, or the timeout passes, before this node connects to a peer or stops. */
   async startsOffline (timeoutMs: number): Promise<boolean> {
     await this.#conditions.until(() => this.stopped || this.#links.hasReachedPeer !== null, { timeoutMs })
     return !this.stopped && this.#links.hasReachedPeer !== true
   }
 
-  /** This node cannot go on. */
   fail (error: ReplicatorError): void {
     if (this.#failure !== null) {
       if (this.#isRestarting) this.laterFailures.push(error)
@@ -330,39 +330,39 @@ export class Node {
     void this.#end('failed')
   }
 
-  /** No other node takes the place of this one after all. */
+  /** Reports a failure as final, because the planned restart will not happen. */
   failPermanently (error: ReplicatorError): void {
     this.#isRestarting = false
     this.#failure = error
     this.#events.onFailed(error)
   }
 
-  /** Resolves when a node that has failed does not use its store and its network any more. */
+  /** Resolves once a failed node has released its store and network. */
   async ended (): Promise<void> {
     await this.#starting
     await this.#ending
   }
 
-  /** It has failed, and another node takes its place. */
+  /** Whether this node has failed and is being replaced. */
   get isRestarting (): boolean { return this.#isRestarting }
 
   onAutopilot (effect: AutopilotEffect): void { this.#events.onAutopilot(effect) }
 
-  /** Another node has seen more of this one than it knows itself. */
+  /** Fails the node because a peer knows a later state of it: its disk is a clone or an old backup. */
   onStale (): void {
     if (this.stopping) return
     this.info.disk?.markStale()
     this.fail(staleIdentityError())
   }
 
-  /** Ends all parts, once, even if callers still wait for them. */
+  /** Stops all components, even if callers still wait. Idempotent. */
   #end (why: 'closed' | 'failed'): Promise<void> {
     if (this.#ending !== null) return this.#ending
-    // In a later microtask: what follows calls listeners, which have to find the node stopped.
+    // Set `#ending` first and release in a microtask, because listeners called below must see a stopped node.
     this.#ending = Promise.resolve().then(() => this.#release())
     this.#tracer.onStop(why)
     this.input({ type: 'stop', why })
-    // Tells the others that it stops: so none waits for it.
+    // Announce the stop, so that no peer waits for this node.
     this.#links.flush()
     if (this.core === null) this.requests.callers.rejectAll('aborted', why, this)
     this.#conditions.check()
@@ -385,22 +385,21 @@ export class Node {
 
   get directory (): Directory | null { return this.#directory }
 
-  /** It takes nothing new. */
+  /** Whether the node is shutting down or has failed, and so accepts no new work. */
   get stopping (): boolean { return this.#lifecycle.stopping || this.#failure !== null }
 
-  /** Nothing is decided here any more. */
+  /** Whether the core has stopped. */
   get stopped (): boolean { return this.#ending !== null }
 
-  /** Why it takes no writes; null if it does. */
+  /** Why this node refuses writes; null if it accepts them. */
   get refusal (): CloseReason | null { return this.#lifecycle.refusal ?? (this.changes.leaving ? 'leaving' : null) }
 
-  /** For callers that come when it stops. */
   get stopError (): ReplicatorError {
     const failure = this.isRestarting && this.#lifecycle.stopping ? null : this.#failure
     return failure ?? closedError(this.refusal ?? 'database')
   }
 
-  // How it is, and what it waits for.
+  // Status.
 
   get id (): string { return this.info.id }
 
@@ -408,21 +407,20 @@ export class Node {
 
   get starting (): Promise<void> { return this.#starting }
 
-  /** The recovery from the disk has ended. */
+  /** Whether recovery from disk has ended, successfully or not. */
   get started (): boolean { return this.core !== null || this.stopped }
 
   get ready (): boolean { return this.core?.ready === true && !this.stopping }
 
-  /** What the last of the events `ready` and `notready` said. */
+  /** Whether the latest readiness event was `ready`. */
   get isAnnouncedReady (): boolean { return this.#readiness.isReady }
 
-  /** Null unless this node is announced as ready, and writes wait. */
+  /** The current write stall; null if there is none, or the node is not ready. */
   get pause (): WritePause | null {
     const ms = this.core === null ? null : this.#readiness.pausedMs(this.core)
     return ms === null ? null : { ms, waitingFor: describePause(this.core, this.waitingFor, this.#links) }
   }
 
-  /** Writes of this turn, which the core has not got yet. */
   get queuedWrites (): number { return this.#loop.queuedWrites }
 
   get links (): Pick<Links, 'extend' | 'extensions' | 'sendScrub'> { return this.#links }
@@ -435,16 +433,16 @@ export class Node {
 
   get latency (): Tracer['latency'] { return this.#tracer.latency }
 
-  /** What keeps this node from being ready, for people. */
+  /** A human-readable reason why this node is not ready. */
   get waitingFor (): string {
     if (this.failure === null && this.#readiness.waitsForStore) return BUSY_STORE
     if (this.failure === null && this.core?.isDamaged === true) return REPAIRING
     const reason = this.failure?.message ?? describeWaiting(this.core, this.#settings.minConsensus, this.#links)
-    // A pause has lasted too long.
+    // A long write stall has made the node unready, although the core is ready.
     return reason === '' && this.ready && !this.isAnnouncedReady ? describePause(this.core, '', this.#links) : reason
   }
 
-  /** The peers without which nothing commits, if these have failed for good. */
+  /** The missing peers, if too many have been declared failed for any write to commit; otherwise null. */
   get unreachablePeers (): readonly string[] | null {
     const { founders } = this.#settings
     const isHopeless =
@@ -454,46 +452,45 @@ export class Node {
     return isHopeless ? this.#links.missing : null
   }
 
-  // What the replicator asks for.
+  // Operations for the replicator.
 
-  /** `watcher` is told what is applied; null: none any more. */
   watch (watcher: LogWatcher | null): void {
     this.#effects.watcher = watcher
     if (this.stopped) watcher?.onStopped(this.stopError)
     this.onWaiting()
   }
 
-  /** Groups of the log, beginning with the one that starts at or after a position, that take about so many bytes. */
+  /** See `Disk.readLog()`. */
   readLog (from: number, bytesMax: number): Promise<Group[]> {
     return (this.info.disk as Disk).readLog(from, bytesMax)
   }
 
-  /** Keeps a connection to this address, and counts it among the configured ones. */
+  /** Adds a configured peer, and keeps it connected. */
   addPeer (address: Address): void {
     this.#links.addConfigured(address, this.core !== null && !this.stopping)
   }
 
-  // What happens.
+  // Inputs and events.
 
-  /** Gives an input to the core. What follows serves all callers, so it leaves the async context of this one. */
+  /** Passes an input to the core, outside the caller's async context because the resulting work serves all callers. */
   input (input: Input): void { this.#context(() => { this.#loop.input(input) }) }
 
   write (call: WriteCall): void { this.#loop.write(call) }
 
-  /** Keeps the log after a position for this holder, beside what others keep; Infinity ends that. */
+  /** Retains the log after `position` for this holder; Infinity releases it. */
   pin (holder: object, position: number): void {
     if (position === Infinity) this.#pins.delete(holder)
     else this.#pins.set(holder, position)
     this.input({ type: 'pin', position: Math.min(...this.#pins.values()) })
   }
 
-  /** A caller waits from now on. */
+  /** Updates the demand for applies and the tick timer, as when a caller starts waiting. */
   onWaiting (): void {
     this.#demandApplies()
     this.#armTimer()
   }
 
-  /** Tells the core up to which position writes are needed in the store. */
+  /** Tells the core up to which position applies must not be deferred. */
   #demandApplies (): void {
     const { core } = this
     if (core === null || this.stopped) return
@@ -506,7 +503,6 @@ export class Node {
     if (through !== core.demanded) this.input({ type: 'demand', through })
   }
 
-  /** Something is written, or read. */
   #onDisk (input: Input): void {
     const applied = this.#effects.applying
     this.input(input)
@@ -515,7 +511,7 @@ export class Node {
     this.#events.onApplied()
   }
 
-  /** What follows from the core's state. */
+  /** Propagates the core's new state to all components, and emits events. Called after each batch of inputs. */
   observe (): void {
     const { core } = this
     if (core === null) return
@@ -526,7 +522,8 @@ export class Node {
     this.session.observe()
     if (core.intact) this.info.disk?.onIntact()
     const { complete } = this.info
-    // What came with a copy can be read from now on. A listener may call, and come back to here.
+    // A finished snapshot transfer counts as an apply. Update the flag first, since a listener may re-enter this
+    // method.
     const isNew = complete && !this.#wasComplete
     this.#wasComplete = complete
     if (isNew) this.#events.onApplied()
@@ -549,10 +546,10 @@ export class Node {
     this.onWaiting()
   }
 
-  /** A node ticks until it stops. One that is alone and idle does so slowly, and lets its process end. */
+  /** Schedules the next tick. An idle node ticks slowly, and lets the process exit if it has no peers. */
   #armTimer (): void {
     if (this.stopped) return
-    // What it may decide by itself, it may have to wait for.
+    // Even without peers, keep the process alive while the node can make progress by itself.
     const { core } = this
     const isAlone =
       this.#links.size === 0 &&
@@ -573,19 +570,19 @@ export class Node {
     this.#armTimer()
   }
 
-  /** For how long this node needs no tick. If it is idle: until a key expires, or half of its session is over. */
+  /** Returns how long this node needs no tick: if idle, until a key expires or half of its owner session has passed. */
   #idleMs (): number {
     const { core, info: { disk, ownedMs } } = this
     if (core === null || disk === null || !this.ready || !this.#isQuiescent) return 0
     if (this.requests.size + this.#conditions.size > 0) return 0
     const { self, connected, knownView, observes, progress, ownership } = core
-    // An observer always has a progress, since it follows its source.
+    // An observer's `progress` stays set, since it follows its source continuously.
     if (progress !== null && !(observes && progress.phase === 'log' && progress.done === progress.total)) return 0
     // Ticks measure how long a member is absent.
     if (!observes && knownView?.members.some(id => id !== self && !connected.includes(id)) !== false) return 0
     return Math.min(disk.nextExpiry - core.clock.age, ownership.isActive ? ownedMs - ownership.sessionMs / 2 : Infinity)
   }
 
-  /** No write of this node is under way, and all of its log is applied. */
+  /** Whether no local write is in flight and the whole log is applied. */
   get #isQuiescent (): boolean { return this.requests.callers.size === 0 && this.core?.applied === this.core?.end }
 }

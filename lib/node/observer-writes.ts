@@ -3,7 +3,7 @@ import type { Core } from '../core/core.ts'
 import type { Group } from '../core/model/entry.ts'
 import type { Message } from '../core/model/messages.ts'
 
-/** A submitted write that has no position after so long was a repetition, or was refused. */
+/** A write that is not in the log after this long was a duplicate, or was refused. */
 const FORGET_MS = 60_000
 
 /** Measures the writes of observers on the coordinator, from their arrival to their commit. */
@@ -11,7 +11,7 @@ export class ObserverWriteLatency {
   readonly counter = new LatencyCounter()
   /** By origin, the SUBMITs whose writes are not all in the log, oldest first. `last`: the number of the last write. */
   readonly #submitted = new Map<number, Array<{ last: number, since: number }>>()
-  /** In the order of the log. */
+  /** The uncommitted writes, in log order. */
   #logged: Array<{ position: number, since: number }> = []
 
   onSubmit ({ origin, first, writes }: Message & { type: 'submit' }, now: number): void {
@@ -33,7 +33,6 @@ export class ObserverWriteLatency {
     }
   }
 
-  /** Called after each turn of inputs. */
   observe ({ leads, committed }: Core, now: number): void {
     if (!leads) {
       // Another coordinator may give these positions to other writes.

@@ -1,9 +1,11 @@
 import type { Core } from '../core/core.ts'
 
-/** What became of a write, as `outcome()` tells it. */
+/** The result of `outcome()` for a write. */
 export type WriteOutcome = 'committed' | 'aborted' | 'pending' | 'forgotten'
 
-/** What the log says of a write, as far as it is applied here. Null: nothing, and its origin is gone. */
+/**
+ * Looks up a write in the applied log. Returns null if it is undecided and its submitter has disconnected or restarted.
+ */
 export function outcomeIn (core: Core, origin: number, number: number): WriteOutcome | null {
   const logged = core.table.fate(origin, number)
   const { node = '', start = 0 } = core.table.get(origin) ?? {}
@@ -11,7 +13,7 @@ export function outcomeIn (core: Core, origin: number, number: number): WriteOut
   return logged === 'pending' && !isOriginUp ? null : logged
 }
 
-/** An id as errors of writes have it; null if it is none. */
+/** Parses the `transaction` id of a write's error; null if it is malformed. */
 export function parseWriteId (id: unknown): { origin: number, number: number } | null {
   const match = typeof id === 'string' ? /^(\d{1,16}):(\d{1,16})$/.exec(id) : null
   const [origin, number] = [Number(match?.[1]), Number(match?.[2])]

@@ -1,9 +1,9 @@
 import type { Environment } from '../base/env.ts'
 import { PositionWaits } from '../base/wait.ts'
 
-/** Tells callers that rely on this node's own keys when these may be gone. */
+/** Notifies callers when this node's ephemeral keys may have expired. */
 export class OwnerSession {
-  /** All are due as soon as this node owns its keys. */
+  /** The pending `begin()` calls. */
   readonly waiting: PositionWaits
   readonly #ownedMs: () => number
   #controller: AbortController | null = null
@@ -13,7 +13,9 @@ export class OwnerSession {
     this.waiting = new PositionWaits(env, onWaiting)
   }
 
-  /** Resolves when this node surely owns its keys, with a signal that aborts when that may be over. */
+  /**
+   * Resolves once this node certainly owns its ephemeral keys, with a signal that aborts when they may have expired.
+   */
   async begin (): Promise<AbortSignal> {
     const owns = this.waiting.reach(0)
     this.observe()
@@ -21,7 +23,7 @@ export class OwnerSession {
     return this.#controller?.signal ?? AbortSignal.abort()
   }
 
-  /** Called far more often than a session lasts. */
+  /** Rechecks ownership. Must be called many times per session timeout. */
   observe (): void {
     if (this.#controller === null && this.waiting.size === 0) return
     if (this.#ownedMs() === 0) return this.#lose()

@@ -8,7 +8,7 @@ import { operationAt } from '../wire/operations.ts'
 
 /** One read searches at most this many operations. Beyond that, it is cheaper to wait for the apply. */
 const SEARCHED_MAX = 10_000
-/** The same for a range, which has to compare and sort them. */
+/** The search limit for a range read, which must also sort the operations. */
 const SORTED_MAX = 500
 
 interface PendingReadsHost {
@@ -27,7 +27,7 @@ export class PendingReads {
   readonly #env: Environment
   readonly #options: { readonly timeoutMs: number }
   readonly #timeoutError: () => Error
-  /** The log's count of cuts when the waiting reads were called. */
+  /** The number of log rollbacks (`core.cuts`) when the waiting reads were called. */
   #cuts = 0
   #nextTurn: Promise<boolean> | null = null
 
@@ -39,7 +39,7 @@ export class PendingReads {
     this.queue = new PositionWaits(env, () => { host.onWaiting() })
   }
 
-  /** `core` has to be readable. Null if the read has to wait for an apply instead. */
+  /** Finds the keys' unapplied operations; null if the read must wait for an apply. `core` must be readable. */
   lookUp (core: Core, keys: readonly Uint8Array[]): Lookup | null {
     const operations: Operation[] = []
     let last = 0
@@ -57,12 +57,12 @@ export class PendingReads {
       operations.push(operation)
       last = Math.max(last, position)
     }
-    // A store may read later than its call, and its values would then be newer than those from the log.
+    // Do not mix sources: the store may execute its read later, and return newer values than the log did.
     if (last > 0 && operations.length < keys.length) return null
     return { operations, confirmed: last === 0 ? null : this.#confirm(core, last) }
   }
 
-  /** The same for the keys for which `inRange` holds. */
+  /** Like `lookUp()`, for a range. */
   lookUpRange (core: Core, inRange: (key: Uint8Array) => boolean): RangeLookup | null {
     const operations: Operation[] = []
     let last = 0
@@ -83,7 +83,7 @@ export class PendingReads {
     return { operations, confirmed: last === 0 ? null : this.#confirm(core, last) }
   }
 
-  /** More may be visible, or the log may have been cut. */
+  /** Wakes the reads whose entries are visible, or all reads after a log rollback. */
   onChange (): void {
     const { core } = this.#host
     if (this.queue.size > 0 && core !== null) this.queue.advance(core.cuts === this.#cuts ? core.visible : Infinity)
@@ -99,7 +99,7 @@ export class PendingReads {
     })
   }
 
-  /** Like a read of the store, the answer takes a turn: a loop that polls a key must not block the event loop. */
+  /** Waits one turn, so that a loop that polls a key cannot block the event loop. */
   #yield (): Promise<boolean> {
     this.#nextTurn ??= nextTurnOf(this.#env).then(() => {
       this.#nextTurn = null

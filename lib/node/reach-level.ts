@@ -5,8 +5,8 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Node } from './node.ts'
 
 /**
- * Null, or resolves when everything up to now is applied, and the cluster works at `level`. Up to `AUTOMATIC_LEVEL`,
- * throws at once if it does not. Beyond, asks the cluster to rise, and rejects if it cannot.
+ * Waits until the current log is applied and the cluster has protocol level `level`; null if no wait is needed. A
+ * missing level up to `AUTOMATIC_LEVEL` throws. A higher one is requested, and the promise rejects if that fails.
  */
 export function reachLevel (node: Node, what: string, level: number): Promise<void> | null {
   if (isBelow(node, level)) {
@@ -14,7 +14,7 @@ export function reachLevel (node: Node, what: string, level: number): Promise<vo
     throw upgradeError(node, what, level)
   }
   const waiting = node.requests.waitForAll()
-  // The view may be known only now. If the level has risen in the meantime, the log that is applied has no name yet.
+  // Recheck: the view may only now be known, and after a level upgrade the applied log may still lack a history id.
   return waiting?.then(() =>
     !isBelow(node, level) && hasHistoryId(node) ? undefined : reachLevel(node, what, level) ?? undefined) ?? null
 }
@@ -22,7 +22,7 @@ export function reachLevel (node: Node, what: string, level: number): Promise<vo
 async function raiseLevel (node: Node, what: string, level: number): Promise<void> {
   if (!node.info.isObserver) {
     node.input({ type: 'rise', level })
-    // A member that is away may come back in time; one that is too old has to be upgraded first.
+    // Wait for disconnected members, but give up if one runs too old a release.
     await node.requests.until(({ agreement }) => !isBelow(node, level) || agreement.tooOld.length > 0)
   }
   if (isBelow(node, level)) throw upgradeError(node, what, level)

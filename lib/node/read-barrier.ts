@@ -1,6 +1,6 @@
 import { Operations, touches } from '../core/model/operations.ts'
 
-/** A write is compared with the waiting reads in at most this many steps. Beyond that, it just waits for them. */
+/** Limits the key comparisons per write. Beyond it, the write waits for all earlier reads. */
 const COMPARISONS_MAX = 1000
 
 type Covers = (key: Uint8Array) => boolean
@@ -10,15 +10,15 @@ type Covers = (key: Uint8Array) => boolean
  * call. So while a read waits, a later write to its keys is not submitted. Reads are numbered from 1, in call order.
  */
 export class ReadBarrier {
-  /** By number, in order. */
+  /** The key filters of the waiting reads, by ascending read number. */
   readonly #waiting = new Map<number, Covers>()
   readonly #onIssued: (number: number) => void
   #last = 0
-  /** The highest number that a write waits for, and the highest that was passed to `onIssued`. */
+  /** The highest read number that a write waits for. `#reported` is the highest passed to `onIssued`. */
   #awaited = 0
   #reported = 0
 
-  /** `onIssued`: all reads up to this number have reached the store, or have failed. */
+  /** `onIssued(n)` reports that all reads up to `n` have reached the store or failed. */
   constructor (onIssued: (number: number) => void) {
     this.#onIssued = onIssued
   }

@@ -2,7 +2,7 @@ import type { Environment } from '../base/env.ts'
 import { HEARTBEAT_MS } from '../core/members/heartbeats.ts'
 import type { NodeInfo } from './node-info.ts'
 
-/** After a stall of this process, its node has so many ticks to get a new lease. */
+/** After a process stall, the node gets this many ticks to renew its lease. */
 const RENEWAL_TICKS = 10
 
 interface ReadLimitHost {
@@ -19,7 +19,7 @@ export class ReadLimit {
   readonly #env: Environment
   readonly #max: number
   #wasReachedInThisTurn = false
-  /** For so many more ticks, only a stall of this process explains why its node answers no reads. */
+  /** For this many more ticks, an unreadable node counts as healthy, since a process stall may be the cause. */
   #graceTicks = 0
 
   constructor (host: ReadLimitHost, env: Environment, max: number) {
@@ -38,7 +38,7 @@ export class ReadLimit {
     return true
   }
 
-  /** A node may become readable, and stall before its next tick. */
+  /** Grants a grace tick as soon as the node is readable, since it may stall before its next tick. */
   onChange (): void {
     if (this.#graceTicks === 0 && this.#host.info.answersReads) this.#graceTicks = 1
   }

@@ -2,33 +2,37 @@ import type { Core } from '../core/core.ts'
 import type { MemberId } from '../core/model/entry.ts'
 import { holders, isLive, isQuorum } from '../core/model/view.ts'
 
-/** Members join, and the coordination changes hands, in less than this. */
+/** A join or a coordinator handover normally takes less than this. */
 const GRACE_MS = 1000
-/** A failover takes one failure timeout, or two if the coordinator stalls. It gets this many, or the minimum. */
+/**
+ * How many failure timeouts a node stays ready while writes stall. A failover takes one, or two if the coordinator
+ * hangs.
+ */
 const PAUSE_TIMEOUTS = 3
 const PAUSE_MIN_MS = 10_000
 
 /**
- * What keeps writes from committing on a node. 'cluster': something that holds up all nodes alike, and that a failover
- * ends. 'store': its database does not finish an apply, which a large write can cause on all nodes at once. 'node':
- * this node cannot take part at the moment. 'final': it stops, or too few members are connected.
+ * Why writes cannot commit.
+ * - `cluster`: all nodes are blocked alike, until a failover.
+ * - `store`: an apply is slow, which a large write can cause on all nodes.
+ * - `node`: this node temporarily cannot participate.
+ * - `final`: the node is stopping, or too few members are connected.
  */
 type WriteBlocker = 'none' | 'cluster' | 'store' | 'node' | 'final'
 
-/** Writes wait on a node that is still ready. */
+/** A write stall on a node that is still ready. */
 export interface WritePause {
-  /** For how long the node has known it. */
+  /** Milliseconds since the node noticed the stall. */
   ms: number
-  /** For people. */
+  /** The human-readable cause. */
   waitingFor: string
 }
 
 /**
- * The one state behind `status`, the events `ready` and `notready`, `stats().pause`, and so the probes and the monitor.
- * A node stays ready during a failover: it would be no use to send its requests to another node. The rule is the table
- * under `replicator.status` in `docs/reference/replicator.md`.
+ * Decides `status`, the events `ready` and `notready`, and `stats().pause`. A node stays ready during a failover, since
+ * no other node could serve its requests better. See `replicator.status` in `docs/reference/replicator.md`.
  *
- * Times are those of `Core.awake`, so a process that stood still hears from its peers before it judges.
+ * Times use `Core.awake`, which excludes process stalls, so a resumed process hears from its peers before judging them.
  */
 export class Readiness {
   readonly #peers: { readonly silent: readonly MemberId[] }
@@ -37,17 +41,17 @@ export class Readiness {
   readonly #onChange: (ready: boolean) => void
   readonly #onResume: (ms: number) => void
   #isReady = false
-  /** Since when there has been any obstacle, and one of this node; null if there is none. */
+  /** When writes became blocked; null if they are not. */
   #blockedSince: number | null = null
   #nodeBlockedSince: number | null = null
   #committed = 0
   #committedAt = -Infinity
   /** Since when entries have waited without any commit; null if none wait. */
   #pendingSince: number | null = null
-  /** Since when committed entries have waited without any apply, and behind which position; null if none wait. */
+  /** The position at which applies are stuck, and since when; null if nothing awaits an apply. */
   #unapplied: { readonly since: number, readonly applied: number } | null = null
   #waitsForStore = false
-  /** Since when writes have waited, which may be before an obstacle showed. The wait after a start is no pause. */
+  /** When writes began to stall, possibly before a blocker was detected. Not set during start-up. */
   #waitingSince: number | null = null
   #hasTicked = false
 
@@ -66,18 +70,18 @@ export class Readiness {
 
   get isReady (): boolean { return this.#isReady }
 
-  /** Committed entries wait, and none was applied for more than a moment. */
+  /** Whether committed entries have waited at least `GRACE_MS` without any apply finishing. */
   get waitsForStore (): boolean { return this.#waitsForStore }
 
-  /** For how long this node has been ready and known that writes wait; null if it is not ready, or they commit. */
+  /** Returns how long writes have been blocked; null if they are not, or the node is not ready. */
   pausedMs ({ awake }: Core): number | null {
     return this.#isReady && this.#blockedSince !== null ? Math.round(awake - this.#blockedSince) : null
   }
 
-  /** Silence shows only as time passes: the next update looks for it. */
+  /** Forces a full check at the next update, since a silent peer causes no event. */
   onTick (): void { this.#hasTicked = true }
 
-  /** After each turn of inputs. While writes commit, it only compares a few values. */
+  /** Recomputes readiness after each batch of inputs. Cheap while writes commit. */
   update (core: Core, isStopping: boolean): void {
     const isFlowing = this.#blockedSince === null && this.#waitingSince === null
     if (!this.#hasTicked && this.#isReady && isFlowing && core.ready && !isStopping) return
@@ -103,7 +107,7 @@ export class Readiness {
     this.#onChange(isReady)
   }
 
-  /** A pause ends with a commit: a new view may still have to wait for old leases. */
+  /** Times a write stall. It lasts until the next commit, because a new view may still wait for old leases. */
   #timePause (isBlocked: boolean, { awake, submissions }: Core): void {
     const isIdle = this.#pendingSince === null && submissions.undecided + submissions.queued === 0
     if (isBlocked) {
@@ -120,7 +124,7 @@ export class Readiness {
       this.#committedAt = awake
       this.#pendingSince = null
     }
-    // An observer or learner gets only what is committed.
+    // Observers and learners receive only committed entries, so check their own submissions instead.
     const isPending = observes || isLearner ? submissions.undecided + submissions.queued > 0 : end > committed
     this.#pendingSince = isPending ? this.#pendingSince ?? awake : null
   }
@@ -139,7 +143,7 @@ export class Readiness {
     if (this.#waitsForStore) return 'store'
     const { awake } = core
     const isStuck = awake - (this.#pendingSince ?? awake) >= GRACE_MS
-    // A member that this node does not hear may still answer the coordinator: then commits show it.
+    // A member that is silent here may still answer the coordinator, as recent commits would show.
     const isHeldUp = awake - this.#committedAt >= GRACE_MS / 2 && unresponsiveMembers(core, silent).length > 0
     return !core.ready || isStuck || isHeldUp ? 'cluster' : 'none'
   }
@@ -147,7 +151,7 @@ export class Readiness {
 
 type Connectivity = Pick<Core, 'self' | 'knownView' | 'connected' | 'minConsensus' | 'observes'>
 
-/** With those that are connected, this node can be ready again. */
+/** Whether the connected peers suffice for this node to become ready. */
 export function hasEnoughPeers ({ self, knownView, connected, minConsensus, observes }: Connectivity): boolean {
   if (knownView === null || observes) return connected.length > 0
   return (
@@ -160,7 +164,7 @@ function holdsData ({ self, knownView, observes }: Connectivity): boolean {
   return !observes && knownView?.witnesses.includes(self) !== true
 }
 
-/** This member is live or a learner, and can commit with the members that answer: none has to catch up first. */
+/** Whether this node is live or a learner, and can commit with the responsive members without any catching up. */
 function canCommit (core: Core, silent: readonly MemberId[]): boolean {
   const { self, knownView: view, connected, minConsensus, isLearner } = core
   if (view === null || !(isLive(view, self) || isLearner)) return false

@@ -7,9 +7,9 @@ import { fixedLimits } from '../config/limits.ts'
 import { LearnerReads } from './learner-reads.ts'
 
 interface Read {
-  /** The log position that has to be applied before it. */
+  /** Returns the position that must be applied before the read. */
   readonly positionOf: (core: Core) => number
-  /** That may be later than it has to be. */
+  /** Whether `positionOf()` may overestimate. */
   readonly isUpperBound: boolean
   /** See `LearnerReads`. */
   readonly number: number
@@ -32,7 +32,7 @@ export class WaitingReads {
   readonly #learner: LearnerReads<Read>
   readonly #env: Environment
   readonly #options: { readonly timeoutMs: number }
-  /** How often the log had been cut when the positions were computed; null while some are not known. */
+  /** The number of log rollbacks when the reads' positions were computed; null while some are unknown. */
   #cuts: number | null = null
   #quietTicks = Infinity
 
@@ -44,7 +44,7 @@ export class WaitingReads {
     this.#learner = new LearnerReads(host, this.queue)
   }
 
-  /** A transaction, a snapshot or `sync()` has lately needed all writes in the store. */
+  /** Whether a transaction, a snapshot or `sync()` recently needed all writes applied. */
   get areRecent (): boolean { return this.#quietTicks < fixedLimits.readTicks.value }
 
   onRead (): void {
@@ -68,10 +68,8 @@ export class WaitingReads {
     })
   }
 
-  /** See `LearnerReads.watchCalled()`. */
   watchWaiting (): () => boolean { return this.#learner.watchWaiting() }
 
-  /** Something may have been applied, or have become readable. */
   onChange (): void {
     if (this.queue.size === 0) return
     const core = this.#readableCore
@@ -79,13 +77,13 @@ export class WaitingReads {
       if (this.#learner.wake()) this.#cuts = null
       return this.#learner.requestReadIndex()
     }
-    // After a cut of the log, wait for what came in its place.
+    // After a log rollback, wait for the replacement entries.
     if (this.#cuts !== core.cuts) this.queue.reposition(read => read.positionOf(core))
     this.#cuts = core.cuts
     this.queue.advance(core.applied)
   }
 
-  /** Later writes do not concern a read, so a rough position can only come closer. */
+  /** Tightens overestimated positions. They never rise, because a read need not see later writes. */
   onTick (): void {
     if (this.areRecent) this.#quietTicks++
     const core = this.queue.size === 0 ? null : this.#readableCore

@@ -13,19 +13,19 @@ import type { NodeInfo } from './node-info.ts'
 export interface AdmissionState {
   readonly failure: ReplicatorError | null
   readonly stopping: boolean
-  /** Why it takes no writes; null if it does. */
+  /** Why the node refuses writes; null if it accepts them. */
   readonly refusal: CloseReason | null
   readonly info: Pick<NodeInfo, 'isWitness'>
 }
 
-/** Why this node takes no such write at all; null if it does. */
+/** Returns an error if the node's state or role rules out this write, otherwise null. */
 export function refusalOf (
   { failure, stopping, refusal: reason, info }: AdmissionState,
   { body, kind }: SubmittedWrite,
   { part }: { readonly part: ReplicatedPrefix | null }
 ): ReplicatorError | null {
   if (failure !== null) return refusal(failure.code, failure.message)
-  // The data that this founder has brought along are not the cluster's before all of them are written.
+  // Seed writes continue until the node stops: a founder's data count only once all are in the log.
   if (reason !== null && (stopping || kind === 'write')) return closedError(reason, 'aborted')
   if (info.isWitness) return witnessError('aborted')
   if (part === null || !touches(body, key => !isInPrefix(part, key))) return null
@@ -35,7 +35,7 @@ export function refusalOf (
   )
 }
 
-/** What a write of `more` bytes gets while these wait; null if there is room for it. */
+/** Returns an error if a write of `more` bytes would exceed the queue's limits, otherwise null. */
 export function queueFullError (
   { size, bytes }: { readonly size: number, readonly bytes: number },
   more: number,
@@ -53,10 +53,7 @@ export function unreachableError (missing: readonly string[]): ReplicatorError {
   return refusal(codes.unreachable, `Too few peers can be reached for a write: ${missing.join(', ')}`)
 }
 
-/**
- * Rejects in the next turn: a program that retries at once, in a loop, must not keep the node from closing, or from
- * reaching others.
- */
+/** Rejects in the next turn, so that a tight retry loop cannot keep the node from closing or connecting. */
 export async function refuse (env: Environment, error: Error): Promise<never> {
   await nextTurnOf(env)
   throw error

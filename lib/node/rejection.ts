@@ -31,12 +31,11 @@ const reasonOf = {
 } as const satisfies Record<Rejection, string>
 
 export interface StopState {
-  /** Why this node has stopped taking part, if it has. */
   readonly failure: ReplicatorError | null
   readonly refusal: CloseReason | null
 }
 
-/** The error for the caller of a rejected write. `waitingFor`: what the write has waited for in vain. */
+/** Builds the error of a rejected write. `waitingFor` describes the cause of a timeout. */
 export function rejectionError (
   settlement: Settlement & { outcome: 'aborted' | 'unknown' },
   { failure, refusal }: StopState,

@@ -4,8 +4,8 @@ import { damageRemedy, replaceAdvice } from '../store/store-error.ts'
 type NodeKind = Pick<Settings, 'role' | 'autopilot' | 'consistency'>
 
 /**
- * The store knows no roles, and gives the remedy for a plain member. This rewrites it, in the error and its causes, for
- * a node that would refuse the option `replaces`, or gets no copy.
+ * Adapts the repair advice in an error and its causes to this node's role. The store's advice assumes a plain member,
+ * which accepts `replaces` and receives a snapshot.
  */
 export function fitRemedy (error: unknown, settings: NodeKind): void {
   if (!(error instanceof Error)) return

@@ -28,26 +28,23 @@ import type { NodeInfo } from './node-info.ts'
 
 /** The shortest time for which an owner must be silent before its ephemeral keys are deleted. */
 const SESSION_MS_MIN = 10_000
-/** The interval at which the outcome of a write is asked for again: the coordinator may have changed. */
+/** Outcome queries are repeated at this interval, since the coordinator may change. */
 const OUTCOME_RETRY_MS = 50
 /** A waiting read of more keys than this holds back every later write, which is cheaper than comparing keys. */
 const COMPARED_KEYS_MAX = 16
-/** A transaction reads at most so many unapplied operations from the log. With more, it waits for their apply. */
+/** A transaction reads at most this many unapplied operations from the log. With more, it waits for their apply. */
 const OVERLAID_MAX = 512
 
 interface RequestHost extends AdmissionState {
   readonly info: NodeInfo
   readonly core: Core | null
   readonly waitingFor: string
-  /** The error for calls that arrive while the node stops. */
   readonly stopError: ReplicatorError
   readonly stopped: boolean
   readonly ready: boolean
-  /** The peers without which nothing commits, if these have failed for good. */
   readonly unreachablePeers: readonly string[] | null
   input (input: Input): void
   write (call: WriteCall): void
-  /** Called when a caller begins to wait. */
   onWaiting (): void
 }
 
@@ -61,9 +58,8 @@ export class Requests {
   readonly #pendingReads: PendingReads
   readonly #readLimit: ReadLimit
   readonly #barrier: ReadBarrier
-  /** Callers of `outcome()`, by log position. */
   readonly #outcomeWaits: PositionWaits
-  /** Callers of `sync()` on an observer, by their numbers. */
+  /** Pending `sync()` calls on an observer, by sequence number. */
   readonly #syncs: PositionWaits
   #lastSync = 0
   readonly #conditions: Conditions
@@ -125,7 +121,7 @@ export class Requests {
 
   /** Submits a write. `key` is its idempotency key. `owns`: it has ephemeral keys, which this node will own. */
   write (body: Uint8Array, key: string, owns = false): Promise<void> {
-    // Callers of `write()` ignore whether it was a repeat.
+    // Callers of `write()` ignore whether the write was deduplicated.
     return this.submit(
       owns ? { body, kind: 'write', key, ...this.#session(owns) } : { body, kind: 'write', key },
       this.#env.now() + this.#settings.writeTimeoutMs
@@ -140,14 +136,14 @@ export class Requests {
     return this.submit({ body, kind: 'write', key, reads, ...this.#session(owns) }, deadline)
   }
 
-  /** Claims a turn among conflicting transactions with an empty write, which the statistics do not count. */
+  /** Claims priority among conflicting transactions with an empty write, which the statistics do not count. */
   probe (reads: ReadSet, deadline: number): Promise<boolean> {
     return this.submit({ body: encodeOperations([]), kind: 'write', key: '', reads }, deadline, false)
   }
 
   /** Hands a write to the core, unless it is refused. `deadline` is null for a founder's own data. */
   submit (write: SubmittedWrite, deadline: number | null, isCounted = true): Promise<boolean> {
-    // A transaction that may have read damaged data conflicts, and so runs again.
+    // Force a conflict, and thus a retry, if the transaction may have read damaged data.
     if (write.reads !== undefined && write.reads.position <= this.#host.info.repairedAt) {
       write = { ...write, reads: { ...write.reads, line: NO_LINE } }
     }
@@ -166,7 +162,7 @@ export class Requests {
 
   /** The outcome of a write, looked up once everything acknowledged before this call is applied here. */
   async outcome (origin: number, number: number): Promise<WriteOutcome> {
-    // Wait for the whole log, because a skip touches no key.
+    // Wait for the whole log: a skip entry, which aborts a write, touches no key.
     await (this.#host.info.isObserver ? this.sync() : this.waitForAll())
     const deadline = this.#env.now() + this.#settings.readTimeoutMs
     for (let askAt = 0; ;) {
@@ -176,7 +172,7 @@ export class Requests {
       if (outcome !== null || now >= deadline) return outcome ?? 'pending'
       const changed = this.#outcomeWaits.reach(core.applied + 1, undefined, { timeoutMs: OUTCOME_RETRY_MS })
       if (now >= askAt) {
-        // If the write has no position yet, the coordinator logs a skip in its place.
+        // If the write is not in the log yet, the coordinator aborts it with a skip entry.
         this.#host.input({ type: 'question', origin, number })
         askAt = now + OUTCOME_RETRY_MS
       }
@@ -184,7 +180,7 @@ export class Requests {
     }
   }
 
-  /** A read that begins afterwards sees all that was acknowledged before the call, on any node. */
+  /** Resolves once local reads see every write that any node acknowledged before this call. */
   sync (): Promise<void> {
     if (this.#host.info.isObserver) return this.#syncObserver()
     const inRange = rangeFilter({})
@@ -215,7 +211,10 @@ export class Requests {
     return core === null ? null : this.#pendingReads.lookUpRange(core, rangeFilter(range))
   }
 
-  /** The core, if its log may answer a read now. An observer's never does: it may have keys outside its part. */
+  /**
+   * The core, if its log may answer a read now. Never on an observer, whose log may have keys outside its replicated
+   * prefix.
+   */
   get #answeringCore (): Core | null {
     const { core, failure, info } = this.#host
     if (failure !== null || info.isObserver || !info.readable) return null
@@ -238,13 +237,15 @@ export class Requests {
     return wait
   }
 
-  /** Null if all that is visible is in the store; else resolves when it is, or will not be soon. */
+  /** Waits until all visible writes are applied; null if they already are. Also resolves on timeout or shutdown. */
   waitForStore (): Promise<unknown> | null {
     const { visible = 0, applied = 0 } = this.#host.core ?? {}
     return visible > applied ? Promise.allSettled([this.until(core => core.applied >= visible)]) : null
   }
 
-  /** A transaction may begin at once: the whole log is visible and has a line, and little of it is unapplied. */
+  /**
+   * Whether a transaction can read the unapplied writes from the log: they are few, all visible, and have a history id.
+   */
   get isLogVisible (): boolean {
     const { core } = this.#host
     if (core === null || core.visible < core.end || this.#host.stopping || this.#answeringCore === null) return false
@@ -256,9 +257,9 @@ export class Requests {
     return count > 0 && count <= OVERLAID_MAX
   }
 
-  /** Waits until the whole log is applied, entries without keys included, and has a line if its level has lines. */
+  /** Waits until the whole log is applied and, above protocol level 1, has a history id. */
   waitForAll (): Promise<void> | null {
-    // Callers that overlap with writes will do so again. One that follows its own last write needs no apply.
+    // A caller that overlaps with writes probably will again, so stop deferring applies for a while.
     if (this.#host.core?.visible !== this.#host.core?.end) this.reads.onRead()
     return this.#waitFor(core => {
       const hasHistoryId =

@@ -17,7 +17,6 @@ interface ScrubbedNode {
 type Parts =
   Pick<ScrubHost, 'env' | 'store' | 'room' | 'settings'> & { readonly links: Links, readonly events: NodeEvents }
 
-/** Connects a scrubber with the parts of its node. */
 export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Parts): ScrubHost {
   const { info } = node
   const isDamaged = (): boolean => info.core?.isDamaged === true

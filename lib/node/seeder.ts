@@ -14,11 +14,10 @@ type Submit = (write: SubmittedWrite) => Promise<unknown>
 interface SeederHost {
   readonly requests: Requests
   readonly stopping: boolean
-  /** This node cannot go on. */
   fail (error: ReplicatorError): void
 }
 
-/** Writes the data that this founder brought along into the log, for the founders that have none. */
+/** Writes a founder's pre-existing data into the log, for the founders that are empty. */
 export class Seeder {
   readonly #host: SeederHost
   readonly #store: Store
@@ -29,17 +28,17 @@ export class Seeder {
     this.#store = store
   }
 
-  /** Once, however often it is called. */
+  /** Starts seeding. Idempotent. */
   begin (view: View, restored?: RestoredRecords): void { this.#ended ??= this.#seed(view, restored) }
 
-  /** Resolves when it does not use the store any more; null if it never did. */
+  /** Resolves when seeding has ended; null if it never began. */
   get ended (): Promise<void> | null { return this.#ended }
 
   async #seed (view: View, restored?: RestoredRecords): Promise<void> {
     const submit: Submit = write => this.#host.requests.submit(write, null)
     const error = await seed(
       async () => {
-        // A later member gets a copy.
+        // A sole founder need not log its data: later members get a snapshot transfer.
         if (view.members.length > 1) await submitData(this.#store, submit)
         const mark = { body: encodeOperations([]), kind: 'seeded' } as const
         await (restored?.seed(this.#store, view, submit, mark) ?? submit(mark))
@@ -50,14 +49,14 @@ export class Seeder {
   }
 }
 
-/** Writes all of it, and then that this was all. Resolves with why that cannot be. */
+/** Runs `submitAll`, and returns its error if that must fail the node. */
 async function seed (submitAll: () => Promise<void>, isStopping: () => boolean): Promise<ReplicatorError | null> {
   try {
     await submitAll()
     return null
   } catch (error) {
-    // Stopped: the next start begins anew. Withdrawn: an earlier start had come to the end. Unknown: this node has got
-    // a copy of the data, and that holds what it had brought along.
+    // These cases are harmless. Stopping: the next incarnation starts over. Withdrawn: an earlier one finished seeding.
+    // Unknown outcome: this node received a snapshot that includes its seed data.
     if (
       isStopping() ||
       (error instanceof ReplicatorError && (error.code === codes.withdrawn || error.outcome === 'unknown'))

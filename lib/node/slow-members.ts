@@ -7,17 +7,17 @@ export interface SlowMember {
   id: string
   name: string
   /**
-   * `'silent'`: nothing comes from it. `'process'`: its event loop pauses. `'disk'`: its appends are slow. `'network'`:
-   * it answers late, and reports neither. Null: it keeps up now.
+   * Why the member is slow. `'silent'`: it sends nothing. `'process'`: its event loop pauses. `'disk'`: its appends are
+   * slow. `'network'`: it answers late for neither reason. Null: it keeps up now.
    */
   cause: SlowCause | null
-  /** It is demoted: writes do not wait for it, and it serves its callers through the live members. */
+  /** Whether the member is demoted: writes do not wait for it, and it serves its callers through the live members. */
   learner: boolean
-  /** How often this node has seen it demoted. */
+  /** The number of this member's demotions that this node has seen. */
   demotions: number
 }
 
-/** Of the members, this node included, as far as this node knows. */
+/** Lists the slow or previously demoted members, possibly including this node. */
 export function slowMembersOf ({ knownView: view, slowness }: Core): SlowMember[] {
   const slow: SlowMember[] = []
   if (view === null) return slow

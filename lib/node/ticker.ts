@@ -2,10 +2,9 @@ import { HEARTBEAT_MS } from '../core/members/heartbeats.ts'
 import type { Environment, Timer } from '../base/env.ts'
 
 const TICK_MS = 50
-/** While the node is idle. */
 const IDLE_TICK_MS = HEARTBEAT_MS
 
-/** Calls once, soon, however often it is asked to. */
+/** A one-shot timer for the node's next tick. Repeated `arm()` calls share one tick. */
 export class Ticker {
   readonly #env: Environment
   readonly #delayMsMax: number
@@ -26,12 +25,11 @@ export class Ticker {
     this.#onTick = onTick
   }
 
-  /** `rests`: it need not be so soon. `keepsAlive`: the process has to wait for it. */
+  /** Schedules a tick, with a longer delay if `isIdle`. `keepsAlive` keeps the process from exiting before it. */
   arm (isIdle: boolean, keepsAlive: boolean): void {
-    // One that need not keep the process any more does until it has called: if each write set another one, none would
-    // ever call.
+    // Replace the timer only to hasten it or to keep the process alive. If every write reset it, it would never fire.
     if (this.#timer !== null && (isIdle || !this.#isIdle) && (this.#keepsAlive || !keepsAlive)) return
-    // A timer that is overdue calls at once, and tells of the pause that has made it late.
+    // Keep an overdue timer: it fires immediately, and its lateness reveals a process stall.
     if (this.#timer !== null && (this.#keepsAlive || !keepsAlive) && this.#env.now() >= this.#dueAt) return
     this.cancel()
     this.#isIdle = isIdle

@@ -9,13 +9,13 @@ import type { Address } from '../net/network.ts'
 
 const debug = createDebug('quorum-level:trace')
 
-/** An event that comes again within so many milliseconds is only counted. */
+/** An event that recurs within this time only increments a counter. */
 const REPEAT_MS = 60_000
 
-/** How often something has happened in a row. `at` is the first time. */
+/** Counts the occurrences of a repeated event, whose `at` is the first one's time. */
 interface Repeated {
   count: number
-  /** The last time, by the wall clock. */
+  /** The wall-clock time of the latest occurrence. */
   last: number
 }
 
@@ -25,49 +25,41 @@ export interface TraceShapes {
   start: { id: MemberId, start: number, epoch: number, applied: number, end: number }
   /** The node stops taking part. */
   stop: { why: 'closed' | 'failed' }
-  /** Why. The same as `stats().failure`. */
+  /** The error that stopped the node, as in `stats().failure`. */
   failed: { code: ErrorCode, message: string }
-  /** What was emitted as `error`, or would have been. `target`: the `host:port` or name that could not be reached. */
+  /** An `error` event, even without a listener. `target` is the `host:port` or name that could not be reached. */
   error: { code: string, message: string, target?: string } & Repeated
   /** `failAfter` attempts to reach this address have failed in a row. */
   fail: { address: Address }
 
-  /** A peer is connected. `start`: the number of its start. `outbound`: from here. */
+  /** A peer has connected. `start` is its incarnation number; `outbound` means that this node dialled. */
   up: { peer: MemberId, name: string, start: number, address: Address | null, outbound: boolean }
-  /** It is not any more. */
+  /** A peer has disconnected. */
   down: { peer: MemberId, code: ErrorCode, message: string }
   /** This node hung up on a peer that broke the protocol. */
   disconnect: { peer: MemberId, reason: string }
 
   /**
-   * `by` asks for promises, for a view of these members, without some that were live; `recover`: on the word of a
-   * person.
+   * Member `by` requests promises for a view of `members` that excludes the live members in `without`. `recover` marks
+   * a manual recovery.
    */
   propose: { epoch: number, by: MemberId, members: readonly MemberId[], without: readonly MemberId[], recover: boolean }
-  /** `by` refuses one. */
+  /** Member `by` refuses a proposal. */
   refuse: { epoch: number, by: MemberId }
-  /**
-   * This node promised not to take part in any view before that epoch: to `to`, or to no particular member if that is
-   * empty.
-   */
+  /** This node promised member `to` (empty: nobody in particular) to join no view before `epoch`. */
   vow: { epoch: number, to: MemberId }
-  /**
-   * The promise of another came in: where its log ends, which view it had installed, and whether its data are complete.
-   */
+  /** A promise arrived from `by`, with its log's end, its installed epoch, and whether its data are complete. */
   promise: { epoch: number, by: MemberId, end: number, installed: number, complete: boolean }
-  /** `by` asks to accept a view. */
+  /** Member `by` asks the others to accept a view. */
   accept: { epoch: number, by: MemberId, coordinator: MemberId, live: readonly MemberId[] }
   accepted: { epoch: number, by: MemberId }
-  /**
-   * `by` has found a view chosen, in which `coordinator` leads. Nothing commits in it for `waitMs`, for the sake of
-   * leases.
-   */
+  /** Member `by` announces a chosen view. Nothing commits in it for `waitMs`, until old leases have expired. */
   lead: { epoch: number, by: MemberId, coordinator: MemberId, waitMs: number }
-  /** `by` denies that `id` joins, or is removed. */
+  /** Member `by` denies the join or removal of `id`. */
   deny: { id: MemberId, by: MemberId, why: string }
   /**
-   * A view is known. Compared with the last one: `excluded` and `admitted` are members that are not live any more, or
-   * now; `joined` and `left` are those that are new, or none any more.
+   * This node learned of a view. `excluded` and `admitted` are the changes to the live members; `joined` and `left` are
+   * the changes to the membership.
    */
   view: {
     epoch: number
@@ -83,40 +75,40 @@ export interface TraceShapes {
   lag: { member: MemberId, cause: SlowCause } & Repeated
   /** A member was demoted for being slow, for the `demotions`th time since this node started. */
   demote: { member: MemberId, demotions: number }
-  /** A view is installed here, which means that this node is live in it; `leads`: as its coordinator. */
+  /** This node installed a view in which it is live. `leads` means that it coordinates. */
   install: { epoch: number, leads: boolean }
   /** This node is not a member any more, and the members know it. */
   removed: { epoch: number }
-  /** Here, `removePeer()`, `leave()` (its own id) or `recover()` was called; or given up (`wanted` is false). */
+  /** `removePeer()`, `leave()` or `recover()` was called on this node, or has timed out (`wanted` is false). */
   change: { what: 'remove' | 'recover', members: readonly MemberId[], force: boolean, wanted: boolean }
 
   ready: { epoch: number, leads: boolean }
-  /** `waitingFor`: what keeps it from being ready; empty if that shows later, as `waiting`. */
+  /** The node is no longer ready. If `waitingFor` is empty, a later `waiting` event may give the reason. */
   notready: { epoch: number, waitingFor: string }
   waiting: { reason: string } & Repeated
-  /** Writes commit again after they waited for so long, also if the node stayed ready meanwhile. */
+  /** Writes commit again after a stall of `ms`, even if the node stayed ready. */
   resume: { ms: number }
   /** As in `stats().lease`. */
   lease: { state: LeaseState }
 
-  /** This node catches up from `source`, in another phase than before; as in the event `sync`. */
+  /** Catching up from `source` has entered a new phase, as in the event `sync`. */
   sync: { phase: 'log' | 'copy' | 'verify', source: MemberId, done: number, total: number }
   /** The node has caught up. `end` is its last log position. */
   synced: { end: number }
-  /** The copy that it gets begins: its own log is deleted, and begins after this position. */
+  /** An incoming snapshot transfer begins: the local log is deleted, and restarts after `position`. */
   reset: { position: number }
-  /** The copy is complete. */
+  /** The incoming snapshot transfer is complete. */
   copied: Record<never, never>
-  /** This node begins to give a copy of its data, as of this position. */
+  /** This node begins to send `peer` a snapshot as of `position`. */
   serve: { peer: MemberId, position: number }
-  /** The log ends at this position: what came after was never acknowledged, and is cut off. */
+  /** The log's entries after `position`, which were never acknowledged, are discarded. */
   cut: { position: number, epoch: number }
-  /** The log begins after this position. */
+  /** The log's entries up to `position` are deleted. */
   truncate: { position: number } & Repeated
 
-  /** The store took so long for one step; `done`: it was done then. Once more at the end. */
+  /** An append or apply is slow. Recorded while it hangs, and with `done` when it ends. */
   slow: { what: 'append' | 'apply', ms: number, done: boolean }
-  /** This process did not run for so long: it was stopped, or its event loop was blocked. */
+  /** The process was suspended, or its event loop blocked, for `ms`. */
   pause: { ms: number }
   /** Writes that were called here were rejected. */
   reject: { code: ErrorCode, outcome: Outcome } & Repeated
@@ -129,9 +121,7 @@ export type TraceEvent = { [E in TraceName]: { at: number, event: E } & TraceSha
 
 type RepeatedName = { [E in TraceName]: TraceShapes[E] extends Repeated ? E : never }[TraceName]
 
-/**
- * The last events of a node, as far as a person would ask: a ring in memory. They become text only when they are read.
- */
+/** A ring buffer of a node's recent diagnostic events. They are formatted only when read. */
 export class Trace {
   /** Names the node, if several share a process. */
   label = ''
@@ -139,12 +129,12 @@ export class Trace {
   readonly #max: number
   readonly #onEvent: (event: TraceEvent) => void
   #events: TraceEvent[] = []
-  /** Where the next event goes: the oldest one, once the ring is full. */
+  /** The index for the next event, which overwrites the oldest once the ring is full. */
   #next = 0
-  /** The events that may be counted on, by what makes them the same. */
+  /** The buffered events whose repeats are counted, by deduplication key. */
   readonly #repeated = new Map<string, TraceEvent & Repeated>()
 
-  /** `max`: how many events are kept. `onEvent` is told of each, once for those that are repeated. */
+  /** Keeps `max` events. `onEvent` is called for each, but not for counted repeats. */
   constructor (env: Pick<Environment, 'wall'>, max: number, onEvent: (event: TraceEvent) => void = () => {}) {
     this.#env = env
     this.#max = max
@@ -155,7 +145,9 @@ export class Trace {
     this.#add({ at: this.#env.wall(), event, ...details } as unknown as TraceEvent)
   }
 
-  /** The same `key` again, before long, is no new event: many failed attempts must not drive out their cause. */
+  /**
+   * Records an event, or only counts it if `key` occurred recently, so that repeated failures do not evict their cause.
+   */
   repeat<E extends RepeatedName> (key: string, event: E, details: Omit<TraceShapes[E], keyof Repeated>): void {
     if (this.#max === 0) return
     const now = this.#env.wall()
@@ -178,13 +170,13 @@ export class Trace {
     this.repeat(`error ${code} ${error.message}`, 'error', { code, message: error.message, ...where })
   }
 
-  /** The node stops taking part: the error carries the events before it. */
+  /** Records a fatal error, and attaches the trace to it. */
   fail (error: ReplicatorError): void {
     this.record('failed', { code: error.code, message: error.message })
     Object.defineProperty(error, 'trace', { value: this.list(), configurable: true, writable: true })
   }
 
-  /** Oldest first. A copy. */
+  /** Returns copies of the events, oldest first. */
   list (): TraceEvent[] {
     const oldest = this.#events.length < this.#max ? 0 : this.#next
     return [...this.#events.slice(oldest), ...this.#events.slice(0, oldest)].map(event => structuredClone(event))

@@ -12,20 +12,20 @@ import type { Trace, TraceShapes } from './trace.ts'
 import type { SlowMember } from './slow-members.ts'
 import { slowMembersOf } from './slow-members.ts'
 
-/** A step of the store that takes longer than this, in milliseconds, is worth an event. */
+/** An append or apply that takes this long is traced as `slow`. */
 export const SLOW_MS = 1000
-/** A tick that comes so much too late says that this process did not run. */
+/** A tick that is this late indicates a process stall. */
 export const PAUSE_MS = 500
 
-/** How the store gets on, in milliseconds. */
+/** The duration of appends and applies, in milliseconds. */
 export interface DiskPace {
-  /** How long the oldest step that is under way has taken so far; 0 if none is. */
+  /** The age of the oldest append or apply in flight; 0 if there is none. */
   readonly busyMs: number
-  /** The slowest step since the start. */
+  /** The longest append or apply since the node started. */
   readonly slowestMs: number
 }
 
-/** One kind of steps of the store, of which one is under way at a time. */
+/** Times either appends or applies, which run one at a time. */
 class Stopwatch {
   since: number | null = null
   slowestMs = 0
@@ -57,7 +57,6 @@ class Stopwatch {
     return this.#counter.latency
   }
 
-  /** Records a step that hangs while it does. */
   reportIfSlow (now: number): void {
     if (this.#isReported || this.since === null || now - this.since < SLOW_MS) return
     this.#isReported = true
@@ -70,8 +69,8 @@ class Stopwatch {
 }
 
 /**
- * Watches a core from outside, by what goes in and what comes out, and notes down what a person would want to know
- * afterwards. It sees every write of a busy node, so what is no event costs a few comparisons here, and no memory.
+ * Derives trace events and latencies from the core's inputs and effects. It runs for every write, so inputs that cause
+ * no event must stay cheap and allocate nothing.
  */
 export class Tracer {
   readonly #trace: Trace
@@ -80,9 +79,7 @@ export class Tracer {
   readonly #append: Stopwatch
   readonly #apply: Stopwatch
   readonly #observerWrites = new ObserverWriteLatency()
-  /** The last step that was given to the log. */
   #lastPersistId = 0
-  /** Proposals go out to each member: the epochs of the last ones. */
   #proposedEpoch = 0
   #acceptEpoch = 0
   #promisedEpoch = 0
@@ -108,7 +105,6 @@ export class Tracer {
     }
   }
 
-  /** `label`: how messages call the node. */
   onStart (core: Core, label: string): void {
     this.#self = core.self
     this.#promisedEpoch = core.vow.epoch
@@ -125,7 +121,7 @@ export class Tracer {
   }
 
   onFailed (error: ReplicatorError): void {
-    // What was refused is over, and nobody says so.
+    // A failed disk operation reports no completion, so stop timing it here.
     this.#append.since = this.#apply.since = null
     this.#trace.fail(error)
   }
@@ -138,7 +134,7 @@ export class Tracer {
     this.#trace.repeat(`reject ${code} ${outcome}`, 'reject', { code, outcome })
   }
 
-  /** Several times a second, as long as the node has anything to wait for; `lateMs` after it was due. */
+  /** Detects stalls and lease changes. `lateMs` is the tick's delay. */
   onTick (lease: LeaseState, now: number, lateMs: number): void {
     if (lateMs >= PAUSE_MS) this.#trace.record('pause', { ms: Math.round(lateMs) })
     this.#append.reportIfSlow(now)
@@ -147,12 +143,11 @@ export class Tracer {
     this.#setLease(lease)
   }
 
-  /** Called with each tick, and for each new view. */
   watchSlowMembers (core: Core): void {
     const slow = slowMembersOf(core)
     for (const { id: member, cause, demotions } of slow) {
       const before = this.#slow.find(({ id }) => id === member)
-      // Its own pauses and slow steps have their events.
+      // This node's own slowness is traced as `pause` and `slow`.
       if (cause !== null && cause !== before?.cause && member !== this.#self) {
         this.#trace.repeat(`lag ${member} ${cause}`, 'lag', { member, cause })
       }
@@ -166,7 +161,7 @@ export class Tracer {
     return { append: this.#append.latency, apply: this.#apply.latency, observerWrite }
   }
 
-  /** Before the core takes it. */
+  /** Call it before the core handles the input. */
   onInput (input: Input, now: number): void {
     this.#now = now
     switch (input.type) {
@@ -175,7 +170,7 @@ export class Tracer {
         break
       case 'persisted':
         this.#append.end(now)
-        // One is under way at a time: the next one has begun only now.
+        // Appends run sequentially, so the next queued one starts now.
         if (input.id < this.#lastPersistId) this.#append.begin(now)
         break
       case 'applied':
@@ -220,7 +215,6 @@ export class Tracer {
     }
   }
 
-  /** What follows from the core's state: called after each turn of inputs. */
   observe (core: Core, ready: boolean): void {
     const { knownView, installedView: view, progress } = core
     this.#observerWrites.observe(core, this.#now)
@@ -240,7 +234,7 @@ export class Tracer {
     }
     if (ready !== this.#ready) {
       this.#ready = ready
-      // The tick that would notice comes later.
+      // Record the renewed lease now, instead of at the next tick.
       if (ready && this.#lease === 'expired') this.#setLease('valid')
       this.#reason = ready ? '' : core.agreement.waitingFor
       const epoch = view?.epoch ?? 0
@@ -271,7 +265,7 @@ export class Tracer {
   }
 
   #onMessage (from: MemberId, message: Message): void {
-    // Do not record what strangers say: they may say it so often that it drives out the rest.
+    // Do not trace messages of non-members, which could flood the buffer.
     if (this.#knownView?.members.includes(from) === false) {
       if (message.type === 'submit') this.#observerWrites.onSubmit(message, this.#now)
       return
@@ -293,7 +287,7 @@ export class Tracer {
 
   #onSend (to: MemberId, message: Message): void {
     switch (message.type) {
-      // The same to each.
+      // PROPOSE and ACCEPT go to every member, so record them once per epoch.
       case 'propose':
         if (message.epoch === this.#proposedEpoch) break
         this.#proposedEpoch = message.epoch
@@ -355,7 +349,7 @@ export class Tracer {
   #onPersist ({ cut, vow, accepted, truncate, reset, copied }: Persist): void {
     if (reset !== null) this.#trace.record('reset', { position: reset.base.position })
     if (cut !== null) this.#trace.record('cut', { ...cut })
-    // The cluster that it belongs to may be noted in it later.
+    // The same promise may be stored again to add its cluster id.
     if (vow !== null && vow.epoch > this.#promisedEpoch) {
       this.#promisedEpoch = vow.epoch
       this.#trace.record('vow', { epoch: vow.epoch, to: vow.to })

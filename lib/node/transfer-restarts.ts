@@ -15,14 +15,14 @@ export class TransferRestarts {
   #begun = 0
   #warnedAt = -Infinity
 
-  /** Called after each turn of inputs. Returns the warning that is due, or null. */
+  /** Returns a warning if transfers keep restarting, at most once per `REPEAT_MS`. */
   observe (
     { ready, transfer, now }: Pick<Core, 'ready' | 'transfer' | 'now'>, others: PeerStatusSource
   ): string | null {
     if (ready) this.#begun = 0
     if (transfer === null || transfer === this.#last) return null
     this.#last = transfer
-    // A node that joins an empty cluster begins a copy with each view that it hears of.
+    // A node that joins an empty cluster starts a transfer for each new view, which is normal.
     if (transfer.cause === 'joins') this.#begun = 0
     const restarts = this.#begun++
     if (restarts < RESTARTS_MIN || now - this.#warnedAt < REPEAT_MS) return null

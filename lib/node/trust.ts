@@ -7,9 +7,8 @@ import { REPAIRING } from './describe.ts'
 import type { Node } from './node.ts'
 
 /**
- * Whether the data in the store are a state of the database, and so may be served. A replicator has one `Trust` for all
- * its nodes. Only a node that has recovered from the store can open it; until then, the verdict of the node before
- * holds. See `spec/trust.md`.
+ * Decides whether the stored data are a valid state of the database, and may be served. One `Trust` spans a
+ * replicator's successive nodes: the previous verdict holds until a new node has recovered. See `spec/trust.md`.
  */
 export class Trust {
   readonly #hasRecord: (key: Uint8Array) => boolean
@@ -17,18 +16,18 @@ export class Trust {
   #node: Node | null = null
   /** The verdict while no node has recovered from the present store. */
   #inherited: ReplicatorError | null = needsCopyError()
-  /** The core of a node that is being replaced: what it knows says nothing about the store from now on. */
+  /** The core of a node that is being replaced. Its state no longer describes the store. */
   #revokedCore: Core | null = null
-  /** Data were set aside, so a store that knows no cluster is empty, and no state of the database. */
+  /** Whether data were set aside. A store without a view is then empty, and must not be served. */
   #wasEmptied = false
 
-  /** `hasRecord` reads the store synchronously, and `markedError` its mark of damage. */
+  /** `hasRecord` reads the store synchronously. `markedError` returns the error in its damage marker, if any. */
   constructor (hasRecord: (key: Uint8Array) => boolean, markedError: () => ReplicatorError | null | undefined) {
     this.#markedError = markedError
     this.#hasRecord = hasRecord
   }
 
-  /** Why the data may not be served; null if they may. Local reads call this, so an open state allocates nothing. */
+  /** Why the data may not be served, or null. Every local read calls this, so the null case allocates nothing. */
   get refusal (): ReplicatorError | null {
     const node = this.#node
     if (node === null) return this.#inherited
@@ -36,10 +35,10 @@ export class Trust {
     const { core } = info
     if (info.isWitness) return witnessError()
     if (node.isRestarting && isShortage(failure)) return failure
-    // A node that waits for room keeps that code, and its data as they are, until `suspend()`.
+    // A node that waits for disk space (`storeFailed`) still has valid data, until `suspend()`.
     if ((node.isRestarting && failure?.code !== codes.storeFailed) || info.lacksCopy) return needsCopyError()
     if (core === null || core === this.#revokedCore) {
-      // The mark comes first, since LevelDB may abort the process on a damaged block.
+      // Check the damage marker before reading the store: LevelDB may abort the process on a damaged block.
       return failure ?? this.#inherited ?? this.#markedError() ?? this.#storedRefusal
     }
     if (failure?.code === codes.corruption) return failure
@@ -54,8 +53,8 @@ export class Trust {
   }
 
   /**
-   * A new node takes over. Before the first has started, only the store's records can tell: the program can read in
-   * that time if the database has opened past the replicator, or the replicator is closed.
+   * Switches to a new node. Until the first node has recovered, the store's records decide. Reads can occur that early
+   * if the database was already open, or the replicator is closed.
    */
   handOver (node: Node): void {
     this.#inherited = this.#node === null ? null : this.refusal
@@ -63,19 +62,19 @@ export class Trust {
     this.#revokedCore = null
   }
 
-  /** The store is damaged, or about to be emptied. Closes the state until another node has recovered from the store. */
+  /** Distrusts a store that is damaged or about to be emptied, until another node has recovered. */
   revoke (): void {
     this.suspend()
     this.#wasEmptied = true
   }
 
-  /** The node is about to be replaced. A reopened store may lack the last applies until another has recovered. */
+  /** Distrusts the data until another node has recovered, since a reopened store may lack the last applies. */
   suspend (): void {
     this.#inherited = needsCopyError()
     this.#revokedCore = this.#node?.core ?? null
   }
 
-  /** For a read in several steps. Returns a function that tells whether a scrub has outvoted this node since. */
+  /** Returns a predicate for long reads: whether a scrub has outvoted this node since this call. */
   watchRepairs (): () => boolean {
     const { scrubber } = this.#node as Node
     const before = scrubber.stats.repairedKeys
@@ -85,7 +84,7 @@ export class Trust {
     }
   }
 
-  /** An earlier process has left a copy or a repair unfinished. */
+  /** The error for a snapshot transfer or repair that an earlier process left unfinished, if any. */
   get #storedRefusal (): ReplicatorError | null {
     if (this.#hasRecord(repairKey)) return repairingError()
     return this.#hasRecord(copyKey) ? copyingError() : null

@@ -13,25 +13,22 @@ export type NodeVerdict = Effect & { type: 'autopilot' | 'diverged' | 'conflict'
 interface VerdictHost {
   readonly core: Core | null
   readonly changes: MemberChanges
-  /** This node cannot go on. */
   fail (error: ReplicatorError): void
-  /** Another node has seen more of this one than it knows itself. */
   onStale (): void
   onAutopilot (effect: AutopilotEffect): void
 }
 
 /**
- * Handles what the cluster says of this node: that it has no place there, or holds what it should not. Most of it ends
+ * Handles the effects that concern this node's membership, such as removal, a denied join or diverged data. Most stop
  * the node.
  */
 export class VerdictHandler {
   readonly #host: VerdictHost
   readonly #settings: Settings
   readonly #onError: (error: ReplicatorError) => void
-  /** The last one that was told. */
   #lastConflict = ''
 
-  /** `onError`: something that a person has to decide. */
+  /** `onError` reports conflicts between founders, which an operator must resolve. */
   constructor (host: VerdictHost, settings: Settings, onError: (error: ReplicatorError) => void) {
     this.#host = host
     this.#settings = settings
@@ -62,7 +59,7 @@ export class VerdictHandler {
         if (verdict.why === 'stale') this.#host.onStale()
         // A member ignores the denial of a removal that no caller waits for any more.
         else if (!this.#host.changes.onDenied(verdict.id, verdict.why) && this.#host.core?.joining != null) {
-          // With autopilot, a joiner goes on asking until its place is free.
+          // With autopilot, a joining node retries until it is admitted.
           if (this.#settings.autopilot === null) this.#host.fail(deniedError(verdict.why))
         }
         break

@@ -14,7 +14,7 @@ interface WriteWaiter {
   readonly isCounted: boolean
 }
 
-/** The callers of writes that are not settled yet. */
+/** Holds the promises of unsettled writes, and counts their outcomes. */
 export class WriteWaiters {
   #lastTicket = 0
   #bytes = 0
@@ -24,7 +24,7 @@ export class WriteWaiters {
   readonly #committed = new LatencyCounter()
   #unknown = 0
   readonly #rejected = new Map<ErrorCode, number>()
-  /** The errors that are counted already: a transaction rejects with the error of its write. */
+  /** Prevents counting an error twice, since a transaction rejects with the error of its write. */
   readonly #counted = new WeakSet<ReplicatorError>()
 
   constructor (now: () => number, onRejected: (error: ReplicatorError) => void) {
@@ -36,15 +36,10 @@ export class WriteWaiters {
     return this.#waiters.size
   }
 
-  /** The total size of the unsettled writes. */
   get bytes (): number {
     return this.#bytes
   }
 
-  /**
-   * Statistics of the settled writes: how many committed and how fast, how many were rejected with each code, and how
-   * many of those have an unknown outcome.
-   */
   get settled (): { committed: Latency, unknown: number, rejected: Partial<Record<ErrorCode, number>> } {
     return { committed: this.#committed.latency, unknown: this.#unknown, rejected: Object.fromEntries(this.#rejected) }
   }
@@ -91,7 +86,7 @@ export class WriteWaiters {
     }
   }
 
-  /** Counts a final rejection. A conflict is not final while its transaction runs again. */
+  /** Counts a final rejection. A conflict is not final if its transaction is retried. */
   count (error: ReplicatorError): void {
     if (this.#counted.has(error)) return
     this.#counted.add(error)

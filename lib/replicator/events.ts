@@ -8,7 +8,7 @@ import type { ReplicatorError } from '../base/errors.ts'
 export interface ViewInfo {
   epoch: number
   coordinator: string
-  /** All, live or not. */
+  /** All members, live or not. */
   members: string[]
   /** The members that only vote. */
   witnesses: string[]
@@ -19,9 +19,9 @@ export interface ViewInfo {
 /** The progress of a node that was away and catches up. `done` equals `total` at the end. */
 export interface SyncProgress {
   /**
-   * `'log'`: it gets the writes that it missed; `done` and `total` are positions of the log. `'copy'`: it gets a copy
-   * of the data; they are bytes. `'verify'`: its copy is compared with that of the source. `total` is 0 as long as it
-   * is not known.
+   * In phase `'log'`, the node fetches missed writes, and `done` and `total` are log positions. In `'copy'`, it
+   * receives a snapshot, and they are bytes. In `'verify'`, the snapshot is compared with the source's data. `total` is
+   * 0 while unknown.
    */
   phase: 'log' | 'copy' | 'verify'
   done: number
@@ -37,7 +37,7 @@ export interface AutopilotEvent {
   action: AutopilotAction
   /** The member that was replaced or removed; else this node. */
   member: { id: string, name: string }
-  /** The same in a sentence, as in the log. */
+  /** A description of the action, as in the log. */
   message: string
   /** The failure that has stopped this node. It is not emitted as an `error`. */
   error?: ReplicatorError
@@ -49,7 +49,7 @@ export interface AutopilotEvent {
 export interface ReplicatorEvents {
   /** Writes commit from here on: enough peers are live, and this node is in the view. */
   ready: []
-  /** Writes have been waiting for a moment, or this node stops. Not emitted while members only take turns or join. */
+  /** Writes have been blocked for a moment, or this node stops. Not emitted for a mere handover or join. */
   notready: []
   /** This node has learned of a new view, in which it need not be live. Once per view. */
   view: [view: ViewInfo]
@@ -64,7 +64,7 @@ export interface ReplicatorEvents {
   disconnect: [host: string, port: number]
   /** This node tries again to connect. */
   reconnect: [host: string, port: number]
-  /** `failAfter` attempts in a row have failed. Dialling goes on. Emitted again after as many more. */
+  /** Emitted after every `failAfter` consecutive failed dials. Dialling continues. */
   fail: [host: string, port: number]
   /** A connection or this node has failed. Without a listener, the logger or the console gets the error, once. */
   error: [error: Error & { code?: string } | ReplicatorError]

@@ -10,7 +10,7 @@ export interface ExchangeStats {
    * `'stopped'`: it, or the database, is closed.
    */
   status: 'starting' | 'running' | 'held' | 'stopped'
-  /** How many keys have a value; how many of them, or of the deleted ones, are in conflict. */
+  /** The number of keys with a value. `conflicts` counts the keys in conflict, including deleted ones. */
   keys: number
   conflicts: number
   /** Deleted and expired keys that are remembered. */
@@ -19,11 +19,11 @@ export interface ExchangeStats {
   pending: number
   /** The size of the version vector. */
   writers: number
-  /** The highest of its links. On an eventual node, also how long a write has been on no other node. */
+  /** The highest lag of its links. On an eventual node, also how long a write has been on no other node. */
   lagMs: number
   /** How many errors it has reported since it started. */
   errors: number
-  /** Why it does not work now, or else the error of one of its links. */
+  /** The exchange's current error, or else that of one of its links. */
   error: { code: string, message: string } | null
   links: LinkStats[]
   /**
@@ -39,8 +39,8 @@ export interface ExchangeStats {
 export interface SiteStats {
   site: string
   /**
-   * When it last answered on a stream, or a file with new writes of it arrived, in milliseconds since 1970. Null: not
-   * since this node started. A site that writes nothing is not heard through a folder.
+   * When the site last answered on a stream, or a file with its new writes arrived, in milliseconds since 1970. Null if
+   * not since this node started. A folder shows only sites that write.
    */
   lastHeard: number | null
 }
@@ -57,7 +57,7 @@ export interface LinkStats {
   lastContact: number | null
   /** How many writes the other side is not known to have; null if nothing is known of it. */
   unsent: number | null
-  /** For how long the oldest of these has waited, at most since this node started. */
+  /** How long the oldest unsent write has waited, at most since this node started. */
   lagMs: number
   error: { code: string, message: string } | null
 }

@@ -11,13 +11,13 @@ import type { Destroyer } from '../store/leveldb/lock.ts'
 import type { LevelDbClass } from '../store/leveldb/staged-image.ts'
 import type { StoreReopener } from './life/store-reopener.ts'
 
-/** The runner, as images need it. Neither exists yet when the `LevelDbImageStore` is made. */
+/** Getters, because neither part exists yet when the `LevelDbImageStore` is created. */
 export interface ImageStoreHost {
   interception (): Interception
   reopener (): StoreReopener | null | undefined
 }
 
-/** Whoever overrides one of these may store other bytes than it is given, or expect to see every write. */
+/** An override of these methods may transform the stored bytes, or expect to see every write. */
 const STORAGE_METHODS = [
   '_open', '_close', '_get', '_getSync', '_getMany', '_has', '_hasMany', '_put', '_del', '_batch', '_chainedBatch',
   '_clear', '_iterator', '_keys', '_values'
@@ -31,7 +31,7 @@ export class LevelDbImageStore implements ImageStore {
   readonly #given: string
   readonly #host: ImageStoreHost
 
-  /** Null for any other database. Call it before anything wraps the methods of `db`. */
+  /** Returns null unless `db` is a root LevelDB. Call it before anything wraps its methods. */
   static of (db: AnyLevel, host: ImageStoreHost): LevelDbImageStore | null {
     if (!(db instanceof AbstractLevel) || privateApi(db).parent != null) return null
     const { location } = db as { readonly location?: unknown }
@@ -55,11 +55,14 @@ export class LevelDbImageStore implements ImageStore {
   get isOpen (): boolean { return this.store.usable }
 
   get canReopen (): boolean {
-    // A relative location means another directory once the program has changed its own.
+    // After `chdir()`, a relative location would reopen another directory.
     return this.#host.reopener()?.canReopenUnnoticed === true && resolve(this.#given) === this.location
   }
 
-  /** Before the storage opens. A failure is left to the node's start, which tries again and reports it. */
+  /**
+   * Deletes leftover image tables before the storage opens. Ignores failures: the node's start retries and reports
+   * them.
+   */
   async makeRoom (): Promise<void> {
     // With `multithreading`, another thread may have the lock.
     if (!this.store.isShared) await Promise.allSettled([removeLeftoverTables(this.location, this.Store as Destroyer)])

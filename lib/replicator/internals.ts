@@ -13,9 +13,9 @@ import type { Settings } from '../config/options.ts'
 import type { SystemInternals } from './system-internals.ts'
 import { systemInternals } from './system-internals.ts'
 
-/** A network that can also be served to: what the replicator needs of one. */
+/** A network that also accepts incoming connections. */
 export interface ServedNetwork extends Network {
-  /** One for each secret. Absent on a simulated network, which has no handshake. */
+  /** The usage of each secret. Absent on a simulated network, which has no handshake. */
   readonly secrets?: SecretUse[]
   /** Set by the replicator, and asked for each client that connects. */
   clients?: () => ClientAcceptor | null
@@ -23,16 +23,16 @@ export interface ServedNetwork extends Network {
   listen (options: number | ListenOptions): Promise<Listener>
 }
 
-/** What a simulator replaces. */
+/** The dependencies that a simulator replaces. */
 export interface Internals extends SystemInternals {
   readonly env: Environment
-  /** `onlyDials`: a second network beside the node's own, which keeps the inbound connections. */
+  /** Creates a network. With `onlyDials`, it is a second one, and inbound connections stay with the first. */
   readonly network: (settings: Settings, env: Environment, onlyDials?: boolean) => ServedNetwork
-  /** Default: that of the system. */
+  /** The DNS resolver; by default the system's. */
   readonly resolver?: Resolver
   /** Where autopilot keeps its state, and the data that it sets aside. Default: by the kind of database. */
   readonly volume?: Volume
-  /** About how much of the state a feed gives at once. */
+  /** The approximate size of a feed's snapshot pieces. */
   readonly feedBytes?: number
 }
 

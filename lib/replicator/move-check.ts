@@ -8,21 +8,21 @@ import type { Address, Network } from '../net/network.ts'
 import { sameAddress } from '../wire/identity.ts'
 import { Probe } from './autopilot/probe.ts'
 
-/** Copies that are started together find one another in this time, and never contact the originals. */
+/** Clones that start together find each other within this delay, and never contact the originals. */
 const DELAY_MS = 3000
 /** How long the cluster must have lacked this member: an original that only restarts is back sooner. */
 const ABSENCE_MS = 5000
 const POLL_MS = 250
 
 /**
- * A node with a new address and new `peers` has moved, or is part of a copy of its cluster. Its stored addresses lead
- * to the cluster in one case, and to the originals in the other. So it asks there under another id, and dials them as
- * itself only if the cluster lacks it. See `spec/wire.md`, "Moved or copied".
+ * A node with a new address and new `peers` has either moved, or is part of a cloned cluster, whose stored addresses
+ * lead to the originals. So it probes those addresses under another id, and dials them as itself only if that cluster
+ * lacks it. See `spec/wire.md`, "Moved or copied".
  */
 export class MoveCheck implements AddressPolicy {
   readonly #host: ExtensionHost
   readonly #makeNetwork: () => Network
-  /** The placement of this run, as long as it is still to be stored. */
+  /** The fingerprint of this run's address and peers, until it is stored. */
   #placement: string | null = null
   /** Null unless the check is running. */
   #timer: Timer | null = null
@@ -48,7 +48,7 @@ export class MoveCheck implements AddressPolicy {
   }
 
   beforeStore (): boolean {
-    // A restart must find the old addresses and placement, and check again.
+    // Keep the stored addresses and fingerprint, so that a restart repeats the check.
     if (this.#timer !== null && this.#needsOthers) return false
     this.stop()
     this.#storePlacement()
@@ -70,7 +70,7 @@ export class MoveCheck implements AddressPolicy {
       const { probe } = this.#probing ??= this.#startProbe(stored)
       // A stored address may lead to this very process.
       if (probe.statuses.has(owner.id) && !links.has(probe.id)) {
-        // The original runs. This copy must not take its place later, when it is down.
+        // The original is running. Forget the addresses, so that this clone never replaces it.
         this.stop()
         events.onAddresses([])
         return this.#storePlacement()
@@ -90,7 +90,7 @@ export class MoveCheck implements AddressPolicy {
   #startProbe (peers: readonly Address[]): { probe: Probe, network: Network } {
     const { env, owner: { cluster } } = this.#host
     const network = this.#makeNetwork()
-    // Without an address, which the others would pass on and store.
+    // The probe announces no address, which the others would spread and store.
     const settings = { ...this.#host.settings, address: null, discovery: [] }
     return { network, probe: new Probe({ network, settings, env, resolver: undefined, cluster, peers }) }
   }
@@ -98,13 +98,13 @@ export class MoveCheck implements AddressPolicy {
   /** This node and its connected peers. */
   get #here (): MemberId[] { return [this.#host.owner.id, ...this.#host.links.keys()] }
 
-  /** This node is a member, and not connected to a majority. */
+  /** Whether this node is a member without a connected majority. */
   get #needsOthers (): boolean {
     const { owner } = this.#host
     return owner.knownView !== null && isMember(owner) && !isQuorum(this.#here, owner.knownView, true)
   }
 
-  /** Members that would be a majority with the nodes here count this one as a member, and have a session with none. */
+  /** Whether the probed members list this node, are connected to none of `#here`, and form a majority with those. */
   #isMissed ({ id: probeId, statuses }: Probe): boolean {
     const { id: self, cluster } = this.#host.owner
     const here = this.#here.filter(id => id !== probeId)
@@ -118,7 +118,7 @@ export class MoveCheck implements AddressPolicy {
   #storePlacement (): void {
     if (this.#placement === null) return
     const { owner: { id, start }, events } = this.#host
-    // As a sighting of this node itself, which every release can read and none uses.
+    // Stored as a peer record for this node's own id, which older releases ignore.
     events.onSighting(id, { start, nonce: this.#placement, order: 0 })
     this.#placement = null
   }

@@ -56,7 +56,7 @@ export class NodeGate implements Gate {
   onUnknownOption (option: string): void { this.#host.warn(ignoredOptionWarning(option)) }
   warn (warning: string): void { this.#host.warn(warning) }
 
-  /** The writes of an observer are as durable as the members make them. */
+  /** Warns if `sync` has no effect. An observer's writes get their durability from the members. */
   onSync (): void {
     const { durability, role } = this.#host.settings
     if (durability === 'disk' || role === 'observer') return
@@ -71,7 +71,7 @@ export class NodeGate implements Gate {
     return (this.readsLocally && node.started && this.#trust.refusal === null) || node.info.canReadDirectly
   }
 
-  /** Reads do not wait for the cluster: the option `reads` says so, or the replicator is closed. */
+  /** Whether reads skip the cluster, because of the option `reads` or a closed replicator. */
   get readsLocally (): boolean {
     return this.#hasLocalReads || (isClosed(this.#lifecycle.run.life) && this.#host.node().stopped)
   }

@@ -9,16 +9,16 @@ import { quoted } from '../base/quoted.ts'
 import type { Logger } from '../config/options.ts'
 import type { TraceEvent, TraceName } from '../node/trace.ts'
 
-/** People hardly read more different texts than that, and strangers may cause some. */
+/** Caps the distinct messages, since unknown peers can cause them. */
 const TEXTS_MAX = 50
-/** A peer that starts or ends is out of reach for a moment: that is no news. One that is for longer is. */
+/** Connection errors are logged only after this long, since a restarting peer is briefly unreachable. */
 const GRACE_PERIOD_MS = 5000
-/** Dialling never stops: an error that was absent for so long was over meanwhile. */
+/** Dialling never stops, so an error that was absent this long had been resolved. */
 const GAP_MS = 30_000
 
 const transientCodes: readonly ErrorCode[] = [codes.connectionLost, codes.timeout]
 
-/** How loud an event is, if it is more than for debugging. */
+/** The log severity of trace events; by default 'debug'. */
 const levels: Partial<Record<TraceName, 'info' | 'warn'>> = {
   start: 'info',
   stop: 'info',
@@ -37,8 +37,8 @@ const levels: Partial<Record<TraceName, 'info' | 'warn'>> = {
 }
 
 /**
- * Tells people what has no listener: on the console, which is standard error in Node.js, each text once. A logger gets
- * that, and the events.
+ * Logs warnings and unhandled errors, each text once, to the logger or else the console (standard error). A logger also
+ * gets trace events.
  */
 export class Notices {
   readonly #name: string
@@ -47,10 +47,10 @@ export class Notices {
   readonly #context: Context
   readonly #warnings = new Set<string>()
   readonly #errors = new Set<string>()
-  /** Errors that may be over soon: when each came first, and last, and which address it concerns. */
+  /** The first and last time, and the address, of each transient error, by message. */
   readonly #transient = new Map<string, { readonly first: number, readonly last: number, readonly target?: string }>()
 
-  /** `name`: that of the node, where there are several in a process. `context`: where the logger runs. */
+  /** `name` distinguishes the nodes of one process. The logger runs in `context`. */
   constructor (
     name: string, logger: Logger | null, env: Pick<Environment, 'nextTurn' | 'now'>, context: Context = fn => fn()
   ) {
@@ -64,13 +64,13 @@ export class Notices {
     this.#once('warn', this.#warnings, text, fields)
   }
 
-  /** A warning that is told each time. */
+  /** Logs a message, even if it was logged before. */
   log (text: string, level: 'info' | 'warn' = 'warn', fields?: LogFields): void {
     // `console.info()` would write to standard output.
     this.#write(this.#logger === null ? 'warn' : level, text, fields)
   }
 
-  /** An error for which there is no listener. */
+  /** Logs an error that has no listener. */
   error (error: Error): void {
     const isKnown = error instanceof ReplicatorError
     if (isKnown && transientCodes.includes(error.code) && !this.#hasPersisted(error)) return
@@ -82,27 +82,27 @@ export class Notices {
     )
   }
 
-  /** Errors come as such. */
+  /** Logs a trace event, except errors, which are reported separately. */
   event (happened: TraceEvent): void {
     const { event, at, ...details } = happened
     if (this.#logger === null || event === 'error' || event === 'failed') return
-    // One that waits for nothing is closing.
+    // An empty `waitingFor` means a shutdown.
     const isClosing = event === 'notready' && happened.waitingFor === ''
     this.#write(isClosing ? 'info' : levels[event] ?? 'debug', `${event} ${JSON.stringify(details)}`)
   }
 
-  /** All is well: an error that comes again is news. */
+  /** Lets earlier errors be logged again if they recur. */
   resetErrors (): void {
     this.#errors.clear()
     this.#transient.clear()
   }
 
-  /** A peer at this address is connected: its errors are over. */
+  /** Forgets the transient errors of this address. */
   onConnected (address: string): void {
     for (const [text, { target }] of this.#transient) if (target === address) this.#transient.delete(text)
   }
 
-  /** It has come again and again, for long enough. */
+  /** Records the error, and returns whether it has recurred for the whole grace period. */
   #hasPersisted (error: Error): boolean {
     const now = this.#env.now()
     const known = this.#transient.get(error.message)
@@ -124,7 +124,7 @@ export class Notices {
     try {
       this.#context(() => { logger[level](`quorum-level${this.#name}: ${text}`, ...rest) })
     } catch (error) {
-      // It must not break the protocol.
+      // A throwing logger must not interrupt the protocol.
       this.#env.nextTurn(() => { throw error })
     }
   }

@@ -1,3 +1,7 @@
+/**
+ * This folder is the public API. `DatabaseReplicator` validates calls, and passes them to `transactions/`, `feeds/`, or
+ * the node that `runner.ts` runs for each opening of the database.
+ */
 import { EventEmitter } from 'events'
 import type { Duplex } from 'node:stream'
 import type { AbstractSnapshot } from 'abstract-level'
@@ -245,9 +249,9 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * The log itself, after a `position` of `changes()` for the whole database: groups of encoded writes, for archives.
-   * At the end of the log, it says so, and costs nothing until the caller asks for more. Ends if the log does not reach
-   * back any more. With `local`, it begins without the cluster, with what is applied here.
+   * Yields the raw log, as groups of encoded writes, after a `position` of `changes()` for the whole database. At the
+   * log's end, it yields a marker, and costs nothing until the caller continues. Ends if the log is truncated past the
+   * reader. With `local`, it starts from this node's applied writes, without the cluster.
    */
   log (since: string, { local = false }: { local?: boolean | undefined } = {}): AsyncIterable<LogNews> {
     return this.#changeFeeds().log(since, local)
@@ -269,8 +273,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * The names of the log, oldest first, each with its first number. Two nodes that have the same name at one number
-   * have the same writes up to there. Each view of the cluster gives the log a new name; it remembers the last 256.
+   * The log's history ids (`line`), oldest first, each with its first position. Two nodes with the same id at a
+   * position have the same writes up to there. Each view adds an id; the last 256 are kept.
    */
   lineage (): Array<{ line: string, from: number }> {
     return (this.#runner.node.core?.lineageApplied.lines ?? []).map(([from, line]) => ({ line, from }))
@@ -285,8 +289,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Resolves when the cluster has heard of this node since it put a key with `ephemeral`, with a signal that aborts
-   * before any other node can see that its keys are gone, as long as this process runs on time.
+   * Resolves once the cluster has confirmed this node's lease after a put with `ephemeral`. The returned signal aborts
+   * before any other node can see those keys deleted, unless this process stalls.
    */
   async owning (): Promise<AbortSignal> {
     await this.#lifecycle.until('node')
@@ -306,12 +310,12 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Tells what became of a rejected write of any node, by the `transaction` of its error: `'committed'`, `'aborted'`;
-   * `'pending'` while its node may still bring it in; `'forgotten'` if the cluster has forgotten it. The cluster
-   * remembers the writes of the last 256 starts of members, and of as many of observers, and of each of these the last
-   * 64 runs of rejected writes. If the node that called it is gone, asking settles it: then it is never applied.
+   * Looks up the outcome of any node's rejected write, by its error's `transaction`: `'committed'`, `'aborted'`,
+   * `'pending'` while its node may still submit it, or `'forgotten'`. The cluster remembers the last 256 starts of
+   * members, as many of observers, and for each the last 64 ranges of rejected writes. If an undecided write's node is
+   * gone, this call aborts the write.
    *
-   * Rejects like a consistent read, and with a TypeError if that is no id.
+   * Rejects like a consistent read, and with a TypeError for an invalid id.
    */
   async outcome (transaction: string): Promise<WriteOutcome> {
     const name = parseWriteId(transaction)
@@ -327,18 +331,15 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Resolves when this node has everything that was acknowledged anywhere before the call. On an observer, reads that
-   * begin afterwards see all that; before, they see some earlier state, with the observer's own writes. On a member,
-   * all consistent reads do, so there it is not needed. Rejects like a consistent read.
+   * Resolves when this node has every write acknowledged anywhere before the call. Without it, an observer reads an
+   * earlier state plus its own writes. A member's consistent reads do not need it. Rejects like a consistent read.
    */
   async sync (): Promise<void> {
     await this.#lifecycle.until('node')
     await this.#runner.node.requests.sync()
   }
 
-  /**
-   * A digest of this replica, which sees every write that was acknowledged anywhere before the call. Reads all of it.
-   */
+  /** Reads all data of this replica, and returns their digest. Includes every write acknowledged before the call. */
   async digest (): Promise<ReplicaDigest> {
     await this.#lifecycle.until('database')
     await this.#syncForRead()

@@ -179,7 +179,6 @@ export class Runner {
     return this.#busy.waitingFor || this.#restarter?.waitingFor(node) || node.waitingFor
   }
 
-  /** Resolves when the node is ready. */
   async ready (): Promise<void> {
     await this.lifecycle.until('node')
     const run = this.lifecycle.run
@@ -351,7 +350,7 @@ export class Runner {
     })
   }
 
-  /** How a part logs its warnings: under this event, unless the fields of a warning name another. */
+  /** Returns a function that logs warnings, by default under `event`. */
   #warner (event: string): (message: string, fields?: LogFields) => void {
     return (message, fields = { event }) => { this.notices.log(message, 'warn', fields) }
   }

@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 /** A note for the next opening of a database. No backup or copy holds it, and it may be lost at any time. */
 export interface Ticket {
   readonly text: string
-  /** It is recent, and neither the clocks nor its storage show that the machine was suspended or restored since. */
+  /** Whether the ticket is recent, with no sign that the machine was suspended or restored since. */
   readonly isFresh: boolean
 }
 
@@ -16,12 +16,12 @@ export interface Tickets {
   redeem (name: string): Promise<Ticket | null>
 }
 
-/** Nobody redeems the tickets of deleted databases, so a user keeps only this many: the newest. */
+/** The most tickets per OS user, since those of deleted databases are never redeemed. */
 const TICKETS_MAX = 1000
-/** Not the names of 0.4.0, which would use a ticket without asking other sites. */
+/** Differs from the names of 0.4.0, which would use a ticket without asking other sites. */
 const TICKET_NAME = /^quorum-level-ticket-[0-9a-f]{32}(-[0-9a-f-]{36})?$/
 const FRESH_MS = 2 * 3_600_000
-/** By so much, the wall clock may differ from the monotonic one, and the time of the link from both. */
+/** The tolerated drift between the wall clock, the monotonic clock, and the link's ctime. */
 const TOLERANCE_MS = 1000
 
 /** The time since the machine has started, without the time in which it was suspended. */
@@ -36,7 +36,7 @@ export function sharedMemoryTickets (directory: string, store = '/dev/shm'): Tic
   const absolute = resolve(directory)
   const pathOf = (name: string): string =>
     `${store}/quorum-level-ticket-${createHash('sha256').update(`${absolute}\0${name}`).digest('hex').slice(0, 32)}`
-  // Where /dev/shm is missing, full or forbidden, the ticket is lost, which its user allows for.
+  // If /dev/shm is missing, full or forbidden, the ticket is lost, which callers tolerate.
   return {
     async issue (name, text) {
       await Promise.allSettled([dropOldest(store), unlink(pathOf(name))])
@@ -47,9 +47,9 @@ export function sharedMemoryTickets (directory: string, store = '/dev/shm'): Tic
 }
 
 async function take (path: string): Promise<Ticket | null> {
-  // Renaming changes this time.
+  // Read the ctime before the rename changes it.
   const { ctimeMs, ino } = await lstat(path)
-  // Of several processes, only one can rename it.
+  // The atomic rename lets only one process redeem the ticket.
   const own = `${path}-${randomUUID()}`
   await rename(path, own)
   const [link, content] = await Promise.all([lstat(own), readlink(own)]).finally(() => unlink(own))

@@ -27,32 +27,32 @@ export interface PeerStats {
   name: string
   address: Address | null
   connected: boolean
-  /** The peer is not a member, and follows the log. */
+  /** Whether the peer follows the log without being a member. */
   observer: boolean
-  /** A member that holds every write, by the newest view known here. */
+  /** Whether the peer is a live member in the newest view known here. */
   live: boolean
-  /** Why it is not live, for people; empty if it is, or if it is not a member. */
+  /** Why the member is not live, as text; empty for live members and non-members. */
   why: string
   /**
    * The peer holds everything up to this position of the log, as far as this node knows. The coordinator knows the
    * most. An observer reports its position twice a second.
    */
   applied: number
-  /** This node dialled the peer, not the other way round. */
+  /** Whether this node dialled the peer. */
   outbound: boolean
   /** The index of this node's secret that authenticates the connection; null without a connection or a secret. */
   secret: number | null
-  /** Since when it is connected, by the wall clock, in milliseconds; null if it is not. */
+  /** When the peer connected, in milliseconds since 1970; null if disconnected. */
   since: number | null
   /** How long the peer has been silent, in milliseconds; null if it is not connected. */
   heardMs: number | null
-  /** Received and sent over this connection. */
+  /** The bytes received and sent over this connection. */
   bytesIn: number
   bytesOut: number
 }
 
 export interface AutopilotStats {
-  /** The options of this node. */
+  /** This node's `autopilot` options. */
   members: number
   deadAfterMs: number
   /** How many `autopilot` events of each kind this replicator has emitted. */
@@ -63,23 +63,23 @@ export interface AutopilotStats {
 export interface ReplicatorStats {
   /** 32 hex digits; empty until the store has been read. */
   id: string
-  /** Of a member, the name with which it joined; of other nodes, the option `name`. */
+  /** The name with which a member joined; for other nodes, the option `name`. */
   name: string
   role: 'member' | 'witness' | 'observer'
   /** `'eventual'`: this node writes alone, and its connections are among `exchanges`. */
   consistency: 'strong' | 'eventual'
-  /** Of this package. */
+  /** The version of this package. */
   version: string
-  /** The newest version of the protocol that it speaks. */
+  /** The newest protocol version that this node speaks. */
   protocol: number
   status: ReplicatorStatus
-  /** Since when, by the wall clock, in milliseconds. */
+  /** When `status` last changed, in milliseconds since 1970. */
   statusSince: number
   /** Null unless the status is `'ready'` and writes wait, as during a failover. */
   pause: WritePause | null
   /**
-   * How often this node was started, this time included; 0 until the store has been read. All counters begin at the
-   * last start.
+   * The number of this node's starts, including this one; 0 until the store has been read. All counters reset at each
+   * start.
    */
   start: number
   /** 32 hex digits; empty until a cluster has formed. */
@@ -97,7 +97,7 @@ export interface ReplicatorStats {
   timeAheadMs: number
   /** The epoch of the view that is installed here; 0 if none. */
   epoch: number
-  /** Of that view; null if none. */
+  /** The coordinator of the installed view; null if none. */
   coordinator: { id: string, name: string } | null
   isCoordinator: boolean
   /** The ids of all members; empty until a cluster has formed. */
@@ -110,21 +110,21 @@ export interface ReplicatorStats {
   slowMembers: SlowMember[]
   /** How many live peers must hold a write that is called here. */
   minConsensus: number
-  /** False if that is the default, all other members with data. */
+  /** False if `minConsensus` has its default: all other members with data. */
   hasMinConsensus: boolean
   /**
    * How many more members may fail, whichever they are, before writes on this node stop: the rest must be a majority,
    * and enough for `minConsensus`. 0 while the node is not ready. Null unless it is a member with data.
    */
   failureTolerance: number | null
-  /** This node answers consistent reads. */
+  /** Whether this node answers consistent reads. */
   readable: boolean
   /**
-   * The right to answer them without asking others: `'free'` if none is needed, since no member is ever excluded;
-   * `'valid'`, `'expired'`; `'none'` outside of a view.
+   * The lease for answering consistent reads locally: `'valid'` or `'expired'`; `'free'` if none is needed, since no
+   * member is ever excluded; `'none'` outside a view.
    */
   lease: 'free' | 'valid' | 'expired' | 'none'
-  /** How far this node has caught up; null if it lacks nothing, or gets nothing. */
+  /** The progress of catching up; null if none is under way. */
   sync: SyncProgress | null
   /** The first position that is still in the log. */
   logStart: number
@@ -135,39 +135,38 @@ export interface ReplicatorStats {
   applied: number
   /** About how many bytes the log takes. */
   logBytes: number
-  /** Where it is: in files beside the database, or in the database; null until that is known. */
+  /** Whether the log is in files or in the database; null until known. */
   logPlace: 'files' | 'store' | null
   /**
-   * How long the oldest step of the store that is under way has taken so far, 0 if none is, and the slowest one took
-   * since the start; in milliseconds.
+   * The age of the oldest store operation in flight (0 if none), and the duration of the slowest since the start, in
+   * milliseconds.
    */
   disk: DiskPace
   /**
-   * How long committed writes took that were called here, and steps of the store: to append to the log, durably, and to
-   * apply committed writes to the data. `observerWrite`: the writes of observers that this node has coordinated, from
-   * their arrival to their commit.
+   * The latencies of this node's committed writes, durable log appends, and applies. `observerWrite` covers the
+   * observers' writes that this node has coordinated, from arrival to commit.
    */
   latency: { write: Latency, append: Latency, apply: Latency, observerWrite: Latency }
   /** Writes called here that are submitted and undecided. */
   pendingWrites: number
   /** Writes called here that are not submitted yet. */
   queuedWrites: number
-  /** The bytes of both. */
+  /** The bytes of pending and queued writes. */
   waitingBytes: number
   /** Reads called here that wait. */
   waitingReads: number
   /** Writes called here that are committed. */
   committedWrites: number
-  /** Those that were rejected, by the code of their error. */
+  /** The rejected writes, by error code. */
   rejectedWrites: Partial<Record<ErrorCode, number>>
-  /** How many of these had the outcome `'unknown'`. */
+  /** The rejected writes with the outcome `'unknown'`. */
   unknownWrites: number
   peers: PeerStats[]
-  /** One for each entry of the option `secret`, in that order. */
+  /** The usage of each entry of the option `secret`, in order. */
   secrets: SecretUse[]
   /** Absent without the option `tls`. */
   tls?: TlsStats
-  /** Those of `quorum-level/exchange` that run on this node. */
+  /** The exchanges of `quorum-level/exchange` that run on this node. */
   exchanges: ExchangeStats[]
   /** Null without the option `autopilot`. */
   autopilot: AutopilotStats | null
@@ -179,7 +178,7 @@ export interface ReplicatorStats {
   lastError: Error | null
 }
 
-/** Of a member that is not connected. */
+/** The stats of a disconnected member. */
 const absent = {
   address: null,
   connected: false,
@@ -192,7 +191,7 @@ const absent = {
   bytesOut: 0
 }
 
-/** What the node does not know. */
+/** The fields that the replicator supplies, rather than the node. */
 type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets' | 'autopilot' | 'waitingFor'
 
 export function statsOf (
@@ -213,7 +212,7 @@ export function statsOf (
       applied: core?.heldBy(id) ?? 0
     }
   }
-  // A member has the name that the view gives it, whatever it says itself.
+  // A member's name in the view overrides the one in its handshake.
   const nameOf = (id: string, said = ''): string => {
     const where = [knownView, view].find(view => view?.members.includes(id) === true) ?? null
     return where === null ? said : memberName(where, id)

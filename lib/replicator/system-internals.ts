@@ -32,29 +32,32 @@ export interface ImageSupport {
 
 /** The `Internals` that need an operating system, or V8. */
 export interface SystemInternals {
-  /** Where the log of this database can be, if not in itself. Null, and the default: nowhere. */
+  /** Creates the node's directory for log files. Without one, the log is in the database. */
   readonly directory?: (
     path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
   ) => Directory | null
-  /** Called before anything wraps `db`. Default: snapshots go by entries. */
+  /** Enables snapshot transfers by table files instead of entries. Called before anything wraps `db`. */
   readonly images?: (
     db: AnyLevel, settings: Settings, host: ImageStoreHost, warn: (message: string) => void
   ) => ImageSupport | undefined
-  /** Called after `images`, before anything wraps `db`. Default: the store's reads are taken as they are. */
+  /** Installs the split-key guard. Called after `images`, before anything wraps `db`. */
   readonly splitKeys?: (db: AnyLevel, host: RegistrationHost) => GuardRegistration | null
-  /** Default: a shortage of the system is a failure like any other. */
+  /** Creates the restarter. Without one, a resource shortage is an ordinary failure. */
   readonly restarter?: (host: RestarterHost) => Restarter | undefined
-  /** Default: `erase()` is not supported. */
+  /** Without this, `erase()` is not supported. */
   readonly eraser?: (host: ErasureHost) => Eraser
-  /** One for each run of a transaction. Default: the heap is not watched. */
+  /** Creates the heap budget of one transaction attempt. Default: no limit. */
   readonly heapBudget?: () => HeapBudget
   /** The size to which the heap may grow, in bytes. Default: unknown. */
   readonly heapLimit?: () => number
-  /** Default: everything is taken to fit. */
+  /** Throws if data would not fit into the heap. Default: no check. */
   readonly assertHeapRoom?: typeof assertHeapRoom
-  /** One for each run of an exchange. Null, and the default: its writer ends with the process. */
+  /** Lets an exchange pass its writer id to the next process. Without it, the id ends with the process. */
   readonly handover?: (db: AnyLevel, host: HandoverHost) => WriterHandover | null
-  /** One for each node, also in a simulator. In a browser, a node always dials its stored addresses. */
+  /**
+   * Creates each node's link extensions, even in a simulator. Browsers have none, and always dial their stored
+   * addresses.
+   */
   readonly links?: typeof linkExtensions
 }
 

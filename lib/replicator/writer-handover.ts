@@ -6,7 +6,7 @@ import type { Environment } from '../base/env.ts'
 import { abortable, withSignal } from '../base/wait.ts'
 import type { Tickets } from './shared-memory-tickets.ts'
 
-/** For so long, the first new version of a start waits for the other sides. Less than the last flush of a run. */
+/** How long the first new version after a start waits for other sites' counters. Shorter than a run's final flush. */
 const SURVEY_MS = 1500
 const TICKET = /^([0-9a-f]{16}) ([1-9]\d{0,14}) (true|false)$/
 
@@ -14,19 +14,19 @@ export interface HandedWriter {
   readonly id: string
   readonly counter: number
   readonly isShared: boolean
-  /** It was also left to the next process: only the run that redeems that ticket may use it. */
+  /** Whether the writer was offered to the next process. Only the run that redeems the ticket may use it. */
   hasTicket?: boolean
 }
 
 export interface HandoverHost {
-  /** Of the exchange. */
+  /** The exchange's name. */
   readonly name: string
   readonly env: Environment
   readonly couriers: ReadonlyArray<{ highestCounter (writer: string, signal: AbortSignal): Promise<number> }>
 }
 
 export class WriterHandover {
-  /** No step may commit a dot before `resume()`. */
+  /** Whether `resume()` is still to be called. Until then, the exchange must commit no new version. */
   isPending = true
   readonly #tickets: Tickets
   readonly #host: HandoverHost
@@ -36,7 +36,10 @@ export class WriterHandover {
     this.#host = host
   }
 
-  /** The writer to go on with; null for a new one. `current` is new, or from an earlier run in this process. */
+  /**
+   * Returns the writer to continue with, or null if a new one is needed. `current` is new, or from an earlier run in
+   * this process.
+   */
   async resume (current: HandedWriter, signal: AbortSignal): Promise<HandedWriter | null> {
     this.isPending = false
     const ticket = await this.#tickets.redeem(this.#host.name)
@@ -49,19 +52,22 @@ export class WriterHandover {
     return { id, counter, isShared: isShared === 'true' }
   }
 
-  /** Call it when no step can run any more. A run without new versions leaves the ticket that is there. */
+  /**
+   * Offers the writer to the next process, once the exchange has stopped. A run without new versions keeps the existing
+   * ticket.
+   */
   async leave (writer: HandedWriter): Promise<void> {
     const { id, counter, isShared } = writer
     if (this.isPending || counter <= 0) return
     writer.hasTicket = await this.#tickets.issue(this.#host.name, `${id} ${counter} ${isShared}`)
   }
 
-  /** Of this writer at any other side; null unless all have answered. */
+  /** Returns the writer's highest counter at any other site; null unless all answer. */
   async #highestCounter (id: string, stop: AbortSignal): Promise<number | null> {
     const { couriers, env } = this.#host
     const survey = (signal: AbortSignal): Promise<number[]> =>
       abortable(Promise.all(couriers.map(courier => courier.highestCounter(id, signal))), signal)
-    // A failure only costs a new writer. The couriers report their own.
+    // A failure only costs a new writer id. The transports report their own errors.
     const counters = await withSignal([stop], survey, { env, ms: SURVEY_MS }).catch(() => null)
     return counters && Math.max(0, ...counters)
   }

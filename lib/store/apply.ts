@@ -40,7 +40,7 @@ export class Applier {
   readonly #expiries: ExpiryTracker
   #state: AppliedState
   #syncedPosition: number
-  /** Rows that changed after `durable`, each with the position at which it did. */
+  /** The origin rows that changed after `durable`, each with the position of its change. */
   #rows = new Map<number, { readonly row: OriginRow | null, readonly position: number }>()
   /** The value of `durable` that was last written to the store. */
   #storedDurable: number
@@ -110,7 +110,7 @@ export class Applier {
 
     this.#storedDurable = durable
     this.#lineage = lineage
-    // The flush that went on meanwhile may have ended.
+    // A concurrent flush may have advanced `durable`.
     this.#state = stateWith(Math.max(durable, this.#state.durable))
     if (durable === position) this.#rows.clear()
     for (const group of groups) {
@@ -137,7 +137,7 @@ export class Applier {
     this.#syncedPosition = Math.max(this.#syncedPosition, position)
   }
 
-  /** Starts over at the durable beginning of a snapshot transfer. */
+  /** Resets the applied state once the start of a snapshot transfer is durable. */
   reset ({ position, epoch }: EntryId, seeded: boolean, stamp: Stamp): void {
     this.#transferCount++
     this.copying = true
@@ -157,7 +157,7 @@ export class Applier {
   /** Makes all applies durable, so that the next start has nothing to replay. No apply may be under way. */
   async stop (log: LogMedium): Promise<void> {
     await this.#flushing
-    // To flush is faster than to apply much again. A store that is closing cannot be flushed any more.
+    // Flushing is faster than replaying many entries, but a closing store cannot be flushed.
     if (this.#sync && this.#store.flushes && this.#bytes > FLUSHED_BYTES) await this.#flush()
     if (this.#storedDurable === this.#state.position) return
     const groups = new PackedGroups()
@@ -166,7 +166,7 @@ export class Applier {
       for (const group of read) groups.push(group)
       at = lastPosition(read[read.length - 1] as Group)
     }
-    // The filter has forgotten the records that these groups deleted, but those deletions may not be durable.
+    // The expiry filter may have dropped keys whose deletion is not durable yet.
     if (this.#expiries.mayHaveKeys) this.#expiries.invalidate()
     await reapply(
       this.#store,
@@ -196,10 +196,9 @@ export class Applier {
 }
 
 /**
- * Applies groups again, those after what is durable, up to the position of `state`, which becomes durable. It writes
- * one synced batch, so that neither a reader nor a crash finds a key that has gone back. `lineage`: with these groups.
- * `rows`: those of the table of origins that may not be durable either; at a start, what the store found when it was
- * opened is.
+ * Replays the groups from `state.durable` to `state.position` in one synced batch, so that no reader or crash sees a
+ * key revert. `lineage` must include these groups. `rows` are the origin rows that may not be durable yet; at startup
+ * there are none.
  */
 export async function reapply (
   store: Store,
@@ -222,9 +221,8 @@ function * notDurable (groups: Iterable<Group>, { durable, position }: AppliedSt
 }
 
 /**
- * The changes that entries make to this part of the data, to the records of expiring keys, and to the table of keys;
- * after `before`, and then `others`. `gone` has the positions of the rows that leave that table. Made lazily: there may
- * be a million.
+ * Yields `before`, the groups' changes to data, expiry records and idempotency keys, and then `others`. `gone` lists
+ * the positions of idempotency keys to delete. Lazy, because there may be a million operations.
  */
 function * changesOf (
   groups: Iterable<Group>,

@@ -9,12 +9,12 @@ import { copyKey, decodeExpiry, encodeCopy, expiryEnd, expiryStart, isExpiryKey,
 import type { Store } from './store.ts'
 import { compareBytes } from '../wire/bytes.ts'
 
-/** About what an entry takes on the wire beside its bytes. */
+/** The approximate wire overhead of an entry. */
 const ENTRY_BYTES = 8
-/** Where a chunk ends whose only key is the empty one: if it ended with that, the next would begin with it again. */
+/** The end of a chunk that holds only the empty key. An empty end would restart the transfer. */
 const BEHIND_EMPTY = new Uint8Array(1)
 
-/** What replicas have in common: the user's data, the records of expiring keys, and the hidden space. */
+/** The user's data, the expiry records, and the hidden key space. */
 export const REPLICATED_RANGES =
   [[new Uint8Array(0), RESERVED], [expiryStart, expiryEnd], [HIDDEN, HIDDEN_END]] as const
 
@@ -51,12 +51,13 @@ export async function readChunk (store: Store, after: Uint8Array, bytesMax: numb
 }
 
 /**
- * Makes the user's data between two keys exactly these entries, and notes how far the copy is. Not atomic: what was
- * interrupted is done again, from the key that was noted before. All of it synced, for the same reason as an apply.
+ * Replaces a key range by a chunk's entries, and records the snapshot transfer's progress. Not atomic: after a crash,
+ * the transfer resumes at the last recorded key. Every batch is synced, so that the progress never gets ahead of the
+ * data.
  */
 export async function restore (store: Store, effect: Effect & { type: 'restore' }): Promise<void> {
   const { after, through, entries } = effect
-  // The entries are in key order. If they are not, some are deleted here that are written below.
+  // Assumes sorted entries. Otherwise some keys are needlessly deleted, and written again below.
   let next = 0
   for await (const keys of concatAsync(copiedRanges(after, through).map(range => store.keys(range)))) {
     const operations: Operation[] = []
@@ -81,8 +82,8 @@ function * operationsOf ({ entries, copy }: Effect & { type: 'restore' }): Gener
 }
 
 /**
- * A digest of the user's data, as they are in the turn of the call where the store has snapshots; empty without data.
- * To read all of them may take many minutes: it ends, and means nothing, once `isStopping`.
+ * Digests a range, from a snapshot taken at the call if the store supports that. The digest is empty without data. The
+ * scan can take minutes, so `isStopping` ends it early, with a meaningless result.
  */
 export async function digestData (
   store: Store,
@@ -90,7 +91,7 @@ export async function digestData (
   range: ByteRange = { lt: RESERVED }
 ): Promise<{ digest: string, entries: number }> {
   const digest = new Digest()
-  // The first chunk is asked for, and so the snapshot taken, before anything is awaited.
+  // Nothing may be awaited before this iterator takes its snapshot.
   for await (const chunk of store.entries(range)) {
     if (isStopping()) break
     for (const [key, value] of chunk) digest.add(key, value)
@@ -99,12 +100,12 @@ export async function digestData (
 }
 
 /**
- * The digest that replicas at one position compare: of the user's data in the turn of the call. Empty if the store
- * cannot do that.
+ * Digests the replicated data as of this call, for comparing replicas at one position. Empty if the store has no
+ * snapshots.
  */
 export async function verificationDigest (store: Store, isStopping?: () => boolean): Promise<string> {
   if (!store.snapshots) return ''
-  // All are asked for, and so their snapshots taken, before anything is awaited.
+  // All three snapshots are taken before the first await.
   const [data, going, hidden] = await Promise.all([
     digestData(store, isStopping),
     digestData(store, isStopping, { gte: expiryStart, lt: expiryEnd }),
@@ -113,7 +114,7 @@ export async function verificationDigest (store: Store, isStopping?: () => boole
   return `${data.entries}:${data.digest}${going.digest}${hidden.digest}`
 }
 
-/** The parts of `COPIED` after one key (empty: from the very first), and through another. */
+/** Intersects `REPLICATED_RANGES` with (`after`, `through`]. An empty `after` means no lower bound. */
 function copiedRanges (after: Uint8Array, through: Uint8Array | null): ByteRange[] {
   return REPLICATED_RANGES.flatMap(([gte, lt]): ByteRange[] => {
     if (compareBytes(after, lt) >= 0 || (through !== null && compareBytes(through, gte) < 0)) return []
@@ -124,7 +125,6 @@ function copiedRanges (after: Uint8Array, through: Uint8Array | null): ByteRange
   })
 }
 
-/** One after the other. */
 async function * concatAsync<Item> (parts: ReadonlyArray<AsyncIterable<Item>>): AsyncGenerator<Item> {
   for (const part of parts) yield * part
 }

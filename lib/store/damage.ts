@@ -1,4 +1,4 @@
-/** Damage in a node's files: which failures mean it, and the record that is kept of one. */
+/** Recognizes the errors that mean damaged files, and parses stored reports of them. */
 import { codes } from '../base/errors.ts'
 
 /** The longest `cause`, and the most records that a node keeps and announces. */
@@ -32,14 +32,14 @@ export function unexpired<Report extends { at: number }> (reports: readonly Repo
   return reports.filter(({ at }) => wall - at < REPORT_MS)
 }
 
-/** For parsed JSON. Null if it is no cause. */
+/** Validates parsed JSON; null if it is invalid. */
 export function readCause (json: unknown): DamageCause | null {
   const { code, cause } = (json ?? {}) as Partial<Record<keyof DamageCause, unknown>>
   const isValid = typeof code === 'string' && /^[A-Z_]{1,64}$/.test(code) && typeof cause === 'string'
   return isValid ? { code, cause: cause.slice(0, CAUSE_CHARS) } : null
 }
 
-/** For parsed JSON. Leaves out what is no record, and any further fields. */
+/** Validates parsed JSON, dropping invalid records and unknown fields. */
 export function readRecords (json: unknown): DamageRecord[] {
   return (Array.isArray(json) ? json : []).slice(-RECORDS_MAX).flatMap((item: { at?: unknown } | null) => {
     const [cause, at] = [readCause(item), item?.at]

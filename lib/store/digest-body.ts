@@ -9,7 +9,7 @@ import { HIDDEN, hiddenOwners } from './keys.ts'
 /** The multiplier of FNV-1a, and its inverse modulo 2^32. */
 const PRIME = 0x01000193
 const INVERSE = 0x359c449b
-/** The bytes that are chosen: two from a table, one that joins both halves, and three that are searched. */
+/** The key bytes chosen to force the digest: two from a table, one computed, and three searched. */
 const FREE_BYTES = 6
 
 /** Finds bodies by meeting in the middle: each step of FNV-1a can be undone. */
@@ -20,7 +20,7 @@ export class DigestBodies {
     key: Uint8Array.of(...HIDDEN, hiddenOwners.archive, ...Buffer.from('restored/'), ...new Uint8Array(FREE_BYTES))
   }]).slice()
 
-  /** The states after two free bytes, by their upper 24 bits: the third byte sets the others. */
+  /** The hash states after two free bytes, by their upper 24 bits. The third byte sets the lower 8. */
   readonly #states = new Map<number, readonly [first: number, second: number, state: number]>()
 
   constructor () {

@@ -4,7 +4,7 @@ import { hashKey } from '../core/model/operations.ts'
 const lengths = new Uint8Array(8)
 const lengthsView = new DataView(lengths.buffer)
 
-/** A running digest of entries, 64 bits in 16 hex digits: against accidents, not against attackers. */
+/** A running 64-bit digest of entries. It detects accidental differences, and is not cryptographic. */
 export class Digest {
   #crc = 0
   #mix = 0x9747b28c

@@ -7,7 +7,7 @@ import type { DiskRoom } from './files.ts'
 import { parseName } from './segment.ts'
 import { nodeFiles } from './system-files.ts'
 
-/** A disk counts as full while it has no room for this much. */
+/** A disk with less free space counts as full. */
 const ROOM_BYTES = 1024 * 1024
 const PROBE_NAME = 'quorum-level.probe'
 
@@ -33,7 +33,7 @@ export class SystemDiskRoom implements DiskRoom {
       for (const directory of this.#directories) await probe(directory)
       return true
     } catch (error) {
-      // Any other error says nothing about room. If it matters, the next start reports it.
+      // Other errors do not mean a full disk. The next start reports them if they matter.
       return !isFullDisk(error)
     }
   }
@@ -44,12 +44,15 @@ export class SystemDiskRoom implements DiskRoom {
   }
 }
 
-/** Infinity if the file system does not tell, or the directory could not be made yet. */
+/** Returns Infinity if the free space is unknown, or the directory does not exist yet. */
 async function freeBytesIn (directory: string): Promise<number> {
   return (await diskSpaceOf(directory).catch(() => null))?.free ?? Infinity
 }
 
-/** The file loses its name before it grows, so that a crash leaves nothing. Zeros might be compressed. */
+/**
+ * Makes a trial write of random bytes, since zeros might be compressed. Unlinks the file first, so a crash leaves
+ * nothing.
+ */
 async function probe (directory: string): Promise<void> {
   const file = path.join(directory, PROBE_NAME)
   await fs.mkdir(directory, { recursive: true })

@@ -7,7 +7,7 @@ export interface DiskSpace {
   readonly size: number
 }
 
-/** Of the file system that has this path. Null if it does not tell, like some network file systems. */
+/** Returns null if the file system reports no size, like some network file systems. */
 export async function diskSpaceOf (path: string): Promise<DiskSpace | null> {
   const disk = await unless(['ENOSYS', 'ENOTSUP'], fs.statfs(path))
   if (disk === undefined || disk.blocks === 0) return null

@@ -22,57 +22,51 @@ import {
 import type { Store } from './store.ts'
 
 const FILTER_BITS = 23
-/** The filter is made anew when so many keys were added since, and more than there were then. */
 const REBUILD_ADDS_MIN = 2 ** 17
-/** A search ends when it has found this many bytes of keys: a coordinator deletes no more of them at a time. */
+/** Caps the key bytes that one search returns, and so that the coordinator deletes at a time. */
 const FOUND_BYTES_MAX = 2 ** 23
-/** One apply looks up the former ends of so many keys. Those of others stay until their time has come. */
+/** The most keys whose previous expiry one apply looks up. Other stale index entries stay until they are due. */
 const REPLACED_MAX = 1000
 
 /**
- * A filter of the keys that expire, or end with their owner. A write to such a key deletes its record; others need not.
- * With a million such keys, the filter takes one other key in nine for one of them.
+ * Holds the sweep schedule, and a Bloom filter of the keys with a TTL or an owner. Only writes to those keys must
+ * delete an expiry record. With a million keys, the false positive rate is one in nine.
  */
 export class ExpiryTracker {
-  /** A bit for each hash; null while there are none. */
+  /** The Bloom filter; null until a key is added. */
   #bits: Int32Array | null = null
-  /** Those of the keys that there still are, while these are read. */
+  /** The filter that `rebuild()` is filling. */
   #nextBits: Int32Array | null = null
-  /** How many keys it had when it was made, and got since. */
   #keysAtBuild = 0
   #addsSinceBuild = 0
   /** False while the store may hold such keys that the filter lacks. */
   #hasAllKeys = true
-  /** How often `forget()` was called. */
+  /** Counts the calls of `invalidate()`. */
   #generation = 0
-  /**
-   * The age of the log at which the first key expires, of those stored since this was set. The search for them begins
-   * then, or before.
-   */
+  /** The log age by which the next sweep must begin. Storing a key with an earlier deadline lowers it. */
   nextSweepAge = Infinity
-  /** The same of those that are being stored: a search does not find them yet. */
+  /** The earliest deadline in the apply in flight, which a sweep cannot see yet. */
   #pendingDeadline = Infinity
-  /** The owner of some may have ended. */
+  /** Whether the store may hold ephemeral keys whose owner has ended. */
   needsOwnerSweep = false
-  /** How often that was so. */
+  /** Lets a sweep notice that `needsOwnerSweep` was set again while it ran. */
   ownerSweepRequests = 0
   #hasPendingOwnerEnd = false
-  /** All that was written before the log had this age is in the store. */
+  /** All writes made before this log age are in the store. */
   appliedAge = 0
-  /** How often something was stored. */
   applyCount = 0
   /**
-   * No record has an end before this one: a store takes long to go through many that are deleted. Another object
-   * whenever others may have come.
+   * Sweeps begin at the log age `to`, because skipping deleted index entries is slow. The object is replaced whenever
+   * earlier entries may have appeared.
    */
   swept = { to: 0 }
 
-  /** False if no write has to know them. */
+  /** Whether any key may expire. If not, writes skip the expiry records. */
   get mayHaveKeys (): boolean {
     return this.#bits !== null || !this.#hasAllKeys
   }
 
-  /** The keys of an owner have to go, once this is in the store. */
+  /** Requests a sweep of ephemeral keys once the current apply is stored. */
   onOwnerEnded (): void {
     this.#hasPendingOwnerEnd = this.mayHaveKeys
   }
@@ -89,23 +83,23 @@ export class ExpiryTracker {
     this.nextSweepAge = 0
   }
 
-  /** From here on, the store may hold expiring or owned keys that the filter lacks, until `learn()` has read them. */
+  /** Marks the filter as incomplete until `load()` has run. */
   invalidate (): void {
     this.#hasAllKeys = false
-    // What is being learnt may not be all.
+    // A `load()` in progress may miss keys.
     this.#generation++
     this.swept = { to: 0 }
     this.appliedAge = 0
   }
 
-  /** Takes in the keys whose records a repair is about to write. Returns whether there are any. */
+  /** Adds the keys whose expiry records a repair will write. Returns whether there are any. */
   addRepaired (operations: readonly Operation[]): boolean {
     const records = operations.filter(({ type, key }) => type === 'put' && isExpiryKey(key))
     for (const { key } of records) this.#add(userKeyOf(key))
     return records.length > 0
   }
 
-  /** The index has got entries past the log, which may be due already: the search begins anew. */
+  /** Restarts the sweep, because index entries were added outside the log and may be due. */
   onIndexed (): void {
     this.swept = { to: 0 }
     this.ownerSweepRequests++
@@ -113,7 +107,7 @@ export class ExpiryTracker {
     this.nextSweepAge = 0
   }
 
-  /** Takes in those that are stored, unless it `isStopping`. Writes may go on meanwhile. */
+  /** Adds the stored expiring keys to the filter. Writes may continue meanwhile. */
   async load (store: Store, isStopping: () => boolean): Promise<void> {
     this.invalidate()
     const generation = this.#generation
@@ -126,13 +120,13 @@ export class ExpiryTracker {
     this.#addsSinceBuild = 0
   }
 
-  /** Most keys of the filter may be gone. */
+  /** Whether most keys in the filter may have been deleted. */
   get needsRebuild (): boolean {
     return this.#addsSinceBuild > REBUILD_ADDS_MIN && this.#addsSinceBuild > this.#keysAtBuild && this.#hasAllKeys &&
       this.#nextBits === null
   }
 
-  /** Makes the filter anew, from what is stored, unless it `isStopping`. When it begins, no apply may be under way. */
+  /** Rebuilds the filter from the store. No apply may be in flight when this begins. */
   async rebuild (store: Store, isStopping: () => boolean): Promise<void> {
     const generation = this.#generation
     const fresh = this.#nextBits = new Int32Array(2 ** (FILTER_BITS - 5))
@@ -143,7 +137,7 @@ export class ExpiryTracker {
         for (const key of chunk) addTo(fresh, userKeyOf(key))
         found += chunk.length
       }
-      // Others may have come with a copy.
+      // A snapshot transfer may have added keys that this scan missed.
       if (generation !== this.#generation) return
       this.#bits = fresh
       this.#keysAtBuild = found
@@ -154,9 +148,9 @@ export class ExpiryTracker {
   }
 
   /**
-   * The operations to write with this one, which is of a log of this age. `ends` has the ends given in the same batch.
-   * If two keys share a hash, an index entry may stay until it is due. None that counts is lost, since this operation
-   * replaces whatever end its key had.
+   * Returns the changes to expiry records that accompany `operation`, at the log age `age`. `expiries` holds those set
+   * earlier in the batch, by key hash. A collision may leave a stale index entry until it is due, but loses no valid
+   * one, since this operation replaces its key's expiry.
    */
   track (operation: Operation, origin: number, age: number, expiries: HashTable): Operation[] {
     const { key } = operation
@@ -174,8 +168,8 @@ export class ExpiryTracker {
   }
 
   /**
-   * What is to be deleted before these groups are applied: the records that find their keys at the ends that those have
-   * now. Otherwise, a key that is renewed again and again would leave one each time.
+   * Returns deletions for the current expiry index entries of the keys that these groups write. Otherwise each renewal
+   * of a key would leave a stale entry.
    */
   async replaced (store: Store, groups: readonly Group[]): Promise<Operation[]> {
     const keys = [...this.#mayExpire(groups)]
@@ -188,7 +182,7 @@ export class ExpiryTracker {
     })
   }
 
-  /** Keys that these groups change, and that may have an end. */
+  /** Yields the keys in these groups that match the filter. */
   * #mayExpire (groups: readonly Group[]): Generator<Uint8Array> {
     let left = this.#bits === null ? 0 : REPLACED_MAX
     for (const { entries } of groups) {
@@ -222,7 +216,7 @@ function addTo (bits: Int32Array, key: Uint8Array): void {
   bits[bit >>> 5] = (bits[bit >>> 5] as number) | (1 << bit)
 }
 
-/** An end as a number other than 0: positive for a time, and negative for an owner. */
+/** Encodes an expiry as a nonzero number: positive for a deadline, negative for an owner. */
 function packExpiry ({ by, at }: Expiry): number {
   return by === 'time' ? at + 1 : -at - 1
 }
@@ -231,12 +225,12 @@ function unpackExpiry (end: number): Expiry {
   return { by: end > 0 ? 'time' : 'owner', at: Math.abs(end) - 1 }
 }
 
-/** When a key expires that this origin has put at this age of the log. */
+/** Computes the expiry of a key that `origin` wrote at the log age `age`. */
 export function expiryFor (lasts: Lifetime, origin: number, age: number): Expiry {
   return lasts === 'owned' ? { by: 'owner', at: origin } : { by: 'time', at: age + lasts }
 }
 
-/** The records of an expiring key: one by key, which counts, and one by time, to find it. */
+/** Returns the puts of a key's authoritative expiry record, and of its index entry. */
 export function expiryOperations (key: Uint8Array, going: Expiry): Operation[] {
   return [
     { type: 'put', key: expiryKey(key), value: encodeExpiry(going) },
@@ -244,7 +238,7 @@ export function expiryOperations (key: Uint8Array, going: Expiry): Operation[] {
   ]
 }
 
-/** Null if the record is damaged: for those who replace or delete it. */
+/** Returns null for a damaged record, which the caller replaces or deletes anyway. */
 export function tryDecodeExpiry (record: Uint8Array): Expiry | null {
   try {
     return decodeExpiry(record)
@@ -254,13 +248,13 @@ export function tryDecodeExpiry (record: Uint8Array): Expiry | null {
   }
 }
 
-/** When this key expires; null if never. */
+/** Returns null if the key never expires. */
 export async function readExpiry (store: Store, key: Uint8Array): Promise<Expiry | null> {
   const record = await store.get(expiryKey(key))
   return record === undefined ? null : decodeExpiry(record)
 }
 
-/** How long the keys from one to before another last, as of an age of the log; by their hex digits. */
+/** Returns the remaining lifetimes of the keys in [`from`, `to`) at a log age, by key in hex. */
 export async function lifetimesIn (
   store: Store,
   [from, to]: readonly [Uint8Array, Uint8Array],
@@ -282,9 +276,8 @@ export async function lifetimesIn (
 }
 
 /**
- * The keys that expire at some time, or with some owner: from one to before another, about `limit`, or some MiB.
- * Records that do not count any more, since their key was written again, are deleted, if no key can get that end any
- * more (`isOver`).
+ * Finds keys whose expiry lies in [`from`, `to`), up to about `limit` or `FOUND_BYTES_MAX`. Deletes the stale index
+ * entries of rewritten keys, if `isOver` says that no key can get that expiry again.
  */
 export async function findExpiring (
   store: Store,
@@ -306,7 +299,7 @@ export async function findExpiring (
       const now = value === undefined ? null : decodeExpiry(value)
       if (now?.by === going.by && now.at === going.at) keys.push(new Uint8Array(userKey))
       else if (isOver(going)) old.push({ type: 'del', key: new Uint8Array(records[i] as Uint8Array) })
-      // It stays, and must not hide those behind it.
+      // A stale entry that stays must not count towards the limits.
       else continue
       bytes += userKey.length
     }
@@ -316,7 +309,7 @@ export async function findExpiring (
   return keys
 }
 
-/** When the first key goes, or its owner, from one to before another; Infinity if none does. */
+/** Returns the first indexed deadline or owner id in [`from`, `to`), or Infinity. */
 export async function nextExpiry (store: Store, from: Expiry, to: Expiry): Promise<number> {
   for await (const [record] of store.keys(
     { gte: expiryIndexKey(from), lt: expiryIndexKey(to) }, { limit: 1, within: expiryIndexRange }

@@ -20,42 +20,43 @@ import {
   makeSegment
 } from './segment.ts'
 
-/** A segment that begins before it is needed is made smaller, unless there is a spare: a caller waits for it. */
+/**
+ * The size of a segment that is rolled early without a spare file. It is small because a caller waits for its creation.
+ */
 const SMALL_BYTES = 256 * 1024
-/** The size of a segment that is made for what it has to hold is a multiple of this. */
+/** Segments sized to their content are rounded up to a multiple of this. */
 const PAGE_BYTES = 4096
-/** The newest segments are written into one when there are so many that hold no more than so many small ones could. */
+/** The newest segments are merged once this many would fit into `MERGE_SIZE_FACTOR` small ones. */
 const MERGE_SEGMENTS_MIN = 8
 const MERGE_SIZE_FACTOR = 4
 export interface FileLogOptions {
-  /** The size of a segment. */
   readonly segmentBytes: number
-  /** Unpredictable bytes. */
   randomBytes (length: number): Uint8Array
 }
 
 /**
- * A log of groups in files of its own, which are made before they are needed, and used again: to append is one synced
- * write over what is there. One call of `append`, `cut`, `truncate`, `begin` or `start` may be under way at a time, and
- * any of `read`. After an error of the former, all of them reject: the content of the disk is unknown. See
- * `spec/log-files.md`.
+ * The log, in preallocated and recycled segment files, so that an append is one synced overwrite. Only one `append`,
+ * `cut`, `truncate`, `begin` or `start` may run at a time; reads may be concurrent. Once one of these writes fails, all
+ * later ones reject, because the disk's content is unknown. See `spec/log-files.md`.
  */
 export class FileLog {
   readonly #files: Files
   readonly #directory: LogDirectory
   readonly #options: FileLogOptions
-  /** Each begins after the one before, in the middle of it if that was cut. The last one is written to. */
+  /**
+   * The segments, oldest first. After a cut, a segment supersedes the tail of its predecessor. Appends go to the last.
+   */
   #segments: LiveSegment[] = []
-  /** Of what is durable. */
+  /** The last durable entry. */
   #end: EntryId = emptyLog
-  /** Nothing up to here is needed. */
+  /** Entries up to this position may be deleted. */
   #truncated = 0
   /** The newest segment; null before the start. */
   #file: WritableFile | null = null
   #recovered = false
-  /** Segments of the log before this one. */
+  /** The segments of the log that `begin()` has replaced. */
   #previousLog: Segment[] = []
-  /** Counts the new segments: with each, something may have left the log. */
+  /** Counts new segments, so that a read can detect that its files may have been recycled. */
   #generation = 0
 
   constructor (files: Files, options: FileLogOptions) {
@@ -65,7 +66,7 @@ export class FileLog {
     this.#options = options
   }
 
-  /** Where the log begins. What was truncated may be there still. */
+  /** The entry before the oldest segment. It may precede the truncation point. */
   get base (): EntryId {
     return this.#segments[0]?.segment.base ?? emptyLog
   }
@@ -75,8 +76,8 @@ export class FileLog {
   }
 
   /**
-   * Reads the log with this id, in order; null: the one that was begun last. Throws a WireError if that is damaged,
-   * after what is before the damage. Writes nothing, so nothing of it is sure to stay until `start()` has resolved.
+   * Reads the log with this id, or the newest log for null. If it is damaged, yields the records before the damage, and
+   * throws a WireError. The records are not certain to be durable until `start()` resolves.
    */
   async * recover (id: string | null): AsyncGenerator<RecoveredRecord[]> {
     this.#recovered = false
@@ -91,8 +92,8 @@ export class FileLog {
   }
 
   /**
-   * Makes durable what was recovered, and begins a new segment behind it, unless the log has just begun. Removes the
-   * files of all other logs: the id of this one is noted durably by now.
+   * Makes the recovered records durable and rolls a new segment, unless the log is new. Deletes the files of all other
+   * logs, so this log's id must already be durable.
    */
   async start (): Promise<void> {
     await this.#attempt(async () => {
@@ -111,7 +112,7 @@ export class FileLog {
     })
   }
 
-  /** A new log without entries. The files of the one before stay until `forget()`, or the next start. */
+  /** Begins an empty log. The previous log's files stay until `freePreviousLog()` or the next start. */
   async begin (id: string, base: EntryId): Promise<void> {
     await this.#attempt(async () => {
       await this.#directory.list('log')
@@ -123,7 +124,7 @@ export class FileLog {
     })
   }
 
-  /** The id of this log is noted durably: no start will ask for the one before. */
+  /** Call this only once the new log's id is durable. */
   freePreviousLog (): void {
     this.#directory.free(this.#previousLog.splice(0))
   }
@@ -132,22 +133,22 @@ export class FileLog {
     if (groups.length > 0) await this.#attempt(() => this.#append(groups))
   }
 
-  /** Removes, durably, all that is after `to`, the name of a group's end. */
+  /** Durably removes all entries after `to`, which must end a group. */
   async cut (to: EntryId): Promise<void> {
     await this.#attempt(async () => {
       assert(
         to.position >= this.#truncated && to.position <= this.#end.position,
         'what is not in the log cannot be cut'
       )
-      // On the disk, it could not be told from damage.
+      // Recovery would mistake a cut inside a group for damage.
       assert(await this.#epochOf(to.position) === to.epoch, 'the log can be cut at the end of a group only')
       if (to.position < this.#end.position) await this.#roll(to)
     })
   }
 
   /**
-   * The log is not needed up to here. A segment of which nothing is needed goes when a later one begins, and says so.
-   * If there are two, one begins now.
+   * Marks the log up to `position` as obsolete. Obsolete segments are freed at the next roll, which happens immediately
+   * if there are two or more.
    */
   async truncate (position: number): Promise<void> {
     await this.#attempt(async () => {
@@ -161,9 +162,8 @@ export class FileLog {
   }
 
   /**
-   * Moves the log behind `position` into new files, and deletes all others: old segments and spares still have the
-   * bytes of truncated groups. Resolves with false, and changes nothing, unless the log is truncated up to there, and
-   * the rest takes at most about `bytesMax`.
+   * Rewrites the untruncated log into new files, and deletes all others, which still contain truncated groups. Returns
+   * false, changing nothing, if the log is not truncated up to `position`, or the rest exceeds about `bytesMax`.
    */
   async dropTruncated (position: number, bytesMax: number): Promise<boolean> {
     let isDone = false
@@ -185,9 +185,8 @@ export class FileLog {
   }
 
   /**
-   * Groups in order, beginning with the one that starts at or after a position, until they take `bytesMax` bytes or
-   * reach `DECODED_ENTRIES_MAX` (at least one). They follow one on another, and were in the log together at some time
-   * of the call. Throws a WireError if they are damaged.
+   * Reads consecutive groups from `from` on, until they reach `bytesMax` or `DECODED_ENTRIES_MAX` (at least one). All
+   * were in the log together at some time during the call. Throws a WireError on damage.
    */
   async read (from: number, bytesMax: number): Promise<Group[]> {
     for (;;) {
@@ -195,13 +194,12 @@ export class FileLog {
       try {
         return await this.#read(from, bytesMax)
       } catch (error) {
-        // Otherwise, a file may be used for something else by now.
+        // Retry after a roll, which may have recycled the file.
         if (changes === this.#generation) throw error
       }
     }
   }
 
-  /** Nothing is under way any more, and no file open. */
   async close (): Promise<void> {
     await this.#directory.settled()
     const file = this.#file
@@ -270,7 +268,7 @@ export class FileLog {
     return groups
   }
 
-  /** Of the group that ends at this position; null if none does. */
+  /** Returns the epoch of the group that ends at `position`, or null. */
   async #epochOf (position: number): Promise<number | null> {
     const live = this.#segments[this.#indexOf(position)]
     if (live === undefined) return position === this.base.position ? this.base.epoch : null
@@ -315,7 +313,7 @@ export class FileLog {
       if ((await this.#files.size(name)) < size) throw new WireError(`${name} is cut short`)
     }
     for (const [sequence, segment] of found) {
-      // A file that was being made has no header yet, but no block either.
+      // A crash while creating a segment leaves no header, but no block either.
       if (segment === null && sequence > newest.sequence && (await hasLostHeader(this.#files, id, sequence))) {
         throw new WireError(`${fileName(sequence, 'log')} has lost its header`)
       }
@@ -323,7 +321,7 @@ export class FileLog {
     return chain
   }
 
-  /** In a new segment behind `base`, in which there is room for a block of so many bytes. What is after it is void. */
+  /** Begins a new segment after `base`, with room for a block of `bytes`. Discards entries after `base`. */
   async #roll (base: EntryId, bytes = 0): Promise<void> {
     const before = this.#segments
     const few = bytes === 0 ? this.#mergeable(base) : []
@@ -333,7 +331,7 @@ export class FileLog {
     this.#directory.free(before.filter(live => !this.#segments.includes(live)).map(({ segment }) => segment))
   }
 
-  /** The newest segments up to `end`, if they are many and hold little. Each start leaves one, and each cut. */
+  /** Returns the newest segments up to `end`, if they are many and nearly empty. Each start or cut adds one. */
   #mergeable (end: EntryId): LiveSegment[] {
     const segments = this.#needed(this.#segments, end)
     let bytes = MERGE_SIZE_FACTOR * Math.min(this.#options.segmentBytes, SMALL_BYTES)
@@ -345,23 +343,21 @@ export class FileLog {
     return segments.length - first < MERGE_SEGMENTS_MIN ? [] : segments.slice(first)
   }
 
-  /** Those that have something up to `end` that is not truncated. */
+  /** Returns the segments with untruncated entries up to `end`. */
   #needed (segments: readonly LiveSegment[], end: EntryId): LiveSegment[] {
     const needed = segments.filter(({ segment }) => segment.base.position < end.position)
     while (needed.length > 0 && (needed[1]?.segment.base ?? end).position <= this.#truncated) needed.shift()
     return needed
   }
 
-  /**
-   * Gathers some segments, up to `end`, in one behind the rest. It is whole when it gets its name: then they can go.
-   */
+  /** Atomically copies `segments`, up to `end`, into one segment that follows `rest`. */
   async #merge (segments: readonly LiveSegment[], rest: readonly LiveSegment[], end: EntryId): Promise<LiveSegment> {
     const { id, base } = (segments[0] as LiveSegment).segment
     const groups = (await this.#read(base.position + 1, Infinity)).filter(group => lastPosition(group) <= end.position)
     return await this.#writeWhole(id, base, rest, groups)
   }
 
-  /** A new file with these groups, which is a segment behind `rest` as soon as it has its name. */
+  /** Atomically creates a segment with these groups that follows `rest`. */
   async #writeWhole (id: string, base: EntryId, rest: readonly LiveSegment[], groups: Group[]): Promise<LiveSegment> {
     const records = groups.map(encodeGroup)
     const offset = FIRST_BLOCK + blockBytes(records)
@@ -372,8 +368,8 @@ export class FileLog {
   }
 
   /**
-   * A new segment behind `base`, which goes on from these. What they have after it is void. Those that have nothing
-   * before it, or nothing that is needed, are no part of the log any more.
+   * Begins a segment after `base` that continues `segments`. Their entries after `base` are discarded, and segments
+   * without needed entries leave the log.
    */
   async #beginSegment (id: string, base: EntryId, segments: readonly LiveSegment[], bytes: number): Promise<void> {
     const kept = this.#needed(segments, base)
@@ -403,7 +399,7 @@ export class FileLog {
     return makeSegment({ id, sequence, previous, oldest, base, size, salt: this.#options.randomBytes(8) })
   }
 
-  /** Of a segment whose first block takes so many bytes; 0 if none is waiting. */
+  /** Chooses the size of a segment whose first block takes `bytes` (0 if no block is waiting). */
   #sizeFor (bytes: number): number {
     if (bytes === 0 && !this.#directory.hasSpares) return Math.min(this.#options.segmentBytes, SMALL_BYTES)
     const size = Math.ceil((FIRST_BLOCK + bytes) / PAGE_BYTES) * PAGE_BYTES
@@ -411,7 +407,7 @@ export class FileLog {
   }
 }
 
-/** The end of the log with these groups; they have to go on where it ends. */
+/** Returns the log's end after appending `groups`, asserting that they are contiguous. */
 function endAfter (end: EntryId, groups: readonly Group[]): EntryId {
   for (const group of groups) {
     assert(group.first === end.position + 1 && group.epoch >= end.epoch, 'the log does not go on with this group')

@@ -6,7 +6,7 @@ import { encodeLogFile, logFileKey } from './layout.ts'
 import type { LogMedium, LogWrite } from './log-medium.ts'
 import type { Store } from './store.ts'
 
-/** The log in files, and the records beside it in the store: one after the other. */
+/** Keeps the log in files and the metadata records in the store, so a write is not atomic. */
 export class FileMedium implements LogMedium {
   readonly atomic = false
   readonly needsCleanup = false
@@ -25,7 +25,7 @@ export class FileMedium implements LogMedium {
     if (begin !== null) {
       const id = toHex(this.#env.randomBytes(8))
       await log.begin(id, begin)
-      // As long as this is not durable, the log is the old one, which is still there.
+      // Until this batch is durable, recovery uses the previous log.
       await this.#store.batch([...operations, { type: 'put', key: logFileKey, value: encodeLogFile(id) }], {
         sync: true
       })

@@ -3,86 +3,83 @@ import type { View } from '../core/model/view.ts'
 import type { Store } from './store.ts'
 import type { StoreGuard } from './store-guard.ts'
 
-/** A directory, as far as a log needs one. What does not resolve may have happened, or in part. */
+/** The directory operations that the log needs. A failed call may have taken effect, even partly. */
 export interface Files {
-  /** The names of what is in it; none if the directory does not exist. */
+  /** Returns no names if the directory does not exist. */
   list (): Promise<string[]>
   size (name: string): Promise<number>
-  /** Fewer bytes at the end of the file. */
+  /** Returns fewer bytes at the end of the file. */
   read (name: string, position: number, length: number): Promise<Uint8Array>
   /**
-   * A file of so many zero bytes. It is on stable storage when this resolves, and so is every change of names before
-   * it. Makes the directory if needed.
+   * Creates a zero-filled file, and the directory if needed. Resolves when the file and all earlier directory changes
+   * are durable.
    */
   create (name: string, bytes: number): Promise<void>
-  /** On stable storage when it resolves, and so is every change of names before it. */
+  /** Resolves when this and all earlier directory changes are durable. */
   rename (from: string, to: string): Promise<void>
-  /** Need not be on stable storage. No error if there is no such file. */
+  /** The removal need not be durable. A missing file is ignored. */
   remove (name: string): Promise<void>
-  /** For writing. */
   open (name: string): Promise<WritableFile>
-  /** If it is empty. */
+  /** Removes the directory if it is empty. */
   removeDirectory (): Promise<void>
 }
 
-/** One write is under way at a time. */
+/** Allows one write at a time. */
 export interface WritableFile {
-  /**
-   * One chunk behind the other. On stable storage when it resolves; the bytes of other places of the file need not be.
-   */
+  /** Writes the chunks consecutively, and resolves when they are durable. The rest of the file need not be. */
   write (chunks: readonly Uint8Array[], position: number): Promise<void>
-  /** Takes all that was ever written to this file to stable storage, also by a process that was killed meanwhile. */
+  /** Makes all earlier writes to this file durable, including those of a killed process. */
   sync (): Promise<void>
   close (): Promise<void>
 }
 
-/** The room on the disk of a node. Only `deleteSpares()` rejects. */
+/** Checks a node's free disk space. Only `deleteSpares()` can reject. */
 export interface DiskRoom {
   /** In bytes; Infinity if that is not known. */
   free (): Promise<number>
-  /** Whether next to nothing is free. This does not see a quota. */
+  /** Whether the disk is nearly full. Ignores quotas. */
   isFull (): Promise<boolean>
-  /** Whether it is not full, and a trial write succeeds. */
+  /** Whether the disk has space, and a trial write succeeds. */
   takesWrites (): Promise<boolean>
   /** Deletes the spare files of the log. No node may be running. */
   deleteSpares (): Promise<void>
 }
 
-/** What a restore has left beside the data for the first start: TTLs, idempotency keys, and records of exchanges. */
+/** The records that a restore leaves for the first start: TTLs, idempotency keys, and exchange records. */
 export interface RestoredRecords {
-  /** At each start of a node. Returns whether there are any. */
+  /** Checks whether restored records exist. Called at each start. */
   look (): boolean
-  /** Submits them after the data, and the `mark` that ends the seeding. */
+  /** Submits the records and the `mark` that ends seeding. Call it after seeding the data. */
   seed (
     store: Store, view: View, submit: (write: SubmittedWrite) => Promise<unknown>, mark: SubmittedWrite
   ): Promise<void>
-  /** Discards them once the node is ready: nothing is seeded after that. */
+  /** Discards the records once the node is ready, when seeding is over. */
   observe (core: { readonly ready: boolean, readonly knownView: View | null, readonly self: string }): void
 }
 
-/** The lock that a page's node has on its store at one moment. */
+/** The lock that a node in a browser page holds on its store. */
 export interface WriteFence {
-  /** What `write()` writes commits only while that lock is held. */
+  /** Runs `write`, whose changes commit only while the lock is held. */
   write (write: () => Promise<void>): Promise<void>
   isHeld (): boolean
 }
 
-/** The directory of a node beside its store, where its log can be. */
+/** The node's own directory beside its store, which may hold the log files. */
 export interface Directory {
   /** Absent where the store has no files that could be checked. Use it only while the directory is taken. */
   readonly guard?: StoreGuard
   readonly room?: DiskRoom
   readonly restored?: RestoredRecords
-  /** Tells whether the command `restore` has begun here, and nobody has finished it. */
+  /** Detects an unfinished run of the command `restore`. */
   readonly restoreMarker?: { review (store: Store): Promise<boolean> }
-  /** Only in a page. */
+  /** Present only in browsers. */
   fence? (): WriteFence
-  /** Before the store opens. Rejects if another node has it. Does nothing if this one has it already. */
+  /** Claims the directory before the store opens. Idempotent. Rejects if another node holds it. */
   take (): Promise<void>
-  /** Once the store is open. Null: it only keeps other nodes out. */
+  /** Call once the store is open. Returns null if the directory serves only as a lock. */
   files (): Promise<Files | null>
-  /** What the store has synced is on stable storage when this resolves; null: it was before. */
+  /** Flushes the drive's cache after the store's own sync. Returns null where that is unnecessary. */
   settle (): Promise<void> | null
-  /** The node has ended. Never rejects. */
+  /** Releases the directory after the node has stopped. Never rejects. */
   release (): Promise<void>
 }

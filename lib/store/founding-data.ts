@@ -4,7 +4,7 @@ import type { Store } from './store.ts'
 
 const BATCH_BYTES = 256 * 1024
 
-/** The user's data, as the puts that would make them, in batches. */
+/** Yields the user's existing data as batches of puts. */
 export async function * foundingData (store: Store): AsyncGenerator<Operation[]> {
   let operations: Operation[] = []
   let bytes = 0

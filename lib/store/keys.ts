@@ -14,7 +14,6 @@ export interface ByteRange {
  */
 export const RESERVED: Uint8Array = new Uint8Array(8).fill(0xff)
 
-/** True if `key` lies in the reserved key space. */
 export function isReserved (key: Uint8Array): boolean {
   if (key.length < 8) return false
   for (let i = 0; i < 8; i++) if (key[i] !== 0xff) return false
@@ -30,7 +29,6 @@ export const HIDDEN_END: Uint8Array = Uint8Array.of(...RESERVED, 22)
 
 export const hiddenOwners = { archive: 0x61, receipts: 0x63, locks: 0x6c, exchange: 0x78 } as const
 
-/** True if `key` lies in the hidden key space. */
 export function isHidden (key: Uint8Array): boolean {
   return key[8] === HIDDEN[8] && isReserved(key)
 }
@@ -44,7 +42,6 @@ export function replicatedRanges (gte: Uint8Array, lt: Uint8Array): Array<{ gte:
   return isReserved(gte) || compareBytes(lt, HIDDEN) <= 0 ? [{ gte, lt }] : [{ gte, lt: RESERVED }, { gte: HIDDEN, lt }]
 }
 
-/** A function that tells whether a key lies in a range. */
 export function rangeFilter ({ gte, gt, lte, lt }: ByteRange): (key: Uint8Array) => boolean {
   return (key) =>
     (gte === undefined || compareBytes(key, gte) >= 0) &&
@@ -53,10 +50,7 @@ export function rangeFilter ({ gte, gt, lte, lt }: ByteRange): (key: Uint8Array)
     (lt === undefined || compareBytes(key, lt) < 0)
 }
 
-/**
- * True if `from` is the only key before `to`. Get such a key: an iterator of LevelDB would step over all deleted keys
- * behind it.
- */
+/** Whether the range holds only `from`. Use `get()` then: a LevelDB iterator would scan all deleted keys after it. */
 export function isOneKey (from: Uint8Array, to: Uint8Array): boolean {
   return to.length === from.length + 1 && to[from.length] === 0 && from.every((byte, i) => byte === to[i])
 }

@@ -27,8 +27,8 @@ import {
 } from '../wire/view.ts'
 import { isReserved, RESERVED } from './keys.ts'
 
-// The records of the replicator, inside the reserved key space. See `spec/storage.md`. Each value but those of the log
-// is a state record: format, checksum, payload.
+// The keys and encodings of the replicator's records in the reserved key space. Except in the log, each value is a
+// format byte, a checksum and a payload. See `spec/storage.md`.
 
 const ID_BYTES = 16
 const LOG_ID_BYTES = 8
@@ -102,25 +102,22 @@ export const unconfirmedKey = localKey(localKinds.unconfirmed)
 /** The fencing token of the page that has this store. Only IndexedDB has it. */
 export const fenceKey = localKey(localKinds.fence)
 
-/** The record of when this key of the user expires. */
+/** The key of the record that says when `userKey` expires. */
 export function expiryKey (userKey: Uint8Array): Uint8Array {
   return concatBytes(expiryStart, userKey)
 }
 
-/** Whether such a record has this key. */
 export function isExpiryKey (key: Uint8Array): boolean {
   return isReserved(key) && key[RESERVED.length] === kinds.going
 }
 
-/** Finds expiring keys, in the order in which they expire. */
+/** A key in the expiry index, which is sorted by deadline or by owner. */
 export function expiryIndexKey ({ by, at }: Expiry, userKey: Uint8Array = new Uint8Array(0)): Uint8Array {
   return concatBytes(key(by === 'time' ? kinds.goingByTime : kinds.goingByOwner, at), userKey)
 }
 
-/** All keys that `soonKey` makes. */
 export const expiryIndexRange = [key(kinds.goingByTime), localKey(0)] as const
 
-/** The inverse. */
 export function parseExpiryIndexKey (key: Uint8Array): { readonly going: Expiry, readonly userKey: Uint8Array } {
   const head = RESERVED.length + 9
   return {
@@ -129,27 +126,26 @@ export function parseExpiryIndexKey (key: Uint8Array): { readonly going: Expiry,
   }
 }
 
-/** The key of the user in a key made by `goingKey`. */
+/** The inverse of `expiryKey()`. */
 export function userKeyOf (key: Uint8Array): Uint8Array {
   return key.subarray(expiryStart.length)
 }
 
-/** The row of the origin with this id. */
 export function originKey (id: number): Uint8Array {
   return key(kinds.origin, id)
 }
 
-/** The key of the write at this position. */
+/** The key of the idempotency record of the write at this position. */
 export function keyedKey (position: number): Uint8Array {
   return key(kinds.keyed, position)
 }
 
-/** The record of the group that begins at this position. */
+/** The key of the log group that begins at this position. */
 export function logKey (first: number): Uint8Array {
   return key(kinds.log, first)
 }
 
-/** What was seen of the peer with this id. */
+/** The key of the record of a peer's newest known incarnation. */
 export function sightingKey (id: string): Uint8Array {
   const bytes = new Uint8Array(sightingsStart.length + ID_BYTES)
   bytes.set(sightingsStart)
@@ -170,7 +166,7 @@ export function numberOf (key: Uint8Array): number {
   return view.getUint32(0) * 0x100000000 + view.getUint32(4)
 }
 
-/** What kind of record a key in the reserved space has, for people. */
+/** Names the record kind of a reserved key, for error messages. */
 export function kindOf (key: Uint8Array): string {
   const kind = key[RESERVED.length]
   return Object.entries(kinds).find(([, number]) => number === kind)?.[0] ?? `kind ${kind}`
@@ -190,23 +186,22 @@ function key (kind: number, number?: number): Uint8Array {
   return bytes
 }
 
-/** This node's id, made once, the number of its starts, and the nonces of the last of them, newest first. */
+/** This node's permanent id, its incarnation number, and the nonces of recent incarnations, newest first. */
 export interface IdentityState {
   readonly id: string
   readonly start: number
   readonly history: readonly string[]
 }
 
-/** The newest start of a peer that was seen. */
+/** The newest known incarnation of a peer. */
 export interface Sighting {
   readonly start: number
-  /** That of this start. */
   readonly nonce: string
-  /** Numbers the sightings of a node, in the order in which they were made. */
+  /** A local sequence number that orders these records by age. */
   readonly order: number
 }
 
-/** When a key expires: at that age of the log, or with the origin of that id. */
+/** When a key expires: at the log age `at`, or when its owner, the origin with id `at`, ends. */
 export interface Expiry {
   readonly by: 'time' | 'owner'
   readonly at: number
@@ -238,9 +233,9 @@ export interface AppliedState {
   readonly position: number
   readonly epoch: number
   readonly seeded: boolean
-  /** Up to here, it is durable. What is after that has to be applied again after a crash of the machine. */
+  /** The last durably applied position. Later entries are replayed after a power cut. */
   readonly durable: number
-  /** Of the last group; absent at level 1. */
+  /** The timestamp of the last applied group; absent at protocol level 1. */
   readonly stamp?: Stamp
 }
 
@@ -295,7 +290,7 @@ export function decodePromise (record: Uint8Array): EpochPromise {
 }
 
 /**
- * Of the installed view, and of the accepted one. Its format is its level: so a version that does not know the level
+ * Encodes the installed or accepted view. The record's format is the protocol level, so a release that lacks the level
  * refuses to start.
  */
 export function encodeView (view: View): Uint8Array {
@@ -334,7 +329,7 @@ export function decodeApplied (record: Uint8Array): AppliedState {
   }, 2)
 }
 
-/** With the stamp as it was when the last of the lines began. */
+/** Encodes the log's history ids, with the timestamp from when the last was added. */
 export function encodeLineage (lineage: Lineage): Uint8Array {
   return encodeState((writer) => { lineageCodec.write(writer, lineage) }, 2)
 }
@@ -362,7 +357,7 @@ export function decodeKeyRow (record: Uint8Array): KeyRow {
   return decodeState(record, (reader) => ({ key: readKey(reader), digest: reader.u32() }))
 }
 
-/** Which part of the data is here, by a prefix of its keys. */
+/** Encodes the key prefix that an observer replicates. */
 export function encodePart (part: Uint8Array): Uint8Array {
   return encodeState((writer) => { writer.bytes(part) })
 }
@@ -371,7 +366,7 @@ export function decodePart (record: Uint8Array): Uint8Array {
   return decodeState(record, (reader) => reader.bytes().slice())
 }
 
-/** The name of the log where it was truncated. */
+/** Encodes the id of the last truncated log entry. */
 export function encodeBase (base: EntryId): Uint8Array {
   return encodeState((writer) => {
     writer.varint(base.position)
@@ -393,14 +388,14 @@ export function encodeCopy (copy: CopyState): Uint8Array {
 
 export function decodeCopy (record: Uint8Array): CopyState {
   return decodeState(record, (reader) => {
-    // Not a view on the record, which is the store's.
+    // Copied, because the store owns the record's memory.
     const after = reader.flag() ? null : new Uint8Array(reader.bytes())
     return { after, high: reader.varint() }
   })
 }
 
 export function encodeUnconfirmed ({ sources }: Unconfirmed): Uint8Array {
-  // A list that is too long to be read again is stored as unknown, which asks for more evidence.
+  // A list too long to decode is stored as unknown, which makes confirming the snapshot stricter.
   return encodeState((writer) => { writeIds(writer, sources === null || sources.length > MEMBERS_MAX ? [] : sources) })
 }
 
@@ -418,7 +413,7 @@ export function decodeLogFile (record: Uint8Array): string {
   return decodeState(record, (reader) => toHex(reader.raw(LOG_ID_BYTES)))
 }
 
-/** For a record that says all by being there: intact, and stale. */
+/** Encodes an empty record, for keys whose presence is all that matters. */
 export function encodeMark (): Uint8Array {
   return encodeState(() => {})
 }
@@ -427,7 +422,7 @@ export function decodeMark (record: Uint8Array): void {
   decodeState(record, () => {})
 }
 
-/** `format`: the level that gave this record its form. */
+/** Encodes a checksummed record. `format` is the protocol level that introduced its layout. */
 export function encodeState (write: (writer: ByteWriter) => void, format = 1): Uint8Array {
   const writer = new ByteWriter(64, scratchSlab)
   writer.u8(format)
@@ -438,7 +433,7 @@ export function encodeState (write: (writer: ByteWriter) => void, format = 1): U
   return record
 }
 
-/** `newest`: the newest format that this record can have. */
+/** Decodes a checksummed record. Throws a FormatError if its format is above `newest`. */
 export function decodeState<T> (record: Uint8Array, read: (reader: ByteReader, format: number) => T, newest = 1): T {
   const reader = new ByteReader(record)
   const format = reader.u8()

@@ -5,24 +5,24 @@ import type { Files } from './files.ts'
 import type { Block, BlockRecord, Segment } from './segment.ts'
 import { FIRST_BLOCK, encodeSegment, findBlock, readBlocks } from './segment.ts'
 
-/** The index has a mark for about every so many bytes. */
+/** The approximate distance between entries of the sparse block index. */
 const MARK_BYTES = 32_768
-/** How much is read at once, at most, unless a block is larger. */
+/** The largest read, unless one block is larger. */
 const WINDOW_BYTES = 1 << 20
 
-/** Of a group: the position of its first entry, and its bytes. */
+/** A group's first position, and its encoding. */
 export type RecoveredRecord = readonly [first: number, record: Uint8Array]
 
-/** A segment that the log is in: where its blocks are, and what they hold. */
+/** Reads, recovers and indexes one segment of the current log. */
 export class LiveSegment {
   readonly segment: Segment
-  /** Where its blocks end. */
+  /** The file offset after the last block. */
   offset: number
   readonly #files: Files
-  /** Where some of its blocks are, in order. */
+  /** A sparse index from log positions to block offsets. */
   readonly #marks: Array<{ readonly first: number, readonly offset: number }> = []
 
-  /** `offset`: of one that is written as a whole, beginning with its first block. */
+  /** Pass `offset` for a segment that was created with its content. */
   constructor (files: Files, segment: Segment, offset = FIRST_BLOCK) {
     this.#files = files
     this.segment = segment
@@ -30,15 +30,15 @@ export class LiveSegment {
     if (offset > FIRST_BLOCK) this.#marks.push({ first: segment.base.position + 1, offset: FIRST_BLOCK })
   }
 
-  /** A block of so many bytes, whose first group begins at `first`, is at the end by now. */
+  /** Records that a block was appended, whose first log position is `first`. */
   grow (first: number, bytes: number): void {
     this.#mark(first)
     this.offset += bytes
   }
 
   /**
-   * Its records up to the group that has `through`, beginning at `from` or soon before. Throws a WireError if they are
-   * damaged.
+   * Yields the records from `from`, or slightly before, to the group containing `through`. Throws a WireError on
+   * damage.
    */
   async * records (from: number, through: number, bytesMax: number): AsyncGenerator<BlockRecord[]> {
     let { first: next, offset } = this.#marks[0] ?? { first: this.segment.base.position + 1, offset: FIRST_BLOCK }
@@ -58,8 +58,8 @@ export class LiveSegment {
   }
 
   /**
-   * What it adds to a log that ended at `end`, up to where the next segment begins; null: to its end. Returns where the
-   * log ends then. Throws a WireError if it is damaged, after what is before the damage.
+   * Yields the records after `end`, up to the next segment's base `next` (null: all), and returns the new log end.
+   * Throws a WireError on reaching damage.
    */
   async * recover (end: EntryId, next: EntryId | null): AsyncGenerator<RecoveredRecord[], EntryId> {
     for (let offset = 0; ; offset = this.offset) {
@@ -69,15 +69,14 @@ export class LiveSegment {
           ? (await findBlock(this.#files, this.segment, this.offset + 1)) === null
           : end.position === next.position && end.epoch === next.epoch
       if (isWhole) return end
-      // Whoever only reads may have missed what a node has appended meanwhile: then it is there now.
+      // A read-only tool can race with a node's appends, so retry while there is progress.
       if (next !== null || this.offset === offset) throw damaged(this.segment, end.position + 1)
     }
   }
 
   /**
-   * Writes of a killed process may be in the memory of the system, and not on the disk. A sync need not bring them
-   * there, if one has failed before: systems take failed writes for written. So all that was recovered is written
-   * again.
+   * Rewrites the recovered blocks, because a killed process's writes may be only in the page cache. An fsync is not
+   * enough: after a failed one, the kernel treats the pages as clean.
    */
   async rewrite (): Promise<void> {
     const { segment, offset } = this
@@ -92,7 +91,7 @@ export class LiveSegment {
       await file.close()
     }
 
-    // The memory of the system may have been given up meanwhile, and then something else was read.
+    // Verify, because evicted pages may have been reread with other content.
     let end = FIRST_BLOCK
     for await (const blocks of readBlocks(this.#files, segment, FIRST_BLOCK, WINDOW_BYTES)) {
       for (const { length, records } of blocks) {
@@ -102,7 +101,7 @@ export class LiveSegment {
     if (end !== offset) throw new Error(`${name} has changed since it was read`)
   }
 
-  /** The blocks from an offset on, as far as they are whole. */
+  /** Yields the records from `offset` up to the first invalid block. */
   async * #recoverFrom (
     offset: number, end: EntryId, next: EntryId | null
   ): AsyncGenerator<RecoveredRecord[], EntryId> {
@@ -126,7 +125,7 @@ export class LiveSegment {
     return end
   }
 
-  /** The end of the log with this block; null if the block is not whole: what follows tells what that means. */
+  /** Returns the log end after this block, or null if the block is torn or damaged. */
   #recoverBlock (
     { offset, length, records }: Block,
     end: EntryId,
@@ -152,12 +151,12 @@ export class LiveSegment {
   }
 }
 
-/** Null if a record is not what was written. */
+/** Returns null if a record is damaged. */
 function decodeHeaders (records: readonly BlockRecord[]): Array<ReturnType<typeof decodeGroupHeader>> | null {
   try {
     return records.map(({ record }) => decodeGroupHeader(record))
   } catch (error) {
-    // The header of the block has confirmed the format.
+    // The block header vouches for the format byte, so a FormatError is not a torn write.
     if (error instanceof FormatError || !(error instanceof WireError)) throw error
     return null
   }

@@ -3,31 +3,28 @@ import type { Files } from './files.ts'
 import type { FileKind, Segment } from './segment.ts'
 import { fileName, parseName } from './segment.ts'
 
-/** So many files are kept to be used again. */
 const SPARES_MAX = 2
 
-/** A file of a log, as its name tells. */
 interface LogFile {
   readonly name: string
   readonly sequence: number
 }
 
-/** The files of logs in one directory: segments, and spares, which are made before they are needed, and used again. */
+/** Manages the log's segment files, and the spares: preallocated or recycled files for future segments. */
 export class LogDirectory {
   readonly #files: Files
   readonly #segmentBytes: number
-  /** No file has this number, or a higher one. */
+  /** The next unused file number. */
   #next = 1
   #spares: string[] = []
   #preparing = false
-  /** A spare has not fitted on the disk, so none is tried until the next segment. */
+  /** Whether a spare did not fit on the disk. None is tried until the next segment. */
   #lacksRoom = false
-  /** Work that no caller waits for, one after the other. */
+  /** The tail of the serial queue of background work. */
   #background: Promise<void> = Promise.resolve()
-  /** Of the first thing that failed. */
+  /** The first error, after which the log refuses writes. */
   failure: { readonly error: unknown } | null = null
 
-  /** `segmentBytes`: the size of a spare. */
   constructor (files: Files, segmentBytes: number) {
     this.#files = files
     this.#segmentBytes = segmentBytes
@@ -37,22 +34,21 @@ export class LogDirectory {
     return this.#spares.length > 0
   }
 
-  /** A number that no file has. `list()` has to come before. */
+  /** Returns an unused file number. Call `list()` first. */
   takeNumber (): number {
     return this.#next++
   }
 
-  /** All files of a kind, that are a log's by their names. */
   async list (kind: FileKind): Promise<LogFile[]> {
     const files = (await this.#files.list()).map(name => ({ name, ...parseName(name) }))
     for (const { sequence = 0 } of files) this.#next = Math.max(this.#next, sequence + 1)
     return files.filter(file => file.kind === kind).map(({ name, sequence = 0 }) => ({ name, sequence }))
   }
 
-  /** A durable file of this name and size, with anything in it. */
+  /** Durably creates the segment's file, from a spare if possible. Its content is arbitrary. */
   async make ({ name, size }: Segment): Promise<void> {
     const isUsual = size === this.#segmentBytes
-    // One may just be on its way.
+    // A spare may be in preparation.
     if (isUsual && this.#spares.length === 0) await this.#background
     const spare = isUsual ? this.#spares.shift() : undefined
     if (spare !== undefined) await this.#files.rename(spare, name)
@@ -60,7 +56,7 @@ export class LogDirectory {
     this.#lacksRoom = false
   }
 
-  /** A durable file that begins with these bytes, which is there as a whole or not at all. */
+  /** Atomically and durably creates a file that begins with `chunks`. */
   async makeWhole ({ name, sequence, size }: Segment, chunks: readonly Uint8Array[]): Promise<void> {
     const unnamed = fileName(sequence, 'spare')
     await this.#files.create(unnamed, size)
@@ -73,7 +69,7 @@ export class LogDirectory {
     await this.#files.rename(unnamed, name)
   }
 
-  /** So that no append waits for a file. */
+  /** Preallocates a spare in the background, so that no append waits for one. */
   prepareSpare (): void {
     if (this.#spares.length > 0 || this.#preparing || this.#lacksRoom) return
     this.#preparing = true
@@ -84,7 +80,7 @@ export class LogDirectory {
     })
   }
 
-  /** Nothing durable says that these are needed. */
+  /** Recycles or deletes segments that no durable state refers to. */
   free (segments: readonly Segment[]): void {
     for (const { name, sequence, size } of segments) {
       this.inBackground(async () => {
@@ -96,7 +92,7 @@ export class LogDirectory {
     }
   }
 
-  /** Spares of an earlier start. They may be only in the memory of the system; whatever they hold is written over. */
+  /** Reuses the spares of an earlier run. Syncs them, since they may be only in the page cache. */
   async adoptSpares (): Promise<void> {
     for (const { name } of await this.list('spare')) {
       if (this.#spares.includes(name)) continue
@@ -107,7 +103,7 @@ export class LogDirectory {
     }
   }
 
-  /** Also those that are being made, or that freed segments are about to become. */
+  /** Deletes all spares, including those still being created or recycled. */
   async removeSpares (): Promise<void> {
     await this.#background
     this.#spares = []
@@ -119,7 +115,6 @@ export class LogDirectory {
     for (const { name } of await this.list('log')) if (!names.includes(name)) await this.#files.remove(name)
   }
 
-  /** Removes everything. */
   async destroy (): Promise<void> {
     await this.keep([])
     for (const { name } of await this.list('spare')) await this.#files.remove(name)
@@ -135,7 +130,7 @@ export class LogDirectory {
     return this.#background
   }
 
-  /** Nothing relies on a spare, so it is no failure if there is no room for one. */
+  /** Ignores a full disk, because spares are optional. */
   async #createSpare (name: string): Promise<void> {
     try {
       await this.#files.create(name, this.#segmentBytes)

@@ -1,34 +1,33 @@
 import type { Group, EntryId } from '../core/model/entry.ts'
 import type { Operation } from '../wire/operations.ts'
 
-/** What is written at once: in the order of these fields, or as one. */
+/** One write to the log. Its fields take effect in order, or atomically. */
 export interface LogWrite {
-  /** A copy of the data begins: the log is empty, and begins after this name. */
+  /** Replaces the log by an empty one after this entry, for a snapshot transfer. */
   readonly begin: EntryId | null
-  /** The log ends with this name. */
+  /** Removes all entries after this one. */
   readonly cut: EntryId | null
   readonly groups: readonly Group[]
-  /** On records of the store. */
+  /** Changes to the store's metadata records. */
   readonly operations: readonly Operation[]
-  /** The log is not needed up to here. */
+  /** Entries up to this one may be deleted. */
   readonly truncate: EntryId | null
-  /** Whether all that has to be durable. */
+  /** Whether the write must be durable. */
   readonly sync: boolean
 }
 
-/** Where the groups of the log are. One write is under way at a time, and any number of reads. */
+/** The log's storage: files, or records in the store. Allows one write at a time, and concurrent reads. */
 export interface LogMedium {
   /** Whether a write is done as a whole or not at all. */
   readonly atomic: boolean
   write (write: LogWrite): Promise<void>
-  /** Something is left to do between writes. */
+  /** Whether truncated records remain to be deleted. */
   readonly needsCleanup: boolean
-  /** Does a piece of that. */
+  /** Deletes some truncated records. Called between writes. */
   cleanUp (): Promise<void>
   /**
-   * Groups in order, beginning with the one that starts at or after position `from`, until they take `bytesMax` bytes
-   * or reach `DECODED_ENTRIES_MAX` (at least one). They follow one on another, also if a truncation comes in between.
-   * Verified: throws a WireError if damaged.
+   * Reads groups from `from` on, until they reach `bytesMax` or `DECODED_ENTRIES_MAX` (at least one). They are
+   * consecutive, even during a truncation. Throws a WireError on damage.
    */
   read (from: number, bytesMax: number): Promise<Group[]>
 }

@@ -1,4 +1,4 @@
-/** Finds and repairs what two nodes on one store have done to its log. See `spec/pages.md`. */
+/** Detects and repairs a log that two browser pages have written concurrently. See `spec/pages.md`. */
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { noLineage } from '../core/model/lineage.ts'
 import { decodeGroup } from '../wire/group.ts'
@@ -13,8 +13,8 @@ import type { Store } from './store.ts'
 export const logRepair = { check: assertOneWriter, restart: restartLog }
 
 /**
- * Each start begins a line of the log at its end. A node of an earlier start writes its next group there, which may
- * leave a log whose records are all valid.
+ * Checks the `line` entry that each incarnation appends first. A stale incarnation overwrites it with its next group,
+ * which checksums cannot detect.
  */
 async function assertOneWriter (store: Store): Promise<void> {
   const { lineage, base, logFile, copy } = await readStoredState(store)
@@ -29,9 +29,9 @@ async function assertOneWriter (store: Store): Promise<void> {
 }
 
 /**
- * Replaces a damaged log in the store by an empty one, in one batch. Only a node that is its cluster's only member may:
- * it has applied each write before it acknowledged it, so its data lack none. No reader of the old log can resume, so
- * an exchange compares the data with its records. Resolves with false, and changes nothing, for any other node.
+ * Atomically replaces a damaged log in the store by an empty one. This is safe only for a cluster's sole member, which
+ * applies each write before acknowledging it; other nodes get false, and no change. Readers of the old log cannot
+ * resume, so an exchange rescans.
  */
 async function restartLog (store: Store): Promise<boolean> {
   const { identity, view, accepted, applied, base, copy, logFile, keys } = await readStoredState(store)
@@ -39,7 +39,7 @@ async function restartLog (store: Store): Promise<boolean> {
   if (!isAlone || copy !== null || logFile !== '' || applied.durable < applied.position) return false
 
   const operations: Operation[] = []
-  // No position is used twice, whichever page has given it out.
+  // Skip past the positions that either page has assigned.
   let position = Math.max(applied.position, base.position)
   for (const keyed of keys.keys()) position = Math.max(position, keyed)
   for await (const chunk of store.keys({ gte: logStart, lt: logEnd })) {

@@ -40,9 +40,8 @@ interface PersistRequest {
 }
 
 /**
- * Makes steps durable, in order. One write is under way at a time; all steps that come in meanwhile form the next one
- * (group commit), so under load a sync is shared by many groups. What a truncation leaves over is removed a piece at a
- * time between these writes, so that none waits for all of it.
+ * Carries out the core's persist requests in order. Those that arrive during a write form the next one (group commit),
+ * and share its sync. Truncated records are deleted in small batches between writes, so that no write waits long.
  */
 export class LogWriter {
   readonly #store: Store
@@ -95,14 +94,14 @@ export class LogWriter {
     if (!this.#writing) void this.#run()
   }
 
-  /** Runs `job` between two writes, after the steps that can share the next one. It is dropped like a queued step. */
+  /** Runs `job` between two writes, after the next batch of requests. A stop or failure drops it. */
   between (job: () => Promise<void>): void {
     if (this.#failed || this.#stopped) return
     this.#jobs.push(job)
     if (!this.#writing) void this.#run()
   }
 
-  /** Resolves when the write under way has ended. Steps that are still queued are dropped. */
+  /** Drops the queued requests, and waits for the write in flight. */
   async stop (): Promise<void> {
     this.#stopped = true
     this.#jobs = []
@@ -123,7 +122,7 @@ export class LogWriter {
         if (this.#log.needsCleanup && !this.#stopped) await this.#log.cleanUp()
       }
     } catch (error) {
-      // What reached the disk is unknown: no later step may pretend to follow this one.
+      // The disk's state is unknown, so no later request may be written.
       this.#requests = []
       this.#failed = true
       this.#onError(error)
@@ -134,8 +133,8 @@ export class LogWriter {
   }
 
   /**
-   * Takes the steps that can share one write. A cut or a reset reads the disk, so it must begin a write. Unless the
-   * medium is atomic, groups are written before the store's records, so a group after a record begins one too.
+   * Takes the requests that can share one write. A cut or reset reads the disk, so it must begin a write. A non-atomic
+   * medium writes groups before metadata records, so a group after a record begins one too.
    */
   #take (): PersistRequest[] {
     let records = false

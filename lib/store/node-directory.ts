@@ -13,10 +13,10 @@ import { makeDirectory, nodeFiles, removeIfEmpty, unless, retryIfBusy } from './
 import { toHex } from '../wire/hex.ts'
 
 const NAME = /^[0-9a-f]{16}\.run$/
-/** A node that has died within this time of its start may die again. */
+/** A crash within this time of a start may be a crash loop. */
 const EARLY_MS = 10 * 60_000
 
-/** As long as a node runs, it has a file of its own in this directory, and holds it open. */
+/** The file that a node holds open in its directory while it runs. */
 interface RunFile {
   readonly name: string
   readonly handle: fs.promises.FileHandle
@@ -36,7 +36,7 @@ export class NodeDirectory implements Directory {
   #held: RunFile | null = null
   #crashedEarly = false
 
-  /** `onError`: gets failures that do no harm. */
+  /** `onError` receives non-fatal errors. */
   constructor (directory: string, onError: (error: Error) => void, onWarning: (message: string) => void) {
     this.#directory = path.resolve(directory)
     this.#onError = onError
@@ -53,7 +53,8 @@ export class NodeDirectory implements Directory {
     const handle = await retryIfBusy(() => fs.promises.open(this.#at(name), 'wx'))
     this.#held = { name, handle }
     try {
-      // The length tells others the descriptor. Each node looks for others after that: so of two, one sees the other.
+      // The file's length publishes its descriptor. Each node publishes before it looks, so one of two racing nodes
+      // sees the other.
       await handle.truncate(handle.fd)
       this.#crashedEarly = false
       for (const other of await this.#others()) {
@@ -69,16 +70,16 @@ export class NodeDirectory implements Directory {
 
   async files (): Promise<Files> {
     await this.take()
-    // No other process has it: they have died.
+    // This process now holds LevelDB's lock, so other run files are stale.
     for (const other of await this.#others()) await this.#remove(other)
-    // One that was open for a moment may have taken this node for dead.
+    // A process that briefly had the database may have deleted our run file as stale.
     if (this.#held !== null) await fs.promises.access(this.#at(this.#held.name))
     return await nodeFiles(this.#directory)
   }
 
   /**
-   * On macOS, LevelDB's sync ends in the cache of the drive. That of Node.js has the drive write down all that is
-   * there, for whatever file it is called; if this one has not changed, the system might not ask the drive.
+   * On macOS, LevelDB's sync stops at the drive's cache, while Node.js's sync of any file flushes that whole cache. A
+   * byte is written first, since the sync of an unchanged file might be skipped.
    */
   settle (): Promise<void> | null {
     const held = this.#held
@@ -121,7 +122,7 @@ function takenError (location: string): ReplicatorError {
   return new ReplicatorError(codes.alreadyWrapped, message)
 }
 
-/** Whether a thread of this process has it open. When a thread or a process ends, the system closes what it had. */
+/** Whether a thread of this process has the run file open. Descriptors close when their thread or process ends. */
 async function isHeld (file: string): Promise<boolean> {
   const found = await unless(['ENOENT'], fs.promises.stat(file, { bigint: true }))
   if (found === undefined) return false

@@ -13,28 +13,30 @@ import type { Store } from './store.ts'
 
 type RandomSource = Pick<Environment, 'randomBytes'>
 
-/** How much of a log is moved at once. */
+/** The batch size for moving the log between store and files. */
 const MOVED_BYTES = 1024 * 1024
 const SEGMENT_BYTES = { min: 32 * 1024, max: 4 * 1024 * 1024 }
 
-/** In segments so small that a full log has several. */
+/** Sizes the segments so that a full log has several. */
 export function fileLog (files: Files, logBytesMax: number, env: RandomSource): FileLog {
   const segmentBytes = Math.max(SEGMENT_BYTES.min, Math.min(SEGMENT_BYTES.max, Math.floor(logBytesMax / 16)))
   return new FileLog(files, { segmentBytes, randomBytes: length => env.randomBytes(length) })
 }
 
 export interface LogLocation {
-  /** Null where there are no files. */
+  /** Null if the node has no directory. */
   readonly log: FileLog | null
-  /** Whether the log is in files by now. */
+  /** Whether the log is currently in files. */
   readonly isThere: boolean
-  /** Whether it is to be. */
+  /** Whether the log should be in files. */
   readonly isWanted: boolean
-  /** Where it begins. */
+  /** The last truncated entry. */
   readonly base: EntryId
 }
 
-/** Opens the medium of a recovered log, and moves the log there if need be. If interrupted, it is where it was. */
+/**
+ * Opens a recovered log, moving it between store and files if needed. An interrupted move leaves the original valid.
+ */
 export async function openLog (
   store: Store,
   { log, isThere, isWanted, base }: LogLocation,
@@ -44,19 +46,19 @@ export async function openLog (
   if (log === null) return stored
   if (!isWanted) {
     if (isThere) await moveIntoStore(store, stored, log)
-    // The files are not needed, and may be left over.
+    // Also deletes files left by an earlier run.
     await log.destroy()
     return stored
   }
   if (!isThere) await moveIntoFiles(store, log, base, toHex(env.randomBytes(8)))
   await log.start()
-  // What was moved, now or by an earlier start.
+  // Deletes the records that this or an earlier start moved into files.
   await stored.clear()
   return new FileMedium(store, log, env)
 }
 
 async function moveIntoFiles (store: Store, log: FileLog, base: EntryId, id: string): Promise<void> {
-  // What an interrupted start has left there may be what fills the disk.
+  // The files of an interrupted move may be filling the disk.
   await log.destroy()
   await log.begin(id, base)
   let groups: Group[] = []

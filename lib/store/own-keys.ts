@@ -8,11 +8,11 @@ const ARCHIVE = encoder.encode(`!${ARCHIVE_SUBLEVEL}!`)
 /** This key exists from the first write of a restore to its last. */
 export const RESTORING: Uint8Array = encoder.encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
 const LOCKS = encoder.encode('!locks!')
-/** The end of a place in the line for a lock: a slash, a time and a UUID. */
+/** The suffix of a lock ticket's key: a slash, a time and a UUID. */
 const TICKET_SUFFIX = /^\/\d{16}-[\da-f-]{36}$/
 const SUFFIX_BYTES = 54
 
-/** Whether this is a key of the package outside the reserved space: of the archive's sublevel, or a lock's place. */
+/** Whether this is an archive key or a lock ticket among the user's keys. */
 export function isLegacyOwnKey (key: Uint8Array): boolean {
   return isArchiveKey(key) || isLegacyLockTicket(key)
 }
@@ -21,7 +21,7 @@ export function isArchiveKey (key: Uint8Array): boolean {
   return beginsWith(key, ARCHIVE)
 }
 
-/** Other keys of a sublevel `locks` are the user's. */
+/** Checks the suffix too, because the user may have a sublevel `locks`. */
 export function isLegacyLockTicket (key: Uint8Array): boolean {
   if (!beginsWith(key, LOCKS) || key.length < LOCKS.length + SUFFIX_BYTES) return false
   return TICKET_SUFFIX.test(String.fromCharCode(...key.subarray(-SUFFIX_BYTES)))

@@ -6,8 +6,8 @@ import { addressesKey, encodeAddresses, encodeSighting, sightingKey } from './la
 import type { Store } from './store.ts'
 
 /**
- * Stores what a node has noticed of others, in the background and without syncs: a crash may take the last notes, and
- * nothing goes wrong without them. Of one key, only the newest is written. If one cannot be written, no other is.
+ * Stores peers' incarnations and addresses in the background, unsynced, since losing the latest is harmless. Writes
+ * only the newest value of each key, and stops at the first failure.
  */
 export class PeerRecordWriter {
   readonly #store: Store
@@ -21,7 +21,7 @@ export class PeerRecordWriter {
     this.#onError = onError
   }
 
-  /** What is known of a peer; null: forget it. */
+  /** Stores a peer's newest incarnation; null deletes it. */
   sighting (peer: string, sighting: Sighting | null): void {
     const key = sightingKey(peer)
     this.#add(sighting === null ? { type: 'del', key } : { type: 'put', key, value: encodeSighting(sighting) })
@@ -31,7 +31,7 @@ export class PeerRecordWriter {
     this.#add({ type: 'put', key: addressesKey, value: encodeAddresses(addresses) })
   }
 
-  /** Resolves when nothing more will be written. What was noted before is. */
+  /** Refuses new records, and waits until the queued ones are written. */
   async stop (): Promise<void> {
     this.#stopped = true
     await this.#writing
@@ -45,7 +45,7 @@ export class PeerRecordWriter {
 
   async #write (): Promise<void> {
     try {
-      // What is noted in the same turn goes together.
+      // Batches the records that are added synchronously.
       await undefined
       while (this.#pending.size > 0) {
         const operations = [...this.#pending.values()]
@@ -53,7 +53,7 @@ export class PeerRecordWriter {
         await this.#store.batch(operations, { sync: false })
       }
     } catch (error) {
-      // The store may not find what is written after that.
+      // After a failed write, the store may lose later ones.
       this.#stopped = true
       this.#pending = new Map()
       this.#onError(error)

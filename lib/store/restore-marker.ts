@@ -10,7 +10,7 @@ import { RESTORING } from './own-keys.ts'
 import type { Store } from './store.ts'
 import { syncDirectory, writeSynced } from './system-files.ts'
 
-/** Follows the path of the node's own subdirectory. Earlier releases leave a file of this name alone. */
+/** Appended to the path of the node's subdirectory. Earlier releases ignore this file. */
 export const RESTORING_SUFFIX = '-restoring'
 export const RESTORE_MARKER = `quorum-level${RESTORING_SUFFIX}`
 
@@ -33,7 +33,7 @@ export class RestoreMarker {
     if (this.exists) await syncDirectory(dirname(this.#path), () => rm(this.#path, { force: true }))
   }
 
-  /** For a node that starts: whether the marker exists, and the data confirm it. Removes an outdated one. */
+  /** Returns whether a restore is unfinished, according to both the marker and the data. Removes an outdated marker. */
   async review (store: Store): Promise<boolean> {
     if (!this.exists) return false
     let isEmpty = true

@@ -10,7 +10,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import { readTextChunks, syncHandle } from './file-handles.ts'
 import { syncDirectory, retryIfBusy } from './system-files.ts'
 
-/** Follows the path of the node's own subdirectory. Earlier releases leave a file of this name alone. */
+/** Appended to the path of the node's subdirectory. Earlier releases ignore this file. */
 export const RESTORED_SUFFIX = '-restored'
 const FORMAT = 1
 const CHUNK_LENGTH = 2 ** 18
@@ -36,7 +36,7 @@ export function hashValue (value: Uint8Array): string {
   return createHash('sha256').update(value).digest().toString('base64', 0, 12)
 }
 
-/** Writes the file. It gets its name only when it is complete and durable, and only if it has a record. */
+/** Writes the file atomically, by a rename after its sync. Without records, no file is created. */
 export class RestoredFileWriter {
   readonly #path: string
   readonly #hash = createHash('sha256')
@@ -64,7 +64,7 @@ export class RestoredFileWriter {
     await syncDirectory(dirname(this.#path))
   }
 
-  /** Call it in any case. */
+  /** Must be called even after a failure. */
   async close (): Promise<void> {
     await this.#file?.close()
     await rm(this.#partial, { force: true })

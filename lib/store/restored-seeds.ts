@@ -51,7 +51,8 @@ export class RestoredSeeds implements RestoredRecords {
       if (write.kind === 'seed') await submit(write)
       else keyed.push(write)
     }
-    // On the wire, a seed write has no idempotency key. These follow the mark at once, ahead of this node's callers.
+    // Seed writes cannot carry idempotency keys, so keyed writes directly follow the end-of-seeding mark, ahead of this
+    // node's callers.
     await Promise.all([submit(mark), ...keyed.map(write => submit(write).catch(unlessReused))])
   }
 
@@ -115,7 +116,7 @@ export class RestoredSeeds implements RestoredRecords {
   #find (): string | undefined { return [this.#path, this.#seededPath].find(path => existsSync(path)) }
 }
 
-/** A newer write has taken that idempotency key. */
+/** Ignores the error that a newer write has taken the idempotency key. */
 function unlessReused (error: { code?: unknown }): void {
   if (error.code !== codes.keyReused) throw error
 }
@@ -132,7 +133,7 @@ async function operationOf (
   if (record[0] === 'put') return put(Buffer.from(record[2], 'base64'), record[3])
   const value = await store.get(key)
   if (value !== undefined && hashValue(value) === record[3]) return put(value, record[2])
-  // An interrupted start may have given it the TTL before the change.
+  // An interrupted seeding may have set the TTL before the key was changed.
   if (await store.get(expiryKey(key)) === undefined) return null
   return value === undefined ? { type: 'del', key } : put(value, null)
 }

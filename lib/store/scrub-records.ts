@@ -14,7 +14,7 @@ export interface UnfinishedPass {
 export interface ProgressRecord {
   /** When this node first had to scrub. */
   readonly since: number
-  /** When its last whole table check began, and its last whole comparison; null if there was none. */
+  /** When the last completed table check and data comparison began; null if none. */
   readonly tablesAt: number | null
   readonly comparedAt: number | null
   readonly pass: UnfinishedPass | null
@@ -28,9 +28,9 @@ export interface OverwrittenRecord {
 
 /** The repairs of a node that nobody has acknowledged. */
 export interface RepairedRecord {
-  /** The time of the last one, in milliseconds since 1970. */
+  /** The time of the last repair, in milliseconds since 1970. */
   at: number
-  /** The entries of all of them. */
+  /** The total number of repaired entries. */
   keys: number
 }
 
@@ -51,7 +51,7 @@ export function encodeRepair (from: Uint8Array): Uint8Array {
   return encodeState(writer => { writer.bytes(from) })
 }
 
-/** The key at which the repair goes on. A damaged record still says that there is one, which then begins anew. */
+/** Returns the key at which the repair resumes. A damaged record restarts it from the beginning. */
 export function decodeRepair (record: Uint8Array): Uint8Array {
   return tryDecode(record, reader => new Uint8Array(reader.bytes())) ?? new Uint8Array(0)
 }

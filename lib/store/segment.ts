@@ -8,51 +8,50 @@ import type { Files } from './files.ts'
 
 /** The version of the layout of a segment. A higher one was written by a later release. */
 export const SEGMENT_FORMAT = 1
-/** Where the first block of a segment is. */
+/** The file offset of a segment's first block. */
 export const FIRST_BLOCK = 8192
 /** Offsets have four bytes. */
 export const SEGMENT_MAX = 0xffffffff
-/** Where the second copy of the header is: what damages the one need not damage the other. */
+/** The offset of the header's backup copy, far enough away to survive damage to the first. */
 const SECOND_COPY = 4096
 
 const SALT_BYTES = 8
-/** A block's header takes so much, and so much more for each record. */
+/** A block header takes this, plus `RECORD_BYTES` per record. */
 const BLOCK_HEADER_BYTES = 32
 const RECORD_BYTES = 13
-/** What the header of a block repeats of each record: its format and its checksum. */
+/** The block header repeats each record's first bytes: its format and checksum. */
 const PREFIX_BYTES = 5
 
-/** How much is looked through at once. */
+/** The read size of `findBlock()`. */
 const SEARCH_BYTES = 1 << 20
 
 const magic = new TextEncoder().encode('qlvl-log')
 
-/** What the header of a segment tells. */
 export interface SegmentHeader {
-  /** Of the log, 16 hex digits. */
+  /** The log's id, in 16 hex digits. */
   readonly id: string
-  /** Names the file. Only grows. */
+  /** The increasing number in the file's name. */
   readonly sequence: number
-  /** The segment on which this one follows; 0 if it is the first of its log. */
+  /** The preceding segment's sequence number; 0 for the first. */
   readonly previous: number
   /** The oldest segment that the log needed when this one began. */
   readonly oldest: number
-  /** The log up to here is in the segments before. */
+  /** The last entry before this segment. */
   readonly base: EntryId
-  /** Of the whole file, in bytes. */
+  /** The file size in bytes. */
   readonly size: number
-  /** Tells the blocks of this use of the file from those of an earlier one. */
+  /** Distinguishes this segment's blocks from stale ones in a recycled file. */
   readonly salt: Uint8Array
 }
 
 /** One file of a log. See `spec/log-files.md`. */
 export interface Segment extends SegmentHeader {
   readonly name: string
-  /** The checksum of what all its blocks have in common. */
+  /** The initial value of block checksums, from the id, sequence and salt. */
   readonly seed: number
 }
 
-/** What is appended at once. */
+/** The records of one append. */
 export interface Block {
   readonly offset: number
   readonly length: number
@@ -62,9 +61,9 @@ export interface Block {
 export interface BlockRecord {
   /** Position of the first entry. */
   readonly first: number
-  /** How many entries there are in it. */
+  /** The number of entries. */
   readonly count: number
-  /** A view on what was read. */
+  /** A view of the read buffer. */
   readonly record: Uint8Array
 }
 
@@ -74,7 +73,7 @@ export function fileName (sequence: number, kind: FileKind): string {
   return `${sequence.toString(16).padStart(16, '0')}.${kind}`
 }
 
-/** Null for a name that no log gives. */
+/** Returns null unless this names a segment or a spare. */
 export function parseName (name: string): { sequence: number, kind: FileKind } | null {
   const [, digits, kind] = /^([0-9a-f]{16})\.(log|spare)$/.exec(name) ?? []
   if (digits === undefined) return null
@@ -90,7 +89,7 @@ export function makeSegment (header: SegmentHeader): Segment {
   return { ...header, name: fileName(header.sequence, 'log'), seed: crc32c(common) }
 }
 
-/** All that is in front of the first block. */
+/** Encodes both copies of the segment header, padded to `FIRST_BLOCK`. */
 export function encodeSegment (segment: SegmentHeader): Uint8Array {
   const writer = new ByteWriter(128)
   writer.raw(magic)
@@ -150,14 +149,12 @@ function decodeCopy (bytes: Uint8Array): SegmentHeader | null {
   }
 }
 
-/** How many bytes a block of these records takes. */
 export function blockBytes (records: readonly Uint8Array[]): number {
   let bytes = BLOCK_HEADER_BYTES + RECORD_BYTES * records.length
   for (const record of records) bytes += record.length
   return bytes
 }
 
-/** What comes in front of the records of these groups. */
 export function encodeBlockHeader (
   segment: Segment,
   offset: number,
@@ -183,9 +180,8 @@ export function encodeBlockHeader (
 }
 
 /**
- * The block at this offset of the file, if a part of the file that begins there has all of it; otherwise, how many
- * bytes it takes to tell more. Null if there is none, or its records are not those with which it was written, as far as
- * that is seen without their checksums.
+ * Decodes the block at `offset`, where `bytes` begins. Returns the length needed if `bytes` is too short, or null if
+ * the header is invalid or contradicts the records. Does not verify the records' checksums.
  */
 export function decodeBlock (bytes: Uint8Array, segment: Segment, offset: number): Block | number | null {
   const needed = checkBlockHeader(bytes, segment, offset)
@@ -206,11 +202,11 @@ export function decodeBlock (bytes: Uint8Array, segment: Segment, offset: number
     first += count
     start += size
   }
-  // A length that is not the sum of its parts would lead anywhere; one of 0 would loop forever.
+  // A wrong length would misplace the next block; 0 would loop forever.
   return start === length ? { offset, length, records } : null
 }
 
-/** Whether the header of a block is there, and valid; or how many bytes it takes to tell. */
+/** Returns whether the block header is valid, or the length needed to decide. */
 function checkBlockHeader (bytes: Uint8Array, segment: Segment, offset: number): boolean | number {
   if (bytes.length < BLOCK_HEADER_BYTES) return BLOCK_HEADER_BYTES
   for (let i = 0; i < SALT_BYTES; i++) if (bytes[i] !== segment.salt[i]) return false
@@ -221,7 +217,7 @@ function checkBlockHeader (bytes: Uint8Array, segment: Segment, offset: number):
   return view.getUint32(8) === crc32c(bytes.subarray(12, headerBytes), segment.seed)
 }
 
-/** The blocks of a segment from an offset on, as they are read, about so many bytes at a time, until there is none. */
+/** Yields the consecutive valid blocks from `offset` on, reading about `windowBytes` at a time. */
 export async function * readBlocks (
   files: Files,
   segment: Segment,
@@ -250,7 +246,7 @@ export async function * readBlocks (
   }
 }
 
-/** The offset of the first valid header of a block at or behind this one; null if there is none. */
+/** Returns the offset of the first valid block header at or after `from`, or null. */
 export async function findBlock (files: Files, segment: Segment, from: number): Promise<number | null> {
   for (let at = from; at + BLOCK_HEADER_BYTES <= segment.size; at += SEARCH_BYTES - SALT_BYTES + 1) {
     const bytes = await files.read(segment.name, at, Math.min(SEARCH_BYTES, segment.size - at))
@@ -261,7 +257,7 @@ export async function findBlock (files: Files, segment: Segment, from: number): 
   return null
 }
 
-/** Whether a file that has no header of its own has been used as this segment all the same: its first block tells. */
+/** Whether a file without a valid header has a first block of this segment. */
 export async function hasLostHeader (files: Files, id: string, sequence: number): Promise<boolean> {
   const name = fileName(sequence, 'log')
   const size = await files.size(name)
@@ -271,7 +267,7 @@ export async function hasLostHeader (files: Files, id: string, sequence: number)
   return await hasBlock(files, makeSegment({ id, sequence, previous: 0, oldest: 0, base, size, salt }), FIRST_BLOCK)
 }
 
-/** Of the block's own content, only the header is looked at. */
+/** Checks only the block's header. */
 async function hasBlock (files: Files, segment: Segment, offset: number): Promise<boolean> {
   for (let needed = BLOCK_HEADER_BYTES; ;) {
     const bytes = await files.read(segment.name, offset, needed)
@@ -281,7 +277,7 @@ async function hasBlock (files: Files, segment: Segment, offset: number): Promis
   }
 }
 
-/** Looks for a byte that is not 0: most of a segment may be zeros. */
+/** Searches by a nonzero byte of the salt, since most of a segment may be zeros. */
 function indexOfSalt (bytes: Uint8Array, salt: Uint8Array, from: number): number {
   const rare = Math.max(0, salt.findIndex(byte => byte !== 0))
   const next = (at: number): number => bytes.indexOf(salt[rare] as number, at)

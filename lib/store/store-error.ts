@@ -1,7 +1,7 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { systemAdvice } from './system-advice.ts'
 
-/** The store, or the files beside it, refused something. `stops`: the node cannot take part without it. */
+/** Wraps a failure of the store or the file system. `stops`: whether it stops the node. */
 export function storeError (what: string, cause: unknown, stops = true): ReplicatorError {
   const damage = corruptionIn(cause)
   if (damage !== null) return damage instanceof ReplicatorError ? damage : corruptionError(damage)
@@ -42,7 +42,7 @@ export function corruptionError (cause: Error): ReplicatorError {
   )
 }
 
-/** The error, or that of its causes, which says that the store is damaged; null if there is none. */
+/** Finds the corruption error in a chain of causes, or returns null. */
 export function corruptionIn (error: unknown): Error | null {
   if (!(error instanceof Error)) return null
   // classic-level's getSync() throws LevelDB's message without a code.
@@ -50,13 +50,13 @@ export function corruptionIn (error: unknown): Error | null {
   return isCorruption ? error : corruptionIn(error.cause)
 }
 
-/** Something was refused that can be missed. */
+/** Wraps a storage failure that loses no data. */
 export function nonFatalError (what: string, cause: unknown): ReplicatorError {
   return new ReplicatorError(codes.storeFailed, `${what}: ${reasonOf(cause)}. Nothing is lost`, { cause })
 }
 
 function reasonOf (cause: unknown): string {
-  // A database that is part of another was not opened with it.
+  // A sublevel's "not open" error hides why its parent failed to open.
   if (
     cause instanceof Error &&
     cause.cause instanceof Error &&
@@ -65,6 +65,8 @@ function reasonOf (cause: unknown): string {
   return (cause instanceof Error ? cause.message : String(cause)).replace(/\.$/, '')
 }
 
-/** For members whose disks are of different moments. No node can tell that its own data are not the newest. */
+/**
+ * The advice for members restored from volume snapshots of different times. No node can detect that its own is older.
+ */
 export const snapshotRemedy = 'If the members were restored from snapshots, delete nothing: stop all nodes, and ' +
   'recover from the latest snapshot alone (docs/backup.md#restore-from-snapshots-of-volumes)'

@@ -22,21 +22,24 @@ export type KeptRecords = Pick<Persist, 'vow' | 'view' | 'accepted'>
  */
 export interface StoreGuard {
   /**
-   * Rejects if the store is no LevelDB, and the node's directory is that of a node which the store does not know. The
-   * log there must not be taken for a leftover: the path may be wrong, or the store may have silently lost everything.
+   * Rejects if a store other than LevelDB does not know the node that owns the directory. That log must not be deleted
+   * as a leftover: the path may be wrong, or the store may have lost everything.
    */
   assertOwn (store: Store): Promise<void>
   /** Checks the files at a start. Call it before the store opens, if possible, and again afterwards. */
   inspect (isOpen: boolean): Promise<void>
   /** Throws LEVEL_LOG_CORRUPT if the store has lost a record that this node had made durable. */
   assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void
-  /** Whether the last node here had other members, or did not say. Works while another process has the store. */
+  /** Whether the last node in this directory may have had other members. Works while another process has the store. */
   mayHavePeers (): Promise<boolean>
-  /** The identity of this start is durable. */
+  /** Called once this incarnation's identity is durable. */
   onStarted (identity: { id: string, start: number }, records: KeptRecords): void
-  /** Those of these records that are not null are durable. */
+  /** Called once the non-null `records` are durable. */
   onDurable (records: KeptRecords): void
-  /** The tables that overlap these ranges; with null, all of them and the MANIFEST. Null if the store is unknown. */
+  /**
+   * Checks the tables that overlap `ranges`, or with null all tables and the MANIFEST. Returns null for an unknown
+   * store.
+   */
   checkTables (store: Store, ranges: readonly KeyRange[] | null, pace: Throttle): Promise<TableCheck | null>
   /** Reads a chunk of a snapshot transfer to `peer`, from tables that were checked during this transfer. */
   readChunk (store: Store, peer: string, after: Uint8Array, bytesMax: number): Promise<DataChunk>
@@ -46,6 +49,6 @@ export interface StoreGuard {
   markDamaged (error: Error): void
   /** Resolves when the files of the guard are written. */
   settled (): Promise<void>
-  /** The node's records are about to be purged. */
+  /** Deletes the watermark, before the node's records are purged. */
   forget (): Promise<void>
 }

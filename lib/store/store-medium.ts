@@ -7,14 +7,13 @@ import { baseKey, encodeBase, logEnd, logKey, logStart, numberOf } from './layou
 import type { LogMedium, LogWrite } from './log-medium.ts'
 import type { Store } from './store.ts'
 
-/** How many records a truncation deletes at once. */
 const DELETE_BATCH_SIZE = 1000
 
 /** The log as records of the store: each write is one batch. */
 export class StoreMedium implements LogMedium {
   readonly atomic = true
   readonly #store: Store
-  /** Records up to the second position are to be deleted; those up to the first are gone. */
+  /** Records up to `#deleted` are gone; those up to `#truncated` await deletion. */
   #deleted = 0
   #truncated = 0
 
@@ -24,11 +23,11 @@ export class StoreMedium implements LogMedium {
 
   async write ({ begin, cut, groups, operations, truncate, sync }: LogWrite): Promise<void> {
     const all: Operation[] = []
-    // Records up to where the log begins anew are deleted like truncated ones.
+    // Records before a new log's base are deleted later, like truncated ones.
     const end = begin ?? cut
     if (end !== null) for (const op of await retryOnce(() => this.#deletionAfter(end.position))) all.push(op)
     const base = truncate ?? begin
-    // One by one: they may be more than a call takes arguments.
+    // Spreading could exceed the limit on arguments.
     for (const op of operations) all.push(op)
     if (base !== null) all.push({ type: 'put', key: baseKey, value: encodeBase(base) })
     for (const group of groups) all.push({ type: 'put', key: logKey(group.first), value: encodeGroup(group) })
@@ -42,8 +41,8 @@ export class StoreMedium implements LogMedium {
   }
 
   /**
-   * Deletes a piece of what is truncated. If the process ends before, recovery ignores the rest, and the next
-   * truncation deletes it.
+   * Deletes one batch of truncated records. After a crash, recovery ignores the rest, and the next truncation deletes
+   * them.
    */
   async cleanUp (): Promise<void> {
     const truncated = this.#truncated
@@ -56,9 +55,9 @@ export class StoreMedium implements LogMedium {
     return retryOnce(() => this.#read(from, bytesMax))
   }
 
-  /** Deletes all records, durably, a piece at a time: they are not needed. */
+  /** Durably deletes all log records, in batches. */
   async clear (): Promise<void> {
-    // Not from the beginning each time: a read passes over all that was deleted.
+    // Resume at `after`, to avoid rescanning tombstones.
     for (let after = 0; ;) {
       const { operations, through } = await this.#nextDeletions(after, Number.MAX_SAFE_INTEGER)
       if (operations.length === 0) return
@@ -84,7 +83,7 @@ export class StoreMedium implements LogMedium {
     return groups
   }
 
-  /** The deletion of the first records after a position, and up to where there are none then. */
+  /** Returns one batch of deletions after `after`, and the position that it reaches. */
   async #nextDeletions (after: number, through: number): Promise<{ operations: Operation[], through: number }> {
     const operations: Operation[] = []
     for await (const keys of this.#store.keys(
@@ -107,8 +106,8 @@ export class StoreMedium implements LogMedium {
 }
 
 /**
- * A database that begins to close ends what reads it in that moment, but nothing that begins to read later. The node
- * still needs its log then: callers wait for their writes.
+ * A closing database ends the reads in flight, but not later ones. The node still needs its log then, to settle pending
+ * writes.
  */
 async function retryOnce<T> (read: () => Promise<T>): Promise<T> {
   try {
@@ -119,7 +118,7 @@ async function retryOnce<T> (read: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The records of a log that begins after `base`, for recovery. What is left over of a truncation is not among them. */
+/** Yields the log records after `base`, skipping truncated ones that await deletion. */
 export async function * storedRecords (
   store: Store,
   base: EntryId

@@ -1,6 +1,6 @@
 // In a browser, `lib/browser/system-advice.ts` takes the place of this file.
 
-/** What a person can do about it, by what the system or the store says. */
+/** Advice for the operator, by the error's message. */
 const advices: ReadonlyArray<readonly [pattern: RegExp, advice: string]> = [
   [
     /\bLOCK\b.*(temporarily unavailable|already held|being used)/i,
@@ -20,7 +20,6 @@ const advices: ReadonlyArray<readonly [pattern: RegExp, advice: string]> = [
   ]
 ]
 
-/** Empty if nothing is known. */
 export function systemAdvice (reason: string): string {
   return advices.find(([pattern]) => pattern.test(reason))?.[1] ?? ''
 }

@@ -10,35 +10,37 @@ import { operationsOf } from '../wire/operations.ts'
 /** One position of the log. */
 export interface LogEntry {
   position: number
-  /** Of the view in which it was written. */
+  /** The epoch in which the entry was written. */
   epoch: number
-  /** By the clocks of the live members, in milliseconds; null in a cluster of level 1. */
+  /** Milliseconds by the live members' clocks; null at protocol level 1. */
   time: number | null
   /**
-   * `'write'`: a write of a caller, or the end of expired keys. `'skip'`: a write that was not carried out. `'open'`: a
-   * node begins to write, after a start; `'end'`: what that start owned is gone. `'seeded'`: a founder's data are
-   * complete. `'line'`: a new epoch begins.
+   * - `'write'`: a caller's write, or the deletion of expired keys.
+   * - `'skip'`: a write that was not applied.
+   * - `'open'`: a node incarnation begins to write.
+   * - `'end'`: an incarnation ends, with its ephemeral keys.
+   * - `'seeded'`: a founder's data are complete.
+   * - `'line'`: a new epoch begins.
    */
   kind: Exclude<Entry['kind'], 'register'> | 'open'
-  /** The id of the node that called it. Null: no node, or its start is not in the log any more. */
+  /** The originating node's id; null if there is none, or its `'open'` entry was truncated. */
   node: string | null
-  /** The position at which the start of that node begins; 0: no node's. */
+  /** The position of the originating node's `'open'` entry, or 0. */
   origin: number
   /** Why a write was not carried out. */
   reason?: SkipReason
-  /** What was written. */
-  operations?: Array<{ type: 'put' | 'del', key: Uint8Array, /** Of the value. */ bytes: number }>
+  /** The write's puts and deletions. */
+  operations?: Array<{ type: 'put' | 'del', key: Uint8Array, /** The value's size. */ bytes: number }>
 }
 
 const ATTEMPTS_MAX = 50
-/** Only writers use this limit: how much is read at once is up to the files. */
+/** Required by `fileLog()`, but it limits only writers, not reads. */
 const LOG_BYTES = 2 ** 28
 
 /**
- * Reads the log of the node whose database is in `directory`. It only reads, and only files, so the node may be
- * running: then the last writes, and those truncated meanwhile, may be missing. Rejects with LEVEL_NOT_SUPPORTED where
- * the log is not in files, with LEVEL_LOG_FORMAT where a newer version has written them, and with LEVEL_LOG_CORRUPT
- * where they are damaged, after what comes before that.
+ * Reads the log of the node whose database is in `directory`. It only reads files, so the node may be running; the
+ * newest writes, and those truncated meanwhile, may then be missing. Rejects with LEVEL_NOT_SUPPORTED if the log is not
+ * in files, LEVEL_LOG_FORMAT if a newer version wrote it, and LEVEL_LOG_CORRUPT on reaching damage.
  */
 export async function * readLog (
   directory: string,
@@ -54,8 +56,7 @@ export async function * readLog (
   }
   const nodes = new Map<number, string>()
   let next = 0
-  // A node that runs writes while this reads, and uses files again: what looks damaged may be gone, or complete, a
-  // moment later.
+  // Retry, because a running node appends to files and recycles them, which can briefly look like damage.
   for (let [damage, attempts] = ['', 1]; ; attempts++) {
     try {
       for await (const records of fileLog(files, LOG_BYTES, { randomBytes: length => new Uint8Array(length) }).recover(
@@ -77,7 +78,7 @@ export async function * readLog (
       const { message, code } = error as NodeJS.ErrnoException
       if (!(error instanceof WireError) && code !== 'ENOENT') throw error
       if (error instanceof FormatError && message === damage) {
-        // Whoever takes it for damaged might delete it.
+        // Use a distinct error, so that nobody deletes a newer log as corrupt.
         throw new ReplicatorError(
           codes.logFormat,
           `The log in ${directory} was written by a newer version of quorum-level, or is damaged: ${message}`,

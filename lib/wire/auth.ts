@@ -12,7 +12,7 @@ import { fromHex, toHex } from './hex.ts'
  * right, the acceptor answers with its own. Until then neither side tells who it is.
  */
 
-/** Random bytes of each side, made anew for each connection, so that no proof is good for another one. */
+/** The size of each side's nonce. It is new for each connection, which prevents replays. */
 export const challengeBytes = 32
 
 /** An HMAC-SHA256. */
@@ -20,7 +20,7 @@ export const proofBytes = 32
 
 export interface Auth {
   versions: VersionRange
-  /** Random bytes in hex. Null if we share no version with the peer: then the rest means nothing to us. */
+  /** Random bytes in hex. Null if there is no common version to decode them with. */
   nonce: string | null
 }
 
@@ -70,7 +70,7 @@ export function decodeChallenge (bytes: Uint8Array, own = ownVersions): Challeng
   return { versions, version, code: null, nonce }
 }
 
-/** Null, as an answer: the other one was wrong. */
+/** A null proof is the reply to a wrong one. */
 export function encodeProof (proof: Uint8Array | null): Uint8Array {
   const writer = new ByteWriter(1 + proofBytes)
   writer.flag(proof !== null)

@@ -84,7 +84,6 @@ export class ByteWriter {
     this.raw(bytes)
   }
 
-  /** Bytes that may be missing. */
   optionalBytes (bytes: Uint8Array | null): void {
     this.flag(bytes !== null)
     if (bytes !== null) this.bytes(bytes)
@@ -104,7 +103,7 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.#length)
   }
 
-  /** Short ASCII text, as most keys are: faster than by the encoder. Returns false if it is something else. */
+  /** A fast path for short ASCII text, such as most keys. Returns false for other text. */
   #shortText (text: string): boolean {
     const { length } = text
     this.#reserve(length + 1)
@@ -119,7 +118,7 @@ export class ByteWriter {
     return true
   }
 
-  /** The same for longer ASCII text: it is encoded in its place. */
+  /** Encodes longer ASCII text in place. Returns false for other text. */
   #longText (text: string): boolean {
     const { length } = text
     const before = this.#length
@@ -140,23 +139,23 @@ export class ByteWriter {
 }
 
 /**
- * All lists of one input together have no more items: decoded, the smallest take a hundred times what they take
- * encoded. No node sends more than one write with as many operations as there may be, and some 2 MiB of others.
+ * Caps the items of all lists in one input, since decoding can multiply their size by 100. A node sends at most one
+ * maximal write, plus about 2 MiB of others.
  */
 export const ITEMS_MAX = 2_000_000
 /**
- * One write has no more of them: its operations, and the keys and ranges that its transaction has read. The rest is for
- * what comes before it in its frame.
+ * Caps a write's operations plus its read keys and ranges. The rest of `ITEMS_MAX` is for earlier messages in its
+ * frame.
  */
 export const WRITE_ITEMS_MAX = 1_800_000
 
-/** Reads what a ByteWriter wrote. Never reads beyond its end, and never allocates what it has not seen. */
+/** Reads a ByteWriter's output, with bounds checks. Never allocates on the strength of a claimed length. */
 export class ByteReader {
   readonly #buffer: Uint8Array
   #at = 0
   readonly #items: { left: number }
 
-  /** `whole`: what this is a part of, with which it shares the bound of items. */
+  /** `whole` is the enclosing reader, whose `ITEMS_MAX` budget this one shares. */
   constructor (buffer: Uint8Array, whole?: ByteReader) {
     this.#buffer = buffer
     this.#items = whole === undefined ? { left: ITEMS_MAX } : whole.#items
@@ -205,7 +204,7 @@ export class ByteReader {
     return this.fail('integer too long')
   }
 
-  /** A varint that counts items of at least `itemBytes` bytes each, which must still be there. */
+  /** Reads a list's length, and checks that the remaining input can hold that many items of `itemBytes`. */
   count (itemBytes: number): number {
     const count = this.varint()
     if (count * itemBytes > this.remaining) this.fail('count beyond the end')
@@ -227,7 +226,6 @@ export class ByteReader {
     return this.raw(length)
   }
 
-  /** Passes over a byte string. */
   skipBytes (): void {
     const length = this.varint()
     if (length > this.remaining) this.fail('truncated')
@@ -247,7 +245,7 @@ export class ByteReader {
     }
   }
 
-  /** Everything must have been read. */
+  /** Throws if unread bytes remain. */
   end (): void {
     if (this.remaining !== 0) this.fail('trailing bytes')
   }

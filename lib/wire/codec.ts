@@ -9,7 +9,7 @@ export interface Codec<Value> {
 
 export type ValueOf<Of> = Of extends Codec<infer Value> ? Value : never
 
-/** Takes the place of an array for the `write` of `list()`, if its items were encoded ahead. */
+/** Pre-encoded items, which a `list()` codec writes in place of an array. */
 export class EncodedList {
   readonly length: number
   readonly bytes: Uint8Array
@@ -61,7 +61,7 @@ export function optional<Value> (codec: Codec<Value>): Codec<Value | undefined> 
   }
 }
 
-/** The same for a value that may be null. */
+/** Like `optional()`, with null for a missing value. */
 export function nullable<Value> (codec: Codec<Value>): Codec<Value | null> {
   const { write, read } = optional(codec)
   return { write: (writer, value) => { write(writer, value ?? undefined) }, read: reader => read(reader) ?? null }
@@ -82,7 +82,7 @@ export function pair<First, Second> (first: Codec<First>, second: Codec<Second>)
   }
 }
 
-/** Refuses to read a value that is not valid, with `reason`. */
+/** Adds a validation to `read`, which fails with `reason`. */
 export function checked<Of extends Codec<any>> (
   codec: Of, reason: string, isValid: (value: ValueOf<Of>) => boolean
 ): Of {

@@ -1,5 +1,5 @@
 // CRC-32C (Castagnoli), as iSCSI and LevelDB use it, eight bytes a step ("slicing-by-8", Kounavis and Berry 2005).
-/** Eight tables, one behind the other. */
+/** Eight consecutive lookup tables. */
 const table = new Int32Array(8 * 256)
 
 for (let i = 0; i < table.length; i++) {
@@ -11,10 +11,7 @@ for (let i = 0; i < table.length; i++) {
 /** From this length on, reading whole words is worth a DataView. */
 const WORDS_BYTES_MIN = 512
 
-/**
- * The checksum of `bytes` from `start` on, an unsigned 32-bit integer. Pass the checksum of what came before to go on
- * from there.
- */
+/** Returns the unsigned checksum of `bytes` from `start` on. `previous` continues an earlier checksum. */
 export function crc32c (bytes: Uint8Array, previous = 0, start = 0): number {
   const { length } = bytes
   let crc = ~previous

@@ -2,7 +2,7 @@
 import { lastPosition } from '../core/model/entry.ts'
 import type { WireMessage } from './messages.ts'
 
-/** A message in a few words, for a person who follows a write through two nodes. */
+/** Summarizes a message for debug output. */
 export function describe (message: WireMessage): string {
   switch (message.type) {
     case 'prepare':
@@ -19,7 +19,7 @@ export function describe (message: WireMessage): string {
       return `fetch from ${message.outline.base + 1} or later`
     case 'fetched':
       return describeFetched(message)
-    // Keys are the user's data, which a log shall not hold.
+    // Keys are user data, and must not be logged.
     case 'copy':
       return message.after === null
         ? 'copy'

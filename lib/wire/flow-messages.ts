@@ -1,11 +1,11 @@
 import type { Formats } from './message-format.ts'
 
-/** From this version of a session on, data are sent in a window. */
+/** The first protocol version with flow control. */
 export const FLOW_VERSION = 3
 
 /** Messages of one connection; the core never sees them. See `spec/wire.md`, "Flow control". */
 export type FlowMessage =
-  /** Consecutive pieces, up to one that is the last, make the payload of a frame. */
+  /** A fragment of a frame's payload; `last` marks the final one. */
   | { readonly type: 'piece', readonly last: boolean, readonly bytes: Uint8Array }
   /** Asks for a receipt. */
   | { readonly type: 'mark' }

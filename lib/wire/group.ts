@@ -6,7 +6,7 @@ import { fromHex, toHex } from './hex.ts'
 import { checkOperations } from './operations.ts'
 import { entrySlab } from './slab.ts'
 
-/** The newest format of records: those of level 1 have no stamp. A higher one was written by a later release. */
+/** The newest known format of log records. Format 1 has no timestamp. */
 export const RECORD_FORMAT = 2
 
 /** The record was written by a version of this package that is newer than this one. */
@@ -25,10 +25,10 @@ const kinds = {
   placed: 10
 } as const
 
-/** Of the name of a line. */
+/** The size of a history id. */
 export const LINE_BYTES = 8
 
-/** Of the key of a write, in UTF-8. */
+/** The longest idempotency key, in UTF-8. */
 export const KEY_BYTES_MAX = 128
 
 /**
@@ -81,14 +81,14 @@ function encodeEntry (writer: ByteWriter, entry: Entry): void {
   else if (entry.kind === 'skip') writer.u8(skipReasons[entry.reason])
 }
 
-/** What a record says of itself without its entries. Checks format and checksum, like `decodeGroup`. */
+/** Decodes only the header, but verifies the whole record's format and checksum. */
 export function decodeGroupHeader (record: Uint8Array): Header {
   return readHeader(new ByteReader(record), record)
 }
 
 /**
- * The inverse. Entries are views on `record`. Throws a WireError on anything but a whole, valid record, a FormatError
- * on a newer one.
+ * The entries share memory with `record`. Throws a WireError for an invalid record, or a FormatError for a newer
+ * format.
  */
 export function decodeGroup (record: Uint8Array, whole?: ByteReader): Group {
   const reader = new ByteReader(record, whole)
@@ -121,7 +121,7 @@ function readHeader (reader: ByteReader, record: Uint8Array): Header {
   return stamp === undefined ? { epoch, first, count } : { epoch, first, count, stamp }
 }
 
-/** `isStamped`: in a group that has a stamp there may be more kinds. */
+/** Some entry kinds are valid only in groups with a timestamp (`isStamped`). */
 function decodeEntry (reader: ByteReader, isStamped: boolean): Entry {
   const kind = reader.u8()
   if (kind === kinds.register || kind === kinds.observed) {
@@ -173,7 +173,7 @@ function decodeEntry (reader: ByteReader, isStamped: boolean): Entry {
   return reader.fail('unknown entry kind')
 }
 
-/** The key of a write that has one. */
+/** Reads a non-empty idempotency key. */
 export function readKey (reader: ByteReader): string {
   const key = reader.text(KEY_BYTES_MAX)
   return key === '' ? reader.fail('an empty key') : key

@@ -21,29 +21,27 @@ export interface VersionRange {
 /** The versions of the protocol that this code speaks: one for each level. A node may say that it speaks fewer. */
 export const ownVersions: VersionRange = { min: 1, max: NEWEST_LEVEL }
 
-/** No body of the handshake is larger. */
+/** The size limit of a handshake message. */
 export const handshakeBytesMax = 4096
 
-/** Tells apart the address of this very process and a process that runs on a copy of our disk. */
+/** The size of the random id that distinguishes this process from one on a clone of its disk. */
 export const instanceBytes = 8
 
 export interface Introduction {
-  /** Random bytes in hex, made anew by each process. */
+  /** A random id of the process, in hex. */
   instance: string
   identity: Identity
 }
 
 export interface Hello {
   versions: VersionRange
-  /** Null if we share no version with the peer: then the rest means nothing to us. */
+  /** Null if there is no common version to decode it with. */
   body: (Introduction & { dialled: Address }) | null
 }
 
 export interface Welcome {
   versions: VersionRange
-  /**
-   * The version to speak: the highest that both know. 0 if there is none, or if the acceptor tells a stranger nothing.
-   */
+  /** The highest common version. 0 if there is none, or the dialler must authenticate first. */
   version: number
   /** Why the dialler is refused, or null. */
   code: ErrorCode | null
@@ -54,10 +52,7 @@ export interface Welcome {
 export interface HandshakeVerdict {
   /** Why the connection is refused, or null. */
   code: ErrorCode | null
-  /**
-   * Set by the side that decides on duplicates: numbers the connections on which it started a session.
-   * Else 0.
-   */
+  /** The session's sequence number, from the side that resolves duplicate connections; otherwise 0. */
   order: number
 }
 
@@ -66,7 +61,7 @@ const idBytes = 16
 const codeBytesMax = 64
 const hostBytesMax = 255
 const nameLengthMax = 64
-/** The reasons to refuse a connection. Any other code that a peer names, such as that of a bug, is none. */
+/** The only error codes with which a peer may refuse a connection. */
 export const refusals: readonly ErrorCode[] = [
   codes.version,
   codes.unauthorized,
@@ -143,7 +138,7 @@ export function decodeVerdict (bytes: Uint8Array): HandshakeVerdict {
   return { code, order }
 }
 
-/** True if the address can be told in a handshake. */
+/** Whether the address can be encoded in a handshake. */
 export function isAddress (address: Address): boolean {
   const { host, port } = address
   return typeof host === 'string' && host !== '' && new TextEncoder().encode(host).length <= hostBytesMax &&
@@ -172,7 +167,7 @@ export function readCode (reader: ByteReader): ErrorCode | null {
   return isRefusal(text) ? text : codes.protocol
 }
 
-/** A node that tells strangers nothing has two reasons to refuse. */
+/** Reduces a refusal to the two codes that an unauthenticated peer may get. */
 export function strangerCode (code: ErrorCode | null): ErrorCode {
   return code === codes.unauthorized ? code : codes.version
 }

@@ -1,6 +1,6 @@
 import { WireError } from './bytes.ts'
 
-/** Of each byte. */
+/** The two hex digits of each byte value. */
 export const DIGITS: readonly string[] = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
 export function toHex (bytes: Uint8Array): string {
@@ -9,7 +9,7 @@ export function toHex (bytes: Uint8Array): string {
   return text
 }
 
-/** The inverse for lower-case digits. Throws a WireError on anything else. */
+/** Throws a WireError unless `text` is lower-case hex. */
 export function fromHex (text: string): Uint8Array {
   if (text.length % 2 !== 0 || !/^[0-9a-f]*$/.test(text)) throw new WireError('invalid hex')
   const bytes = new Uint8Array(text.length / 2)

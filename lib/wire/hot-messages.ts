@@ -12,7 +12,7 @@ import { readReads, writeReads } from './read-set.ts'
 
 type Chunk = Extract<Message, { type: 'chunk' }>
 
-/** The codes of a submitted write that has a key, and of one that has a read set, or whose keys go with their owner. */
+/** The wire codes of a write with an idempotency key (`KEYED`), or with a read set or ephemeral keys (`SPECIAL`). */
 const KEYED = 3
 const SPECIAL = 4
 
@@ -103,13 +103,13 @@ function readChunk (reader: ByteReader): Chunk {
   if (through !== null && compareBytes(through, after) <= 0) reader.fail('an empty range of keys')
 
   const count = reader.count(2)
-  // Small ones take more memory decoded than encoded, as operations do.
+  // Small entries take much more memory once decoded.
   if (count > OPERATIONS_MAX) reader.fail('too many entries')
   const entries: Array<[Uint8Array, Uint8Array]> = []
   let previous = after
   for (let i = 0; i < count; i++) {
     const key = reader.bytes()
-    // Nothing comes before the empty key, so after it, at the beginning, means with it.
+    // An empty `after` means the very beginning, which includes the empty key.
     const isFirstOfAll = i === 0 && key.length === 0 && after.length === 0
     if (!isFirstOfAll && compareBytes(key, previous) <= 0) reader.fail('keys out of order')
     entries.push([key, reader.bytes()])

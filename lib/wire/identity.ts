@@ -13,31 +13,27 @@ export function sameAddress (a: Address | null, b: Address | null): boolean {
 
 /** How a node introduces itself in the handshake. See `spec/wire.md`, "Handshake". */
 export interface Identity {
-  /** 16 random bytes in hex, made when the disk was first used: the member, and its incarnation. */
+  /** The member's id: 16 random bytes in hex, chosen when its disk was first used. */
   id: string
-  /** Counts the starts of this id. Durable before it is told. */
+  /** The incarnation number, which rises at each start. Durable before it is sent. */
   start: number
-  /** The nonce of this start, and before it, newest first, those of the starts before: as many as are kept. */
+  /** The nonces of this and recent incarnations, newest first. */
   history: readonly string[]
   /** 16 bytes in hex, or the empty string as long as the node has joined no cluster. */
   cluster: string
   /** Where this node says it can be dialled, if it knows. */
   address: Address | null
-  /** A name for people, at most 64 characters; may be empty. */
+  /** A human-readable name of at most 64 characters; may be empty. */
   name: string
-  /** It follows the log and never votes: no member, and not about to be one. */
+  /** Whether the node only follows the log, and never votes or joins. */
   observer: boolean
 }
 
-/**
- * Random bytes, made anew by each start of a node: two starts with one number and two nonces are of two copies of one
- * disk.
- */
+/** The size of each incarnation's random nonce. Two nonces for one incarnation number reveal a cloned disk. */
 export const nonceBytes = 8
 
 /**
- * So many nonces are kept, that of the current start included: a copy that is started more often without meeting
- * another node is not recognised.
+ * The nonces kept, including the current one. A clone that restarts more times without meeting a peer goes undetected.
  */
 export const HISTORY_MAX = 64
 

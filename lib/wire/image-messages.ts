@@ -9,7 +9,7 @@ export interface ImageMessage {
 export const IMAGE_VERSION = 4
 
 /**
- * Begins a session of a node that gives images. No log reaches this position, so releases without images ignore it,
+ * Announces at the start of a session that this node serves images. Older releases ignore this unreachable position,
  * while an IMAGE would end their session.
  */
 export const imageNotice = { type: 'digest', position: Number.MAX_SAFE_INTEGER - 1, digest: '' } satisfies Message

@@ -1,4 +1,4 @@
-// What messages consist of. See `spec/wire.md`, "Messages".
+// The codecs of message fields. See `spec/wire.md`, "Messages".
 import type { Expulsion } from '../core/model/autopilot.ts'
 import { EXPULSIONS_MAX } from '../core/model/autopilot.ts'
 import { LINES_MAX, MEMBERS_MAX, REJECTED_NUMBERS } from '../core/model/constants.ts'
@@ -22,12 +22,12 @@ import {
 const ADDRESSES_MAX = 64
 const HOST_BYTES_MAX = 255
 /**
- * Of an outline. Far more epochs than a log keeps: where an outline is cut short, no common name may be found in it,
- * and its sender is told to cut its log back to the base, more than it has to.
+ * The most epochs in a log outline, far more than a log keeps. A shortened outline could hide the common entry, and
+ * make its sender needlessly cut its log back to the base.
  */
 const RUNS_MAX = 4096
 const ROWS_MAX = 1024
-/** More than the table of origins has rows. */
+/** Exceeds the size of the table of origins. */
 const OWNERS_MAX = 1024
 const GROUPS_MAX = 10_000
 const DIGEST_BYTES_MAX = 64
@@ -120,7 +120,7 @@ export const rows = checked(
 const key = checked(text(KEY_BYTES_MAX), 'an empty key', key => key !== '')
 export const keys = byPosition(struct({ key, digest: u32 }), COPIED_KEYS_MAX, 'keys')
 
-/** Items, each after its position in the log, in ascending order. */
+/** Encodes [log position, item] pairs in ascending order. */
 function byPosition<Item> (
   item: Codec<Item>, max: number, what: string
 ): Codec<ReadonlyArray<readonly [number, Item]>> {
@@ -132,7 +132,7 @@ function rises<Item> (items: readonly Item[], numberOf: (item: Item) => number, 
   return items.every((item, i) => numberOf(item) > (i === 0 ? floor : numberOf(items[i - 1] as Item)))
 }
 
-/** Of the table of origins, without its id. */
+/** Writes a row of the table of origins, without its id. */
 export function writeRow (writer: ByteWriter, row: OriginRow): void {
   writeId(writer, row.node)
   writer.u8((row.observer === true ? 1 : 0) + (row.sessionMs === undefined ? 0 : row.ended === true ? 4 : 2))
@@ -154,14 +154,14 @@ export function readRow (reader: ByteReader): OriginRow {
   return rejected === null ? row : { ...row, rejected }
 }
 
-/** Runs as the gaps between them, and their lengths. */
+/** Delta-encodes the ranges of rejected write numbers. */
 function writeRejected (writer: ByteWriter, { runs, forgotten }: Rejected = { runs: [], forgotten: 0 }): void {
   writer.varint(forgotten)
   writer.varint(runs.length / 2)
   runs.forEach((number, i) => { writer.varint(number - (runs[i - 1] ?? forgotten)) })
 }
 
-/** Null if all of the numbers, `highest` being the last, have taken effect. */
+/** Returns null if every write up to number `highest` took effect. */
 function readRejected (reader: ByteReader, highest: number): Rejected | null {
   const forgotten = reader.varint()
   const count = reader.count(2)
@@ -170,7 +170,7 @@ function readRejected (reader: ByteReader, highest: number): Rejected | null {
   let last = forgotten
   for (let i = 0; i < 2 * count; i++) {
     const gap = reader.varint()
-    // One number may be a run; two runs have a number between them.
+    // A range may hold a single number, but two ranges must not touch.
     if (gap < (i % 2 === 1 ? 0 : i === 0 ? 1 : 2)) reader.fail('runs out of order')
     runs.push(last += gap)
   }

@@ -1,3 +1,8 @@
+/**
+ * This folder encodes messages and log records. `bytes.ts` and `codec.ts` are the primitives, `frame.ts` and
+ * `handshake.ts` carry a connection, and this file lists the messages between nodes. The order of fields is the format.
+ * See `spec/wire.md`.
+ */
 import { noLineage } from '../core/model/lineage.ts'
 import type { Message, RelayedMessage } from '../core/model/messages.ts'
 import { ByteReader } from './bytes.ts'
@@ -16,7 +21,7 @@ import {
 import type { ScrubMessage } from './scrub-messages.ts'
 import { scrubbing } from './scrub-messages.ts'
 
-/** Addresses of the cluster that the sender knows. The shells exchange it; the core never sees it. */
+/** The cluster addresses that the sender knows. The core never sees this message. */
 export interface AddressesMessage {
   readonly type: 'addresses'
   readonly addresses: ReadonlyArray<{ readonly host: string, readonly port: number }>
@@ -24,14 +29,14 @@ export interface AddressesMessage {
 
 export type WireMessage = Message | AddressesMessage | FlowMessage | ScrubMessage | ImageMessage
 
-/** In one frame. */
+/** The most messages in one frame. */
 export const MESSAGES_MAX = 10_000
 
 const lead = { view, waitMs: uint }
 const heartbeat = { epoch: uint, sent: uint, applied: uint }
 const snapshot = { base: entryId, seeded: flag, rows, keys }
 
-/** What a member passes on for an observer. */
+/** The messages that a member forwards for an observer. */
 const relayed: Formats<RelayedMessage> = {
   register: message('register', 0x21, { epoch: uint, start: uint }),
   submit: hot.submit,
@@ -40,7 +45,7 @@ const relayed: Formats<RelayedMessage> = {
 }
 
 const formats: Formats<WireMessage> = {
-  // Nodes agree on who takes part.
+  // Views and membership.
   status: message('status', 0x01, {
     promised: uint,
     view: nullable(view),
@@ -85,14 +90,14 @@ const formats: Formats<WireMessage> = {
   rise: message('rise', 0x0b, { level: uint }),
   autopilot: message('autopilot', 0xa0, { members: uint, closing: flag, expulsions }),
 
-  // The members of a view hold one log, and leases.
+  // Log alignment, heartbeats and leases.
   follow: message('follow', 0x11, { epoch: uint, outline, intact: flag }),
   align: message('align', 0x12, { epoch: uint, common: uint, commonEpoch: uint, openEnd: uint, end: uint }),
   heartbeat: message('heartbeat', 0x31, heartbeat),
   grant: message('grant', 0x32, { epoch: uint, sent: uint }),
   pace: message('pace', 0x90, { isDemotable: flag, isLearner: flag, pauseMs: uint, hasSlowDisk: flag }),
 
-  // Writes get to the coordinator, and owners keep their keys.
+  // Forwarding writes, and renewing ephemeral keys.
   ...relayed,
   renewed: message('renewed', 0x25, { node: id, origin: uint, sent: uint }),
   silent: message('silent', 0x26, { epoch: uint, number: uint, owners }),
@@ -102,7 +107,7 @@ const formats: Formats<WireMessage> = {
   }),
   unrelayed: message('unrelayed', 0x64, { node: id }),
 
-  // A node catches up: it gets the end of the log, or a copy of the data, which is then verified.
+  // Catch-up, snapshot transfers, and their verification.
   fetch: message('fetch', 0x41, { outline }),
   fetched: message('fetched', 0x42, { common: uint, commonEpoch: uint, committed: uint, truncated: flag, groups }),
   copy: message('copy', 0x43, { after: nullable(bytes), applied: uint }),

@@ -4,16 +4,16 @@ import { entrySlab } from './slab.ts'
 
 /** One change of one key. Keys and values are bytes as the store keeps them. */
 export type Operation =
-  /** `deadline`, in a transaction: the age of the log at which its TTL ends. `lasts` is about the time left then. */
+  /** In a transaction, `deadline` is the log age at which the TTL ends, and `lasts` the approximate time left. */
   | { type: 'put', key: Uint8Array, value: Uint8Array, lasts?: Lifetime, deadline?: number }
   | { type: 'del', key: Uint8Array }
 
 export const TTL_MS_MAX = 2 ** 48
 
-/** How long an expiring key lasts: so many milliseconds, or as long as the start of the node that has written it. */
+/** A TTL in milliseconds, or 'owned' for an ephemeral key, which ends with its writer's incarnation. */
 export type Lifetime = number | 'owned'
 
-/** One write has no more operations. */
+/** The most operations in one write. */
 export const OPERATIONS_MAX = 1_000_000
 
 /**
@@ -22,15 +22,15 @@ export const OPERATIONS_MAX = 1_000_000
  */
 export class OperationsWriter {
   readonly #writer: ByteWriter
-  /** How many there will be; 0 if that is not known. */
+  /** The expected number of operations; 0 if unknown. */
   readonly #expected: number
   count = 0
-  /** From which level on nodes can read this. */
+  /** The lowest protocol level that can decode these operations. */
   level = 1
-  /** A key belongs to its writer. */
+  /** Whether any key is ephemeral. */
   owns = false
 
-  /** `size`: about how many bytes each of the expected operations takes; all together, if their number is not known. */
+  /** `size` estimates the bytes per operation, or the total if `expected` is 0. */
   constructor (expected = 0, size = 0) {
     this.#writer = new ByteWriter(16 + (expected === 0 ? size : expected * Math.ceil(4 + size)), entrySlab)
     this.#expected = expected
@@ -75,10 +75,7 @@ export function encodeOperations (operations: readonly Operation[]): Uint8Array 
   return writer.finish()
 }
 
-/**
- * Returns how many there are. Throws a WireError on anything but a whole, valid encoding. `whole`: what `body` is a
- * part of.
- */
+/** Validates `body`, and returns its number of operations, or throws a WireError. `whole` is the enclosing reader. */
 export function checkOperations (body: Uint8Array, whole?: ByteReader): number {
   const reader = new ByteReader(body, whole)
   const count = reader.count(2)
@@ -100,7 +97,7 @@ export function * operationsOf (body: Uint8Array): Generator<Operation> {
   while (operations.next()) yield operationAt(operations)
 }
 
-/** The one that they are at. */
+/** Returns the cursor's current operation. */
 export function operationAt (operations: Operations): Operation {
   const { isPut, key, ttlMs, isOwned } = operations
   if (!isPut) return { type: 'del', key }
@@ -117,7 +114,7 @@ export function decodeOperations (body: Uint8Array): Operation[] {
   return decoded
 }
 
-/** What one operation adds to a write, not counting the lengths and types. */
+/** The size of an operation's key and value. */
 export function operationBytes (op: Operation): number {
   return op.key.length + (op.type === 'put' ? op.value.length : 0)
 }

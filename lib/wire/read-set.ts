@@ -4,11 +4,11 @@ import { ByteReader, ByteWriter, compareBytes, ITEMS_MAX, readList } from './byt
 import { LINE_BYTES } from './group.ts'
 import { fromHex, toHex } from './hex.ts'
 
-/** Behind all keys. */
+/** Sorts after all keys. */
 const END = new Uint8Array(12).fill(0xff)
 /**
- * What version 2 of the format has no field for travels as a last range, which begins with this. No key is in it, so a
- * node that does not know it passes it on, and decides as without it. See `spec/wire.md`, "Read sets".
+ * The prefix of a final dummy range, which carries the fields that version 2 lacks. It contains no key, so older nodes
+ * forward it without effect. See `spec/wire.md`, "Read sets".
  */
 const MARK = Uint8Array.of(...END, ...fromHex('71756f72756d'))
 const MARK_END = Uint8Array.of(...END, 0xff)

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from './bytes.ts'
 
-/** What one side of a connection can ask of the other. The place in the list, plus one, is the byte on the wire. */
+/** The RPC methods. A method's index plus one is its byte on the wire. */
 export const methods = ['hello', 'start', 'frame', 'ping', 'auth', 'prove', 'open'] as const
 
 export type Method = typeof methods[number]
@@ -11,10 +11,7 @@ export type RpcCall = [name: Method, args: [payload: Uint8Array], id: number]
 export type RpcReply = [args: [error: null, payload: Uint8Array], id: number]
 export type RpcFrame = RpcCall | RpcReply
 
-/**
- * The largest id. The next one, 2^32 - 1, is minus one to the bit operator with which rpc-stream asks
- * whether a reply is wanted.
- */
+/** The largest id: rpc-stream's bitwise test would read 2^32 - 1 as -1, "no reply wanted". */
 export const rpcIdMax = 0xfffffffe
 
 /** The most that the encoding adds to a payload. */

@@ -10,7 +10,7 @@ export type DataEntry = readonly [key: Uint8Array, value: Uint8Array]
 export interface RangeDigest {
   readonly end: Uint8Array
   readonly position: number
-  /** The name of the log at `position`. */
+  /** The history id at `position`. */
   readonly line: string
   readonly checksum: number
   /** In key order. Empty unless they were requested. */
@@ -29,7 +29,7 @@ export interface Findings {
   readonly disputedKeys: number
 }
 
-/** What a member has done at the request of another. */
+/** The result of a check or repair that another member has requested. */
 export interface SelfCheck {
   readonly tables: number
   readonly repairedKeys: number
@@ -45,17 +45,17 @@ export type ScrubMessage =
     readonly position: number
     readonly withEntries: boolean
   }
-  /** Null: the sender cannot take part. */
+  /** `digest` is null if the sender cannot take part. */
   | { readonly type: 'compared', readonly id: number, readonly digest: RangeDigest | null }
   /** Asks the receiver to check its tables or, if it was outvoted at the key `repairFrom`, to repair its data. */
   | { readonly type: 'check', readonly id: number, readonly repairFrom: Uint8Array | null }
-  /** Null: the sender could not finish. */
+  /** `result` is null if the sender could not finish. */
   | { readonly type: 'checked', readonly id: number, readonly result: SelfCheck | null }
-  /** The receiver has taken part in all of a comparison that began `tookMs` ago. */
+  /** Reports a completed comparison that began `tookMs` ago, to a member that took part throughout. */
   | { readonly type: 'scrubbed', readonly tookMs: number, readonly findings: Findings }
 
 const LINE_CHARS = 16
-/** Far more than a range has. */
+/** Far more entries than a compared range holds. */
 const ENTRIES_MAX = 1_000_000
 
 const range = checked(pair(bytes, bytes), 'an empty range of keys', range => compareBytes(...range) < 0)

@@ -10,7 +10,7 @@ export class Slab {
   #buffer = new ArrayBuffer(0)
   #used = SLAB_BYTES
 
-  /** Zeroed. */
+  /** Returns a zero-filled buffer. */
   take (length: number): Uint8Array {
     if (length > CUT_BYTES_MAX) return new Uint8Array(length)
     if (this.#used + length >= SLAB_BYTES) {
@@ -22,7 +22,7 @@ export class Slab {
   }
 }
 
-/** For what lives as long as an entry of the log is in memory. */
+/** For buffers that live as long as a log entry stays in memory. */
 export const entrySlab = new Slab()
-/** For what is copied, sent or written at once. */
+/** For buffers that are copied, sent or written immediately. */
 export const scratchSlab = new Slab()

@@ -3,7 +3,7 @@ import type { LiveMember, View } from '../core/model/view.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
 import { fromHex, toHex } from './hex.ts'
 
-/** Of a name of up to 64 UTF-16 units. */
+/** The UTF-8 size of a name of 64 UTF-16 units, at most. */
 export const NAME_BYTES_MAX = 192
 
 export function writeId (writer: ByteWriter, id: string): void {
@@ -34,7 +34,7 @@ export function readSortedIds (reader: ByteReader): string[] {
   return ids
 }
 
-/** An id that may be missing: the empty string. */
+/** The empty string stands for no id. */
 export function writeOptionalId (writer: ByteWriter, id: string): void {
   writer.flag(id !== '')
   if (id !== '') writeId(writer, id)
@@ -45,8 +45,8 @@ export function readOptionalId (reader: ByteReader): string {
 }
 
 /**
- * An epoch is never 0: a view of level 1 has its own first, and any other this mark, its level, and the version of the
- * data.
+ * Begins a view above protocol level 1, before its level and schema. A level 1 view begins with its epoch, which is
+ * never 0.
  */
 const LEVELLED = 0
 
@@ -111,7 +111,7 @@ export function readView (reader: ByteReader): View {
   }
 }
 
-/** The live members, each by its place among the members: so that they are of them, and in their order. */
+/** Reads the live members as ascending indexes into `members`, which guarantees an ordered subset. */
 function readLive (reader: ByteReader, epoch: number, members: readonly string[]): LiveMember[] {
   const count = reader.count(2)
   if (count > members.length) reader.fail('more live members than members')

@@ -8,22 +8,19 @@ export const FAIL_FAST_AFTER_MS = 2000
 /** In an outage, a read waits this long at most for a write of its key that cannot be decided. */
 export const OUTAGE_READ_MS = 1000
 
-/** Beyond this many keys with a write that cannot commit, the reads of each may wait again. */
+/** Beyond this many stalled keys, the set is cleared, so their reads wait again. */
 const STALLED_KEYS_MAX = 10_000
 
-/**
- * Keeps the requests of an application from waiting for a cluster that is known to be away. Only an outage that has
- * lasted `failFastAfterMs` counts here.
- */
+/** Fails an application's requests fast once a cluster outage has lasted `failFastAfterMs`. */
 export class Availability {
   readonly #handle: Handle
   readonly #failFastAfterMs: number
   readonly #env: Environment
   readonly #readsLocally: boolean
-  /** On an observer, the keys whose reads have waited in vain while the log stood still at this position. */
+  /** On an observer, the keys whose reads gave up waiting while the log stayed at this position. */
   #stalled = { position: -1, keys: new Set<string>() }
 
-  /** Without `failFastAfterMs`, a restart that a write would wait out is no outage. `timeoutMs`: the store's own. */
+  /** By default, a restart that a write would wait out is not an outage. `timeoutMs` is the store's option. */
   constructor (handle: Handle, failFastAfterMs: number | undefined, timeoutMs = 0) {
     this.#handle = handle
     this.#failFastAfterMs = failFastAfterMs ?? Math.max(FAIL_FAST_AFTER_MS, timeoutMs, handle.writeTimeoutMs)
@@ -56,14 +53,16 @@ export class Availability {
     if (outage !== null && !outage.canTransact) throw this.#errorOf(outage)
   }
 
-  /** Throws in an outage in which the node cannot read, and returns one in which it can. */
+  /** Throws if an outage prevents reads. Otherwise returns the current outage, if any. */
   assertReadable (): Outage | null {
     const outage = this.#readsLocally ? null : this.#outage()
     if (outage?.canRead === false) throw this.#errorOf(outage)
     return outage
   }
 
-  /** Runs a read outside a transaction. Whether its key has an undecided write shows only in that the read waits. */
+  /**
+   * Runs a read outside a transaction, with a short timeout during outages: only waiting reveals an undecided write.
+   */
   async read<Result> (read: () => Promise<Result>): Promise<Result> {
     const outage = this.assertReadable()
     if (outage === null) return await read()
@@ -74,8 +73,8 @@ export class Availability {
   }
 
   /**
-   * Waits for earlier writes while the node is ready, but leaves a read half of its time. An observer stays ready when
-   * the cluster cannot commit, so it waits for the writes of these `keys` only once until something has committed.
+   * Waits for earlier writes while the node is ready, for at most half the read timeout. An observer stays ready when
+   * the cluster cannot commit, so it waits for these `keys` only once until something commits.
    */
   whileReady (earlier: Promise<unknown>, keys: readonly string[]): Promise<void> {
     const handle = this.#handle

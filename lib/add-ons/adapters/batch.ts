@@ -18,7 +18,7 @@ interface BatchHost {
 interface Entry {
   readonly call: StoreCall<any>
   readonly step: Step<unknown>
-  /** The call is on an observer, and must read all that was acknowledged before it. */
+  /** Whether the call is on an observer, and must see all previously acknowledged writes. */
   readonly needsSync: boolean
 }
 
@@ -51,7 +51,7 @@ export class Batch {
     return await this.#commit(this.#entries)
   }
 
-  /** A refused batch is halved until the call that is the cause, such as too large a session, fails alone. */
+  /** Bisects a refused batch until the offending call, such as an oversized session, fails alone. */
   async #commit (all: readonly Entry[]): Promise<boolean> {
     const entries = all.filter(({ call }) => !call.isOver)
     if (entries.length === 0) return false
@@ -69,7 +69,7 @@ export class Batch {
     }
   }
 
-  /** Resolves with the functions that settle the calls, once this run has committed. */
+  /** Returns the functions that settle the calls, to be run after the commit. */
   async #apply (tx: Transaction, entries: readonly Entry[]): Promise<Array<() => void>> {
     const record = new RecordDraft(tx, this.#host.db, this.#key)
     const settlers: Array<() => void> = []

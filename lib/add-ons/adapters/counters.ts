@@ -11,7 +11,7 @@ export interface Count {
 export interface Window {
   /** The length of the window that the first hit starts. */
   readonly windowMs: number
-  /** The length of the window that a hit with this count starts anew; undefined if it leaves the window as it is. */
+  /** Returns the length of the new window if this hit count restarts it, or else undefined. */
   readonly restartMs?: (hits: number) => number | undefined
 }
 

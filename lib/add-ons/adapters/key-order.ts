@@ -1,6 +1,6 @@
 /**
- * The order of one process's calls on the keys of a store. Each piece of work is a turn, which is first waiting, then
- * running, and then done. It is done only after all earlier turns on its keys, so a key's last turn stands for all.
+ * Orders one process's calls on the keys of a store. Each task is waiting, then running, and then done. It is done only
+ * after all earlier tasks on its keys, so awaiting a key's last task awaits them all.
  */
 import type { Environment } from '../../base/env.ts'
 import { BACKLOG_MIN, QueueProgress } from '../../replicator/transactions/call.ts'
@@ -17,20 +17,20 @@ export type KeyTaskKind = 'read' | 'put' | 'write'
 
 export interface KeyTask {
   readonly kind: KeyTaskKind
-  /** The shared transaction that the turn runs, if later calls may join it. */
+  /** The task's shared transaction, if later calls may join it. */
   readonly batch: Batch | undefined
-  /** Resolves when the turn is running; null from then on. */
+  /** Resolves when the task starts; null from then on. */
   waiting: Promise<void> | null
   readonly done: Promise<void>
 }
 
-/** Holds only the keys that have a turn under way. */
+/** Holds only the keys with an unfinished task. */
 export class KeyOrder {
   /** The progress through a large burst of calls, which extends the default timeout of those that wait. */
   readonly progress = new QueueProgress()
   readonly #env: Environment
   readonly #lastOfKey = new Map<string, KeyTask>()
-  /** A turn of `#lastOfKey` is later than each of these that covers its key. */
+  /** A task in `#lastOfKey` is always later than any prefix task that covers its key. */
   readonly #lastOfPrefix = new Map<string, KeyTask>()
   #taskCount = 0
 
@@ -40,20 +40,20 @@ export class KeyOrder {
 
   lastOf (key: string): KeyTask | undefined { return this.#lastOfKey.get(key) }
 
-  /** Resolves when the present turns on these keys are done; null if there are none. It holds up no later turn. */
+  /** Resolves when the current tasks on these keys are done; null if there are none. Blocks no later task. */
   after (scope: Scope): Promise<unknown> | null {
     if (this.#taskCount === 0) return null
     const earlier = this.#lastTasks(scope)
     return earlier.length === 0 ? null : Promise.all(earlier.map(({ done }) => done))
   }
 
-  /** The keys and prefixes whose turns `after()` waits for. */
+  /** Lists the keys and prefixes whose tasks `after()` waits for. */
   busyIn (scope: Scope): string[] {
     const keys = 'prefix' in scope ? this.#keysWith(scope.prefix) : scope.filter(key => this.#lastOfKey.has(key))
     return [...keys, ...[...this.#lastOfPrefix.keys()].filter(prefix => overlaps(scope, prefix))]
   }
 
-  /** Calls `work` in its turn, which may be at once. `work` resolves with whether it succeeded, and never rejects. */
+  /** Queues `work`, which may start synchronously. `work` resolves with whether it succeeded, and never rejects. */
   add (scope: Scope, kind: KeyTaskKind, work: () => Promise<boolean>, batch?: Batch): KeyTask {
     const addedAt = this.#env.now()
     const earlier = this.#lastTasks(scope)

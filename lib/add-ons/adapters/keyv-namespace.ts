@@ -7,7 +7,7 @@ export class Namespace {
   name: string | undefined
   /** How many instances of Keyv 6 use the store. */
   keyv6Count = 0
-  /** The store's listeners for `error` when the name was assigned. Each Keyv adds one before it assigns its own. */
+  /** The number of `error` listeners at the last assignment. Each Keyv adds one before assigning its namespace. */
   #listeners: number | null = null
   /** The names of all instances of Keyv 5, if they differ; else empty. */
   readonly #shared = new Set<string | undefined>()

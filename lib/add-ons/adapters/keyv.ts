@@ -7,7 +7,7 @@ import { toTtl } from './record.ts'
 import type { Backend, StoreOptions } from './storage.ts'
 import { failFastAfterMs, AdapterStorage, sublevelName } from './storage.ts'
 
-/** So much of each end of a value is enough to find its time of expiry. */
+/** This many characters from each end of a value suffice to find its expiry time. */
 const END_LENGTH = 40
 
 export interface KeyvStoreOptions extends StoreOptions {
@@ -59,7 +59,7 @@ export class KeyvStore extends EventEmitter {
     return await this.get(key) !== undefined
   }
 
-  /** The values stay outside of the heap, because their ends tell whether they have expired. */
+  /** Decodes only the ends of each value, which show its expiry, so values stay off the heap. */
   async hasMany (keys: string[]): Promise<boolean[]> {
     const stored = this.#stored(keys)
     return await this.#read(stored, async () => {

@@ -61,7 +61,7 @@ export class RecordDraft {
   }
 }
 
-/** The nearest TTL that a put takes. */
+/** Rounds and clamps to a valid `ttlMs`. */
 export function toTtl (ms: number): number {
   return Math.min(Math.max(Math.ceil(ms), 1), TTL_MS_MAX)
 }

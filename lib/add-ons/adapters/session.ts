@@ -47,7 +47,7 @@ interface Stored {
   __fastifySessionMetadata?: { generation?: string }
 }
 
-/** `clear()` destroys so many sessions in each transaction. */
+/** `clear()` destroys this many sessions per transaction. */
 const CLEARED_IDS = 1000
 const DAY_MS = 24 * 60 * 60_000
 /** A cookie that was renewed within this time is current, whatever the clocks of other nodes say. */
@@ -112,14 +112,14 @@ export class SessionStore extends EventEmitter {
   }
 
   /**
-   * For @fastify/session: saves a session only if it is there and has this generation, in one transaction. Otherwise
-   * it fails with the code `ENOENT`.
+   * For @fastify/session: saves a session only if it exists and has this generation, in one transaction. Otherwise it
+   * fails with the code `ENOENT`.
    */
   compareAndSet (id: string, generation: string, session: object, callback?: Callback): Promise<void> {
     return settle(this.#save(id, session, 'compareAndSet', generation), callback)
   }
 
-  /** Renews the cookie and the TTL of a session that is there, and keeps its stored data. */
+  /** Renews the cookie and TTL of an existing session, and keeps its stored data. */
   touch (id: string, session: object, callback?: Callback): Promise<void> {
     return settle(this.#save(id, session, 'touch'), callback)
   }
@@ -187,7 +187,7 @@ export class SessionStore extends EventEmitter {
     const isLate = !isFastify && renewedAt(given) < Date.now() - CURRENT_MS
     const loaded = this.#loaded.get(session)
     const isCookieUnchanged = loaded !== undefined && hasSameCookie(loaded, given)
-    // A request that only renews its session has synced when it loaded that.
+    // A request that only renews its session already synced when loading it.
     const isRenewal = isUnmodified || (call === 'touch' && loaded !== undefined)
     this.#assertCanTransact()
     const assertReady = storage.availability.laterAssertReady()
@@ -250,8 +250,8 @@ export class SessionStore extends EventEmitter {
   }
 
   /**
-   * The ids of one state, as JSON arrays outside the heap. They are read at once, because a client's iterator ends with
-   * its connection, while its transactions go on.
+   * Lists all ids from one snapshot, as JSON arrays outside the heap. They are read up front, because a client's
+   * iterator ends with its connection, while its transactions continue.
    */
   async #listIds (): Promise<Uint8Array[]> {
     const pieces: Uint8Array[] = []

@@ -1,3 +1,7 @@
+/**
+ * The base of the session, Keyv and rate limit stores. `KeyOrder` orders their calls, a `Batch` shares a transaction
+ * among calls on one key, and `Availability` fails calls fast in an outage.
+ */
 import type { Replicator, Transaction } from '../../../index.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { checked, number, optional } from '../../base/options.ts'
@@ -17,7 +21,7 @@ import { StoreCall } from './store-call.ts'
 
 export const ALL_KEYS: Scope = { prefix: '' }
 
-/** By sublevel, so that the stores of one database with the same name share their order. */
+/** Keyed by sublevel, so stores with the same database and name share one order. */
 const orders = new WeakMap<object, KeyOrder>()
 
 /** What a store runs on: a replicator, or a client that `connect()` has returned. */
@@ -26,12 +30,12 @@ export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
 /** The options that all stores take. */
 export interface StoreOptions {
   /**
-   * Once the node has been `notready` for so long, or no node has admitted the client, the store rejects at once what
-   * cannot be served, with LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts, and with
-   * `Infinity` all calls do.
+   * Once the node has been `notready`, or no node has admitted the client, for this long, the store immediately rejects
+   * calls that cannot be served, with LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts,
+   * and with `Infinity` all calls do.
    *
-   * Rate limits fail sooner than the others, because they stand in front of every request. Sessions and Keyv wait out a
-   * restart as a write would.
+   * Rate limits fail sooner than the others, because they precede every request. Sessions and Keyv wait out a restart
+   * as a write would.
    * @defaultValue 2,000 for rate limits; else the longest of `writeTimeoutMs`, the store's `timeoutMs` and 2 s
    */
   failFastAfterMs?: number | undefined
@@ -39,7 +43,7 @@ export interface StoreOptions {
 
 interface StorageSettings {
   readonly name: string
-  /** Undefined: as long as a write waits. */
+  /** Defaults to the write timeout. */
   readonly failFastAfterMs?: number | undefined
   readonly timeoutMs?: number | undefined
 }
@@ -76,7 +80,7 @@ export class AdapterStorage {
     return ownSublevel(this.handle.db, this.#name, 'utf8')
   }
 
-  /** A second sublevel. No adapter's own name has a `~`. */
+  /** Returns a companion sublevel. Store names cannot contain `~`, so none collides. */
   beside (suffix: string): OwnSublevel<string> {
     return ownSublevel(this.handle.db, `${this.#name}~${suffix}`, 'utf8')
   }
@@ -87,10 +91,10 @@ export class AdapterStorage {
    */
   onKey<Result> (key: string, kind: 'read' | 'write', step: Step<Result>, isFresh = false): Promise<Result> {
     const order = this.#order
-    // The database stores an id that is no string under its text.
+    // The database converts a non-string key to a string.
     const name = String(key)
     let task = order.lastOf(name)
-    // A write joins no batch of reads, which would then have to wait for its commit.
+    // A write never joins a batch of reads, which would then wait for its commit.
     if (task?.batch?.admits(this) !== true || (kind === 'write' && task.kind === 'read')) {
       const batch = new Batch(this, key)
       task = order.add([name], kind, () => batch.run(), batch)
@@ -138,12 +142,12 @@ export class AdapterStorage {
     return call.result
   }
 
-  /** Deletes the keys of a range that are all those with the prefix `gte`, or else all keys. */
+  /** Deletes all keys, or a range, which must be exactly the keys with the prefix `gte`. */
   clear (range?: { gte: string, lt: string }): Promise<void> {
     return this.write({ prefix: range?.gte ?? '' }, 'write', () => this.db.clear(range ?? {}))
   }
 
-  /** Only for work that has its turn. */
+  /** Call this only from a running `KeyOrder` task. */
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
     const options = { timeoutMs: this.timeoutMs, [OF_ADAPTER]: true }
     return this.#replicator.transaction(fn, options)
@@ -161,7 +165,7 @@ export class AdapterStorage {
   /** Lets an exchange warn if two sites write one of these keys. */
   noteKind (kind: AdapterKind): void { noteAdapter(this.handle.db, this.#name, kind) }
 
-  /** `what` is a promise of the adapter that only a cluster can keep. */
+  /** Throws on an eventual replicator. `what` names the guarantee that would break. */
   assertStrong (what: string): void {
     if (!this.handle.isEventual) return
     const message = `With eventual consistency each node decides alone, so ${what}: say consistency: 'strong'`

@@ -6,15 +6,15 @@ import type { Handle } from '../handle/index.ts'
 
 export interface CallSettings extends Omit<TimeLimit, 'deadline'> {
   readonly isWrite: boolean
-  /** A call on all keys takes as long as they need: once it has begun, it times out only in an outage. */
+  /** Whether the call covers all keys. Once started, such a call times out only in an outage. */
   readonly isOnAllKeys: boolean
-  /** Why it fails at its deadline, if that is known in advance. */
+  /** The error to report at the deadline, if known in advance. */
   readonly lateError: ReplicatorError | null
 }
 
 /**
- * One call of a store, with its own deadline and result. The database's timeouts count only from the start of its work,
- * so a call that has to wait for that needs a timer of its own.
+ * One store call, with its own deadline and result. The database's timeouts start only with the work, so a queued call
+ * needs its own timer.
  */
 export class StoreCall<Result> {
   readonly result: Promise<Result>
@@ -36,7 +36,7 @@ export class StoreCall<Result> {
     })
   }
 
-  /** Starts the timer, at the time of the call. */
+  /** Starts the timer. Must be called when the call is made. */
   waitBehind (backlog: Progress): void {
     const { env } = this.#handle
     const { timeoutMs, hasOwnTimeout } = this.#settings
@@ -46,7 +46,9 @@ export class StoreCall<Result> {
     this.#timer.waitBehind(backlog)
   }
 
-  /** From now on, the call may take effect. After a brief wait, the database times it out, and knows its outcome. */
+  /**
+   * Marks the call as started. If it queued only briefly, the timeout is left to the database, which knows the outcome.
+   */
   begin (): void {
     this.#hasBegun = true
     if (this.#timer === null) return

@@ -25,8 +25,8 @@ export interface ArchiveOptions {
   keepMs?: number | undefined
   /**
    * Called with each error, but not again while the same one repeats. The archive retries by itself, except after
-   * LEVEL_ARCHIVE_BEHIND. It goes on after LEVEL_ARCHIVE_GAP (moments are lost) and LEVEL_ARCHIVE_FORKED (another
-   * cluster writes to the folder). Default: a warning of the process.
+   * LEVEL_ARCHIVE_BEHIND. It continues after LEVEL_ARCHIVE_GAP (moments are lost) and LEVEL_ARCHIVE_FORKED (another
+   * cluster writes to the folder). Default: a process warning.
    */
   onError?: ((error: Error) => void) | undefined
 }
@@ -35,18 +35,18 @@ export interface ArchiveStats {
   folder: string
   /** Everything up to this position of the log is in the folder. */
   position: number
-  /** For how long, at most, the oldest write that this node has not seen in the folder has been waiting. */
+  /** An upper bound on the age of the oldest write that this node has not seen in the folder. */
   behindMs: number
   behindEntries: number
   /**
-   * How far back the log reaches, as far as this archive has followed it: for about so long the folder may be away
-   * without a gap.
+   * How far back the log reaches, as far as this archive has followed it. The folder can be unavailable for about this
+   * long without a gap.
    */
   coveredMs: number
-  /** This node writes the archive. One of several does. */
+  /** Whether this node is the one that writes the archive. */
   running: boolean
   /** The error that stops the archive, or else that of the last pruning; null if there is none. */
   error: string | null
-  /** Says so while another cluster writes to the same folder, and for a day after; else null. */
+  /** A message while another cluster writes to the same folder, and for a day after; otherwise null. */
   conflict: string | null
 }

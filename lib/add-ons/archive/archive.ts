@@ -20,7 +20,7 @@ import { readKey } from '../folders/seal.ts'
 
 /** How long `close()` waits for a node that is still starting. */
 const START_MS = 2000
-/** How often a checkpoint looks for the first snapshot. */
+/** The polling interval while a checkpoint waits for the first snapshot. */
 const SNAPSHOT_POLL_MS = 20
 
 const duration = number({ min: 1, infinity: true, error: RangeError })
@@ -33,7 +33,7 @@ const readOptions = optionsOf<ArchiveOptions>('any argument')({
   onError: optional(callback, warn)
 })
 
-/** Keeps copying the writes of a database into a folder. This is its life cycle: `Rounds` does the work. */
+/** Continuously backs up a database into a folder. This class manages the life cycle; `Rounds` does the work. */
 export class Archive {
   readonly #replicator: Replicated
   readonly #kernel: Kernel
@@ -41,7 +41,7 @@ export class Archive {
   readonly #uploader: ArchiveUploader
   readonly #rounds: Rounds
   readonly #closing = new AbortController()
-  /** Resolves, once the archive has ended for good, with why it lacks writes; null if it does not. */
+  /** Resolves when the archive has stopped permanently: with an error if writes may be missing, otherwise null. */
   readonly #done: Promise<Error | null>
   /** Aborted by `flush()` and `close()`, which do not wait for a closed database to open. */
   #idle = new AbortController()
@@ -78,8 +78,8 @@ export class Archive {
   }
 
   /**
-   * Names this moment, on all nodes, for `restore()`. Resolves when that is written in the database: the folder gets it
-   * like any write. No moment before the first snapshot can be restored, so it waits for that, unless the folder fails.
+   * Names the current moment for `restore()`. Resolves once the checkpoint is in the database; it is then archived like
+   * any write. Waits for the first snapshot, since nothing earlier can be restored, unless the folder fails.
    */
   async checkpoint (name: string): Promise<void> {
     assertName(name, 'first')
@@ -87,7 +87,7 @@ export class Archive {
     await putCheckpoint(this.#replicator, name)
   }
 
-  /** A failure ends the wait: it goes to `onError`, and a write must not hang on a folder. */
+  /** Waits for the first snapshot, or for an error, so that a failing folder cannot block a checkpoint. */
   async #awaitSnapshot (): Promise<void> {
     for (;;) {
       await this.#replicator.sync()
@@ -117,13 +117,13 @@ export class Archive {
     await this.close()
   }
 
-  /** The timers of an archive keep no process alive, but a caller that waits does. */
+  /** Keeps the process alive until `promise` settles, since the archive's own timers do not. */
   async #keepAlive<Result> (promise: Promise<Result>): Promise<Result> {
     const timer = this.#kernel.env.setTimer(() => {}, Number.MAX_SAFE_INTEGER)
     return await promise.finally(() => { timer.cancel() })
   }
 
-  /** One task for each time that the database is open. */
+  /** Runs one task for each opening of the database. */
   async #run (): Promise<Error | null> {
     const closing = this.#closing.signal
     let failure: Error | null | undefined
@@ -134,12 +134,12 @@ export class Archive {
         failure = await this.#kernel.task(shutdown => this.#serve(shutdown), true)
         isLast = closing.aborted
       } catch (error) {
-        // The node has refused the task: only if it has ended with one is it known what the folder has.
+        // The node refused the task. Unless an earlier task finished, the folder may lack writes.
         if (failure === undefined) failure = this.#fail(error as Error)
       }
       this.#rounds.rejectFlushes(closedError(failure ?? undefined))
       if (isLast) break
-      // A node that runs on would accept the next task at once, and that might fail in the same way.
+      // Back off: a running node would accept the next task immediately, which might fail the same way.
       if (failure !== null && ['ready', 'notready'].includes(this.#kernel.status)) await this.#uploader.pause(idle)
       await this.#kernel.resumed(idle)
       isLast = this.#kernel.isClosed
@@ -149,7 +149,10 @@ export class Archive {
     return failure ?? null
   }
 
-  /** Resolves when the node shuts down or fails, or the archive is closed: with why it lacks writes, or null. */
+  /**
+   * Archives until the node stops or the archive closes. Resolves with an error if writes may be missing, otherwise
+   * null.
+   */
   async #serve (shutdown: AbortSignal): Promise<Error | null> {
     try {
       // A node that has never had data has nothing to lose.

@@ -9,8 +9,9 @@ export const BACKFILL_BYTES = 4 * FILE_BYTES
 type Upload = () => Promise<void>
 
 /**
- * The uploads of the log from `base` up to a snapshot; none if the feed does not lead there. The newest log comes
- * first: if the process dies, an earlier one alone would look like a history of its own. A mark precedes its log.
+ * Prepares uploads of the log from `base` up to a snapshot; none if the feed does not reach it. The newest file comes
+ * first, because after a crash an older one alone would look like a separate history. Checkpoint marks precede their
+ * log file.
  */
 export async function backfill (
   feed: AsyncIterable<Logged | Rest>, base: Point & { since: string }, state: Point, host: SpoolHost

@@ -4,7 +4,7 @@ import { codes } from '../../base/errors.ts'
 
 export type Operations = Array<AbstractBatchOperation<AnyLevel, any, any>>
 
-/** An observer writes at most twice as much at once. */
+/** Half of an observer's write size limit. */
 const BYTES_MAX = 2 ** 19
 const OPERATIONS_MAX = 5000
 
@@ -12,7 +12,7 @@ interface Writable<Operation> {
   batch (operations: Operation[]): Promise<void>
 }
 
-/** Writes operations in their order, many at once. */
+/** Writes operations in order, in batches of bounded size. */
 export class BatchWriter<Operation = Operations[number]> {
   readonly #db: Writable<Operation>
   #operations: Operation[] = []
@@ -22,7 +22,7 @@ export class BatchWriter<Operation = Operations[number]> {
     this.#db = db
   }
 
-  /** `size`: of its key and its value. Null, or resolves when it takes more. */
+  /** Adds an operation whose key and value have `size` bytes. Await any returned promise before adding more. */
   add (operation: Operation, size: number): Promise<void> | null {
     const isFull = this.#operations.length > 0 && this.#size + size > BYTES_MAX
     const flushed = isFull || this.#operations.length >= OPERATIONS_MAX ? this.flush() : null
@@ -38,7 +38,7 @@ export class BatchWriter<Operation = Operations[number]> {
     if (operations.length > 0) await this.write(operations)
   }
 
-  /** Writes these now: in halves, if the database takes less at once. */
+  /** Writes the operations immediately, splitting batches that are too large. */
   async write (operations: Operation[]): Promise<void> {
     try {
       await this.#db.batch(operations)

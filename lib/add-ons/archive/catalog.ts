@@ -1,41 +1,38 @@
 import type { ArchiveFile, Point } from './names.ts'
 import { readName } from './names.ts'
 
-/** So many names are read in one turn. */
+/** How many file names are parsed before yielding to the event loop. */
 const NAMES_PER_TURN = 10_000
 
-/** A history: which names the log has in it, each up to which number. */
+/** A log's ancestry: maps each history id (`line`) to its last position in this history. */
 export type History = ReadonlyMap<string, number>
 
-/** All that there was at a point, in files that are all there. */
+/** A snapshot whose parts are all in the folder. */
 export interface ArchivedSnapshot {
   readonly parts: readonly ArchiveFile[]
   readonly time: number
   readonly end: Point
 }
 
-/** A state, and the log files after it, up to the first gap. */
+/** A snapshot and the log files after it, up to the first gap. */
 export interface BackupChain {
   readonly state: ArchivedSnapshot
-  /** Looked up with each call: there may be many of them behind each of many states. */
+  /** Computed on each call, because many snapshots may each have many log files. */
   logs (): ArchiveFile[]
-  /** Of these logs, or of the state. */
+  /** The last log file, or the snapshot's last part if there is none. */
   readonly last: ArchiveFile
 }
 
-/**
- * What the names of the files in a folder tell. Files that come late, overlap, or are missing are normal: what is there
- * counts.
- */
+/** An index of an archive, built from file names. It tolerates late, overlapping and missing files. */
 export class Catalog {
   readonly files: readonly ArchiveFile[]
-  /** The logs, the complete states, and all files that prove a point, by the line of that point. */
+  /** These three maps are keyed by history id. For `#proofs`, see `provenBy()`. */
   readonly #logs = new Map<string, ArchiveFile[]>()
   readonly #snapshots = new Map<string, ArchivedSnapshot[]>()
   readonly #proofs = new Map<string, ArchiveFile[]>()
-  /** The files that begin a line, by its name. */
+  /** By history id, the files that connect it to an earlier id. */
   readonly #beginnings = new Map<string, ArchiveFile[]>()
-  /** Links that are no files: see `implied-links.ts`. */
+  /** Links inferred from file contents: see `implied-links.ts`. */
   readonly #implied: readonly ArchiveFile[]
 
   constructor (files: Iterable<string | ArchiveFile>, implied: readonly ArchiveFile[] = []) {
@@ -60,7 +57,7 @@ export class Catalog {
     }
   }
 
-  /** The same in pieces: after a year, there may be millions of names, and a node has to answer others meanwhile. */
+  /** Builds a catalog, yielding to the event loop, because an archive may have millions of files. */
   static async of (names: Iterable<string>): Promise<Catalog> {
     const all = [...new Set(names)]
     const files: ArchiveFile[] = []
@@ -74,22 +71,21 @@ export class Catalog {
     return new Catalog(files)
   }
 
-  /** Without files that turned out to be damaged. */
   without (names: ReadonlySet<string>): Catalog {
     return new Catalog(this.files.filter(({ name }) => !names.has(name)), this.#implied)
   }
 
   withLink (link: ArchiveFile): Catalog { return new Catalog(this.files, [...this.#implied, link]) }
 
-  /** What the names alone tell, as writers and older releases see the folder. */
+  /** The catalog from file names alone, as writers and older releases see it. */
   get withoutImpliedLinks (): Catalog { return this.#implied.length === 0 ? this : new Catalog(this.files) }
 
-  /** The end of each history that none of the others goes on, for a writer to link: also of an unfinished state. */
+  /** The end of each history that no other continues, counting unfinished snapshots. The writer links these ends. */
   get heads (): Point[] {
     return this.#headsBy(file => file.kind === 'state' ? file.end : provenBy(file))
   }
 
-  /** The same, as far as a file proves it. There are several after `recover()`, or where a file is missing. */
+  /** Like `heads`, but ignoring unfinished snapshots. There are several after `recover()`, or if a file is missing. */
   get provenHeads (): Point[] {
     return this.#headsBy(provenBy)
   }
@@ -110,10 +106,10 @@ export class Catalog {
       .map(([line, number]) => ({ line, number }))
   }
 
-  /** The history that has this name at its end. */
+  /** Returns the history whose newest id is `head`. */
   historyOf (head: string): History {
     const history = new Map([[head, Infinity]])
-    // The loop also visits the lines that it adds.
+    // The loop also visits the history ids that it adds.
     for (const line of history.keys()) {
       for (const { after, until } of this.#beginnings.get(line) ?? []) {
         if (!history.has(after.line)) history.set(after.line, until)
@@ -122,14 +118,14 @@ export class Catalog {
     return history
   }
 
-  /** The files that prove a point of this history, whatever is missing between them. */
+  /** Returns the files whose `provenBy()` point lies in this history, regardless of gaps. */
   proofsIn (history: History): ArchiveFile[] {
     return within(history, this.#proofs, file => provenBy(file) as Point)
   }
 
   /**
-   * The file after which to continue a history whose log begins there, and its last state, if there
-   * is one yet. If the log still has what is missing, that is the file before the gap.
+   * Returns the file after which archiving should resume, and the newest snapshot. Prefers the file before a gap if the
+   * node's log, which begins at `logStart`, can still fill that gap.
    */
   endOf (
     history: History, logStart: number
@@ -142,8 +138,8 @@ export class Catalog {
   }
 
   /**
-   * All states of a history, each with what follows it; the oldest first. Files that go on where the history has left
-   * another do not count: the writer of the history began again before them.
+   * Returns a chain for each snapshot of a history, oldest first. Files that extend past a fork into another history
+   * are ignored, because this history's writer resumed before them.
    */
   chains (history: History): BackupChain[] {
     const logs = within(history, this.#logs, ({ end }) => end).sort((a, b) => a.after.number - b.after.number)
@@ -165,12 +161,12 @@ export function isIn (history: History, { line, number }: Point): boolean {
 }
 
 /**
- * The point that the database is known to have reached because this file is there. Null for the first parts of a state:
- * their writer may have died before the last.
+ * Returns the log point that the database must have reached for this file to exist. Null for prune lists, and for a
+ * snapshot's non-final parts, whose writer may have died.
  */
 export function provenBy ({ kind, isLast, after, end }: ArchiveFile): Point | null {
   if (kind === 'gone' || (kind === 'state' && !isLast)) return null
-  // It is written before the state at its end.
+  // An origin file is written before the snapshot at its `end`, so it proves only `after`.
   return kind === 'origin' ? after : end
 }
 
@@ -178,12 +174,12 @@ function within<Item> (history: History, byLine: ReadonlyMap<string, Item[]>, po
   return [...history.keys()].flatMap(line => byLine.get(line) ?? []).filter(item => isIn(history, pointOf(item)))
 }
 
-/** Those that end last: one, or none if there are none. */
+/** Returns the log file that ends last, in an array of at most one. */
 function newest (logs: readonly ArchiveFile[]): ArchiveFile[] {
   return [...logs].sort((a, b) => a.end.number - b.end.number).slice(-1)
 }
 
-/** Each stretch of logs without a gap: from where on it leads to which. In the order of what they follow, as `logs`. */
+/** Merges log files, sorted by start position, into ranges without gaps. */
 function gaplessRanges (logs: readonly ArchiveFile[]): Array<{ readonly first: number, last: ArchiveFile }> {
   const runs: Array<{ readonly first: number, last: ArchiveFile }> = []
   for (const log of logs) {
@@ -194,7 +190,10 @@ function gaplessRanges (logs: readonly ArchiveFile[]): Array<{ readonly first: n
   return runs
 }
 
-/** Those that lead on from a number without a gap, and as few as possible. `logs`: in the order of what they follow. */
+/**
+ * Picks the fewest log files that continue from position `number` without a gap. `logs` must be sorted by start
+ * position.
+ */
 function logsAfter (number: number, logs: readonly ArchiveFile[]): ArchiveFile[] {
   const followed: ArchiveFile[] = []
   let best: ArchiveFile | null = null

@@ -1,4 +1,4 @@
-// Which history a caller means, and what it is told if that is not clear.
+// Chooses the history to restore, and reports missing or ambiguous restore points.
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Catalog } from './catalog.ts'
 import { isIn } from './catalog.ts'
@@ -8,8 +8,8 @@ import type { Timeline } from './timelines.ts'
 import { isCurrent, sharedUntil, timelinesOf } from './timelines.ts'
 
 /**
- * The moment to restore: a time, or a number of the log (in a certain history, if `line` names one). Neither: the
- * newest.
+ * The requested restore point: a time, or a log position (`number`) with an optional history id (`line`). With neither,
+ * the newest point.
  */
 export interface RestoreRequest {
   readonly time?: number
@@ -24,28 +24,28 @@ export interface Checkpoint {
   position: number
 }
 
-/** A history that the archive has. */
+/** One history in the archive. */
 export interface Branch {
-  /** The name of its log at the end. */
+  /** The branch's name: its newest history id. */
   branch: string
-  /** Those that can be restored. None if it has lost its only snapshot. */
+  /** The restorable ranges. Empty if the branch has no complete snapshot. */
   moments: Moments[]
-  /** The last position of which there is a file. Beyond the last moment: files before it are missing. */
+  /** The last position that any file reaches. If it is beyond `moments`, files are missing. */
   newest: number
-  /** The first such position. Before the first moment: a snapshot is missing. */
+  /** The first position at which a file ends. If it precedes `moments`, a snapshot is missing. */
   oldest: number
-  /** Those that can be restored, the oldest first. */
+  /** The restorable checkpoints, oldest first. */
   checkpoints: Checkpoint[]
-  /** A database was restored and went on in its place, as another branch. */
+  /** Whether a restored database has superseded this branch with a new one. */
   replaced: boolean
 }
 
-/** Nothing is missing between the first file of each history and its last. */
+/** Whether there are branches, and each is restorable from its first file to its last. */
 export function hasNoGaps (branches: readonly Branch[]): boolean {
   return branches.length > 0 && branches.flatMap(gapsOf).length === 0
 }
 
-/** What a history lacks, in words. */
+/** Returns a message for each gap in a branch. */
 export function gapsOf ({ branch, moments, newest, oldest }: Branch): string[] {
   if (moments.length === 0) return [`Branch ${branch} has no complete snapshot: nothing of it can be restored`]
   const lacks = (from: number, to: number): string => `Branch ${branch} lacks files between positions ${from} and ${to}`
@@ -57,17 +57,17 @@ export function gapsOf ({ branch, moments, newest, oldest }: Branch): string[] {
   ]
 }
 
-/** The histories that this name stands for; all without one. */
+/** Returns the histories that match a branch name; all if it is undefined. */
 export function timelinesNamed (catalog: Catalog, branch: string | undefined): readonly Timeline[] {
   const all = timelinesOf(catalog)
   const named = all.filter(timeline => branch === undefined || timeline.branch === branch)
-  // Its log may have got another name since, as it does when the cluster goes on in a new epoch.
+  // The branch may have a newer id by now, as after a view change.
   return named.length > 0 ? named : all.filter(({ history }) => history.has(branch as string))
 }
 
 /**
- * The plan for a wish. Throws if the archive lacks the moment, or the caller has to choose a branch. For a time there
- * may be several: only their files tell whether they differ, and then `assertAgreed()`.
+ * Plans a restore. Throws if the archive lacks the restore point, or the caller must choose a branch. A time may yield
+ * several plans: read their files, then call `assertAgreed()`.
  */
 export function choose (catalog: Catalog, request: RestoreRequest, usable = catalog): [Plan, ...Plan[]] {
   const { time, number } = request
@@ -75,7 +75,7 @@ export function choose (catalog: Catalog, request: RestoreRequest, usable = cata
   const [first, ...others] = meant.flatMap(timeline => plan(usable, { timeline, time, number }) ?? [])
   const isNewest = time === undefined && number === undefined
   const lacksState = ({ history }: Timeline): boolean => usable.chains(history).length === 0
-  // A history without a state may be the rest of the other one, behind a file that is missing.
+  // A history without a snapshot may be the continuation of another, after a missing file.
   if (first === undefined || (isNewest && meant.some(lacksState))) {
     const named = timelinesNamed(catalog, request.branch)
     throw new ReplicatorError(
@@ -93,7 +93,7 @@ export function choose (catalog: Catalog, request: RestoreRequest, usable = cata
   return [first]
 }
 
-/** Throws unless all histories had the same data at that time. `ends`: the last write of each plan. */
+/** Throws unless all candidate histories had the same data at the requested time. `ends`: each plan's last position. */
 export function assertAgreed (catalog: Catalog, request: RestoreRequest, ends: ReadonlyMap<Timeline, number>): void {
   const { time } = request
   const [[chosen, number]] = [...ends] as [[Timeline, number]]
@@ -103,7 +103,8 @@ export function assertAgreed (catalog: Catalog, request: RestoreRequest, ends: R
     if (time === undefined || other.firstTime > time) return false
     if (other.lastTime >= time) return true
     if (!isCurrent(other)) return false
-    // It had ended. It may be meant if the chosen one had not gone on without it yet, or ran beside it.
+    // `other` ended before that time. It is still a candidate if the chosen history had not yet diverged from it, or
+    // ran concurrently.
     return shared > 0 ? other.newest > number && shared >= number : other.lastTime >= chosen.firstTime
   }
   if (candidatesFor(catalog, request).some(differs)) throw forkedError(catalog, catalog)
@@ -125,7 +126,7 @@ function forkedError (catalog: Catalog, usable: Catalog): Error {
   )
 }
 
-/** A container that restores at each start leaves a history each time. */
+/** The most branches listed in an error. A container that restores at every start creates many. */
 const DESCRIBED_MAX = 20
 
 function describe (usable: Catalog, timelines: readonly Timeline[]): string {

@@ -4,17 +4,17 @@ import type { Operation } from '../../wire/operations.ts'
 import { checkOperations, encodeOperations, operationsOf } from '../../wire/operations.ts'
 import { damagedError, HIDDEN_FORMAT } from '../folders/seal.ts'
 
-/** What a file says of itself beside its name. A reader ignores fields that it does not know. */
+/** The JSON header of an archive file. Readers ignore unknown fields. */
 export interface FileHeader {
-  /** Of a log and the last part of a state: from where `changes()` goes on. */
+  /** In a log file or a snapshot's last part: the feed position from which to resume. */
   readonly next?: string
-  /** Of a mark. */
+  /** In a `mark` file: the checkpoint's name. */
   readonly checkpoint?: string
-  /** Of `gone`. */
+  /** In a `gone` file: the files marked for deletion. */
   readonly files?: readonly string[]
 }
 
-/** One write of the log, or a piece of a state. */
+/** One write of the log, or a piece of a snapshot. */
 export interface Write {
   readonly number: number
   readonly time: number
@@ -30,19 +30,19 @@ export interface Content {
 
 const HIDDEN_PREFIX = Buffer.from(HIDDEN)
 
-/** Gathers the content of a file. */
+/** Encodes the content of one archive file. */
 export class ContentWriter {
   readonly #writer = new ByteWriter(65_536)
   #number = 0
   #time = 0
-  /** Of the file. */
+  /** The file format version that this content needs. */
   format = 1
 
   get length (): number {
     return this.#writer.length
   }
 
-  /** In the order of their numbers. `body`: encoded operations. */
+  /** Appends a write, in log order. `body`: its encoded operations. */
   add (number: number, time: number, key: string, body: Uint8Array): void {
     this.#writer.varint(number - this.#number)
     this.#writer.varint(Math.max(0, time - this.#time))
@@ -52,9 +52,9 @@ export class ContentWriter {
     this.#time = Math.max(time, this.#time)
   }
 
-  /** Hidden places of locks are never restored, so they need not cost a file the older format. */
+  /** Drops the hidden keys of locks, which are never restored. Any other hidden key requires the newer file format. */
   #withoutLocks (body: Uint8Array): Uint8Array {
-    // Most are not looked into.
+    // A byte search avoids decoding most writes.
     if (!Buffer.from(body.buffer, body.byteOffset, body.length).includes(HIDDEN_PREFIX)) return body
     let hasLocks = false
     for (const { key } of operationsOf(body)) {
@@ -77,7 +77,7 @@ export class ContentWriter {
 const HEAD_BYTES_MAX = 2 ** 28
 const KEY_BYTES_MAX = 128
 
-/** Throws LEVEL_ARCHIVE_DAMAGED on anything but what a writer makes. `name`: of the file. */
+/** Decodes the file `name`. Throws LEVEL_ARCHIVE_DAMAGED if it is malformed. */
 export function readContent (name: string, content: Uint8Array): Content {
   try {
     const reader = new ByteReader(content)

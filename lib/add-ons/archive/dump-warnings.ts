@@ -1,4 +1,4 @@
-/** What a dump reports although it goes on. */
+/** Warnings about dumps that may lack keys or TTLs. */
 import type { AnyLevel } from '../../base/any-level.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { endOf } from '../http-api/protocol.ts'
@@ -17,12 +17,15 @@ export function warnOfPart (db: AnyLevel, bounds: Bounds): void {
   if (warning !== undefined) process.emitWarning(`This dump may be incomplete. ${warning}`)
 }
 
-/** The database must have answered a read. Never rejects: a dump may be what saves the data of a damaged store. */
+/**
+ * Warns if the dump may drop TTLs. Call only after a successful read. Never rejects, because a dump may be rescuing a
+ * damaged store.
+ */
 export async function warnOfTtls (db: AnyLevel, bounds: Bounds): Promise<void> {
   if (await mayHaveTtls(db, storedRange(db, bounds)).catch(() => keepsTtls(db))) process.emitWarning(NO_TTLS)
 }
 
-/** As for an iterator, `gte` and `lte` go before `gt` and `lt`. */
+/** Converts bounds to root keys. As for iterators, `gte` and `lte` take precedence. */
 function storedRange (db: AnyLevel, { gt, gte, lt, lte }: Bounds): StoredRange {
   const prefix = Buffer.from(rootOf(db).prefix)
   const stored = (key: unknown, ...rest: number[]): Buffer | undefined =>

@@ -38,7 +38,7 @@ export async function syncDirectoriesOf (db: AnyLevel): Promise<void> {
   }
 }
 
-/** A sync also needs the right to read. Sandboxes refuse with errors of their own, so any error means no. */
+/** Also checks read access, which a sync needs. Any error means false, since sandboxes have their own codes. */
 async function isWritable (directory: string): Promise<boolean> {
   return await access(directory, constants.R_OK | constants.W_OK).then(() => true, () => false)
 }

@@ -5,32 +5,32 @@ import type { Member } from './json-members.ts'
 import { membersOf } from './json-members.ts'
 
 export interface FileEntry {
-  /** Where it begins. */
+  /** The line on which the entry begins. */
   line: number
   key: string | Uint8Array
   value: string | Uint8Array
   /** The member `ttlMs`, unchecked: only a load that keeps TTLs reads it. */
   ttlMs?: unknown
-  /** How much of the file has been read with it. */
+  /** How much of the file had been read when this entry was parsed. */
   bytes: number
 }
 
-/** A file or a text, whole or in pieces; or entries. */
+/** Text or bytes, whole or in chunks; or entry objects. */
 export type Pieces = string | Uint8Array | AsyncIterable<Piece> | Iterable<Piece>
 type Piece = string | Uint8Array | { readonly key: unknown, readonly value: unknown }
 type OnIgnored = (member: string) => void
 
-/** No entry that a node takes is as long. */
+/** Longer than any entry that a node accepts. */
 const entryLengthMax = 2 ** 26
 /** Longer entries are checked without `JSON.parse()`, whose result may not fit into the heap. */
 const parsedLengthMax = 2 ** 18
 const memberNames = ['key', 'value', 'ttlMs']
-/** The first two bytes of gzip: as they are, and after a caller has decoded them as UTF-8. */
+/** The gzip magic number: raw, and after decoding as UTF-8. */
 const gzipHeads = ['\x1f\x8b', '\x1f\ufffd']
 
 /**
- * Reads entries as people save them: a line for each or an array of all, in any encoding that shows which one it is.
- * Throws an error that names the line and the cause. `onIgnored` gets the name of each unknown member of an entry.
+ * Parses entries from JSON lines or a JSON array, in UTF-8 or UTF-16. Errors name the line and the cause. `onIgnored`
+ * gets each unknown property name.
  */
 export async function * readEntries (pieces: Pieces, onIgnored: OnIgnored = () => {}): AsyncGenerator<FileEntry> {
   const scanner = new Scanner()
@@ -54,17 +54,17 @@ export async function * readEntries (pieces: Pieces, onIgnored: OnIgnored = () =
 }
 
 function toLine (entry: unknown): string {
-  // Some have a toJSON() that gives another form.
+  // Use the original value, because `Buffer.toJSON()` runs before the replacer.
   return `${JSON.stringify(entry, function (this: Record<string, unknown>, name: string, json: unknown) {
     const { [name]: given } = this
     return given instanceof Uint8Array ? { base64: Buffer.from(given).toString('base64') } : json
   })}\n`
 }
 
-/** Decodes bytes as text, and says where they are none. */
+/** Decodes bytes as text, and reports the line of any invalid sequence. */
 class Decoder {
   readonly #decoder: TextDecoder
-  /** The beginning of a letter, at the end of the piece before. */
+  /** The incomplete character at the end of the previous chunk. */
   #rest: Uint8Array = new Uint8Array(0)
 
   constructor (first: Uint8Array) {
@@ -97,7 +97,7 @@ class Decoder {
   }
 }
 
-/** By the mark at the beginning, or by the zeros beside the first character, which belongs to JSON. */
+/** Detects the encoding from the byte order mark, or from zero bytes beside the first character, which is ASCII. */
 function encodingOf ([first, second, third]: Uint8Array): string {
   if (first === 0xff && second === 0xfe) return 'utf-16le'
   if (first === 0xfe && second === 0xff) return 'utf-16be'
@@ -105,7 +105,7 @@ function encodingOf ([first, second, third]: Uint8Array): string {
   return second === 0 && third !== 0 ? 'utf-16le' : 'utf-8'
 }
 
-/** The first bytes of a letter that ends in the next piece. */
+/** Returns the incomplete UTF-8 character at the end of a chunk, if any. */
 function partialCharIn (piece: Uint8Array): Uint8Array {
   for (let i = piece.length - 1; i >= Math.max(0, piece.length - 3); i--) {
     const byte = piece[i] as number
@@ -117,20 +117,19 @@ function partialCharIn (piece: Uint8Array): Uint8Array {
   return piece.slice(piece.length)
 }
 
-/** Finds the objects in a text that comes in pieces: one after the other, or in one array. */
+/** Splits streamed text into JSON objects, which are consecutive or in one array. */
 class Scanner {
-  /** Where it is. */
   line = 1
   #isAfterReturn = false
   #array: 'none' | 'open' | 'closed' = 'none'
-  /** The entry that has not ended yet. */
+  /** The text of the unfinished entry. */
   #entry = ''
   #entryLine = 0
   #depth = 0
   #isInString = false
   #isEscaped = false
 
-  /** Throws if something is missing. */
+  /** Throws if the input was truncated. */
   end (): void {
     if (this.#depth > 0) throw new SyntaxError(`the entry that begins in line ${this.#entryLine} does not end`)
     if (this.#array === 'open') throw new SyntaxError('the array does not end: a part of the file is missing')
@@ -183,7 +182,6 @@ class Scanner {
     this.#entryLine = this.line
   }
 
-  /** What may stand between entries. */
   #skipSeparator (char: string): void {
     if (char === '[' && this.#array === 'none' && this.#entryLine === 0) this.#array = 'open'
     else if (char === ']' && this.#array === 'open') this.#array = 'closed'
@@ -218,18 +216,18 @@ export function ttlOf ({ ttlMs, line }: FileEntry): { ttlMs?: number } {
   throw new SyntaxError(`line ${line} has a ttlMs that is no whole number from 1 to 2^48`)
 }
 
-/** Text, or bytes that are none: `{"base64": "..."}`. Null: neither. */
+/** Decodes a string or `{"base64": "..."}`; null for anything else. */
 function rawOf (json: unknown, line: number): string | Uint8Array | null {
   if (typeof json === 'string') return json
   const { base64, ...others } = Object(json) as Record<string, unknown>
   if (typeof base64 !== 'string' || Object.keys(others).length > 0) return null
-  // Also without the padding, in lines, or as in URLs.
+  // Also accept unpadded, multi-line and URL-safe base64.
   const digits = base64.replace(/\s/g, '').replace(/={1,2}$/, '')
   if (/[^\w+/-]/.test(digits) || digits.length % 4 === 1) throw new SyntaxError(`line ${line} has damaged base64`)
   return Buffer.from(digits, 'base64')
 }
 
-/** The key and the value of a long entry. One that is neither text nor `{"base64": "..."}` is given as `[]`. */
+/** Parses a long entry's properties. To save memory, structures larger than `{"base64": "..."}` become `[]`. */
 function outlineOf (members: Map<string, Member>): unknown {
   return Object.fromEntries([...members].map(([name, { json, tokens }]) => [name, tokens <= 5 ? JSON.parse(json) : []]))
 }

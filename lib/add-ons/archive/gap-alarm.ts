@@ -16,9 +16,9 @@ export class GapAlarm {
   readonly #folder: string
   readonly #reader: Reader
   readonly #uploader: ArchiveUploader
-  /** Where the last reported gap begins. A snapshot that fails finds the same one again. */
+  /** The start of the last reported gap, so that a retried snapshot does not report it again. */
   #reportedFrom = -1
-  /** `since`: the end of the round that has stored its snapshot. */
+  /** An unconfirmed gap. `since`: the end of the round that stored the snapshot after it. */
   #suspected: { readonly gap: Gap, since?: number } | null = null
 
   constructor (kernel: Kernel, folder: string, reader: Reader, uploader: ArchiveUploader) {
@@ -37,10 +37,10 @@ export class GapAlarm {
     this.#uploader.notify(new ReplicatorError(codes.archiveGap, message))
   }
 
-  /** Other nodes may have this part of the log, and store it: `review()` decides. */
+  /** Records a gap that other nodes may still fill. `review()` checks it later. */
   suspect (gap: Gap): void { this.#suspected ??= { gap } }
 
-  /** Call it after each round. Whether the others have had so long to close a suspected gap. */
+  /** Whether other nodes have had `graceMs` to fill the suspected gap. Call after each round. */
   isDue (graceMs: number): boolean {
     const now = this.#uploader.env.now()
     return this.#suspected !== null && now - (this.#suspected.since ??= now) >= graceMs

@@ -22,8 +22,8 @@ class SpoiledBytes extends TypeError {
 }
 
 /**
- * Runs `write`, which puts encoded keys and values into `db`. A batch rejects with LEVEL_HOOK_ERROR if a prewrite hook
- * of `db`, or of a parent, takes one for decoded and makes an object of it. `correct` runs before that check.
+ * Runs `write`, which puts encoded keys and values into `db`. Rejects with LEVEL_HOOK_ERROR if a prewrite hook of `db`
+ * or a parent turns those bytes into an object. `correct` runs before that check.
  */
 export async function guardingBytes<Result> (
   db: AnyLevel, write: () => Promise<Result>, correct?: (operation: HookedOperation) => void
@@ -38,7 +38,7 @@ export async function guardingBytes<Result> (
   try {
     return await write()
   } catch (error) {
-    // The message of abstract-level names no cause, and a command shows only that.
+    // Copy the cause into abstract-level's generic message, because commands print only the message.
     if (error instanceof Error && error.cause instanceof SpoiledBytes) error.message = error.cause.message
     throw error
   } finally {

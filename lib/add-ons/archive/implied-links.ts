@@ -1,6 +1,6 @@
 /**
- * A closing node stores entries without writes, and a writer of 0.4.0 skips their lines. Until a writer links such an
- * end, its name looks like a history of its own. The content of the logs shows that it is none.
+ * Recognises false forks. A closing node archives entries without writes, whose history ids a 0.4.0 writer skips. Until
+ * a writer links such a file, its name suggests a separate history, but its content shows otherwise.
  */
 import type { Catalog } from './catalog.ts'
 import { put } from './catalog.ts'
@@ -12,7 +12,7 @@ import { sharedUntil, timelinesOf } from './timelines.ts'
 /** The positions of the writes in a log; null if it cannot be read. */
 export type ReadPositions = (log: ArchiveFile) => Promise<readonly number[] | null>
 
-/** The catalog with a link for each history that has, at each of its positions, the same writes as a longer one. */
+/** Links each history whose writes are a prefix of another's to that longer history. */
 export async function withImpliedLinks (catalog: Catalog, read: ReadPositions): Promise<Catalog> {
   const known = new Map<ArchiveFile, ReturnType<ReadPositions>>()
   const readOnce: ReadPositions = async log => {
@@ -33,7 +33,7 @@ async function findLink (timelines: readonly Timeline[], read: ReadPositions): P
   for (const short of timelines) {
     const { branch, newest, history } = short
     for (const long of new Set([...history.keys()].flatMap(line => byLine.get(line) ?? []))) {
-      // A link counts for each history that has its line.
+      // A link affects every history that contains its target id, so all must reach `newest`.
       const reaches = (one: Timeline): boolean => Math.min(one.newest, one.history.get(long.branch) ?? 0) >= newest
       if (long.history.has(branch) || byLine.get(long.branch)?.every(reaches) !== true) continue
       const shared = sharedUntil(short, long)

@@ -1,11 +1,16 @@
+/**
+ * Continuous backups, restores and dumps. An archive is a folder of immutable snapshot and log files (`names.ts`),
+ * indexed by `catalog.ts`. `rounds.ts` decides what to store, and `writer.ts` stores it. `restore.ts` reads through
+ * `source.ts`, and writes through `target.ts`. See `spec/archive.md`.
+ */
 import type { ArchiveOptions } from './archive-options.ts'
 import { Archive } from './archive.ts'
 import type { Folder } from '../folders/folder.ts'
 import type { Archivable, Replicated } from './replicated.ts'
 
 /**
- * Keeps copying the writes of a replicated database into a folder. From there, `restore()` brings back the data of any
- * moment. Writes never wait for the archive. If the folder is away, it goes on when that is back.
+ * Continuously backs up a replicated database into a folder, from which `restore()` can recover any moment. Writes
+ * never wait for the archive. After an outage of the folder, archiving resumes by itself.
  */
 export function archive (replicator: Archivable, folder: Folder | string, options?: ArchiveOptions): Archive {
   return new Archive(replicator as Replicated, folder, options)

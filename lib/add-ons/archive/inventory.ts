@@ -9,33 +9,36 @@ import type { Reader } from './reader.ts'
 import { isReadFailure, READ_FAILURES_MAX } from './reader.ts'
 import { unlessDamaged } from '../folders/seal.ts'
 
-/** The end of what can be restored: a snapshot, and logs without a gap, lead to `last`. */
+/** The end of a restorable chain: a snapshot and gapless log files lead to `last`. */
 export interface ChainEnd {
   readonly last: ArchiveFile
-  /** From where the log goes on. */
+  /** The feed position from which archiving resumes. */
   readonly since: string
 }
 
-/** What this node has seen of its own history in the folder, from the snapshot that the newest restore needs on. */
+/** Tracks the files of this node's history in the folder, starting at the snapshot that the newest restore needs. */
 export class Inventory {
   readonly #folder: Folder
   readonly #reader: Reader
   readonly #uploader: ArchiveUploader
-  /** By name. `next`: it was written or read here, so it is whole, and the log goes on from there. */
+  /**
+   * The known files, by name. `next`, the feed position after a file, is set once this node has written or read it
+   * intact.
+   */
   readonly #files = new Map<string, { readonly file: ArchiveFile, next: string | undefined }>()
-  /** The time of the first part of that snapshot. */
+  /** The time of the first part of the snapshot that leads to `chainEnd`. */
   #from = 0
-  /** The log was found not to reach back further than this, whatever its first number says. */
+  /** The node's log proved unreadable before this position, whatever `stats().logStart` says. */
   #logStart = 0
   /** Null: nothing can be restored, or the folder has not been listed. */
   chainEnd: ChainEnd | null = null
-  /** Of the newest snapshot, by the time of the log. */
+  /** The log time of the newest snapshot. */
   snapshotTime = 0
-  /** The position of that snapshot. If `place` is before it, the logs between them are missing. */
+  /** The position of the newest snapshot. If `chainEnd` is earlier, log files are missing between them. */
   snapshotNumber = 0
-  /** Ends of this history that do not lead to `place`: without a link, each looks like a history of its own. */
+  /** Ends of this history that do not lead to `chainEnd`. Until linked, each looks like a separate history. */
   loose: Point[] = []
-  /** While there is no place: the ends of the histories that this one was restored from, as the folder says. */
+  /** While `chainEnd` is null: the ends of the histories that this one replaced, according to `origin` files. */
   origins: Point[] = []
   readonly #others: OtherClusters
 
@@ -49,7 +52,7 @@ export class Inventory {
   /** Null unless another cluster has lately written to the folder. */
   get conflict (): Error | null { return this.#others.errorAt(this.#uploader.env.wall()) }
 
-  /** This node has stored a file. */
+  /** Records a file that this node has stored. */
   add (file: ArchiveFile, next = ''): void {
     this.#files.set(file.name, { file, next })
     const end = this.chainEnd?.last.end.number ?? -1
@@ -58,14 +61,14 @@ export class Inventory {
     }
   }
 
-  /** The log does not go on from `place`: from the next look on, a later one is preferred. */
+  /** Makes the next `refresh()` prefer a later chain, because the node's log no longer continues this one. */
   abandonChain (): void {
     if (this.chainEnd !== null) this.#logStart = this.chainEnd.last.end.number + 2
   }
 
   /**
-   * Lists the files since `place`, those that the newest restore needs, or all. Resolves with whether another node has
-   * added any. Rejects with LEVEL_ARCHIVE_GAP if known ones are gone: the next look then finds what is left.
+   * Lists the files since `chainEnd`, those that the newest restore needs, or all. Resolves with whether another node
+   * added any. Rejects with LEVEL_ARCHIVE_GAP if known files vanished; the next call then uses the remaining ones.
    */
   async refresh (
     scope: 'new' | 'needed' | 'all', history: History, logStart: number, end: AbortSignal
@@ -74,7 +77,7 @@ export class Inventory {
     const isFull = scope === 'all' || (scope === 'needed' && this.conflict !== null)
     const from = this.chainEnd === null || isFull ? 0 : scope === 'new' ? this.chainEnd.last.time : this.#from
     const known = [...this.#files.values()].map(({ file }) => file)
-    // Names begin with their time.
+    // File names begin with a timestamp.
     const first = new Date(from).toISOString().replace(/[:.]/g, '-')
     const listing = from > 0 ? this.#folder.listFrom?.(first) : undefined
     const names =
@@ -100,7 +103,7 @@ export class Inventory {
     return hasNewFiles
   }
 
-  /** A listing may show new files late, but those can be read. */
+  /** Reads files missing from a listing, which may merely be stale. Throws if a read fails. */
   async #assertReadable (unlisted: readonly ArchiveFile[], ending: AbortSignal): Promise<void> {
     for (const file of unlisted) {
       await this.#uploader.withTimeout(this.#reader.read(file), ending).catch((cause: unknown) => {
@@ -128,7 +131,7 @@ export class Inventory {
       const isEmpty = last === null || parts.length === 0
       if (unread[0] !== undefined && (isEmpty || unread.length === READ_FAILURES_MAX)) throw unread[0]
       const from = parts.reduce((least, { time }) => Math.min(least, time), Infinity)
-      // The writer of a file that no other follows may have died in the middle of it.
+      // Verify each file that no other continues: its writer may have crashed while storing it.
       const followed = new Set(files.map(({ kind, after }) => kind === 'log' ? after.number : -1))
       const ends = files.filter(({ kind, time, end }) => kind === 'log' && time >= from && !followed.has(end.number))
       const doubtful = isEmpty ? [] : [last, ...parts.filter(({ isLast }) => isLast), ...ends]
@@ -148,7 +151,7 @@ export class Inventory {
       const origins = isEmpty ? all.files.filter(({ kind, end }) => kind === 'origin' && isOurs(end)) : []
       this.origins = origins.map(({ after }) => after)
       this.#from = isEmpty ? 0 : from
-      // Damaged files count here: by their names, they would be histories of their own.
+      // Include damaged files, since their names would otherwise suggest separate histories.
       this.loose = all.heads
         .filter(isOurs)
         .filter(head => head.line !== last?.end.line || head.number > last.end.number)
@@ -163,7 +166,7 @@ export class Inventory {
   }
 }
 
-/** The parts of the newest snapshot that has all of them. */
+/** Returns the parts of the newest complete snapshot. */
 function newestSnapshot (files: readonly ArchiveFile[]): ArchiveFile[] {
   const states = files.filter(({ kind }) => kind === 'state')
   for (const last of states.filter(({ isLast }) => isLast).sort((a, b) => b.end.number - a.end.number)) {

@@ -2,18 +2,18 @@
 type Expected = 'value' | 'value or end' | 'name' | 'name or end' | 'colon' | 'comma or end'
 
 const literal = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/
-/** A string of many small pieces takes far more memory than its characters, so they are joined in steps. */
+/** Tokens are joined in batches of this size, because a string built from many small pieces wastes memory. */
 const PIECES_MAX = 4096
 
 export interface Member {
-  /** The value as it is written, but for whitespace: numbers may be larger or more exact than those of JavaScript. */
+  /** The value's source text without whitespace, which preserves numbers beyond JavaScript's precision. */
   readonly json: string
   readonly tokens: number
 }
 
 /**
- * The members with these names of a JSON object; of several with one name, the last. It checks the whole text without
- * building its values, which can take 30 times the memory. Throws a SyntaxError. `onOther` gets the other names.
+ * Extracts the named properties of a JSON object; the last duplicate wins. Validates the whole text without building
+ * its values, which can take 30 times the memory. Throws a SyntaxError. `onOther` gets the other names.
  */
 export function membersOf (
   object: string, names: readonly string[], onOther?: (name: string) => void
@@ -62,7 +62,7 @@ class Grammar {
     if (expected === 'comma or end') return token !== ',' ? null : inObject ? 'name' : 'value'
     if (expected === 'colon') return token === ':' ? 'value' : null
     if (token.startsWith('"')) {
-      // Checks its escapes.
+      // Validate the string's escape sequences.
       JSON.parse(token)
       return expected.startsWith('name') ? 'colon' : 'comma or end'
     }
@@ -78,7 +78,7 @@ class Grammar {
   }
 }
 
-/** The strings, numbers, words and punctuation of a text whose quotes are closed. */
+/** Splits JSON into tokens. All quotes must be closed. */
 function * tokensOf (json: string): Generator<string> {
   for (let start = 0, end = 0; start < json.length; start = end) {
     const char = json[end++]!

@@ -6,9 +6,9 @@ import { directoryOfStore } from './durability.ts'
 import { SpillingMap } from './spilling-map.ts'
 
 export interface RestoredWrite extends Write {
-  /** Those of its operations that are the last on their key. */
+  /** The operations that no later one on the same key supersedes. */
   readonly last: readonly Operation[]
-  /** Whether it has a value that was deleted or overwritten later. */
+  /** Whether the write puts a value that was later deleted or overwritten. */
   readonly hasOldValue: boolean
 }
 
@@ -22,7 +22,7 @@ export class LastOperations {
   #numbers: SpillingMap
   /** For each file, the number of its first operation. The last element is the number of all operations. */
   #starts = [0]
-  /** One bit for each operation. */
+  /** One bit per operation: whether it is the last on its key. */
   #isLast = new Uint8Array(0)
 
   /** `db`: the database that is restored into. */
@@ -32,7 +32,7 @@ export class LastOperations {
     this.#numbers = new SpillingMap(this.#directory)
   }
 
-  /** Takes the writes of each file, in order. The index 0 begins again, for other files. */
+  /** Records one file's writes; call in file order. Index 0 resets everything, for another restore plan. */
   async add (index: number, writes: readonly Write[]): Promise<void> {
     if (index === 0) {
       await this.close()
@@ -60,12 +60,12 @@ export class LastOperations {
     this.#isLast = bits
   }
 
-  /** Takes the same writes as `add()` did for this index. It decodes them one at a time, at each iteration. */
+  /** Marks the final operations among the writes given to `add()` for this index. Decodes lazily, on each iteration. */
   select (index: number, writes: readonly Write[]): Iterable<RestoredWrite> {
     return { [Symbol.iterator]: () => this.#select(this.#starts[index] as number, writes) }
   }
 
-  /** Frees the temporary files. Call it in any case; `select()` still works afterwards. */
+  /** Frees the temporary files. Always call this; `select()` still works afterwards. */
   close (): Promise<void> { return this.#numbers.close() }
 
   * #select (first: number, writes: readonly Write[]): Generator<RestoredWrite> {

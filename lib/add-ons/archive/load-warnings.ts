@@ -1,4 +1,4 @@
-/** What a load reports although it goes on. */
+/** Warnings about loads that ignore properties or overwrite queues. */
 import type { AnyLevel } from '../../base/any-level.ts'
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
@@ -8,7 +8,7 @@ import { rootOf } from './ttls.ts'
 const NAMES_MAX = 10
 const NAME_LENGTH_MAX = 50
 
-/** Collects the names of the members of entries that a load ignores. */
+/** Collects the JSON property names that a load ignores. */
 export class IgnoredMembers {
   readonly #names = new Set<string>()
 
@@ -16,7 +16,6 @@ export class IgnoredMembers {
     if (this.#names.size <= NAMES_MAX) this.#names.add(name.slice(0, NAME_LENGTH_MAX))
   }
 
-  /** Null if there are none. */
   get warning (): string | null {
     if (this.#names.size === 0) return null
     const names = [...this.#names].map((name, i) => i < NAMES_MAX ? quoted(name) : 'and more').join(', ')
@@ -29,7 +28,7 @@ export class IgnoredMembers {
 export class OverwrittenQueues {
   readonly #root: AnyLevel
   readonly #prefix: string
-  /** Whether a prefix was that of a queue before the load wrote its name, or any of its keys. */
+  /** By prefix, whether a queue existed there before this load wrote to it. */
   readonly #existed = new Map<string, boolean>()
   #hasWarned = false
 
@@ -39,7 +38,7 @@ export class OverwrittenQueues {
     this.#prefix = Buffer.from(prefix).toString('latin1')
   }
 
-  /** Call it before each batch. It never rejects, because a load needs no reads to succeed. */
+  /** Checks a batch before it is written. Never rejects, because a failed read must not fail the load. */
   async inspect (operations: ReadonlyArray<{ key: Buffer }>): Promise<void> {
     if (this.#hasWarned) return
     const keys = operations.map(({ key }) => this.#prefix + key.toString('latin1')).filter(key => key.includes('!'))

@@ -1,4 +1,4 @@
-/** A place in the log: up to this number, and in the history that has this name there. */
+/** A log position (`number`), with the history id (`line`) at that position. */
 export interface Point {
   readonly line: string
   readonly number: number
@@ -7,32 +7,36 @@ export interface Point {
 export const ZERO_POINT: Point = { line: '0'.repeat(16), number: 0 }
 
 /**
- * The content of a file. `log`: the writes after a point, up to another. `state`: a part of all data at a point.
- * `mark`: the name of a point. `link`: only its name, which says that a history went on like that. `gone`: which files
- * no restore needs any more. `origin`: only its name, which says that a history began with a restore, in the place of
- * another.
+ * The kinds of archive file:
+ *
+ * - `log`: the writes between two points.
+ * - `state`: one part of a snapshot.
+ * - `mark`: a checkpoint's name.
+ * - `link`: empty; its name says that one history id continues as another.
+ * - `gone`: lists files marked for deletion.
+ * - `origin`: empty; its name says that a restored history replaces another.
  */
 export type Kind = 'log' | 'state' | 'mark' | 'link' | 'gone' | 'origin'
 
-/** What the name of a file says. No two files have the same one, and none is ever replaced. */
+/** The fields encoded in a file's name. Names are unique, and files are never replaced. */
 export interface ArchiveFile {
   readonly name: string
   readonly kind: Kind
-  /** At its end, by the time of the log, in milliseconds since 1970. */
+  /** The log time at the file's end, in milliseconds since 1970. */
   readonly time: number
-  /** Of a log, what it follows; of a link, what went on; of an origin, the end of the history that it replaces. */
+  /** The point that a log file or link continues; for an `origin` file, the end of the replaced history. */
   readonly after: Point
-  /** Up to this number, the history of this file has the line of *after*. */
+  /** The last position at which this file's history has the id `after.line`. */
   readonly until: number
   readonly end: Point
-  /** Random: of a log, its own; the parts of one state share it. */
+  /** A random id, shared only by the parts of one snapshot. */
   readonly id: string
-  /** Parts of a state are counted from 0. */
+  /** The index of a snapshot part, from 0. */
   readonly part: number
   readonly isLast: boolean
 }
 
-/** Most fields have defaults. */
+/** The input of `nameFile()`, which defaults the optional fields. */
 export type Unnamed = Pick<ArchiveFile, 'kind' | 'time' | 'id'> & Partial<ArchiveFile>
 
 const PATTERN = new RegExp([
@@ -52,7 +56,7 @@ export function nameFile (file: Unnamed): ArchiveFile {
   return { name, kind, time, after, until, end, id, part, isLast }
 }
 
-/** Null if it is no file of an archive, or of a kind that came later. */
+/** Parses a file name. Returns null for foreign files, and for kinds added by later releases. */
 export function readName (name: string): ArchiveFile | null {
   const match = PATTERN.exec(name)
   if (match === null) return null

@@ -3,21 +3,28 @@ import type { History } from './catalog.ts'
 import type { Folder } from '../folders/folder.ts'
 import type { Point } from './names.ts'
 
-/** Only in memory: a key in the database would show among the data of the application. */
+/** The source of each restored database. Kept in memory, because a key would appear among the application's data. */
 const origins = new WeakMap<object, { readonly folder: string, readonly replaced: readonly Point[] }>()
 
-/** `db` was restored from `folder`. If it is archived there, it takes the place of the histories with these ends. */
+/**
+ * Records that `db` was restored from `folder`. If archived there, it supersedes the histories ending at `replaced`.
+ */
 export function noteOrigin (db: object, folder: Folder, replaced: readonly Point[]): void {
   origins.set(db, { folder: folder.toString(), replaced })
 }
 
-/** The ends of the histories for which the next state of `db` needs an `origin` file. `history`: that of its log. */
+/**
+ * Returns the ends of the replaced histories for which the next snapshot needs `origin` files. `history` is that of
+ * `db`.
+ */
 export function originsOf (db: object, folder: Folder, history: History): readonly Point[] {
   const origin = origins.get(db)
   return origin?.folder === folder.toString() ? origin.replaced.filter(({ line }) => !history.has(line)) : []
 }
 
-/** The folder has these files and that state. Written again later, they would refer to what was pruned. */
+/**
+ * Call once the `origin` files and their snapshot are stored. Written again later, they could refer to pruned files.
+ */
 export function forgetOrigin (db: object, folder: Folder): void {
   if (origins.get(db)?.folder === folder.toString()) origins.delete(db)
 }

@@ -6,24 +6,27 @@ import type { ArchiveFile } from './names.ts'
 import type { Timeline } from './timelines.ts'
 import { isCurrent, timelinesOf } from './timelines.ts'
 
-/** A cluster that has added no file for so long counts as gone. Its branch stays until it is pruned. */
+/** A cluster that adds no file for this long counts as gone. Its branch stays until pruned. */
 const ACTIVE_MS = 86_400_000
 
 const ADVICE = "Until its files are gone, a restore needs the option 'branch'. Give each cluster a folder of its own"
 
-/** Every history begins `nowhere`, at position 0. */
+/** Whether two histories share a position beyond 0, where all begin. */
 function areRelated (a: History, b: History): boolean {
   return [...a].some(([line, until]) => Math.min(until, b.get(line) ?? 0) > 0)
 }
 
-/** When the later of two histories began, or when both had last written. An idle cluster adds no files. */
+/**
+ * Estimates when both histories were last active. The later one's start counts too, since an idle cluster adds no
+ * files.
+ */
 function lastOverlap (a: Timeline, b: Timeline): number {
   return Math.max(a.firstTime, b.firstTime, Math.min(a.lastTime, b.lastTime))
 }
 
-/** For `verify()`: a sentence if clusters without a common past have lately written to the folder, else nothing. */
+/** Returns a problem message for `verify()` if unrelated clusters have recently written to the folder. */
 export function describeSharing (catalog: Catalog, now: number): string[] {
-  // A history without a snapshot is rather the rest of another, behind a missing file.
+  // A history without a snapshot probably continues another, after a missing file.
   const current = timelinesOf(catalog).filter(one => isCurrent(one) && catalog.chains(one.history).length > 0)
   const sharing = current.filter(one => current.some(other =>
     !areRelated(one.history, other.history) && now - lastOverlap(one, other) < ACTIVE_MS))
@@ -32,12 +35,12 @@ export function describeSharing (catalog: Catalog, now: number): string[] {
   return [`A second cluster has written to this archive: the branches ${branches} have nothing in common. ${ADVICE}`]
 }
 
-/** What one node knows of the histories in its folder that are not its own. */
+/** Tracks other clusters' histories in this node's archive folder. */
 export class OtherClusters {
   readonly #folder: string
-  /** By line, the position up to which files were accounted for by the last full listing. */
+  /** By history id, the last position that the latest full listing accounts for. */
   #known = new Map<string, number>()
-  /** The lines of current histories that have nothing in common with this node's. */
+  /** The ids of current histories that are unrelated to this node's. */
   #foreign = new Set<string>()
   #branch = ''
   #activeAt = -Infinity
@@ -53,7 +56,7 @@ export class OtherClusters {
     return new ReplicatorError(codes.archiveForked, message)
   }
 
-  /** Takes a listing of the newest files. Returns false if only a full one can tell whose they are. */
+  /** Processes a listing of recent files. Returns false if a full listing is needed to identify their cluster. */
   noteRecent (files: readonly ArchiveFile[], own: History): boolean {
     for (const file of files) {
       const point = provenBy(file)
@@ -64,7 +67,10 @@ export class OtherClusters {
     return true
   }
 
-  /** Takes a full listing. Until the folder has this node's own history, an `origin` file may be still to come. */
+  /**
+   * Processes a full listing. Finds no conflict until this node's history appears, since an `origin` file may still
+   * arrive.
+   */
   noteAll (catalog: Catalog, own: History): void {
     const timelines = timelinesOf(catalog)
     const ours = timelines.filter(({ history }) => areRelated(history, own))
@@ -76,7 +82,7 @@ export class OtherClusters {
       const isOurs = ours.some(({ history }) => areRelated(history, timeline.history))
       const isForeign = !isOurs && isCurrent(timeline)
       for (const line of timeline.history.keys()) {
-        // A history that a restore has replaced is current again with its next file.
+        // A history replaced by a restore becomes current again if it gains a file.
         const known = isOurs || isForeign ? Infinity : timeline.newest
         this.#known.set(line, Math.max(this.#known.get(line) ?? 0, known))
         if (isForeign) this.#foreign.add(line)

@@ -5,7 +5,7 @@ import { ARCHIVE_SUBLEVEL } from '../../store/own-keys.ts'
 
 export type OwnKeys = OwnSublevel<unknown>
 
-/** What a restore keeps among the user's keys, and below level 3 an archive. */
+/** Returns the visible sublevel that holds restore progress and, below protocol level 3, checkpoints. */
 export function ownKeysOf (db: AnyLevel): OwnKeys {
   return ownSublevel(db, ARCHIVE_SUBLEVEL, 'json')
 }

@@ -2,13 +2,13 @@ import { isInPrefix, isRangeInPrefix } from '../../core/model/replicated-prefix.
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { RESERVED } from '../../store/keys.ts'
 
-/** Keys as the root database has them. An open end is left out. */
+/** A range of root database keys. An omitted bound is unlimited. */
 export interface StoredRange {
   readonly gte?: Uint8Array | undefined
   readonly lt?: Uint8Array | undefined
 }
 
-/** It does not name the sublevel, which may be another tenant's. */
+/** The message omits the sublevel's name, which may be another tenant's. */
 const WARNING = 'This node is an observer that holds only one sublevel, and leaves out all other keys. Use a member'
 
 /** A warning if a range, or a list of keys, reaches beyond what this node holds. */

@@ -8,7 +8,10 @@ import type { RestoredWrite } from './last-operations.ts'
 import { base64 } from './last-operations.ts'
 import { adjustTtl, isRepeatable } from './target.ts'
 
-/** Collects what a restore cannot write into a plain database. With a `file`, it saves that for the first start. */
+/**
+ * Collects the TTLs, idempotency keys and exchange records that an unreplicated database cannot hold. With a `file`,
+ * saves them for the node's first start.
+ */
 export class PlainRecords {
   readonly #file: RestoredFileWriter | null
   readonly #digests = new Map<string, number>()

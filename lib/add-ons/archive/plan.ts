@@ -2,14 +2,14 @@ import type { Catalog, ArchivedSnapshot } from './catalog.ts'
 import type { ArchiveFile } from './names.ts'
 import type { Timeline } from './timelines.ts'
 
-/** A moment of one history: a position of the log, or a time. Neither: the newest that any file proves. */
+/** A restore point in one history: a log position or a time. With neither, the newest known position. */
 export interface Target {
   readonly timeline: Timeline
   readonly number?: number | undefined
   readonly time?: number | undefined
 }
 
-/** How to restore it: a state, and the writes from there to that moment. */
+/** The snapshot and log files that restore one point. */
 export interface Plan {
   readonly timeline: Timeline
   readonly state: ArchivedSnapshot
@@ -17,7 +17,7 @@ export interface Plan {
   readonly until: { readonly time: number, readonly number: number }
 }
 
-/** Each position and each time from the first to the last can be restored. */
+/** A range in which every position and time can be restored. */
 export interface Moments {
   from: Date
   to: Date
@@ -26,8 +26,8 @@ export interface Moments {
 }
 
 /**
- * The files that restore `target`; null if there are none. `catalog` has the files that can be used. The timeline comes
- * from all names, so a file that is damaged still proves that its writes were made.
+ * Selects the files that restore `target`; null if impossible. `catalog` has only usable files, while the timeline
+ * includes damaged ones, which still prove that their writes happened.
  */
 export function plan (catalog: Catalog, target: Target): Plan | null {
   const { timeline, time = Infinity } = target
@@ -40,7 +40,7 @@ export function plan (catalog: Catalog, target: Target): Plan | null {
   const { state, last } = chain
   if (target.time === undefined ? last.end.number < number : !reaches(timeline, last, time)) return null
   const followed = chain.logs()
-  // Each file whose predecessor ends before that moment.
+  // Keep each file whose predecessor ends before the restore point.
   const logs = followed.filter((log, i) => {
     const before = followed[i - 1] ?? state
     return before.time <= time && before.end.number < number
@@ -48,15 +48,15 @@ export function plan (catalog: Catalog, target: Target): Plan | null {
   return { timeline, state, logs, until: { time, number: Math.min(number, last.end.number) } }
 }
 
-/** Whether the files up to `last` have what was written by that time. */
+/** Whether the files up to `last` contain every write made by `time`. */
 function reaches ({ files, newest, successors }: Timeline, last: ArchiveFile, time: number): boolean {
-  // The time of the log stands still after a clock was ahead.
+  // Later files may have the same time: log time stalls after a clock was ahead.
   if (time <= last.time) return !files.some(file => file.end.number > last.end.number && file.time <= time)
-  // Between its end and the restore that replaced it, the data stayed as they were.
+  // The data did not change between the history's end and the restore that replaced it.
   return last.end.number >= newest && successors.some(({ firstTime }) => time < firstTime)
 }
 
-/** The targets for which there is a plan, the oldest first. */
+/** Returns the restorable ranges of a history, oldest first. */
 export function momentsOf (catalog: Catalog, { history }: Timeline): Moments[] {
   const all: Moments[] = []
   for (const { state, last: { time, end } } of catalog.chains(history)) {

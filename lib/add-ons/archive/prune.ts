@@ -14,12 +14,9 @@ import { readKey, seal } from '../folders/seal.ts'
 import { timelinesOf } from './timelines.ts'
 
 export interface PruneOptions {
-  /**
-   * Keeps all moments of the last so many milliseconds, counted back from the newest write in the archive: at least a
-   * day.
-   */
+  /** The retention period, counted back from the newest write in the archive. At least a day is kept. */
   keepMs: number
-  /** Keeps so many of the last copies of all data, with the writes since. Default: 1. */
+  /** How many of the newest snapshots to keep, with the writes since. Default: 1. */
   keepStates?: number | undefined
   /** The key that encrypted the files. */
   key?: Key | undefined
@@ -31,7 +28,7 @@ const readOptions = optionsOf<PruneOptions>('any argument')({
   key: readKey
 })
 
-/** A restore may be under way. */
+/** The delay between marking and deleting a file, so that running restores can finish. */
 const GRACE_MS = DAY_MS
 
 /**
@@ -45,7 +42,9 @@ export async function prune (
   return await pruneBeside(undefined, folder, options)
 }
 
-/** The same for a writer. `own`: the history of its log, which stays whatever the clocks say. */
+/**
+ * Like `prune()`, for an archiving node. Its history, `own`, is never treated as abandoned, whatever the clocks say.
+ */
 export async function pruneBeside (
   own: History | undefined,
   folder: Folder | string,
@@ -55,10 +54,10 @@ export async function pruneBeside (
   const place = folderOf(folder)
   const reader = new Reader(place, secret)
   const { all, gone } = await reader.listing()
-  // With another key, nobody could read what it marks.
+  // Fail early on a wrong encryption key, which would make the deletion list unreadable.
   await isDamaged(reader, timelinesOf(all).at(-1)?.files.at(-1) ?? all.files[0] as ArchiveFile)
 
-  // Marked files are judged again, for a file may have come late. Not if their deletion has begun.
+  // Re-evaluate marked files, since another file may have arrived late, unless their deletion has begun.
   const listed = new Set(all.files.map(({ name }) => name))
   const begun = new Set(gone.flatMap(({ names }) => names.every(name => listed.has(name)) ? [] : names))
   const catalog = all.without(new Set([...begun, ...gone.map(({ file }) => file.name)]))
@@ -66,7 +65,7 @@ export async function pruneBeside (
   const { over, now } = await retainVerified(reader, catalog, policy)
   const unneeded = new Set([...over.map(({ name }) => name), ...begun])
 
-  // A list with a time to come was made by a fast clock, and would never be due.
+  // A deletion list dated in the future comes from a fast clock, and would never become due.
   const valid = gone.filter(({ file, names }) => file.time <= now && names.every(name => unneeded.has(name)))
   const marked = new Set(valid.flatMap(({ names }) => names))
   const files = [...unneeded].filter(name => !marked.has(name))
@@ -80,9 +79,9 @@ export async function pruneBeside (
       await place.delete(list.file.name)
     } else if (list.file.time <= now - GRACE_MS) {
       const left = list.names.filter(name => listed.has(name)).length
-      // A bucket may lock the list for longer than its files. Until that ends, each call tries only the list.
+      // A bucket may lock the deletion list longer than its files. Meanwhile, retry only the list.
       if (left === 0 && !await tryDelete(place, list.file)) continue
-      // A listing may lack a file that is there, so each one is deleted.
+      // Delete unlisted files too, since a listing may be incomplete.
       for (const name of list.names) await place.delete(name)
       deleted += left
       if (left > 0) await tryDelete(place, list.file)
@@ -96,7 +95,10 @@ async function tryDelete (folder: Folder, { name }: ArchiveFile): Promise<boolea
   return status === 'fulfilled'
 }
 
-/** Reads the oldest states that stay, one file at a time: the threads of libuv are those of the database, too. */
+/**
+ * Computes the retention, verifying the oldest kept snapshots. Reads one file at a time, because the database shares
+ * libuv's thread pool.
+ */
 async function retainVerified (reader: Reader, catalog: Catalog, policy: Policy): Promise<Retention> {
   const read = new Set<ArchiveFile>()
   const damaged = new Set<string>()
@@ -111,7 +113,7 @@ async function retainVerified (reader: Reader, catalog: Catalog, policy: Policy)
   }
 }
 
-/** Rejects if that cannot be told. */
+/** Rejects if the file is unavailable, or the encryption key is wrong. */
 async function isDamaged (reader: Reader, file: ArchiveFile): Promise<boolean> {
   const content = await reader.tryRead(file)
   if (content instanceof Fault && content.kind !== 'damaged') throw content.error

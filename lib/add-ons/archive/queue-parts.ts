@@ -1,6 +1,6 @@
 /**
- * Divides the entries of a queue into parts that are written whole or not at all. After any number of them, in their
- * order, the queue keeps its invariants, also if producers use it meanwhile.
+ * Divides a queue's entries into parts that are each written atomically. The queue's invariants hold after every part,
+ * even if producers use it meanwhile.
  */
 import type { Operation } from '../../wire/operations.ts'
 import { parseObject } from '../queue/storage.ts'
@@ -9,7 +9,7 @@ export type Put = Extract<Operation, { type: 'put' }>
 
 export interface Part {
   readonly puts: Put[]
-  /** For jobs behind the first of their group: that job, which must still be in its place to pass the turn on. */
+  /** The first job of this job's group. It must still be stored, or nothing would advance the group. */
   after?: Put | undefined
 }
 
@@ -17,7 +17,7 @@ interface JobPart extends Part {
   group?: string
 }
 
-/** `entries`: by their keys without the queue's prefix, in order. */
+/** `entries` must be sorted, and keyed without the queue's prefix. */
 export function partsOf (entries: ReadonlyMap<string, Put>): Part[] {
   const rest = new Map(entries)
   const byId = new Map<string, JobPart>()
@@ -44,7 +44,7 @@ export function partsOf (entries: ReadonlyMap<string, Put>): Part[] {
     take(part, `!index!tail/${bytesOf(group)}`)
   }
 
-  // The parts of a group follow each other, so that a small group is mostly within one write.
+  // Keep a group's parts adjacent, so that a small group usually fits into one write.
   const groups = new Map<string | undefined, Part[]>()
   for (const part of byId.values()) {
     const first = part.group === undefined ? undefined : firsts.get(part.group)
@@ -53,7 +53,7 @@ export function partsOf (entries: ReadonlyMap<string, Put>): Part[] {
     if (first !== undefined && part.puts.includes(first)) parts.unshift(part)
     else parts.push({ puts: part.puts, after: first })
   }
-  // A pause comes before the jobs. A lease comes after them, or it might be revoked without its running jobs.
+  // Restore the pause flag before the jobs, and leases last, so that none is revoked before its jobs exist.
   const singles = (areLeases: boolean): Part[] =>
     [...rest].filter(([key]) => key.startsWith('!control!lease') === areLeases).map(([, put]) => ({ puts: [put] }))
   return [...singles(false), ...[...groups.values()].flat(), ...singles(true)]

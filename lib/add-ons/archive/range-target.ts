@@ -5,17 +5,17 @@ import { guardingBytes } from './hook-guard.ts'
 import type { Put } from './queue-parts.ts'
 import { toBatch } from './target.ts'
 
-/** Keys are latin1 strings here, which sort like their bytes. `lt` null: there is no upper bound. */
+/** A key range in latin1 strings, which sort like their bytes. A null `lt` means no upper bound. */
 export interface Span {
   readonly gte: string
   readonly lt: string | null
-  /** Leaves out keys within the bounds. */
+  /** An additional filter for keys within the bounds. */
   readonly includes?: (key: string) => boolean
 }
 
 export interface ConditionalPut {
   readonly put: Put
-  /** The value that the key must have; null if it must be absent. Without it, any will do. */
+  /** The value that the key must have; null if it must be absent. Omit for an unconditional put. */
   readonly expected?: Uint8Array | null
 }
 
@@ -32,15 +32,15 @@ interface Transaction {
   batch (operations: Operations): Promise<void>
 }
 
-/** The running cluster that gets a range back: a replicator in this process, or a node that a command reaches. */
+/** The running cluster that a range is restored into: a local replicator, or a remote node. */
 export interface RangeTarget {
   /** Sees every write that was acknowledged before the restore began to compare. */
   getMany (keys: Uint8Array[]): Promise<Array<Uint8Array | undefined>>
-  /** As `putAll()`. */
+  /** Writes the operations, and returns how many were written: see `putAll()`. */
   write (operations: Operations, overwrite: boolean): Promise<number>
-  /** The lowest key of a range, after the same writes as `getMany()`. */
+  /** Returns a range's lowest key, with the same consistency as `getMany()`. */
   firstKey (gte: Uint8Array, lt: Uint8Array): Promise<Uint8Array | undefined>
-  /** Writes all at once. Resolves with false, and writes nothing, if a key is not as expected. */
+  /** Writes all puts atomically. Returns false, and writes nothing, if a key is not as expected. */
   writeIf (puts: readonly ConditionalPut[]): Promise<boolean>
   del (key: Uint8Array): Promise<void>
 }
@@ -77,7 +77,7 @@ export function rangeTargetOf (into: Running): RangeTarget {
   }
 }
 
-/** Resolves with the number of keys written. Without `overwrite`, what the application has written meanwhile stays. */
+/** Resolves with the number of keys written. Without `overwrite`, existing keys are skipped. */
 export async function putAll (into: Running, operations: Operations, overwrite: boolean): Promise<number> {
   if (overwrite) {
     await guardingBytes(dbOf(into), () => dbOf(into).batch(operations))

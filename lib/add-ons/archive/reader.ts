@@ -7,20 +7,21 @@ import { withImpliedLinks } from './implied-links.ts'
 import type { ArchiveFile } from './names.ts'
 import { damagedError, formatOf, isEncrypted, KeyError, unseal } from '../folders/seal.ts'
 
-/** So many files are read at once. */
 const READ_CONCURRENCY = 4
-/** That the disk cannot read so many is less likely than that the folder is away, and only its list is still known. */
+/** After this many unreadable files, assume that the whole folder is unavailable, even if listing it works. */
 export const READ_FAILURES_MAX = 3
 
 export interface Opened extends Content {
-  /** There is a key, and the file was written without one: anybody who can write the folder may have made it. */
+  /** Whether the file is unencrypted although a key was given. Anyone with write access could have forged it. */
   readonly isUnencrypted: boolean
   readonly format: number
 }
 
 /** Why a file cannot be used. */
 export class Fault {
-  /** `damaged`: it is not what was written. With the others it may be: the folder does not give it, or the key. */
+  /**
+   * `damaged`: the file is corrupt. Otherwise it may be intact, but the folder fails or the encryption key is wrong.
+   */
   readonly kind: 'damaged' | 'unavailable' | 'key'
   readonly error: Error
 
@@ -29,20 +30,19 @@ export class Fault {
     this.error = error
   }
 
-  /** The cause may be the same for all files. */
+  /** Whether the cause may affect all files. */
   get mayBeGeneral (): boolean { return this.kind !== 'damaged' || isReadFailure(this.error) }
 }
 
 type Read = readonly [ArchiveFile, Opened | Fault]
 
 export interface Listing {
-  /** All files, and those that restores use: the ones that `prune()` has not marked. */
+  /** Every file. `catalog` omits those that `prune()` has marked for deletion. */
   readonly all: Catalog
   readonly catalog: Catalog
   readonly gone: ReadonlyArray<{ readonly file: ArchiveFile, readonly names: readonly string[] }>
 }
 
-/** Reads the files of an archive. */
 export class Reader {
   readonly #folder: Folder
   readonly #key: Uint8Array | null
@@ -67,7 +67,7 @@ export class Reader {
     }
     const gone: Array<Listing['gone'][number]> = []
     for await (const [file, content] of this.readEach(all.files.filter(({ kind }) => kind === 'gone'), 1)) {
-      // Without it, files are looked at that nobody needs: that is no reason to do without the others.
+      // Skip an unreadable deletion list: that only leaves unneeded files in the catalog.
       if (!(content instanceof Fault)) gone.push({ file, names: content.head.files ?? [] })
     }
     return { all, catalog: gone.length === 0 ? all : all.without(new Set(gone.flatMap(({ names }) => names))), gone }
@@ -85,7 +85,7 @@ export class Reader {
     try {
       bytes = await this.#folder.read(name)
     } catch (error) {
-      // A bad sector, or a file system with checksums: the other files may do.
+      // EIO means a bad sector or a file system checksum error, so other files may still be readable.
       return isUnreadable(error)
         ? new Fault('damaged', damagedError(name, 'the disk cannot read it', error))
         : new Fault('unavailable', error as Error)
@@ -103,7 +103,7 @@ export class Reader {
     }
   }
 
-  /** In this order. At most `atOnce` files are being read, or wait in memory. */
+  /** Yields the files in order, with at most `atOnce` being read or buffered. */
   async * readEach (files: Iterable<ArchiveFile>, atOnce = READ_CONCURRENCY): AsyncGenerator<Read> {
     const ahead: Array<Promise<Read>> = []
     for (const file of files) {

@@ -3,7 +3,7 @@ import type { Operation } from '../../wire/operations.ts'
 
 type Bytes = Uint8Array
 
-/** Of a key that goes by itself. */
+/** The lifetime of an expiring or ephemeral key. */
 interface Lasts {
   readonly ttlMs?: number
   readonly ephemeral?: true
@@ -32,7 +32,7 @@ interface Piece extends Placed {
   readonly entries: ReadonlyArray<readonly [key: Bytes, value: Bytes, lasts?: Lasts]>
 }
 
-/** What the feed of a replicator gives: the state, in pieces, and what is written after each. */
+/** A feed item: a piece of the snapshot, or changes made since. */
 export type Item = Piece | Placed & { readonly changes: ReadonlyArray<Put | Deletion> }
 
 /** Writes of one group of the log. */
@@ -44,7 +44,7 @@ export interface Logged {
   position (): string
 }
 
-/** The end of the log, so far. `late` resolves when the log is about to leave the reader behind. */
+/** Marks the current end of the log. `late` resolves when truncation is about to overtake the reader. */
 export interface Rest {
   readonly late: Promise<void>
 }
@@ -57,7 +57,7 @@ interface FeedOptions {
 
 interface Fed {
   changes (options: FeedOptions): AsyncIterable<Item>
-  /** `local`: the other nodes may be shutting down, too. */
+  /** Reads the log. `local` avoids depending on other nodes, which may be shutting down. */
   log (since: string, options: { local: true }): AsyncIterable<Logged | Rest>
   lineage (): Array<{ readonly line: string, readonly from: number }>
   stats (): ReturnType<Lockable['stats']> &
@@ -69,12 +69,12 @@ interface Fed {
 /** The part of a replicator that an archive uses. */
 export type Replicated = Omit<Lockable, 'stats'> & Fed
 
-/** What `archive()` takes. A program's own wrapper of a replicator may lack `logBytes`: it then stores no backfill. */
+/** The argument of `archive()`. A user's wrapper of a replicator may lack `logBytes`, which disables backfills. */
 export type Archivable = Omit<Replicated, 'stats'> & {
   stats (): Omit<ReturnType<Fed['stats']>, 'logBytes'> & { readonly logBytes?: number }
 }
 
-/** The operations that a file keeps. */
+/** Converts a feed item to the operations stored in an archive file. */
 export function operationsIn (item: Item): Operation[] {
   if ('entries' in item) return item.entries.map(([key, value, lasts]) => toPut(key, value, lasts))
   return item.changes.map(change =>

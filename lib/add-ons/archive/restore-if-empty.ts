@@ -13,7 +13,7 @@ import { RestoreSource } from './source.ts'
 import { Target } from './target.ts'
 import { timelinesOf } from './timelines.ts'
 
-/** An empty directory looks like the mount point of a disk that is away. A file of this name says that it is not. */
+/** A marker file that distinguishes a new archive directory from the mount point of a missing disk. */
 const MOUNTED = 'ARCHIVE'
 
 /**
@@ -27,9 +27,9 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   const names = await folder.list()
   const catalog = await Catalog.of(names)
   const timelines = timelinesOf(catalog)
-  // The backup is that of this very cluster: it is empty because its keys were deleted.
+  // This cluster wrote the backup, so its database is empty because the keys were deleted.
   if (lineageOf(options.into).some(({ line }) => timelines.some(({ history }) => history.has(line)))) return null
-  // Parts of a first snapshot whose writer died are no backup.
+  // An unfinished first snapshot does not count as a backup.
   if (!catalog.files.some(({ kind, isLast }) => kind !== 'state' || isLast)) {
     assertUnused(folder, names, catalog)
     return null
@@ -41,7 +41,10 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   return restored
 }
 
-/** The process may die before its first snapshot. The next one finds the database in use, and this in the folder. */
+/**
+ * Stores the `origin` files now, because the process may die before its first snapshot, and the next would not know of
+ * the restore.
+ */
 async function storeOrigin ({ into, key }: RestoreOptions, folder: Folder, { time }: Restored): Promise<void> {
   const newest = lineageOf(into).at(-1)
   if (newest === undefined) return
@@ -52,7 +55,7 @@ async function storeOrigin ({ into, key }: RestoreOptions, folder: Folder, { tim
   }
 }
 
-/** Empty for a plain database. */
+/** Returns a replicator's history ids; none for an unreplicated database. */
 function lineageOf (into: object): Array<{ line: string, from: number }> {
   return (into as { lineage?: () => Array<{ line: string, from: number }> }).lineage?.() ?? []
 }

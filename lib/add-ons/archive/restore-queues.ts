@@ -1,6 +1,6 @@
 /**
- * The queues within a restored range. The keys of a queue only make sense together, so it comes back only if the range
- * has all of it and it has no keys now. Keys are latin1 strings here.
+ * Restores the queues within a range. A queue's keys depend on each other, so it is restored only if the range covers
+ * all of it, and it currently has no keys. Keys are latin1 strings here.
  */
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { possibleQueuesOf, QUEUE_SUBLEVELS, queueRegisteredBy, registryKeyOf } from '../queue/queue-keys.ts'
@@ -9,14 +9,14 @@ import type { Part, Put } from './queue-parts.ts'
 import { partsOf } from './queue-parts.ts'
 import type { ConditionalPut, RangeTarget, Span } from './range-target.ts'
 
-/** A queue of which a restore has not written all keys. */
+/** A queue that was not restored, or only in part. */
 export interface SkippedQueue {
   name: string
-  /** The names of the sublevels that contain it, from the outermost on. */
+  /** The names of the enclosing sublevels, outermost first. */
   sublevel: string[]
   /**
-   * `'in-use'`: it has keys now. `'range'`: the range has only a part of it. `'collision'`: it came back, except for
-   * the jobs whose id or group was used during the restore.
+   * `'in-use'`: the queue already has keys. `'range'`: the range covers only part of it. `'collision'`: it was
+   * restored, except for jobs whose id or group was used during the restore.
    */
   cause: 'in-use' | 'range' | 'collision'
 }
@@ -24,18 +24,21 @@ export interface SkippedQueue {
 interface FoundQueue {
   readonly prefix: string
   cause: SkippedQueue['cause'] | undefined
-  /** By their keys without the prefix. Empty if the queue is left out. */
+  /** The archived entries, keyed without the prefix. Empty if the queue is skipped. */
   readonly entries: Map<string, Put>
-  /** Those that the database has already. */
+  /** The entries that the database already has. */
   readonly same: Set<Put>
   isDifferent: boolean
 }
 
-/** Exists while a queue comes back in several writes, so that a repetition can go on. Its value names the moment. */
+/**
+ * Exists while a queue is restored in several writes, so that a retry can resume. Its value identifies the restore
+ * point.
+ */
 const MARKER = '!index!restoring'
 
 export class QueueRestore {
-  /** In a dry run, how many keys would be written. */
+  /** The number of keys written, or that a dry run would write. */
   written = 0
   readonly skipped: SkippedQueue[] = []
   readonly #into: RangeTarget
@@ -44,7 +47,7 @@ export class QueueRestore {
   readonly #isDryRun: boolean
   /** Whether a prefix is that of a queue, in the archive or now. */
   readonly #isQueue = new Map<string, boolean>()
-  /** The queues whose last key may be still to come. */
+  /** The queues that may still receive entries. */
   readonly #open = new Map<string, FoundQueue>()
 
   constructor (into: RangeTarget, span: Span, moment: string, isDryRun: boolean) {
@@ -54,7 +57,7 @@ export class QueueRestore {
     this.#isDryRun = isDryRun
   }
 
-  /** Takes each key of the archive's files, also outside the range, before the first entry is compared. */
+  /** Learns which queues exist. Call with every archived key, even outside the range, before comparing entries. */
   notice (key: string): void {
     const prefix = queueRegisteredBy(key)
     if (prefix !== undefined) this.#isQueue.set(prefix, true)
@@ -69,7 +72,7 @@ export class QueueRestore {
     return possible.map(prefixes => prefixes.find(prefix => this.#isQueue.get(prefix)))
   }
 
-  /** Takes the entries in the order of their keys. */
+  /** Buffers a queue's entry. Call in key order. */
   async add (prefix: string, key: string, put: Put, isSame: boolean): Promise<void> {
     let queue = this.#open.get(prefix)
     if (queue === undefined) {
@@ -90,7 +93,7 @@ export class QueueRestore {
       const { prefix } = queue
       if (key?.startsWith(prefix) === true) continue
       this.#open.delete(prefix)
-      // Reading the archive may have taken long.
+      // Check again: the queue may have come into use while the archive was read.
       if (!this.#isDryRun) queue.cause ??= await this.#skipCause(prefix)
       const cause = queue.cause ?? await this.#write(queue)
       const sublevel = sublevelNames(prefix)
@@ -107,7 +110,7 @@ export class QueueRestore {
     if (!starts.every(isInRange)) return 'range'
     const [marker, name] = await this.#into.getMany([prefix + MARKER, registryKeyOf(prefix)].map(bytesOf))
     if (marker !== undefined && this.#moment.equals(marker)) return undefined
-    // A queue whose jobs have all run may have no other key than its name.
+    // A drained queue may have only its registry key.
     if (name !== undefined && isInRange(registryKeyOf(prefix))) return 'in-use'
     for (let start = starts[0]; start !== undefined;) {
       const first = await this.#into.firstKey(bytesOf(start), bytesOf(`${prefix}"`))
@@ -141,7 +144,7 @@ export class QueueRestore {
         await batches.write(some.slice(0, some.length >>> 1))
         await batches.write(some.slice(some.length >>> 1))
       } else {
-        // An equal key, such as that of a band, is no loss.
+        // An existing key with the same value is not a collision.
         const [{ puts: own }] = some as [Part]
         const values = await this.#into.getMany(own.map(({ key }) => key))
         hasCollision ||= own.some(({ value }, i) => values[i] === undefined || Buffer.compare(values[i], value) !== 0)

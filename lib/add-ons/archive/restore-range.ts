@@ -30,31 +30,31 @@ export interface RestoreRangeOptions extends SourceOptions {
   gte?: unknown
   lt?: unknown
   lte?: unknown
-  /** Also writes the keys that have another value now. Without it, your concurrent writes win. */
+  /** Whether to overwrite keys that now have another value. Without it, your concurrent writes win. */
   overwrite?: boolean | undefined
   /** Counts, and writes nothing. */
   dryRun?: boolean | undefined
-  /** About so many bytes of entries are held at once. A larger range reads the logs again. Default: 64 MiB. */
+  /** The approximate memory limit for entries. A larger range rereads the logs. Default: 64 MiB. */
   memoryBytes?: number | undefined
 }
 
-/** Of the keys that the range had at that moment: how many the database lacked, had otherwise, and had the same. */
+/** Counts the range's archived keys by whether they were missing, changed or the same in the database. */
 export interface RestoredRange extends Omit<Restored, 'lostTtls'> {
   missing: number
   changed: number
   same: number
-  /** How many were written; in a dry run, would be. */
+  /** The number of keys written, or that a dry run would write. */
   written: number
   /** The queues that were left out, if any. Their keys are counted, but not as written. */
   skippedQueues?: SkippedQueue[]
 }
 
 interface SpanOptions extends Pick<RestoreRangeOptions, 'overwrite' | 'dryRun' | 'memoryBytes'> {
-  /** After each file that is checked. */
+  /** Called after each file is checked. */
   onFile?: (files: number, of: number) => void
-  /** With the number of keys that are compared so far. */
+  /** Called with the number of keys compared so far. */
   onCompared?: (keys: number) => void
-  /** With each key that keeps another value, for lack of `overwrite`. */
+  /** Called for each changed key that is skipped because `overwrite` is off. */
   onInUse?: (key: Uint8Array) => void
 }
 
@@ -70,9 +70,8 @@ const readOptions = optionsOf<RestoreRangeOptions>()({
   memoryBytes: optional(number({ min: 1, infinity: true, error: RangeError }), MEMORY_BYTES)
 })
 
-/** What an entry costs beside its key and its value. */
+/** The memory cost of an entry, excluding its key and value. */
 const ENTRY_BYTES = 400
-/** So many are compared with the database at once. */
 const COMPARE_BATCH_SIZE = 128
 
 /**
@@ -106,7 +105,7 @@ export async function restoreSpan (
   })
   const restored = restoredBy(checked)
   const queues = new QueueRestore(into, span, `${restored.branch} ${restored.position}`, dryRun)
-  /** The names of queues come last, because a queue that has its name counts as in use. */
+  /** Queue registry keys are written last, because a registered queue counts as in use. */
   const names: Put[] = []
   const write = (put: Put): Promise<void> | null => batches.add(toBatch(put), put.key.length + put.value.length)
   const onKey = (key: string): void => { queues.notice(key) }
@@ -133,9 +132,9 @@ export async function restoreSpan (
 }
 
 /**
- * The entries of a span at the moment of the plan, in order, some at a time. Only their last values may reach a running
- * cluster, so each pass replays the files for as many of the next keys as fit into memory. `onKey` gets all keys
- * of the files, also outside the span, before the first entries are given.
+ * Yields a span's entries at the restore point, in sorted batches. Only final values may reach a running cluster, so
+ * each pass replays the files for as many keys as fit into memory. `onKey` first gets every archived key, even outside
+ * the span.
  */
 async function * entriesIn (
   source: RestoreSource, checked: CheckedPlan, span: Span, now: number, memoryBytes: number,
@@ -171,7 +170,7 @@ async function * entriesIn (
   }
 }
 
-/** The lowest keys of a span. When they take too much memory, it lowers its upper bound. */
+/** Collects the lowest keys of a span, lowering its upper bound when they exceed the memory limit. */
 class Pass {
   readonly gte: string
   lt: string | null
@@ -185,7 +184,6 @@ class Pass {
     this.#bytesMax = bytesMax
   }
 
-  /** Whether it ends before this key. */
   endsBefore (key: string): boolean {
     return this.lt !== null && key >= this.lt
   }
@@ -194,11 +192,11 @@ class Pass {
     if (this.endsBefore(key)) return
     this.#delete(key)
     if (operation.type === 'del') return
-    // Copies: a view would keep all of its file in memory.
+    // Copy the bytes, since a view would keep the whole file in memory.
     this.#puts.set(key, { ...operation, key: new Uint8Array(operation.key), value: new Uint8Array(operation.value) })
     this.#bytes += sizeOf(operation)
     if (this.#bytes <= this.#bytesMax) return
-    // The lowest stays, however large it is.
+    // Always keep the lowest key, so that every pass makes progress.
     for (const [highest] of this.sorted().slice(1).reverse()) {
       if (this.#bytes <= this.#bytesMax * 0.75) break
       this.#delete(highest)

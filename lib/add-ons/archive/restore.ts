@@ -20,7 +20,7 @@ export interface RestoreOptions extends SourceOptions {
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined
 }
 
-/** What was restored: everything up to this write. */
+/** Identifies the last write that was restored. */
 export interface Restored {
   time: Date
   position: number
@@ -31,20 +31,23 @@ export interface Restored {
   lostTtls?: number
 }
 
-// A misspelt moment must not restore the newest.
+// Rejects unknown options, so that a misspelt `to` cannot restore the newest data.
 export const readRestoreOptions = optionsOf<RestoreOptions>()({
   ...sourceOptions, into: unchecked, onProgress: unchecked
 })
 
 /**
- * Restores the data of some moment into an empty database. It reads and checks all files that it needs before it writes
- * anything. If it was interrupted, call it again: it goes on.
+ * Restores the data of some moment into an empty database. It checks all needed files before writing anything. If
+ * interrupted, call it again to resume.
  */
 export async function restore (options: RestoreOptions): Promise<Restored> {
   return await restoreWith(options, null)
 }
 
-/** `restore()`. `recordsFile` gets what a plain database cannot hold. `marker` is written before the first phase. */
+/**
+ * Implements `restore()`. `recordsFile` receives the records that an unreplicated database cannot hold. `marker` is
+ * written before the files are checked.
+ */
 export async function restoreWith (
   options: RestoreOptions, recordsFile: RestoredFileWriter | null, marker?: RestoreMarker
 ): Promise<Restored> {
@@ -69,11 +72,12 @@ export async function restoreWith (
   const files = filesOf(plan)
   if (checked.hasExchange) await target.prepareExchange()
   const plain = keepsTtls(target.db) ? null : new PlainRecords(recordsFile)
-  // If it began with other files, or without the TTLs that it can keep now, it begins again.
+  // Start over if the interrupted restore used other files, or dropped TTLs that can now be kept.
   const mustRestart = before === null || (before.isPlain === true && plain === null)
   const done = mustRestart ? 0 : files.findIndex(({ name }) => name === before.file) + 1
   if (before !== null && done === 0) {
-    // If this is interrupted, too, the next call may choose the first files again.
+    // Reset the progress before clearing: after another interruption, the next call may choose the original files
+    // again.
     await target.start({ ...before, file: '' })
     await target.clear()
   }
@@ -89,7 +93,8 @@ export async function restoreWith (
     onProgress({ files: ++count, of: 2 * files.length })
   }
   const lostTtls = await plain?.finish() ?? 0
-  // What was archived while this was interrupted is not given up: nobody has decided that.
+  // If the history grew while the restore was interrupted, do not mark it replaced: nobody chose to discard those
+  // writes.
   const isOvertaken = before !== null && to === undefined &&
     plan.timeline.files.some(({ after }) => after.number >= end.number)
   if (!isOvertaken) noteOrigin(target.db, source.folder, replacedBy(catalog, progress.branch))

@@ -11,29 +11,32 @@ export const DAY_MS = 86_400_000
 export interface Policy {
   readonly keepMs: number
   readonly keepStates: number
-  /** The clock of this machine. It never makes a file older than the archive's own times do. */
+  /** This machine's time. It never makes a file count as older than the archive's own timestamps do. */
   readonly wall: number
-  /** The history of the caller's log, if it has one: that one has not been given up. */
+  /** The caller's own history, which never counts as abandoned. */
   readonly own?: History | undefined
 }
 
 export interface Retention {
   /** The files that no retained moment needs. */
   readonly over: readonly ArchiveFile[]
-  /** The oldest states that are kept: if one of them is damaged, an older one has to stay. */
+  /** The oldest kept snapshots. If one is damaged, an older one must stay. */
   readonly anchors: readonly ArchivedSnapshot[]
-  /** The present, by the times in the archive. */
+  /** The current time, according to the archive's timestamps. */
   readonly now: number
 }
 
-/** What a current history retains of itself, and of those that it has replaced. */
+/** The retention window of a current history, including the histories that it replaced. */
 interface Window {
   readonly head: Timeline
-  /** The state from which on each is retained. Null: all of it. */
+  /** The oldest retained snapshot of each history; null to retain all of it. */
   readonly anchors: ReadonlyMap<Timeline, ArchivedSnapshot | null>
-  /** It has a gap, which a file that comes late may close. */
+  /** Whether the window has a gap, which a late file may fill. */
   readonly isOpen: boolean
-  /** It is retained beyond its first state, and there was more before that: any other history may have it. */
+  /**
+   * Whether the window reaches before its first snapshot, and earlier files are missing. Any other history might hold
+   * them.
+   */
   readonly lacksBeginning: boolean
 }
 
@@ -41,7 +44,7 @@ interface Window {
 export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Retention {
   const all = timelinesOf(catalog).filter(isCurrent).map(head => windowOf(usable, head, policy))
   const live = all.filter(window => !all.some(other => hasOutlived(other, window.head, policy)))
-  // What looks like a history that has ended may be the missing piece of another.
+  // A seemingly abandoned history may fill another's gap.
   const windows = all.filter(window =>
     live.includes(window) || live.some(({ isOpen, head }) => isOpen && window.head.newest <= head.newest))
   const firsts = new Map<Timeline, number>()
@@ -50,20 +53,20 @@ export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Rete
   }
   const plausible = windows.filter(({ head }) => head.lastTime <= policy.wall + DAY_MS)
   const now = Math.max(0, ...(plausible.length > 0 ? plausible : windows).map(({ head }) => head.lastTime))
-  // This ends when the gap is older than what is retained.
+  // Prune nothing until the missing beginning is older than the retention period.
   if (plausible.some(window => window.lacksBeginning && live.includes(window))) return { over: [], anchors: [], now }
   const anchors = windows.flatMap(({ anchors }) => [...anchors.values()]).filter(state => state !== null)
   const kept = keptFrom(catalog, firsts)
   const placed = keptFrom(catalog, new Map(timelinesOf(catalog).map(timeline => [timeline, 0])))
-  // A file outside of all histories, such as a part of an unfinished state, may still get its place.
+  // A file outside all histories, such as part of an unfinished snapshot, may still join one, so it expires by age.
   const isOver = (file: ArchiveFile): boolean => placed.has(file) ? !kept.has(file) : file.time <= now - policy.keepMs
   return { over: catalog.files.filter(isOver), anchors, now }
 }
 
 /**
- * Walks back from the end of a history, in the order of the log, and on through those that it has replaced. Between two
- * files a day passes at most, and none where the clock jumps backwards or into the future: a wrong clock does not make
- * everything old.
+ * Finds the retention window by walking back through a history and those it replaced. Each step between files counts as
+ * at most a day, and as nothing if the clock jumped backwards or into the future. So a wrong clock cannot expire
+ * everything.
  */
 function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }: Policy): Window {
   const anchors = new Map<Timeline, ArchivedSnapshot | null>()
@@ -82,7 +85,7 @@ function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }
     const chains = usable.chains(timeline.history)
     const wanted = Math.min(oldEnough, chains.at(-walk.states)?.state.end.number ?? -1)
     const moments = momentsOf(usable, timeline)
-    // If the oldest moment to retain lies in a gap, the one before the gap stands for it.
+    // If the retention limit falls in a gap, use the last restorable point before it.
     const before = moments.filter(({ fromPosition }) => fromPosition <= wanted).at(-1)
     const anchor = before === undefined ? null : plan(usable, { timeline, number: Math.min(wanted, before.toPosition) })
     anchors.set(timeline, anchor?.state ?? null)
@@ -99,10 +102,10 @@ function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }
   return { head, anchors, isOpen, lacksBeginning }
 }
 
-/** Whether `old` was given up: it ended before all that another history retains, by a clock that can be believed. */
+/** Whether `old` is abandoned: by plausible clocks, it ended before everything that this window retains. */
 function hasOutlived ({ head, anchors, isOpen }: Window, old: Timeline, { keepMs, wall, own }: Policy): boolean {
   if (head === old || isOpen || head.lastTime > wall + DAY_MS || old.lastTime > wall - keepMs) return false
-  // It went on from the other one, or it is being written.
+  // Keep `old` if it descends from `head`, or is the caller's own history.
   if (old.history.has(head.branch) || (own !== undefined && isIn(own, { line: old.branch, number: old.newest }))) {
     return false
   }
@@ -110,9 +113,9 @@ function hasOutlived ({ head, anchors, isOpen }: Window, old: Timeline, { keepMs
   return states.length > 0 && states.every(({ time }) => time > old.lastTime)
 }
 
-/** The files of these histories from these positions on: the plans of all later moments, and what overlaps them. */
+/** Returns the files that restore each history from its position in `firsts` onward, including overlapping files. */
 function keptFrom (catalog: Catalog, firsts: Map<Timeline, number>): Set<ArchiveFile> {
-  // Writes go on while a state is copied: its first parts may end long before it does.
+  // Judge snapshot parts by the last one's position, because writes continue while a snapshot is taken.
   const ends = new Map(catalog.files.filter(({ isLast }) => isLast).map(({ id, end }) => [id, end]))
   const byLine = new Map<string, Timeline[]>()
   for (const timeline of firsts.keys()) {
@@ -122,12 +125,12 @@ function keptFrom (catalog: Catalog, firsts: Map<Timeline, number>): Set<Archive
   for (;;) {
     const kept = catalog.files.filter(file => {
       const point = pointOf(file)
-      // A log or a link that ends at the first state only leads there.
+      // A log file or link that ends exactly at the oldest kept snapshot is not needed.
       const number = file.kind === 'log' || file.kind === 'link' ? point.number - 1 : point.number
       return byLine.get(point.line)?.some(timeline =>
         isIn(timeline.history, point) && number >= (firsts.get(timeline) as number))
     })
-    // A history may reach an older state that stays for another one: then the files from there on stay, too.
+    // If a history includes an older snapshot kept for another history, keep its files from that snapshot on.
     const left = new Catalog(kept)
     let isClosed = true
     for (const [timeline, first] of firsts) {

@@ -21,19 +21,19 @@ export interface Schedule {
   prune (history: History): Promise<unknown>
 }
 
-/** The least and the most time between two looks of a node that does not write. */
+/** The minimum and maximum interval at which a standby node lists the folder. */
 const POLL_MS = [1000, 60_000] as const
-/** The files that the newest restore needs are checked every so many times `delayMs`, within these limits. */
+/** The newest restore's files are checked at this multiple of `delayMs`, clamped to `CHECK_MS`. */
 const CHECK_DELAYS = 30
 const CHECK_MS = [1000, 300_000] as const
-/** The time for an upload, after which a folder without new files counts as having no writer. */
+/** The time allowed for an upload, before a folder without new files counts as having no writer. */
 const UPLOAD_MS = 10_000
-/** A pruning that fails is repeated after as long as it has been failing, within these limits: it reads a snapshot. */
+/** The backoff limits for failed pruning, which is costly because it reads a snapshot. */
 const PRUNE_RETRY_MS = [60_000, 86_400_000] as const
 
 /**
- * The same on every node: look at the folder, and store what it lacks if that is this node's turn, if nobody else does,
- * or if a caller waits. See `spec/archive-writer.md`.
+ * The archiving loop of every node. Each round checks the folder, and stores missing data if this node is elected, no
+ * other node writes, or a caller is waiting. See `spec/archive-writer.md`.
  */
 export class Rounds {
   readonly #replicator: Replicated
@@ -44,26 +44,26 @@ export class Rounds {
   readonly #election: WriterElection
   readonly #gaps: GapAlarm
   readonly #changed: Conditions
-  /** The calls of `flush()`, by their numbers. */
+  /** The pending `flush()` calls, by sequence number. */
   readonly #flushes: PositionWaits
   #flushCount = 0
-  /** An erasure truncates the log up to here, so the files must reach as far, also where there are no writes. */
+  /** An erasure will truncate the log up to this position, so the files must reach it, even without writes. */
   #neededEnd = 0
-  /** The folder was seen to have all writes up to `number` (-1: nothing); later ones were made after `time`. */
+  /** All writes up to position `number` are confirmed in the folder (-1: none). Later ones were made after `time`. */
   #safe: { readonly number: number, readonly time: number }
   #checkedAt = -Infinity
-  /** Since when this node has waited for another one to write. -Infinity: it has given up, and writes itself. */
+  /** When this node began waiting for another to write; -Infinity once it has taken over. */
   #waitingSince = 0
   #running = false
-  /** What runs while the logs go on: a regular snapshot, a pruning, or the review of a gap. */
+  /** The task running alongside log uploads: a periodic snapshot, pruning, or a gap review. */
   #background: Promise<void> | null = null
-  /** No pruning has succeeded since the `first` of these failures. */
+  /** The latest pruning error, with the times of the first and last consecutive failures. */
   #pruneFailure: { readonly error: Error, readonly first: number, readonly last: number } | null = null
-  /** The checkpoints among the user's keys are deleted, or being deleted. */
+  /** Whether old-style checkpoint keys are deleted, or being deleted. */
   #isCleaned = false
-  /** `onError` has been told of another cluster in the folder. */
+  /** Whether `onError` was notified that another cluster writes to the folder. */
   #isConflictReported = false
-  /** What was applied when the archive was told to close. */
+  /** The applied position when `close()` was called. */
   #closedAt: number | null = null
 
   constructor (replicator: Replicated, folder: Folder, reader: Reader, uploader: ArchiveUploader, schedule: Schedule) {
@@ -84,10 +84,10 @@ export class Rounds {
 
   get #now (): number { return this.#uploader.env.wall() }
 
-  /** The folder is known to have a snapshot from which the log goes on. */
+  /** Whether the folder is known to have a usable snapshot of this history. */
   get hasSnapshot (): boolean { return this.#inventory.chainEnd !== null }
 
-  /** A clock that is set back must not put off a check. */
+  /** Returns the absolute time difference, so that setting the clock back cannot postpone a check. */
   #since (time: number): number { return Math.abs(this.#now - time) }
 
   get #checkMs (): number { return clamp(CHECK_DELAYS * this.#schedule.delayMs, CHECK_MS) }
@@ -111,15 +111,15 @@ export class Rounds {
 
   async flush (): Promise<void> { await this.#flushes.reach(++this.#flushCount) }
 
-  /** The next `flush()` also stores the entries after the last write. */
+  /** Makes the next `flush()` also archive trailing log entries that contain no writes. */
   beforeTruncation (): void { this.#neededEnd = this.#replicator.stats().applied }
 
-  /** The last round may be under way already, for a shutdown: it is followed by one for the writes up to now. */
+  /** Records the position that must be archived, since a shutdown's final round may already have started before it. */
   onClose (): void { this.#closedAt ??= this.#replicator.stats().applied }
 
   rejectFlushes (error: Error): void { this.#flushes.rejectAll(error) }
 
-  /** Until `ending` aborts and all is stored. Rejects if it could not be, or if the node fails. */
+  /** Runs rounds until `ending` aborts and all writes are stored. Rejects if that fails, or the node does. */
   async run (ending: AbortSignal): Promise<void> {
     const uploader = this.#uploader
     const unlisten = onAbort(ending, () => { this.#changed.check() })
@@ -131,7 +131,7 @@ export class Rounds {
       if (status === 'failed' || status === 'closed') return false
       if (ending.aborted && (++lastAttempts >= ATTEMPTS || error.code === codes.timeout)) return false
       uploader.report(error)
-      // The writer has the same time to repair a loss as to begin.
+      // Restart the takeover timeout, so that the elected writer can replace the lost files.
       if (error.code === codes.archiveGap && !this.#running) this.#waitingSince = this.#now
       if (uploader.failures >= ATTEMPTS) this.#resign()
       return true
@@ -167,7 +167,7 @@ export class Rounds {
     }
   }
 
-  /** In the background: the cluster may be away. */
+  /** Deletes old-style checkpoint keys in the background, since the cluster may be unavailable. */
   #cleanCheckpoints (ending: AbortSignal): void {
     if (this.#isCleaned) return
     this.#isCleaned = true
@@ -194,7 +194,9 @@ export class Rounds {
     await this.#changed.until(isDue, { timeoutMs })
   }
 
-  /** `wanted`: a caller waits for the writes up to there. Resolves with whether they were checked to be restorable. */
+  /**
+   * Runs one round. `wanted` is the position that a caller awaits. Resolves with whether it is confirmed restorable.
+   */
   async #round (wanted: number | null, ending: AbortSignal): Promise<boolean> {
     const { delayMs } = this.#schedule
     const isElected = !ending.aborted && this.#election.claim()
@@ -204,14 +206,14 @@ export class Rounds {
       const hasNewFiles = await this.#refresh(mustCheck || this.#safe.number < 0 ? 'needed' : 'new', ending)
       const lacks = await this.#measure(ending)
       if (hasNewFiles || (lacks === 'nothing' && !this.#running)) this.#waitingSince = this.#now
-      // A writer begins a snapshot at once, and collects writes for `delayMs`.
+      // A writer starts a snapshot immediately, but buffers log writes for `delayMs`.
       const graceMs = UPLOAD_MS + (lacks === 'state' ? 0 : 2 * delayMs)
       if (this.#since(this.#waitingSince) > graceMs) this.#waitingSince = -Infinity
       this.#running = isElected || this.#waitingSince === -Infinity
       const isStored = wanted !== null && this.#safe.number >= wanted
-      // For a caller, it stores a few writes rather than wait; a second snapshot only if there is no later.
+      // A standby node uploads logs for a waiting caller, but a duplicate snapshot only when closing.
       const helps = wanted !== null && !isStored && (lacks !== 'state' || ending.aborted)
-      // The writer would see a loose end only at its next check, and until then older releases see a fork.
+      // Link loose ends now: older releases see them as forks, and the writer would notice only at its next check.
       if (!this.#running && !helps) await this.#writer.storeLinks(ending)
       if (!this.#running && !helps) return isStored
       if (isStored && ending.aborted) return true
@@ -254,7 +256,10 @@ export class Rounds {
     return first === 'gone' ? 'state' : this.#safe === seen ? 'nothing' : 'log'
   }
 
-  /** The time of the log may be ahead of this clock: a write is at least as old as the look that found it missing. */
+  /**
+   * Records that writes after `number` are not archived. Caps their time at when this was noticed, since log time may
+   * be ahead.
+   */
   #markBehind (number: number, time = Infinity): void {
     const isSame = number <= this.#safe.number
     this.#safe = { number, time: Math.min(time, isSame ? this.#safe.time : this.#now) }
@@ -275,18 +280,18 @@ export class Rounds {
     else await this.#writer.storeLog(inventory.chainEnd, ending)
     await this.#writer.storeLinks(ending)
     if (isAfterGap) await this.#writer.storeBackfill(state, ending)
-    // A container that is restarted often never comes to a regular one.
+    // Prune now too: a frequently restarted container never reaches a periodic snapshot.
     if (!ending.aborted && this.#background === null) this.#runInBackground(this.#prune(ending), ending)
   }
 
-  /** Whether to upload a snapshot whose checks have taken so long. If so, it reports the gap before that snapshot. */
+  /** Decides whether a snapshot is still needed after its checks took `checkMs`. If so, records any gap before it. */
   async #confirmSnapshot (checkMs: number, ending: AbortSignal): Promise<boolean> {
     const isElected = (): boolean => ending.aborted || this.#election.claim()
     const isLong = checkMs >= POLL_MS[0]
-    // The node whose turn it is adds no file during its own checks, and may be slower.
+    // Wait for the elected node, which adds no files during its own checks and may be slower.
     if (isLong) await this.#changed.until(isElected, { timeoutMs: checkMs })
-    // A writer does not look in each round: another node may have stored what this log lacks. After a snapshot, that
-    // node lists all names before it stores logs, so this takes as long.
+    // A writer does not list in every round, so another node may have filled the gap. List all files, since that node
+    // does the same between its snapshot and its logs, which takes equally long.
     if ((isLong || this.#inventory.chainEnd !== null) && await this.#refresh('all', ending)) {
       if (!isElected()) {
         this.#running = false
@@ -306,7 +311,7 @@ export class Rounds {
 
   #storeSnapshotIfDue (ending: AbortSignal): void {
     const { chainEnd, snapshotTime } = this.#inventory
-    // Until the next look, the inventory does not know of a snapshot that has just been stored.
+    // The inventory learns of a new snapshot only at its next refresh.
     if (this.#background !== null || this.#checkedAt === -Infinity) return
     if (chainEnd === null || chainEnd.last.time - snapshotTime < this.#schedule.stateEveryMs) return
     this.#runInBackground(this.#writer.storeSnapshot(ending, { signal: ending }).then(async () => {
@@ -315,19 +320,22 @@ export class Rounds {
     }), ending)
   }
 
-  /** Also on a node that does not write: otherwise the error of its last pruning would never end. */
+  /**
+   * Retries failed pruning, and reviews suspected gaps. Standby nodes do so too, or their pruning error would never
+   * clear.
+   */
   #followUp (ending: AbortSignal): void {
     if (this.#background !== null) return
     const failure = this.#pruneFailure
     if (failure !== null && this.#since(failure.last) >= clamp(failure.last - failure.first, PRUNE_RETRY_MS)) {
       return this.#runInBackground(this.#prune(ending), ending)
     }
-    // Until then, the writer has had a check, and another node has lost its patience with it.
+    // Long enough for the writer's next check, and for another node to take over.
     const graceMs = this.#checkMs + 2 * (UPLOAD_MS + 2 * this.#schedule.delayMs)
     if (this.#gaps.isDue(graceMs)) this.#runInBackground(this.#gaps.review(this.#writer.history, ending), ending)
   }
 
-  /** Never rejects: a failure keeps no write from being stored. */
+  /** Never rejects, because failed pruning must not stop archiving. */
   async #prune (ending: AbortSignal): Promise<void> {
     try {
       await this.#uploader.withTimeout(this.#schedule.prune(this.#writer.history), ending)

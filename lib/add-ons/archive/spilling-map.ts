@@ -9,7 +9,7 @@ const debug = createDebug('quorum-level:archive')
 
 const PARTITIONS = 16
 const MEMORY_BYTES = 2 ** 20
-/** What an entry takes in memory beside its text. */
+/** The memory cost of an entry, excluding its text. */
 const ENTRY_BYTES = 64
 
 /**
@@ -38,7 +38,7 @@ export class SpillingMap {
     if (before !== undefined) this.#bytes -= bytesOf(key, before)
     this.#changes.set(key, value)
     this.#bytes += bytesOf(key, value)
-    // No partitioning makes a single entry smaller.
+    // Never spill a single entry: partitioning cannot shrink it.
     return this.#bytes > this.#bytesMax && this.#changes.size > 1 ? this.#spill() : undefined
   }
 
@@ -59,12 +59,12 @@ export class SpillingMap {
     }
   }
 
-  /** Call it in any case. */
+  /** Frees the temporary files. Always call this, even after an error. */
   async close (): Promise<void> {
     await Promise.all(this.#files.splice(0).map(file => file.close()))
   }
 
-  /** Splits the lines itself, because `readLines()` costs a promise for each. It ignores a torn last line. */
+  /** Loads a partition, ignoring a torn last line. Avoids `readLines()`, which costs a promise per line. */
   async #load (file: FileHandle): Promise<void> {
     let rest = ''
     for await (const chunk of readTextChunks(file)) {
@@ -97,7 +97,7 @@ export class SpillingMap {
     this.#bytesMax = Infinity
   }
 
-  /** False if that fails, as on a read-only file system: then all entries stay in memory. */
+  /** Returns false on failure, as on a read-only file system. All entries then stay in memory. */
   async #createFiles (): Promise<boolean> {
     try {
       while (this.#files.length < PARTITIONS) {

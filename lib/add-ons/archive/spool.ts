@@ -5,27 +5,26 @@ import { randomId } from './uploader.ts'
 import type { ArchiveFile, Point, Unnamed } from './names.ts'
 import type { Logged } from './replicated.ts'
 
-/** A file has about so many bytes before it is compressed, at most, unless one write has more. */
+/** The target size of a file before compression. A single large write may exceed it. */
 export const FILE_BYTES = 4 * 2 ** 20
 
 export interface SpoolHost {
   store (file: Unnamed, content: ContentWriter, head: FileHeader): Promise<void>
-  /** Up to which number a history that ends there has this name; 0 if it never had. */
+  /** Returns the last position, up to `end`, that has the history id `line`; 0 if none. */
   lineEnd (line: string, end: Point): number
-  /** Other nodes may write, too. */
+  /** Whether other nodes may write to the folder too. */
   isShared (): boolean
 }
 
-/** Gathers writes into log files, and stores each when the one before it is there. */
+/** Buffers writes into log files, and uploads those one after another. */
 export class Spool {
   readonly #host: SpoolHost
   #content = new ContentWriter()
-  /** What is gathered follows this. */
+  /** The log point that the buffered writes follow. */
   #after: Point
-  /** The last group taken. */
+  /** The last group of writes added. */
   #end: Pick<Logged, 'line' | 'number' | 'time' | 'position'>
   #lastUpload: Promise<void> = Promise.resolve()
-  /** So many bytes are on their way into the folder. */
   #bytesInFlight = 0
 
   constructor (host: SpoolHost, { since, last }: { since: string, last: Pick<ArchiveFile, 'end' | 'time'> }) {
@@ -34,14 +33,17 @@ export class Spool {
     this.#end = { ...last.end, time: last.time, position: () => since }
   }
 
-  /** Where the last file ends that it has begun to store. */
+  /** The end of the last file queued for upload. */
   get end (): Point { return this.#after }
 
-  /** Null, or resolves when it takes more: a folder that is slow, or away, costs no memory. */
+  /**
+   * Adds a group of writes. Await any returned promise before adding more, so that a slow folder cannot exhaust memory.
+   */
   add (logged: Logged): Promise<void> | null {
-    // All writes of a file have one line.
+    // All writes in a file share one history id.
     if (logged.line === this.#end.line) return this.#take(logged)
-    // Another writer's file may end in any line: if these files skipped it, it would look like a history of its own.
+    // Store even history ids without writes: another writer's file may end in one, and would otherwise look like a
+    // fork.
     const evenIfEmpty = this.#end.line !== this.#after.line && this.#host.isShared()
     return this.flush(evenIfEmpty).then(async () => { await this.#take(logged) })
   }
@@ -53,7 +55,7 @@ export class Spool {
       this.#content.add(number, time, key, body)
       const checkpoint = checkpointIn(body)
       if (checkpoint === null) continue
-      // Before the log that has it: nobody would look there again after a crash.
+      // Store the checkpoint's mark before its log file, since archived writes are not rescanned after a crash.
       const mark = { kind: 'mark', time, after: { line, number }, end: { line, number }, id: randomId() } as const
       this.#lastUpload = this.#lastUpload.then(() => this.#host.store(mark, new ContentWriter(), { checkpoint }))
       isMarked = true
@@ -62,7 +64,10 @@ export class Spool {
     return isMarked || this.#content.length + this.#bytesInFlight >= FILE_BYTES ? this.flush() : null
   }
 
-  /** Resolves when all that was added is in the folder. `mustMove`: also if it says only how far the log has come. */
+  /**
+   * Resolves when all added writes are stored. `evenIfEmpty` stores a file without writes too, to record the log's
+   * progress.
+   */
   async flush (evenIfEmpty = false): Promise<void> {
     const { line, number, time, position } = this.#end
     const [after, end, content] = [this.#after, { line, number }, this.#content]
@@ -72,7 +77,7 @@ export class Spool {
       this.#bytesInFlight += bytes
       this.#content = new ContentWriter()
       this.#after = end
-      // If one file fails, none after it is written: no gaps.
+      // Chain the uploads, so that a failure stops later files and leaves no gap.
       this.#lastUpload = this.#lastUpload.then(async () => {
         await this.#host.store({ kind: 'log', time, after, until, end, id: randomId() }, content, { next })
         this.#bytesInFlight -= bytes

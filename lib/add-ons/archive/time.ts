@@ -12,8 +12,8 @@ const MONTHS = 'january february march april may june july august september octo
 const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'.split(' ')
 
 /**
- * The zone abbreviations that `date` prints, in hours east of UTC. Of several offsets, that of the local zone is meant;
- * elsewhere the first, unless the name is in `AMBIGUOUS_ZONES`.
+ * The zone abbreviations that `date` prints, in hours east of UTC. Among several offsets, the local zone's wins;
+ * otherwise the first, unless the name is in `AMBIGUOUS_ZONES`.
  */
 const ZONES = new Map(Object.entries<readonly number[]>({
   ...Object.fromEntries(([
@@ -33,7 +33,7 @@ const ISO_DATE = /^(\d{4})([-/.])(\d\d?)\2(\d\d?)(?:t(?=\d)|_(?=\d\d?:)|(?=z?$|[
 const CLOCK = /(?<![\d+-])(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?!\d)(?: ?([ap])\.?m\b\.?)?/
 const OFFSET = /^(?:gmt|utc?)?([+-])(\d\d?)(?::?(\d\d))?$/
 
-/** The text is meant as a time, and this is what is wrong with it. */
+/** Thrown for text that looks like a time but is invalid. */
 class InvalidTime extends Error {}
 
 /**
@@ -150,7 +150,7 @@ function msOfDay ([, hours, minutes, seconds = '0', fraction = '', half]: RegExp
   return ms
 }
 
-/** `wall`: what a clock on the wall shows, counted as if it were UTC. */
+/** Converts a clock reading in `zone` to Unix milliseconds. `wall` is that reading, interpreted as UTC. */
 function inZone (wall: number, zone: string, isIso: boolean): number {
   const times = (ZONES.get(zone) ?? []).map(hours => wall - hours * HOUR_MS)
   const local = times.find(time => time + localOffset(time) === wall)

@@ -2,26 +2,28 @@ import type { Catalog, History } from './catalog.ts'
 import { isIn, provenBy, put } from './catalog.ts'
 import type { ArchiveFile, Point } from './names.ts'
 
-/** What the names of the files prove of one history, whether or not it can be restored. */
+/** One history as derived from file names, whether or not it can be restored. */
 export interface Timeline {
-  /** The name of its log at the end. */
+  /** The newest history id, which names the branch. */
   readonly branch: string
   readonly history: History
-  /** Its logs and the last parts of its states, by position. */
+  /** The log files and final snapshot parts, sorted by position. */
   readonly files: readonly ArchiveFile[]
-  /** The first position at which one of these ends, and the last that any file proves. */
+  /** The end position of the first of `files`. `newest` is the last position that any file proves. */
   readonly oldest: number
   readonly newest: number
   readonly firstTime: number
   readonly lastTime: number
-  /** Those that began with a restore, in the place of this one. Without any, this one is current. */
+  /** The histories that replaced this one through a restore. Without any, this one is *current*. */
   readonly successors: Timeline[]
   readonly predecessors: Timeline[]
 }
 
 const known = new WeakMap<Catalog, readonly Timeline[]>()
 
-/** By the time of their ends, but each before its successors, whatever their clocks said. */
+/**
+ * Returns the histories, roughly by end time. A replaced history precedes its successors, whatever their clocks said.
+ */
 export function timelinesOf (catalog: Catalog): readonly Timeline[] {
   const timelines = known.get(catalog) ?? find(catalog)
   known.set(catalog, timelines)
@@ -32,12 +34,12 @@ export function isCurrent ({ successors }: Timeline): boolean {
   return successors.length === 0
 }
 
-/** Up to which position two histories are the same; 0 if they have nothing in common. */
+/** Returns the last position that two histories share; 0 if unrelated. */
 export function sharedUntil (a: Timeline, b: Timeline): number {
   return Math.max(0, ...[...a.history].map(([line, until]) => Math.min(until, b.history.get(line) ?? 0)))
 }
 
-/** The ends of the current histories that a database replaces if it is restored from `branch`, and goes on. */
+/** Returns the ends of the current histories that a database restored from `branch` supersedes. */
 export function replacedBy (linked: Catalog, branch: string): Point[] {
   const catalog = linked.withoutImpliedLinks
   const timelines = timelinesOf(catalog)
@@ -45,7 +47,7 @@ export function replacedBy (linked: Catalog, branch: string): Point[] {
   for (const file of catalog.files) if (file.kind === 'origin') put(origins, file.end.line, file)
   const ancestry = (head: string): Set<string> => {
     const lines = new Set(catalog.historyOf(head).keys())
-    // The loop also visits the lines that it adds.
+    // The loop also visits the history ids that it adds.
     for (const line of lines) {
       for (const { after } of origins.get(line) ?? []) {
         for (const earlier of catalog.historyOf(after.line).keys()) lines.add(earlier)
@@ -54,7 +56,7 @@ export function replacedBy (linked: Catalog, branch: string): Point[] {
     return lines
   }
   const own = ancestry(branch)
-  // Whoever has chosen between forks has decided. Another cluster that uses the folder stays what it is.
+  // Restoring one fork supersedes all related forks, but not another cluster's history.
   return timelines
     .filter(isCurrent)
     .filter(({ branch, history }) =>
@@ -68,7 +70,7 @@ function find (catalog: Catalog): Timeline[] {
   for (const timeline of timelines) for (const line of timeline.history.keys()) put(byLine, line, timeline)
   for (const { kind, after, end } of catalog.files) {
     if (kind !== 'origin') continue
-    // One that has gone on since the restore has writes that the other lacks.
+    // A history that grew after the restore is not replaced, because it has writes that the new one lacks.
     const old = byLine.get(after.line)?.find(({ branch, newest }) => branch === after.line && newest <= after.number)
     if (old === undefined) continue
     for (const next of byLine.get(end.line) ?? []) {
@@ -78,7 +80,7 @@ function find (catalog: Catalog): Timeline[] {
     }
   }
   const generations = new Set(timelines.filter(isCurrent).reverse())
-  // The loop also visits those that it adds.
+  // The loop also visits the predecessors that it adds.
   for (const { predecessors } of generations) for (const old of predecessors) generations.add(old)
   return [...new Set([...generations, ...timelines])].reverse()
 }

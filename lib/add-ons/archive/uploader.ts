@@ -10,21 +10,21 @@ import { seal } from '../folders/seal.ts'
 
 const RETRY_MS = 1000
 const RETRY_MS_MAX = 60_000
-/** After so many failures in a row, another node should write, and an archive that is ending gives up. */
+/** After this many consecutive failures, the writer resigns, and a closing archive gives up. */
 export const ATTEMPTS = 3
-/** The timeout of each step of an archive that is ending. */
+/** The timeout of each operation while the archive closes. */
 const LAST_TRY_MS = 10_000
 
-/** Stores files, and keeps count of what fails. In all methods, `ending` aborts when the archive begins to end. */
+/** Uploads files with retries, and counts failures. In all methods, `ending` aborts when the archive starts closing. */
 export class ArchiveUploader {
   readonly #folder: Folder
   readonly #key: Uint8Array | null
   readonly env: Environment
   readonly timers: Pick<Environment, 'setTimer'>
   readonly #errors: ErrorReporter
-  /** Files that may be stored in part. */
+  /** Failed uploads, which may have left partial files. */
   readonly #unfinished: Array<{ readonly name: string, readonly bytes: Uint8Array }> = []
-  /** The last error, and how many came since the last success. */
+  /** The last error. `failures` counts the errors since the last success. */
   error: Error | null = null
   failures = 0
 
@@ -64,7 +64,7 @@ export class ArchiveUploader {
     return true
   }
 
-  /** Calls `onError` for something that keeps no file from being stored. */
+  /** Reports a problem to `onError` without counting it as an upload failure. */
   notify (error: Error): void { this.#errors.report(error) }
 
   clearError (): void {

@@ -6,18 +6,18 @@ import { acquire } from '../lock/index.ts'
 import type { Replicated } from './replicated.ts'
 
 /**
- * Whether it is this node's turn to write. The lock only saves work: files may overlap, so nothing rests on it. Nodes
- * of all versions must agree on its name.
+ * Elects the archiving node through a lock. This only avoids duplicate work: files may overlap, so correctness does not
+ * depend on it. All versions must use the same lock name.
  */
 export class WriterElection {
   readonly #replicator: Replicated
   readonly #name: string
   readonly #onChange: (error?: Error) => void
-  /** Asked for while it is a controller. */
+  /** The held lock, or an AbortController while the request is pending. */
   #lock: Lock | AbortController | 'unsupported' | null = null
-  /** It was asked for below level 3, so its place is among the user's keys. */
+  /** Whether the lock was requested below protocol level 3, which stores its ticket among the user's keys. */
   #isLegacyLock = false
-  /** The epoch in which it was last asked for. */
+  /** The epoch of the last lock request. */
   #requestEpoch: number | undefined
 
   constructor (replicator: Replicated, folder: string, onChange: (error?: Error) => void) {
@@ -26,18 +26,21 @@ export class WriterElection {
     this.#onChange = onChange
   }
 
-  /** Joins the line for the lock, unless it is there. A node without other members, or without locks, needs none. */
+  /**
+   * Returns whether this node is elected, requesting the lock if necessary. Always true for a single member, or without
+   * lock support.
+   */
   claim (): boolean {
     if (this.#isLegacyLock && this.#isHidden) this.resign()
     const { epoch, members } = this.#replicator.stats()
-    // Whether the cluster has locks depends on its view.
+    // Lock support depends on the view, so retry in each new epoch.
     if (this.#lock === 'unsupported' && epoch !== this.#requestEpoch) this.#lock = null
     if (this.#lock === 'unsupported' || members.length < 2) return true
     if (this.#lock === null) this.#requestLock()
     return !(this.#lock instanceof AbortController)
   }
 
-  /** Gives up the lock, or the place in its line. */
+  /** Releases the lock, or cancels the pending request. */
   resign (): void {
     const lock = this.#lock
     this.#lock = null
@@ -65,7 +68,7 @@ export class WriterElection {
   }
 }
 
-/** If this fails, the lock goes on trying by itself. */
+/** Ignores errors, because the lock retries a failed release by itself. */
 function release (lock: Lock): void {
   void Promise.allSettled([lock.release()])
 }

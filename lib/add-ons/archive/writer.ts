@@ -19,21 +19,24 @@ import { operationsIn } from './replicated.ts'
 import type { SpoolHost } from './spool.ts'
 import { FILE_BYTES, Spool } from './spool.ts'
 
-/** The logs have caught up with a snapshot once a pass stores less than this share of `logBytesMax`. */
+/** Log uploads count as caught up once a pass stores less than this share of `logBytesMax`. */
 const CAUGHT_UP_SHARE = 1 / 16
 
-/** A regular snapshot has logs beside it, and `signal` abandons it. Before any other, the logs cannot go on. */
+/**
+ * A periodic snapshot runs alongside log uploads, and `signal` cancels it. Any other must finish before log uploads can
+ * continue.
+ */
 type SnapshotReason = { readonly signal: AbortSignal } | { isStillNeeded (): Promise<boolean> }
 
 /** Reads the log into a spool. */
 interface Cursor {
   readonly feed: AsyncIterator<Logged | Rest>
   readonly spool: Spool
-  /** The log was about to leave it behind. */
+  /** Whether log truncation is about to overtake this cursor. */
   isLate: boolean
 }
 
-/** Stores what the inventory lacks: logs, snapshots and links. `ending` is always as for an `ArchiveUploader`. */
+/** Uploads missing log files, snapshots and links. In all methods, `ending` aborts when the archive starts closing. */
 export class Writer {
   readonly #replicator: Replicated
   readonly #folder: Folder
@@ -41,13 +44,13 @@ export class Writer {
   readonly #inventory: Inventory
   readonly #onLate: () => void
   readonly logTimes = new LogTimeIndex()
-  /** From the start of a snapshot that has no logs beside it, until the logs after it have caught up. */
+  /** Delays log truncation during a snapshot that blocks log uploads, until those have caught up. */
   readonly hold: LogHold
   #cursor: Cursor | null = null
-  /** The last snapshot was begun, and not finished. */
+  /** Whether the last snapshot was started but not finished. */
   #isUnfinished = false
 
-  /** `onLate`: `isLate` has become true. */
+  /** `onLate` is called when `isLate` becomes true. */
   constructor (
     replicator: Replicated, folder: Folder, uploader: ArchiveUploader, inventory: Inventory, onLate: () => void
   ) {
@@ -59,10 +62,10 @@ export class Writer {
     this.hold = new LogHold(requireKernel(replicator).db)
   }
 
-  /** The log is about to drop writes that are not stored, or would without the hold. */
+  /** Whether the log is about to drop unarchived writes, or would without `hold`. */
   get isLate (): boolean { return this.#cursor?.isLate === true || this.hold.isHeld }
 
-  /** Up to which number the log has each of its names. */
+  /** The history ids of this node's log, each with its last position. */
   get history (): History {
     const lineage = this.#replicator.lineage()
     return new Map(lineage.map(({ line }, i) => [line, (lineage[i + 1]?.from ?? Infinity) - 1]))
@@ -70,15 +73,18 @@ export class Writer {
 
   get isShared (): boolean { return this.#replicator.stats().members.length > 1 }
 
-  /** The log has begun with a copy. A truncated one keeps a quarter of the limit, and so do those of the others. */
+  /**
+   * Whether the log is so short that it must have begun with a snapshot transfer: on every node, truncation keeps a
+   * quarter of the limit.
+   */
   get isLogNew (): boolean {
     const { logBytesMax } = requireKernel(this.#replicator).settings
     return this.#replicator.stats().logBytes < Math.min(BACKFILL_BYTES, logBytesMax / 4)
   }
 
   /**
-   * The first write after a place, or the newest snapshot if that comes first; 'none' if there is neither so far;
-   * 'gone' if the log does not reach back.
+   * Finds the first write after `chainEnd`, or the newest snapshot if that comes first. Returns 'none' if there is
+   * neither, and 'gone' if the log no longer reaches back.
    */
   async firstAfter (
     chainEnd: ChainEnd, ending: AbortSignal
@@ -98,12 +104,12 @@ export class Writer {
   }
 
   /**
-   * Stores all writes after a place that are applied here; with `toEnd`, also the entries after the last write. False
-   * if the log does not reach back.
+   * Archives all locally applied writes after `chainEnd`; with `toEnd`, also trailing entries without writes. Returns
+   * false if the log no longer reaches back.
    */
   async storeLog (chainEnd: ChainEnd, ending: AbortSignal, toEnd = false): Promise<boolean> {
     const bytes = await this.#copyLog(chainEnd, ending, toEnd)
-    // A pass ends where the log did when it began: after a long one, much may be left.
+    // Keep the hold after a long pass, since many new writes may have arrived meanwhile.
     if ((bytes ?? 0) < CAUGHT_UP_SHARE * requireKernel(this.#replicator).settings.logBytesMax) this.hold.release()
     return bytes !== null
   }
@@ -132,13 +138,13 @@ export class Writer {
         for (const { body } of item.writes) bytes += body.length
         continue
       }
-      // Also without writes, the logs have to pass a loose end to link it, and reach a snapshot to leave no gap.
+      // Even without writes, log files must pass each unlinked end, and reach the newest snapshot to leave no gap.
       const { loose, snapshotNumber } = this.#inventory
       const evenIfEmpty = toEnd || cursor.isLate || loose.length > 0 || cursor.spool.end.number < snapshotNumber
       stored ??= cursor.spool.flush(evenIfEmpty).then(() => true)
       cursor.isLate = false
       const late = item.late.then(() => { cursor.isLate = true })
-      // The folder may take long, and the log does not wait.
+      // Keep reading if truncation approaches during a slow upload.
       if (await Promise.race([stored, late]) !== true) continue
       void late.then(this.#onLate)
       return bytes
@@ -148,7 +154,9 @@ export class Writer {
     return null
   }
 
-  /** Stores the entries after the last write. A new member's log may begin among them: see `storeBackfill()`. */
+  /**
+   * Archives trailing log entries without writes, since a new member's log may begin among them: see `storeBackfill()`.
+   */
   async storeTail (ending: AbortSignal): Promise<void> {
     const { chainEnd } = this.#inventory
     if (chainEnd !== null && this.isShared) await this.storeLog(chainEnd, ending, true)
@@ -171,9 +179,9 @@ export class Writer {
     }
   }
 
-  /** Forgets what was read from the log and not stored. */
+  /** Closes the log cursor, and discards its buffered writes. */
   stop (): void {
-    // It ends once a read that is under way has, whose caller gets the error.
+    // Not awaited: the feed closes after any read in flight, whose caller gets the error.
     void this.#cursor?.feed.return?.()
     this.#cursor = null
   }
@@ -184,11 +192,12 @@ export class Writer {
     const signal = 'signal' in reason ? reason.signal : undefined
     const hold = 'signal' in reason ? null : this.hold
     hold?.release()
-    // A check takes time in proportion to the data, and gives up on a silent member by itself. But it first waits for
-    // a database that is not open, whose closing may in turn wait for this archive.
+    // Integrity checks scale with the data, and time out silent members themselves. They need a timeout only if the
+    // database is not open: they wait for it, while its closing may wait for this archive.
     const check = <T>(run: (signal: AbortSignal) => Promise<T>): Promise<T> => withSignal([signal], signal =>
       kernel.db.status === 'open' ? run(signal) : this.#uploader.withTimeout(run(signal), ending, 'The cluster'))
-    // While a key is disputed, each attempt would otherwise leave the parts before that key in the folder.
+    // Verify before retrying. While members disagree on a key, each attempt would otherwise leave orphaned parts in the
+    // folder.
     if (this.#isUnfinished) await check(signal => kernel.verify(null, signal))
     const feed: AsyncIterable<Item> = await check(checking => kernel.followVerified(checking, signal))
     if ('isStillNeeded' in reason && !await reason.isStillNeeded()) return null
@@ -202,7 +211,7 @@ export class Writer {
         if (done === true) throw new RangeError('The feed has ended')
         const range = 'entries' in item ? item.range : null
         if (range !== null && range.gte === undefined) {
-          // The first piece, also after a repair or a gap in the log: the feed then begins its state again.
+          // The snapshot's first piece. The feed also restarts here after a repair or a gap in the log.
           if (id !== '') this.#reportRestart(reached)
           ;[id, part, content] = [randomId(), 0, new ContentWriter()]
           assertUndamaged = kernel.watchDamage()
@@ -212,9 +221,9 @@ export class Writer {
         content.add(item.number, item.time, '', encodeOperations(operationsIn(item)))
         const isLast = range !== null && range.lt === undefined
         if (!isLast && content.length < FILE_BYTES) continue
-        // Nobody reads the log during an upload, nor during the check and the listing that follow the last piece.
+        // Hold the log, which is not read during the upload, or during the final check and listing.
         hold?.keep(item.number, part * FILE_BYTES + content.length)
-        // A large snapshot takes long, and counts only with its last part.
+        // A large snapshot takes long, so recheck the table files before its last part makes it valid.
         if (isLast && part > 0) await check(signal => kernel.checkTables(null, signal))
         assertUndamaged()
         const end = { line: item.line, number: item.number }
@@ -223,7 +232,7 @@ export class Writer {
           const origin = { kind: 'origin', time: item.time, after, end, id: randomId() } as const
           await this.#store(origin, new ContentWriter(), {}, ending)
         }
-        // An outage of the folder must not waste the parts that it has taken.
+        // Retry later parts indefinitely, so that an outage does not waste those already uploaded.
         const attempts = part++ > 0 ? Infinity : ATTEMPTS
         await this.#store(file, content, isLast ? { next: item.position } : {}, ending, attempts)
         this.#isUnfinished = !isLast
@@ -241,7 +250,10 @@ export class Writer {
     }
   }
 
-  /** `reached`: the position of the abandoned snapshot. A repair has its own error. */
+  /**
+   * Reports that the snapshot restarted after position `reached`. A repair is only logged, since it reports its own
+   * error.
+   */
   #reportRestart (reached: number): void {
     const isOvertaken = this.#replicator.stats().logStart > reached + 1
     const why = isOvertaken ? 'the log has dropped writes that it needs: is the folder too slow?' : 'of a repair'
@@ -250,13 +262,13 @@ export class Writer {
     if (isOvertaken) this.#uploader.report(new ReplicatorError(codes.timeout, message))
   }
 
-  /** Of a restore by this process; or else by an earlier one, or another node. */
+  /** Returns the ends of the histories that a restore replaced: from this process's memory, or else from the folder. */
   #origins (): readonly Point[] {
     const own = originsOf(this.#replicator.db, this.#folder, this.history)
     return own.length > 0 ? own : this.#inventory.origins
   }
 
-  /** Links the loose ends that the place has passed. */
+  /** Stores link files for the unlinked history ends that the backup chain has passed. */
   async storeLinks (ending: AbortSignal): Promise<void> {
     const inventory = this.#inventory
     if (inventory.chainEnd === null) return
@@ -276,12 +288,15 @@ export class Writer {
     if (stored.kind === 'log') this.hold.advance(stored.end.number)
   }
 
-  /** Another node has stored more than is applied here. To read the log there, this one would need the cluster. */
+  /**
+   * Whether another node has archived beyond this node's applied position. Reading the log there would need the
+   * cluster.
+   */
   #isAhead ({ last: { end } }: ChainEnd): boolean {
     return end.number > this.#replicator.stats().applied && this.history.get(end.line) === Infinity
   }
 
-  /** Up to which number a history that ends there has this name; 0 if it never had. */
+  /** Returns the last position, up to `end`, that has the history id `line`; 0 if none. */
   #lineEnd (line: string, end: Point): number {
     return Math.min(this.history.get(line) ?? 0, end.number)
   }

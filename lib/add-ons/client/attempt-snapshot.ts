@@ -10,14 +10,14 @@ import { bytesOf, CACHE_BYTES_MAX, emptyReadList, ITEM_BYTES, nameOfRange, point
 import type { HeldState, ReadConnection, StateRead } from './state.ts'
 
 /**
- * The state of one run of a client's function. It stands where a node's transaction has the snapshot of its store. The
- * calls of its reads pass through it to the cache, and it lists them for the next run.
+ * Stands in for the store's snapshot during one attempt of a client's transaction. It forwards reads to the cache, and
+ * records them for the next attempt's prefetch.
  */
 export class AttemptSnapshot implements HeldState, ReadConnection {
-  /** The error of a read that the node, and not the function, is to blame for. Such a run does not count. */
+  /** A read error caused by the node rather than the function. It invalidates the attempt. */
   failure: unknown = null
   readonly reads = emptyReadList()
-  /** For how long at least one read has been under way. */
+  /** The total time with at least one read in flight. */
   readingMs = 0
   /** Keeps a function that polls cached data from blocking the event loop. */
   readonly #pace = overlayPacer(() => nextTurnOf(this.#cache.source.env))
@@ -62,10 +62,12 @@ export class AttemptSnapshot implements HeldState, ReadConnection {
 
   pieceOf (query: RangeQuery): EntriesPiece | undefined { return this.#cache.pieceOf(query) }
 
-  /** An iterator gives prefetched entries. A read of no keys paces it, and keeps the node's transaction open. */
+  /**
+   * Called when an iterator yields prefetched entries. An empty read paces it, and keeps the node's transaction open.
+   */
   onCachedRead (): Promise<unknown> { return this.read(() => this.#readKeys('get', [])) }
 
-  /** An iterator has asked for `size` entries from the start of its range, and got `entries` as the last of them. */
+  /** Records that an iterator has requested the first `size` entries of its range, ending with `entries`. */
   onEntries (query: RangeQuery, size: number, entries: EntriesPiece['entries']): void {
     const { ranges } = this.reads
     const name = nameOfRange(query)
@@ -74,7 +76,7 @@ export class AttemptSnapshot implements HeldState, ReadConnection {
     if (this.#admits(bytes)) ranges.set(name, { query, size })
   }
 
-  /** The node holds the state until the run ends. */
+  /** Does nothing, because the node holds the snapshot until the attempt ends. */
   ref (): void {}
   unref (): void {}
 

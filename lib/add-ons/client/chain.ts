@@ -1,10 +1,11 @@
 /**
- * A chain runs the functions of one or more calls within one transaction of a node, each on the writes of those before
- * it, and commits them as one write. The node holds the snapshot and the read set, and says when they must run again.
+ * A chain runs the functions of one or more `transaction()` calls within one transaction on a node. Each function sees
+ * the writes of those before it, and all commit as one write. The node holds the snapshot and the read set, and decides
+ * when they must retry.
  *
- * A call leaves the chain in one of three ways: with its ending; back to the lane, if the chain has no room for it or
- * has lost its node; or to go on alone, if it may be what delays or fails the others. No call enters a chain after
- * `begin`, so each reads a state from after it was made. See `spec/client.md`, "Transactions".
+ * A call leaves the chain in one of three ways: with its result; back to its lane, if the chain is full or has lost its
+ * node; or to continue alone, if it may be delaying or failing the others. No call joins after `begin`, so each reads a
+ * snapshot from after it was made. See `spec/client.md`, "Transactions".
  */
 import type { Environment } from '../../base/env.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
@@ -30,29 +31,28 @@ import { ReadCache } from './read-cache.ts'
 import { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { Session } from './session.ts'
 
-/** A function that reads a new key needs a round trip, so on a slow link a chain takes calls for this many. */
+/** On a slow link, a chain keeps running functions for this many round trips, since each newly read key costs one. */
 const SLICE_TRIPS = 32
 /** A chain that has written this much takes no further call. */
 const CHAIN_BYTES = 256 * 1024
-/** After so many conflicts, a chain has had its turn: plain writes may keep changing what one of its calls reads. */
+/** A chain splits up after this many conflicts, because plain writes may keep changing what one call reads. */
 const CONFLICTS_MAX = 5
-/** A function is slow if it works for longer than a round trip and than this, which a busy event loop adds to any. */
+/** A function is slow if it takes longer than both a round trip and this allowance for a busy event loop. */
 const SLOW_MS_MIN = 10
-/** The revision of the protocol that has `requeue`. */
 const REQUEUE_REVISION = 3
 
 export interface ChainHost {
   readonly session: Session
   readonly prefetcher: Prefetcher
   readonly runHost: ConstructorParameters<typeof TransactionRun>[1]
-  /** Of the calls that the node answers when the coordinator has decided. */
+  /** Times the unanswered requests that wait for the coordinator's verdict. */
   readonly verdicts: OutageTimer
-  /** Of the calls `begin`. A node may answer these in an outage, so they do not end the silence of verdicts. */
+  /** Times unanswered `begin` requests separately, because a node may answer those even in an outage. */
   readonly begins: OutageTimer
   healthCheck (connection: Connection): HealthCheck
   /** Starts the next chain of a lane. */
   serve (lane: ClientLane): void
-  /** Lets a call go on in a lane of its own. */
+  /** Continues a call in a lane of its own. */
   start (caller: ClientCall): void
 }
 
@@ -60,22 +60,22 @@ export class Chain implements CacheSource {
   readonly env: Environment
   readonly connection: Connection
   readonly handle: number
-  /** The latest deadline of the calls, which all have about the same. */
+  /** The latest of the calls' deadlines, which are all similar. */
   readonly deadline: number
   readonly #host: ChainHost
   readonly #slot: number
   readonly #isRenewal: boolean
-  /** Null once the lane goes on without this chain. */
+  /** Null once the lane continues without this chain. */
   #lane: ClientLane | null
   #callers: ClientCall[]
-  /** The finished runs that wait for the verdict, in their order. */
+  /** The finished attempts that await the verdict, in order. */
   readonly #runs = new Map<ClientCall, TransactionRun>()
   #cache: ReadCache
   #prefetching: Promise<void> | null = null
   #begun: Promise<RunVerdict> | null = null
   #conflicts = 0
   #tripMs = 0
-  /** The node has ended its transaction, or will without being told. */
+  /** Whether the node's transaction has ended, or will end without a `close` request. */
   #isOver = false
 
   constructor (host: ChainHost, lane: ClientLane, callers: ClientCall[], connection: Connection, slot: number) {
@@ -91,10 +91,10 @@ export class Chain implements CacheSource {
     this.#cache = new ReadCache(this)
   }
 
-  /** Resolves when all calls have left, and the lane goes on. Never rejects. */
+  /** Resolves when all calls have left and the lane is released. Never rejects. */
   async run (): Promise<void> {
     try {
-      // Until the next turn, `begin` waits for the first read, to share its frame.
+      // Delay `begin` until the first read or the next turn, so that they can share a frame.
       void nextTurnOf(this.env).then(() => { if (!this.#isOver) void this.begin() })
       while (await this.#round()) if (++this.#conflicts === CONFLICTS_MAX) this.#dissolve()
     } catch (error) {
@@ -116,19 +116,19 @@ export class Chain implements CacheSource {
     const sent = this.env.now()
     this.#begun = this.connection.call(isOnce ? 'beginOnce' : 'begin', args, this.deadline, this.#isRenewal)
     void this.#host.begins.watch(this.#begun, this.deadline)
-    // The round that awaits the answer gets its error.
+    // `#round()` handles the error.
     this.#begun.then(() => { this.#tripMs = this.env.now() - sent }, () => {})
     return this.#begun
   }
 
-  /** One run of the node's transaction. Resolves with whether another follows. */
+  /** Runs one attempt of the node's transaction. Resolves with whether a retry follows. */
   async #round (): Promise<boolean> {
     const { views } = this.connection
     if (this.#callers.length === 0) return false
     const isKeyed = this.#callers[0]?.call.idempotencyKey !== ''
     const prefetching = this.#prefetching ?? this.#host.prefetcher.fill(this.#cache, this.#callers)
     this.#prefetching = null
-    // Without a key, the function need not wait for the answer.
+    // Without an idempotency key, the function need not wait for the answer to `begin`.
     let is: RunVerdict['is'] | 'void' = isKeyed ? (await this.#await(this.begin())).is : 'again'
     if (is === 'again') {
       if (prefetching !== null) await this.#await(prefetching)
@@ -154,7 +154,10 @@ export class Chain implements CacheSource {
     return true
   }
 
-  /** A slow function that has conflicted runs again only in its turn, which the first run on the node does not have. */
+  /**
+   * Whether a slow function that has conflicted must first wait in the node's contention queue, which a first attempt
+   * skips.
+   */
   get #needsRequeue (): boolean {
     return this.#conflicts === 0 && this.connection.admission.revision >= REQUEUE_REVISION &&
       this.#callers.some(caller => caller.call.hasConflicted && caller.call.mayGroup && this.#isSlow(caller))
@@ -167,8 +170,8 @@ export class Chain implements CacheSource {
   }
 
   /**
-   * Ends the node's first run without calling a function. The node knows the reads from the prefetch, and queues for
-   * them and for what the functions last wrote. Resolves with whether the turn has come.
+   * Ends the node's first attempt without running a function. The node then queues the transaction for the prefetched
+   * keys and those that the functions last wrote. Resolves with whether the functions may run now.
    */
   async #requeue (): Promise<boolean> {
     const { connection, handle, deadline } = this
@@ -180,13 +183,16 @@ export class Chain implements CacheSource {
     this.#renewCache()
     const verdict = connection.call('requeue', { handle, runMs, keys: writtenKeysOf(this.#callers) }, deadline)
     this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
-    // Calls that time out meanwhile leave the node's transaction open, because its error tells them the cause.
+    // The node's transaction stays open even if calls time out meanwhile, because its error explains their timeout.
     const { is } = await verdicts.watch(verdict, deadline).catch(error => { throw withOutcome(error, 'aborted') })
     this.#callers = this.#callers.filter(({ isEnded }) => !isEnded)
     return is === 'again'
   }
 
-  /** Waits for the node. A lone call that is over ends the wait, so that the node's transaction is closed at once. */
+  /**
+   * Waits for the node. If the only call times out or aborts, the wait ends, so the node's transaction closes
+   * immediately.
+   */
   #await<Result> (promise: Promise<Result>): Promise<Result> {
     return this.#callers.length === 1 ? (this.#callers[0] as ClientCall).call.within(promise) : promise
   }
@@ -228,7 +234,7 @@ export class Chain implements CacheSource {
     const run = call.context(() => new TransactionRun(call, this.#host.runHost, { snapshot: state }, below))
     caller.reads = state.reads
     const finished = run.done.then(() => { caller.wait() }, (error: unknown) => { caller.end({ error }) })
-    // Nobody waits behind a first run.
+    // No other call waits behind a first attempt, so only retries are timed.
     if (call.attempts > 1 && call.mayGroup && !await run.endsWithin(patienceMs)) {
       call.mayGroup = false
       if (this.#runs.size > 0) {
@@ -250,7 +256,7 @@ export class Chain implements CacheSource {
     throw state.failure
   }
 
-  /** Tells the node that the functions have ended, and resolves with the verdict. `void`: nothing was written. */
+  /** Sends `end`, and resolves with the node's verdict, or `void` if nothing was committed. */
   async #commit (isKeyed: boolean): Promise<RunVerdict['is'] | 'void'> {
     const { session } = this.#host
     if ([...this.#runs.values()].some(run => run.writes)) {
@@ -258,7 +264,7 @@ export class Chain implements CacheSource {
       if (opening !== null) await this.#await(opening)
       const refreshing = session.tickets.refresh(this.connection, this.deadline)
       if (refreshing !== null) await this.#await(refreshing)
-      // No wait lies between this check and the submission, or all calls of a burst would pass it.
+      // Do not await between this check and the submission, or all calls of a burst would pass it.
       if (this.#divert()) return 'void'
     }
     this.#cutAtEnded()
@@ -266,7 +272,7 @@ export class Chain implements CacheSource {
     const writers = [...this.#runs].filter(([, run]) => run.writes)
     if (writers.length > 0) return await this.#write(writers)
     const ended = this.#end(undefined)
-    // A first run has read a snapshot. A later one may have read writes that are not committed yet.
+    // A first attempt reads a snapshot. A retry may have read uncommitted writes, and so needs the verdict.
     if (this.#conflicts > 0 || !this.connection.admission.hasSnapshots || isKeyed) {
       void this.#host.verdicts.watch(ended, this.deadline)
       return (await this.#await(ended).catch(error => { throw withOutcome(error, 'aborted') })).is
@@ -275,32 +281,33 @@ export class Chain implements CacheSource {
     return 'done'
   }
 
-  /** Sends a call whose first run would conflict with a commit of this client to the lane of that commit. */
+  /** Moves a call whose first attempt would conflict with a pending commit of this client to that commit's lane. */
   #divert (): boolean {
     const [caller, run] = this.#runs.entries().next().value as [ClientCall, TransactionRun]
     const { call } = caller
-    // The client renews all ephemeral keys of a commit, even those of a call that has timed out.
+    // Calls with ephemeral keys run alone: the client renews all such keys of a commit, even a timed-out call's.
     if (call.attempts === 1) call.mayGroup &&= ![...run.view.writes.operations].some(isEphemeral)
     if (call.attempts > 1 || !call.mayGroup) return false
-    // Without `requeue`, the second run would have no turn. A call without time for a third queues on the node.
+    // Without `requeue`, a second attempt would not queue on the node. A call without time for a third submits now, and
+    // queues there.
     const isUrgent = this.#isSlow(caller) && this.env.now() + 3 * call.ranMs > call.deadline
     if (isUrgent && this.connection.admission.revision < REQUEUE_REVISION) return false
     if (this.#lane?.divert(caller, run) !== true) return false
     call.onConflict(this.#host.healthCheck(this.connection))
     this.#callers = []
-    // This costs the node less than `close`, but without snapshots it would take a commit.
+    // `end` costs the node less than `close`, but without snapshots it would need a commit.
     this.#isOver = this.connection.admission.hasSnapshots
     if (this.#isOver) this.#releaseOnFailure(this.#end(undefined))
     return true
   }
 
-  /** A call may have ended while later ones ran. It is not submitted, and those have seen its writes. */
+  /** Evicts the first call that has timed out or aborted, and all later ones, which have seen its writes. */
   #cutAtEnded (): void {
     const index = this.#callers.findIndex(({ call }) => call.isOver)
     if (index !== -1) this.#evictFrom(index)
   }
 
-  /** Sends the writes with a ticket, and finds out what became of them. */
+  /** Sends the writes with a ticket, and determines their outcome. */
   async #write (writers: ReadonlyArray<readonly [ClientCall, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
     const { connection } = this
     const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
@@ -311,13 +318,13 @@ export class Chain implements CacheSource {
     const sending = leases.begin()
     const isFirst = this.#conflicts === 0
     if (this.#callers[0]?.call.mayGroup === true) this.#lane?.onSubmit(operations)
-    // A submitted call ignores its signal, and the node keeps its deadline.
+    // A submitted call ignores its signal, and the node enforces its deadline.
     for (const [{ call }] of writers) call.onInterrupt(() => {})
     const reads = [...this.#runs.values()].map(({ view }) => view.reads)
     leases.committing.add(reads)
     const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
       const ended = verdicts.watch(this.#end({ ticket, body, deadlines }), this.deadline)
-      // A further run has its turn, and nearly always commits. A node of 0.5.0 may read in the run that ends.
+      // A retry has queued, and nearly always commits. A 0.5.0 node may serve the prefetch from the ending attempt.
       const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
       if (expectsRun) this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
       return ended
@@ -335,18 +342,18 @@ export class Chain implements CacheSource {
     return this.connection.call('end', { handle: this.handle, hasThrown, write }, this.deadline, this.#isRenewal)
   }
 
-  /** For an `end` that nobody awaits. If it times out before it is sent, the node still has the handle. */
+  /** Releases the handle if an unawaited `end` fails, since it may have timed out before being sent. */
   #releaseOnFailure (ended: Promise<RunVerdict>): void {
     ended.catch(() => { this.connection.release(this.handle) })
   }
 
-  /** The node's run is ending, and the next one reads another state. */
+  /** Discards cached reads, because the next attempt reads another snapshot. */
   #renewCache (): void {
     this.#cache.end()
     this.#cache = new ReadCache(this)
   }
 
-  /** Gives an error to the calls that it concerns. The others go on. */
+  /** Rejects the calls that an error concerns. The others continue. */
   async #recover (caught: unknown): Promise<void> {
     const isUnknown = (caught as ReplicatorError).outcome === 'unknown'
     const error = isUnknown ? caught : withOutcome(caught, 'aborted')
@@ -358,14 +365,14 @@ export class Chain implements CacheSource {
       if ((error as ReplicatorError).code === codes.snapshotLost) return
       this.#host.session.connector.failOver(this.connection, error, this.deadline)
     } catch {
-      // The error may be that of one call, such as a value that is too large.
+      // A single call may have caused the error, for example with an oversized value.
       if (this.#callers.length > 1) return this.#dissolve()
       await this.#settle(() => ({ error }))
       callers[0]?.end({ error })
     }
   }
 
-  /** Ends the calls that have run, once the events of their writes are emitted. Null: the call goes on. */
+  /** Ends the calls that have run, once their write events are emitted. A call continues if `endingOf` returns null. */
   async #settle (endingOf: (run: TransactionRun) => CallResult | null): Promise<void> {
     await Promise.all([...this.#runs].map(async ([caller, run]) => {
       const ending = endingOf(run)
@@ -381,7 +388,7 @@ export class Chain implements CacheSource {
     this.#runs.clear()
   }
 
-  /** Lets each call go on alone; the first one stays in this chain. */
+  /** Lets each call continue alone; the first one stays in this chain. */
   #dissolve (): void {
     for (const { call } of this.#callers) call.mayGroup = false
     this.#leaveLane()
@@ -407,7 +414,7 @@ export class Chain implements CacheSource {
   }
 }
 
-/** As many of the keys as one call takes. */
+/** Collects the callers' written keys, as many as fit into one request. */
 function writtenKeysOf (callers: readonly ClientCall[]): Uint8Array[] {
   const keys = new Map<string, Uint8Array>()
   let bytes = 0

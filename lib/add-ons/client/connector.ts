@@ -17,40 +17,39 @@ import { clientClosedError, isNodeFailure } from './errors.ts'
 import type { ClientEvents } from './events.ts'
 import type { ClientInternals, ClientSettings } from './settings.ts'
 
-/** Refusals that waiting does not cure. */
 const permanentCodes = new Set<unknown>([
   codes.unauthorized, codes.upgrade, codes.notSupported, codes.version, codes.protocol, codes.queueFull, codes.tls
 ])
 
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [25, 500]
-/** A dial gets this multiple of the failure timeout at most, after others have timed out. */
+/** After dials time out, the dial timeout grows up to this multiple of `failureTimeoutMs`. */
 const TIMEOUT_FACTOR_MAX = 8
 
-/** After this share of the failure timeout, the addresses that are not preferred are dialled, too. */
+/** The preferred addresses' head start, as a fraction of `failureTimeoutMs`. */
 const HEAD_START = 1 / 4
 
-/** Addresses that are dialled one after the other, round after round. */
+/** The state of a loop that dials its addresses one at a time, in rounds. */
 class DialLoop {
   isRunning = false
-  /** What went wrong with each address or name in the last round. */
+  /** The last round's error for each address or DNS name. */
   failures = new Map<string, ReplicatorError>()
-  /** How many rounds in a row had only refusals. */
+  /** Counts consecutive rounds in which every dial was permanently refused. */
   refusals = 0
-  /** A TCP transport remembers what it has learned of one name. */
+  /** Kept per address, because a TCP transport adapts its timeouts and shares DNS lookups. */
   readonly transports = new Map<string, Transport>()
 }
 
 /**
- * Keeps one connection to some node of the cluster. It dials only while a caller waits. The given peers come first.
- * The members that a node has named have a loop of their own: behind a load balancer they may all be silent, and must
- * not delay the next dial of a peer.
+ * Keeps one connection to some node of the cluster, dialling only while a caller waits. Configured peers come first.
+ * Members learned from a node have their own loop: behind a load balancer they may all be unreachable, and must not
+ * delay the next dial of a peer.
  */
 export class Connector {
   readonly env: Environment
   readonly settings: ClientSettings
   /** The last connection, which may have closed. */
   connection: Connection | null = null
-  /** The host and port of that connection. */
+  /** The host and port of `connection`. */
   address: string | undefined
   readonly #resolver: Resolver
   readonly #events: ClientEvents
@@ -58,14 +57,14 @@ export class Connector {
   readonly #waiting: Conditions
   readonly #configured = new DialLoop()
   readonly #learned = new DialLoop()
-  /** The names of the given peers, as last resolved. */
+  /** The configured peers as `host:port`, as last resolved. */
   #configuredNames = new Set<string>()
   /** Cancels the dials and pauses of both loops. It is replaced when it aborts. */
   #search = new AbortController()
-  /** The last node was reachable, and was left because it failed a call. */
+  /** Whether the client left the last node for failing a call, although it was reachable. */
   #hasFailedCall = false
   #isClosed = false
-  /** Since when, by `env.now()`, no node has admitted this client; null if one has, or none was asked. */
+  /** When the current search for a node began, by `env.now()`; null after an admission, and before the first dial. */
   #outageSince: number | null = null
   #dialEndedAt = 0
 
@@ -85,29 +84,28 @@ export class Connector {
     }
   }
 
-  /** The connection, if it is open. A call that takes it from here is sent in the same turn; `connected()` waits. */
+  /** The open connection, or null. Unlike `connected()`, this lets a call be sent in the same turn. */
   get open (): Connection | null { return this.connection?.isOpen === true ? this.connection : null }
 
-  /** Why there is no connection, for people; empty if there is one. */
+  /** A human-readable reason for having no connection; empty if connected. */
   get waitingFor (): string {
     if (this.open !== null) return ''
     return this.#failures.map(([name, { message }]) => `${name}: ${message}`).join('; ') ||
       'no node has answered yet'
   }
 
-  /** For how long the dials have failed. Null also if none was made lately: the cluster may be back by now. */
+  /** How long dials have been failing. Null if connected, or if no dial was made recently: the cluster may be back. */
   get outageMs (): number | null {
     const now = this.env.now()
     const isRecent = this.#configured.isRunning || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
     return this.#outageSince !== null && isRecent ? now - this.#outageSince : null
   }
 
-  /** The deadline of a call that begins now. */
   deadline (): number { return this.env.now() + this.settings.timeoutMs }
 
   /**
-   * The time until `deadline`, as a call tells it to the node. It has 2 ms more, because a timer may fire early, and
-   * `moveOn()` takes a timeout before the deadline for a failure of the node.
+   * Returns the timeout to send to the node. Adds 2 ms, because a timer may fire early, and `failOver()` treats a
+   * timeout before the deadline as a node failure.
    */
   timeLeft (deadline: number): number {
     return Math.ceil(Math.min(2 ** 40, Math.max(0, deadline - this.env.now()))) + 2
@@ -120,7 +118,7 @@ export class Connector {
     throw this.#failure()
   }
 
-  /** Calls `attempt` on one node after the other, until one succeeds. It must be safe to repeat. */
+  /** Calls `attempt`, which must be idempotent, on one node after another until it succeeds. */
   async retry<Result> (attempt: (connection: Connection) => Promise<Result>, deadline: number): Promise<Result> {
     for (;;) {
       const connection = this.open ?? await this.connected(deadline)
@@ -132,7 +130,10 @@ export class Connector {
     }
   }
 
-  /** Leaves a node that has failed a call. Throws the error instead if it is the call's own, or the time is up. */
+  /**
+   * Disconnects from a node that has failed a call. Rethrows instead if the call is at fault, or the deadline has
+   * passed.
+   */
   failOver (connection: Connection, error: unknown, deadline: number): void {
     if (!isNodeFailure(error) || this.env.now() >= deadline) throw error
     if (connection.isOpen) this.#hasFailedCall = true
@@ -151,7 +152,7 @@ export class Connector {
     return [...this.#configured.failures, ...this.#learned.failures]
   }
 
-  /** The members that the last node has named, and that are no given peers. */
+  /** The members that the last node reported, except for configured peers. */
   get #others (): Address[] {
     return this.connection?.members.filter(member => !this.#configuredNames.has(hostAndPort(member))) ?? []
   }
@@ -176,7 +177,7 @@ export class Connector {
 
   #onRoundFailed (loop: DialLoop): void {
     const failures = [...loop.failures.values()]
-    // A node that starts or dies may look like one that refuses, but not twice.
+    // A starting or dying node may seem to refuse once, so two refused rounds are required.
     loop.refusals = failures.length > 0 && failures.every(({ code }) => permanentCodes.has(code))
       ? loop.refusals + 1
       : 0
@@ -202,7 +203,7 @@ export class Connector {
     await Promise.allSettled([sleep(this.env, ms * (1 + this.#random()), signal)])
   }
 
-  /** Tries each address of a loop once, and that of the last connection at the end. */
+  /** Dials each address of a loop once, ending with the last connection's address. */
   async #round (loop: DialLoop, dialMs: number, signal: AbortSignal): Promise<void> {
     const failures = new Map<string, ReplicatorError>()
     const all = loop === this.#configured ? await this.#peers(dialMs, failures, signal) : this.#others
@@ -232,7 +233,7 @@ export class Connector {
     if (!signal.aborted) loop.failures = failures
   }
 
-  /** Null if the search has ended, by this dial or otherwise. */
+  /** Resolves with the dial's error, or null if it succeeded or was cancelled. */
   async #dial (
     loop: DialLoop, address: Address, dialMs: number, signal: AbortSignal
   ): Promise<ReplicatorError | null> {
@@ -273,7 +274,7 @@ export class Connector {
     this.#events.onConnect(address)
   }
 
-  /** The given peers. Their names are looked up anew for each round. */
+  /** Lists the configured peers, resolving their DNS names again for each round. */
   async #peers (dialMs: number, failures: Map<string, ReplicatorError>, signal: AbortSignal): Promise<Address[]> {
     const named = await Promise.all(this.settings.discovery.map(name =>
       this.#resolve(name, dialMs, signal).catch((cause: Error) => {
@@ -300,7 +301,7 @@ export class Connector {
     return await withSignal([stop], signal => abortable(lookUp(signal), signal), timeout)
   }
 
-  /** A refusal says more than the silence of the other nodes. */
+  /** Prefers a refusal as the cause, since it is more informative than a timeout. */
   #failure (): ReplicatorError {
     const cause = this.#failures.map(([, failure]) => failure).find(({ code }) => permanentCodes.has(code))
     return new ReplicatorError(cause?.code ?? codes.timeout, `Cannot connect to a node. ${this.waitingFor}`, { cause })

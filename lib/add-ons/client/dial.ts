@@ -19,9 +19,9 @@ import type { ConnectionSettings } from './connection.ts'
 import { Connection } from './connection.ts'
 import { errorOf } from './errors.ts'
 
-/** The welcome lists the members. */
+/** Leaves room for the welcome's list of members. */
 const WELCOME_BYTES_MAX = 128 * 1024
-/** Any node drops a handshake that has taken `handshakeMs`, as when one side was paused. */
+/** After this long, a hang-up may just be the node's handshake timeout, as when one side was paused. */
 const PROMPT_MS = 0.9 * fixedLimits.handshakeMs.value
 
 export interface Dialling extends ConnectionSettings {
@@ -33,8 +33,8 @@ export interface Dialling extends ConnectionSettings {
 }
 
 /**
- * One attempt to connect: the transport, and the client's side of the handshake. Each step may take `patienceMs`.
- * Rejects with a ReplicatorError whose message can follow the address.
+ * Makes one attempt to connect: opens the transport, and runs the client's side of the handshake. Each step may take
+ * `timeoutMs`. Rejects with a ReplicatorError whose message is worded to follow the address.
  */
 export async function dial (
   dialling: Dialling, { host, port }: Address, transport: Transport, timeoutMs: number
@@ -63,7 +63,7 @@ export async function dial (
         cause instanceof Error ? explainFailure(cause) : String(cause),
         { cause }
       )
-    // The transport may still come up with its stream. If it fails, `failure` says so.
+    // Close a stream that arrives late. A transport error is already covered by `failure`.
     opening.then(({ link }) => { link.destroy(failure) }, () => {})
     throw failure
   } finally {
@@ -71,7 +71,7 @@ export async function dial (
   }
 }
 
-/** `isPrompt`: whether the node's own timeout cannot have ended the handshake yet. */
+/** `isPrompt` returns whether it is too early for the node's handshake timeout. */
 async function handshake (
   { env, secret, clientId, failureTimeoutMs, leaseMs, pieceBytes }: Dialling,
   link: RpcLink, stream: Duplex, timeoutMs: number, isPrompt: () => boolean

@@ -4,7 +4,7 @@ import { realEnvironment, TIMEOUT_MAX_MS, unrefTimer } from '../../base/env.ts'
 export interface ClientEnvironment extends Environment {
   /** Whether nothing but open streams seems to keep this process alive. Absent where there is no such process. */
   readonly isFinishing?: (() => boolean) | undefined
-  /** Names this process for an operator. Undefined where the runtime does not tell. */
+  /** Describes this process for operators. Undefined if the runtime has no process id. */
   readonly processName?: () => string | undefined
 }
 
@@ -16,12 +16,12 @@ const timersModule: Timers | undefined = process?.getBuiltinModule?.('node:timer
 const clock = process?.getBuiltinModule?.('node:perf_hooks')?.performance ?? performance
 const WallClock = Date
 
-/** Servers and timers: a process that has one of these has more to do. */
+/** Active resources that show that the process still has work. */
 const busyResources = new Set(['TCPServerWrap', 'Timeout'])
 
 let realTimers: Timers | null = null
 
-/** The first timers seen that are no test's fakes; until there are such, the current ones. */
+/** Returns the first real timers seen, or the current ones while only a test's fakes have been seen. */
 function timers (): Timers {
   if (realTimers !== null) return realTimers
   const { setTimeout, clearTimeout, setImmediate } = timersModule ?? globalThis
@@ -79,7 +79,9 @@ export function setTimerAfterIo (env: Environment, fn: () => void, delayMs: numb
   }
 }
 
-/** The same environment, whose timeouts are judged after I/O. Background timers, as of a lease, are not delayed. */
+/**
+ * Wraps an environment so that timeouts fire after pending I/O. Background timers, such as a lease's, are not delayed.
+ */
 export function withTimeoutsAfterIo (env: ClientEnvironment): ClientEnvironment {
   return {
     now: () => env.now(),

@@ -4,20 +4,19 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import type { Failure } from '../../wire/client-messages.ts'
 
-/** The codes that tell of one node or connection, and not of the call. */
 const nodeFailureCodes = new Set<unknown>([
   codes.connectionLost, codes.closed, codes.timeout, codes.inDoubt, codes.unreachable, codes.incomplete, codes.damaged,
   codes.storeFailed, codes.corruption, codes.diverged, codes.internal, codes.removed, 'LEVEL_DATABASE_NOT_OPEN',
   'LEVEL_IO_ERROR'
 ])
 
-/** Whether another node may do better. */
+/** Whether the node or connection is at fault, so the call may succeed on another node. */
 export function isNodeFailure (error: unknown): boolean {
   const { code, outcome } = error as Partial<ReplicatorError>
   return outcome === 'unknown' || nodeFailureCodes.has(code)
 }
 
-/** Whether the write that has this error may have committed, or may yet. */
+/** Whether the failed write may have committed, or may still commit. */
 export function isInDoubt (error: unknown): boolean {
   return isNodeFailure(error) && (error as ReplicatorError).outcome !== 'aborted'
 }
@@ -28,7 +27,7 @@ export function errorOf ({ name, code, message, outcome, transaction }: Failure)
   return new ReplicatorError(code === '' ? codes.internal : code as ErrorCode, message, options)
 }
 
-/** The same error, as that of a write with this outcome. */
+/** Returns an equivalent error with the given write outcome. */
 export function withOutcome (error: unknown, outcome: Outcome): unknown {
   if (!(error instanceof ReplicatorError) || error.outcome === outcome) return error
   return new ReplicatorError(error.code, error.message, { cause: error, outcome })

@@ -9,7 +9,7 @@ import { Notices } from '../../replicator/notices.ts'
 import type { Address } from '../../wire/identity.ts'
 
 const FAIL_AFTER = optionLimits.failAfter.value
-/** The addresses behind a DNS name may change without end. */
+/** Bounds `#failures`, because a DNS name may keep resolving to new addresses. */
 const ADDRESSES_MAX = 1000
 
 interface Emitter {
@@ -21,21 +21,21 @@ export function warnTo (logger: Logger | null): (warning: string) => void {
   return warning => { (logger ?? console).warn(`quorum-level: ${warning}`) }
 }
 
-/** A value that is no logger is no error: a program may pass an option of this name to its hooks. */
+/** Only warns about an invalid logger, because a program may pass an option of this name to its hooks. */
 export function readLogger (given: Logger | null | undefined): Logger | null {
   if (given == null || isLogger(given)) return given ?? null
   warnTo(null)("The option 'logger' of connect() has no effect: it needs the methods debug, info, warn and error")
   return null
 }
 
-/** Turns what happens to a client's connections into the events of a node, and into lines for its `logger`. */
+/** Reports a client's connection changes to its `logger`, and as events like those of a node. */
 export class ClientEvents {
   readonly #emitter: Emitter
   readonly #env: Environment
   readonly #context = captureContext()
-  /** Null without a logger: a client does not print its errors, because the calls that they harm reject. */
+  /** Null without a logger: a client prints no errors, because the affected calls reject. */
   readonly #notices: Notices | null
-  /** For each address that was dialled before, how many dials in a row have failed. */
+  /** The number of consecutive failed dials for each address dialled so far. */
   readonly #failures = new Map<string, number>()
   #isReady = false
 
@@ -83,7 +83,7 @@ export class ClientEvents {
     this.#emit('notready')
   }
 
-  /** Not the event `error`, which would reject each `events.once()` of a program, although the client goes on. */
+  /** Avoids the event `error`, which would reject every pending `events.once()` although the client recovers. */
   onError (error: ReplicatorError): void {
     if (this.#emitter.listenerCount('connectionError') > 0) this.#emit('connectionError', error)
     else this.#notices?.error(error)

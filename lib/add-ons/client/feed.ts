@@ -26,7 +26,7 @@ export function follow<K, V> (options: FeedOptions<K, V>): AsyncIterableIterator
   const items = pull(options, stop)
   const end = async (): Promise<IteratorResult<never, undefined>> => {
     unlisten?.()
-    // A generator that waits would hear of `return()` only after its next item.
+    // A waiting generator would handle `return()` only after its next item.
     stop.abort(null)
     await items.return()
     return { done: true, value: undefined }
@@ -70,7 +70,7 @@ async function * pull<K, V> (
         }
         return await abortable(connection.call('pull', { handle: open.handle }, deadline), signal)
       } catch (error) {
-        // The node ends a feed that is not pulled for long.
+        // The node closes idle feeds. In that case, reopen on the same node.
         if ((error as ReplicatorError).code !== codes.snapshotLost) connector.failOver(connection, error, deadline)
         open = null
       }

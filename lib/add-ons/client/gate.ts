@@ -20,7 +20,7 @@ const noStore: StoreGate = {
   onStoreClosing: nothing
 }
 
-/** Completes `writes`, in place so that its getters stay, to the `Gate` of a client. */
+/** Extends `writes` to a full `Gate`, in place so that its getters survive. */
 export function clientGate (writes: Omit<WriteGate, 'onUnknownOption' | 'warn'>, log: (warning: string) => void): Gate {
   const warned = new Set<string>()
   const warn = (warning: string): void => {

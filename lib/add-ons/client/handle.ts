@@ -30,13 +30,13 @@ interface ClientHandleParts {
   readonly trace: Trace
   readonly warn: Handle['warn']
   connect (): Promise<void>
-  /** Those of the current opening of the database; null while it is not open. */
+  /** Returns the open database's components, or null. */
   current (): { readonly session: Session, readonly reads: RemoteReads, readonly pipeline: Pipeline } | null
-  /** The same, once the database has opened. Rejects if it is closed. */
+  /** Like `current()`, but waits for the database to open. Rejects if it is closed. */
   opened (): Promise<{ readonly session: Session, readonly pipeline: Pipeline }>
 }
 
-/** What lets locks, stores and `live()` take a client in place of a replicator. */
+/** Lets locks, stores and `live()` run on a client. */
 export class ClientHandle implements Handle {
   readonly isClient = true
   readonly isEventual = false
@@ -48,7 +48,10 @@ export class ClientHandle implements Handle {
   readonly schema: ClientSchema
   readonly trace: Trace
   readonly warn: Handle['warn']
-  /** Only the keys of `hiddenKey('locks', …)`, which must be ephemeral and empty. The node keeps each root apart. */
+  /**
+   * Reaches only the keys of `hiddenKey('locks', …)`, which must be ephemeral and empty. The node separates them by the
+   * secret's sublevel.
+   */
   readonly hidden: Handle['hidden']
   readonly #parts: ClientHandleParts
   #isProbing = false
@@ -62,7 +65,7 @@ export class ClientHandle implements Handle {
     this.warn = parts.warn
     this.#parts = parts
     this.hidden = {
-      // The node makes the cluster rise before the first transaction or write of a client.
+      // The node raises the cluster's protocol level before a client's first transaction or write.
       exists: true,
       write: operations => this.#write(operations),
       writeIn (tx, operation) { Transaction.viewOf(tx).write([operation], 0, false) },
@@ -86,7 +89,7 @@ export class ClientHandle implements Handle {
 
   get pipeline (): Pipeline | undefined { return this.#parts.current()?.pipeline }
 
-  /** The applied position of the node as of its last answer, so not before any state that this client has read. */
+  /** The node's applied position as of its last answer, which covers everything this client has read. */
   get position (): number { return this.#parts.current()?.session.connector.connection?.progress.applied ?? 0 }
 
   /** Starts a background ping, because a client reconnects only while a call waits, and this call will be refused. */
@@ -97,19 +100,19 @@ export class ClientHandle implements Handle {
     if (ms < minMs) return null
     if (!this.#isProbing) {
       this.#isProbing = true
-      // The next outage tells why the ping has failed.
+      // The next `outage()` reports why the ping failed.
       void Promise.allSettled([this.#parts.connect()]).then(() => { this.#isProbing = false })
     }
     return { ms, waitingFor, canRead: false, canTransact: false }
   }
 
-  /** A node that closes is away, too. */
+  /** A closing node also counts as unavailable. */
   isAway (error: unknown): boolean { return !this.isClosed && isNodeFailure(error) }
 
   /** The node checks the client's rights. */
   assertLockable (): void {}
 
-  /** The place of a dead client expires, whatever the options of the members are. */
+  /** A dead client's lock ticket always expires, whatever the members' options. */
   assertLocksPass (): void {}
 
   async consistentSnapshot (): Promise<AbstractSnapshot | undefined> {
@@ -117,7 +120,7 @@ export class ClientHandle implements Handle {
     return admission?.hasSnapshots === false ? undefined : this.db.snapshot()
   }
 
-  /** Like `Kernel.follow()`, for the places of locks. On another node, it begins again with the state. */
+  /** Like `Kernel.follow()`, for lock tickets. After a move to another node, it restarts with a snapshot. */
   follow (range: KeyRange, signal: AbortSignal): ReturnType<Handle['follow']> {
     const decoder = decoderOf<Uint8Array, Uint8Array>(this.db, this.db, { keyEncoding: 'view', valueEncoding: 'view' })
     return follow({ begin: async () => ({ ...await this.#parts.opened(), decoder, range }), live: true, signal })
@@ -148,7 +151,7 @@ export class ClientHandle implements Handle {
     }
   }
 
-  /** A place that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */
+  /** A lock ticket that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */
   async #write (operations: readonly Operation[]): Promise<void> {
     const { session, pipeline } = await this.#parts.opened()
     try {

@@ -18,16 +18,16 @@ import type { Session } from './session.ts'
 
 type Counter = Pick<ArgsOf<'increment'>, 'key' | 'isJson' | 'ttlMs'>
 
-/** Beyond so many unanswered batches, further ones pass through the backlog. */
+/** Beyond this many unanswered batches, further ones wait in the backlog. */
 const BATCHES_MAX = 512
 
-/** Its calls have the same timeout, and share the deadline of the last. */
+/** Increments with the same timeout, which share the last one's deadline. */
 interface Batch extends TimeLimit {
   readonly amounts: number[]
   readonly beganAt: number
 }
 
-/** Sends the increments of one key and one turn as one call, which the node carries out without asking back. */
+/** Sends one turn's increments of a key as a single request, which the node executes without further round trips. */
 export class Increments {
   readonly #db: AnyLevel
   readonly #session: Session
@@ -43,7 +43,10 @@ export class Increments {
     this.#backlog = new Backlog(session.env, fixedLimits.backlog.value, pipeline)
   }
 
-  /** Resolves with the sum. Null or undefined: nothing was written, and the call has to run as a transaction here. */
+  /**
+   * Resolves with the sum. After null or undefined, nothing was written, and the caller must fall back to a
+   * transaction.
+   */
   add (given: unknown, by: number, options: IncrementOptions): Promise<number | undefined> | null {
     const { idempotencyKey, signal, ttlMs, timeoutMs = this.#session.connector.settings.timeoutMs } = options
     const db: AnyLevel = databaseOptionOf(options) ?? this.#db
@@ -110,7 +113,7 @@ export class Increments {
       })
       return sums
     } catch (error) {
-      // One amount may be to blame. And a transaction here names the key as the caller does.
+      // Fall back to transactions: a single amount may be at fault, and their errors name the key as the caller does.
       if ((error as ReplicatorError).code === codes.notANumber) return null
       throw error
     } finally {

@@ -17,7 +17,7 @@ import { withUrl } from './url.ts'
 export type { Client }
 export type { ClientOrReplicator } from '../../replicator/client-or-replicator.ts'
 
-/** What `connect()` takes. */
+/** The options of `connect()`. */
 export interface ConnectOptions<K = string, V = string>
   extends Pick<AbstractDatabaseOptions<K, V>, 'keyEncoding' | 'valueEncoding'> {
   /**
@@ -40,7 +40,7 @@ export interface ConnectOptions<K = string, V = string>
    */
   tls?: ReplicatorOptions['tls']
   /**
-   * How long a call may take, in milliseconds, with all moves to other nodes.
+   * How long a call may take, in milliseconds, including moves to other nodes.
    *
    * @defaultValue 10000
    */
@@ -148,7 +148,7 @@ function createClient (
   tls?.warnTo(warn)
   const settings = { peers, discovery, secret, transport, tls, timeoutMs, failureTimeoutMs, leaseMs }
   for (const warning of warnings) warn(warning)
-  // Hooks have got these since before they were options of a client.
+  // Hooks received these options before the client used them, so they still do.
   const shared = Object.entries(options).filter(([name]) => name === 'logger' || name === 'tls')
   const forLevel = { ...forHooks, ...Object.fromEntries(shared), keyEncoding, valueEncoding }
   const readOnly = Boolean(options.readOnly)

@@ -3,18 +3,18 @@ import { nextTurnOf, PositionWaits } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { SLOTS_MAX } from '../../wire/client-messages.ts'
 
-/** A node before this revision of the protocol holds only so many handles of a client. */
+/** Nodes before this protocol revision allow a client only this many handles. */
 const [HANDLES_REVISION, OLD_HANDLES_MAX] = [4, 1024]
 const WAIT_MS_MIN = 50
 
 /**
- * The running calls of a client's iterators. Of thousands that open at once, the first are read on before the others
- * open, so that they end and make room on the node. An iterator that nobody is reading delays no other.
+ * Limits a client's concurrent iterator requests. If thousands of iterators open together, the first are read before
+ * the others open, so that they finish and free their handles on the node. An idle iterator delays no other.
  */
 export class IteratorLimiter {
   readonly #env: Environment
   readonly #revision: () => number
-  /** The openings that wait, by their numbers. */
+  /** The iterators waiting to open, by queue number. */
   readonly #waiting: PositionWaits
   #lastQueued = 0
   #lastAdmitted = 0
@@ -27,8 +27,8 @@ export class IteratorLimiter {
   }
 
   /**
-   * Makes the call that opens an iterator, whose time does not run while it waits for its turn. It stops waiting if no
-   * other gets a turn for half of that time, and the node may still have room.
+   * Sends the request that opens an iterator. Queueing does not count against its timeout. It leaves the queue early if
+   * none is admitted for half that timeout, and the node may still have room.
    */
   async open<Result> (call: (deadline: number) => Promise<Result>, deadline: number): Promise<Result> {
     if (this.#running < this.#runningMax && this.#waiting.size === 0) return await this.read(() => call(deadline))
@@ -43,7 +43,7 @@ export class IteratorLimiter {
     return await this.read(callNow)
   }
 
-  /** Makes a call of an open iterator, at once. */
+  /** Sends an open iterator's request without queueing. */
   read<Result> (call: () => Promise<Result>): Promise<Result> {
     this.#running++
     return this.#finish(call)
@@ -53,7 +53,7 @@ export class IteratorLimiter {
     return this.#revision() < HANDLES_REVISION ? OLD_HANDLES_MAX : fixedLimits.clientHandles.value
   }
 
-  /** No iterator opens while so many are being read. The rest of the node's limit is left to transactions. */
+  /** No iterator opens while this many are being read. The node's remaining handles are left to transactions. */
   get #runningMax (): number { return this.#handlesMax - SLOTS_MAX }
 
   async #finish<Result> (call: () => Promise<Result>): Promise<Result> {
@@ -70,7 +70,7 @@ export class IteratorLimiter {
     while (this.#running < this.#runningMax && this.#waiting.size > 0) {
       const { size } = this.#waiting
       this.#waiting.advance(++this.#lastAdmitted)
-      // An opening that has stopped waiting has counted itself.
+      // An iterator that left the queue early has already counted itself.
       this.#running += size - this.#waiting.size
     }
   }

@@ -15,7 +15,7 @@ import type { HeldState, ReadConnection, StateRead } from './state.ts'
 import { readState, throwLost } from './state.ts'
 
 const [FIRST_ENTRIES, NEXT_ENTRIES] = [128, 1024]
-/** An iterator that is being read tells its node so this often. The node closes handles after `clientIdleMs`. */
+/** The keep-alive interval of an iterator being read. The node closes handles after `clientIdleMs`. */
 const KEEP_ALIVE_MS = 5000
 
 const END: EntriesPiece = { entries: [], isEnd: true }
@@ -34,13 +34,13 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   readonly #options: PrivateRangeOptions
   readonly #toData: ToData
   readonly #query: RangeQuery
-  /** Whatever a transaction fetches counts as read, so it fetches nothing ahead. */
+  /** Set inside a transaction. Everything fetched there enters the read set, so nothing is read ahead. */
   readonly #run: AttemptSnapshot | null
   #opened: Promise<Opened> | null = null
   #piece: EntriesPiece = { entries: [], isEnd: false }
   #at = 0
   #target: Uint8Array | undefined
-  /** The entries that were given since the start of the range; null after a seek. */
+  /** Counts from the start of the range; null after a seek. */
   #yieldedCount: number | null = 0
   #keptAliveAt: number
   #isReleased = false
@@ -82,7 +82,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
       this.#run?.onEntries(this.#query, this.#yieldedCount + wanted, entries)
       this.#yieldedCount += entries.length
     }
-    // A database keeps the iterators that nobody closes, so one that has ended drops its data.
+    // A database retains unclosed iterators, so a finished one drops its data.
     if (this.#piece.isEnd && this.#at >= this.#piece.entries.length) [this.#piece, this.#at] = [END, 0]
     if (this.count + entries.length >= this.limit) void this.#releaseAtLimit()
     return entries.map(({ key, value }) => [
@@ -98,7 +98,10 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
 
   async _close (): Promise<void> { this.#release() }
 
-  /** The node does not know the limit. Entries count once they are decoded, and then not even a seek gives more. */
+  /**
+   * Releases the handle at `limit`, which the node does not know. `count` rises only after decoding, and then not even
+   * a seek yields more.
+   */
   async #releaseAtLimit (): Promise<void> {
     if (this.#opened === null) return
     await nextTurnOf(this.#session.env)
@@ -110,7 +113,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   #release (): void {
     if (this.#isReleased) return
     this.#isReleased = true
-    // An error of the opening concerns only a caller that has asked for entries.
+    // A failure to open concerns only callers that ask for entries.
     this.#opened?.then(({ connection, handle }) => { connection.release(handle) }, () => {})
   }
 
@@ -144,13 +147,13 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   }
 
   /**
-   * Uses the node's iterator, and the state that it reads, with empty reads. The caller waits for them, because one
-   * that never yields to the event loop would keep them from being sent.
+   * Keeps the node's iterator and its snapshot open with empty reads. They are awaited, because a caller that never
+   * yields to the event loop would keep them from being sent.
    */
   async #keepAlive ({ connection, handle }: Opened): Promise<void> {
     const { env, connector } = this.#session
     this.#keptAliveAt = env.now()
-    // The entries that are here stay valid if a handle is lost. The next call that needs it reports the loss.
+    // Buffered entries stay valid if a handle is lost. The next call that needs it reports the loss.
     await Promise.allSettled([
       connection.call('next', { handle, target: undefined, size: 0 }, connector.deadline()),
       this.#held?.read((_, state, deadline) => connection.call('get', { state, keys: [] }, deadline))
@@ -158,7 +161,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   }
 
   async #fetch ({ connection, handle }: Opened, size: number): Promise<EntriesPiece> {
-    // After a failed call, the node's iterator may have moved on, and a further one would skip entries.
+    // After a failed call, the node's iterator may have advanced, so reusing it would skip entries.
     const fetch = (deadline: number): Promise<EntriesPiece> =>
       connection.call('next', { handle, target: this.#target, size }, deadline).catch((error: unknown) => {
         connection.release(handle)

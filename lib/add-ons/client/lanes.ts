@@ -7,25 +7,25 @@ import type { Operation } from '../../wire/operations.ts'
 import type { ReadList } from './read-cache.ts'
 import { CACHE_BYTES_MAX } from './read-cache.ts'
 
-/** The most calls of one chain. */
+/** The maximum number of calls per chain. */
 const CHAIN_MAX = 256
-/** Where chains take long, calls share a deadline that is later than their own by up to this share of their time. */
+/** When chains are slow, a call's deadline may be extended by this fraction of its timeout to match the chain's. */
 export const DEADLINE_SHARE_MAX = 0.25
-/** A commit of more keys than this draws no calls into its lane. */
+/** A commit with more keys than this diverts no calls into its lane. */
 const OWNED_KEYS_MAX = 4096
 
-/** A call of `transaction()` on a client, until it has its ending. */
+/** An unsettled call of `transaction()` on a client. */
 export class ClientCall {
   readonly call: Call
   /** See `RENEWAL`. */
   readonly isRenewal: boolean
-  /** What its last run has read. */
+  /** The reads of the last attempt, for prefetching. */
   reads: ReadList | null = null
-  /** How long its last run has taken, without the waits for reads. */
+  /** The last attempt's duration, excluding waits for reads. */
   workMs = 0
-  /** What its last run has written, if that was slow. */
+  /** The keys that the last attempt wrote, if it was slow. */
   writtenKeys: readonly Uint8Array[] = []
-  /** The hash of the key for which it has entered a lane. */
+  /** The hash of the key that diverted this call into a lane. */
   contendedKey: number | null = null
   isEnded = false
   readonly #resolve: (ending: CallResult) => void
@@ -34,12 +34,12 @@ export class ClientCall {
     this.call = call
     this.isRenewal = isRenewal
     this.#resolve = resolve
-    // A node's transaction has one idempotency key.
+    // A node's transaction has only one idempotency key, so keyed calls cannot share one.
     call.mayGroup = call.idempotencyKey === '' && !call.isOnce
     call.context = captureContext()
   }
 
-  /** The latest deadline that it may share. `wantedMs` is how much later than its own the chain would like that. */
+  /** Returns the latest chain deadline that this call accepts. `wantedMs` is the extension that the chain asks for. */
   deadlineMax (wantedMs: number): number {
     const { deadline, timeoutMs } = this.call
     return deadline + Math.max(DEADLINE_SHARE * timeoutMs, Math.min(wantedMs, DEADLINE_SHARE_MAX * timeoutMs))
@@ -50,7 +50,7 @@ export class ClientCall {
     this.#resolve(ending)
   }
 
-  /** None of its writes can commit now, so its timeout or signal ends it at once. */
+  /** Marks the call as waiting. None of its writes can commit now, so a timeout or abort ends it immediately. */
   wait (lane: ClientLane | null = null): void {
     if (!this.isEnded) this.call.waitBehind(lane?.progress ?? null)
     this.call.onInterrupt(error => { this.end({ error }) })
@@ -58,8 +58,8 @@ export class ClientCall {
 }
 
 /**
- * The calls of a client that wait for one commit of that client, because they have read a key that it writes. Lanes
- * only spare conflicts: the node checks every commit.
+ * A queue of calls that wait for a commit of the same client, because they have read a key that it writes. Lanes only
+ * avoid conflicts: the node still checks every commit.
  */
 export class ClientLane {
   readonly progress = new QueueProgress()
@@ -74,18 +74,17 @@ export class ClientLane {
     this.#owners = owners
   }
 
-  /** Puts calls at the front of the queue. */
   unshift (callers: readonly ClientCall[]): void {
     for (const caller of callers) caller.wait(this)
     if (callers.length > 0) this.#queue = [...callers, ...this.#queue]
   }
 
   /**
-   * Takes the calls of the next chain, and gives up the keys for which no call waits. It takes the first call, and
-   * others with about its deadline, because only the node can abort a commit, and it has one deadline for a chain.
+   * Dequeues the next chain, and releases the keys for which no call waits. It takes the first call and others with a
+   * similar deadline, because only the node can abort a commit, and it has one deadline per chain.
    */
   take (now: number): ClientCall[] {
-    // To catch up, a chain must take the calls of a longer time than it lasts.
+    // To catch up, a chain must cover arrivals from a longer period than it takes to run.
     const wantedMs = 2 * (now - (this.#takenAt ?? now))
     this.#takenAt = now
     const queue = this.#queue = this.#queue.filter(({ isEnded }) => !isEnded)
@@ -100,7 +99,7 @@ export class ClientLane {
     for (const caller of queue) {
       const size = caller.reads?.bytes ?? 0
       const hasRoom = callers.length === 0 || (callers.length < CHAIN_MAX && bytes + size <= CACHE_BYTES_MAX)
-      // This brings its deadline up to date.
+      // `wait()` updates the call's deadline.
       if (hasRoom) caller.wait(this)
       const ownMax = caller.deadlineMax(wantedMs)
       if (!hasRoom || Math.max(deadline, caller.call.deadline) > Math.min(deadlineMax, ownMax)) {
@@ -122,12 +121,12 @@ export class ClientLane {
     else this.progress.endBacklog()
   }
 
-  /** These writes are being committed. */
+  /** Claims the keys of a commit in flight for this lane. */
   onSubmit (operations: readonly Operation[]): void {
     if (operations.length <= OWNED_KEYS_MAX) for (const { key } of operations) this.#own(readHash(key))
   }
 
-  /** Moves a call to another lane if that owns a key that this run has read. Returns whether it has. */
+  /** Moves a call to another lane that owns a key read by this attempt. Returns whether it moved. */
   divert (caller: ClientCall, { view: { reads, writes } }: TransactionRun): boolean {
     if (this.#owners.size === 0) return false
     const hashes = [...reads.hashes]

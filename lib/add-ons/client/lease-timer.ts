@@ -14,7 +14,7 @@ export function earlier (a: Instant, b: Instant): Instant {
   return { at: Math.min(a.at, b.at), wall: Math.min(a.wall, b.wall) }
 }
 
-/** The time for which a client can count on some ephemeral keys, with a signal that aborts when it runs out. */
+/** Tracks how long some ephemeral keys are guaranteed to exist, and aborts a signal when that time ends. */
 export class LeaseTimer {
   readonly #env: Environment
   #end = NEVER
@@ -31,7 +31,7 @@ export class LeaseTimer {
     return Math.max(0, Math.min(this.#end.at - this.#env.now(), this.#end.wall - this.#env.wall()))
   }
 
-  /** A new one after each lapse. */
+  /** Replaced after each `lapse()`. */
   get signal (): AbortSignal { return (this.#controller ??= new AbortController()).signal }
 
   setEnd (end: Instant): void {
@@ -42,7 +42,7 @@ export class LeaseTimer {
     this.#timer = end.at === Infinity ? null : this.#env.setTimer(this.#expire, this.leftMs, false)
   }
 
-  /** The keys may be gone. */
+  /** Aborts the signal, because the keys may have expired. */
   lapse (reason: unknown): void {
     const controller = this.#controller
     this.#controller = null

@@ -17,32 +17,32 @@ import { earlier, NEVER, LeaseTimer } from './lease-timer.ts'
 import type { Tickets } from './tickets.ts'
 import { RENEWAL_SLOT } from './slots.ts'
 
-/** The share of a lease that the client counts on: its clock and that of the log may run at different rates. */
+/** The fraction of a lease that the client relies on, since its clock and the log's may run at different rates. */
 const OWNED_SHARE = 0.9
-/** A longer lease is renewed no less often, so that nearly all of it is left when a job blocks the event loop. */
+/** Caps the renewal interval, so that nearly all of a long lease remains when a job blocks the event loop. */
 const RENEW_MS_MAX = fixedLimits.clientLeaseMs.value / 3
 const RETRY_MS = 250
-/** One renewal has no more keys, and about so many bytes of keys and values. */
+/** One renewal's limits: the number of keys, and the approximate size of keys and values. */
 const [RENEWAL_KEYS, RENEWAL_BYTES] = [1024, 1 << 20]
-/** So many renewals run beside the one in `RENEWAL_SLOT`, in slots that they borrow from the transactions. */
+/** This many extra renewals may run in slots borrowed from transactions. */
 const BORROWED_MAX = 3
-/** One key can cause these for its whole renewal. */
+/** Errors with which a single key can fail a whole renewal. */
 const singleKeyErrors = new Set<unknown>([codes.conflict, codes.tooLarge])
 
-/** One put of an ephemeral key. The key is the client's own as long as it has this deadline and this value. */
+/** One put of an ephemeral key. The client owns the key while it has this deadline and value. */
 interface Lease {
-  /** The hex digits of the key. */
+  /** The key in hex. */
   readonly name: string
   readonly key: Uint8Array
   readonly checksum: number
   readonly bytes: number
-  /** When the put was acknowledged, by the count of `begin()`. */
+  /** The value of `#order` when the put was acknowledged. */
   readonly order: number
-  /** An age of the log. */
+  /** The key's expiry, as an age of the log. */
   deadline: number
-  /** The key does not expire before. */
+  /** The earliest local time at which the key can expire. */
   safeUntil: Instant
-  /** When its next renewal is due; Infinity while one is queued or under way. */
+  /** When the next renewal is due; Infinity while one is queued or in flight. */
   dueAt: number
 }
 
@@ -60,11 +60,11 @@ export class ClientLeases {
   readonly #tickets: Tickets
   readonly #leaseMs: number
   readonly #renewMs: number
-  /** By name. Of concurrent puts, only a renewal tells which came last. */
+  /** By hex key. Concurrent puts leave several leases, until a renewal reveals which came last. */
   readonly #leases = new Map<string, Lease[]>()
-  /** Of all keys together. It ends with the earliest `safeUntil`, or before; never without keys. */
+  /** Covers all keys, and so ends no later than the earliest `safeUntil`. Without keys, it never ends. */
   readonly #validity: LeaseTimer
-  /** Of the place of each lock, by name: a lock depends on no other key. */
+  /** One timer per lock ticket, by hex key, so that a lock depends on no other key. */
   readonly #lockTimers = new Map<string, LeaseTimer>()
   readonly #changed: Conditions
   readonly #drained: Conditions
@@ -74,7 +74,7 @@ export class ClientLeases {
   #borrowed = 0
   #order = 0
   #timer: { readonly timer: Timer, readonly at: number } | null = null
-  /** Null until the client closes. From then on, renewals delete their keys, up to this time. */
+  /** Null until the client closes. Renewals then delete their keys instead, until this deadline. */
   #releaseBy: number | null = null
 
   constructor (connector: Connector, tickets: Tickets) {
@@ -92,7 +92,7 @@ export class ClientLeases {
 
   owning (): Promise<AbortSignal> { return this.#owning(() => this.#validity) }
 
-  /** The same two for the place of one lock. */
+  /** Returns `ownedMs` and `owning()` for a single lock ticket. */
   leaseOf (key: Uint8Array): Pick<ClientLeases, 'ownedMs' | 'owning'> {
     const name = toHex(key)
     const validityOf = (): LeaseTimer | undefined => this.#lockTimers.get(name)
@@ -101,7 +101,7 @@ export class ClientLeases {
 
   begin (): SendTime { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
 
-  /** These bodies have committed, and their ephemeral keys have got `deadline`. */
+  /** Updates the leases after a commit, whose ephemeral keys expire at `deadline`. */
   onWritten (bodies: readonly Uint8Array[], { deadline }: WriteResult, sending: SendTime): void {
     if (this.#releaseBy !== null || (deadline === 0 && this.#leases.size === 0)) return
     const [order, safeUntil, dueAt] = [++this.#order, this.#safeAfter(sending), sending.at + this.#renewMs]
@@ -128,7 +128,7 @@ export class ClientLeases {
     this.#changed.check()
   }
 
-  /** Renews this key no more, so that it expires. */
+  /** Stops renewing the key, so that it expires. */
   abandon (key: Uint8Array): void {
     this.#set(toHex(key), [])
     if (this.#leases.size === 0 && this.#releaseBy === null) this.#validity.setEnd(NEVER)
@@ -163,15 +163,15 @@ export class ClientLeases {
     this.#timer?.timer.cancel()
     const timer = this.#env.setTimer(() => {
       this.#timer = null
-      // Keys that are due soon travel along.
+      // Also renew the keys that are due soon.
       this.#schedule(this.#enqueue(this.#env.now() + this.#renewMs / 2))
-      // Keys that are put again and again never get due.
+      // Update here too, because keys that are rewritten constantly are never renewed.
       this.#updateValidity()
     }, Math.max(0, at - this.#env.now()), false)
     this.#timer = { timer, at }
   }
 
-  /** Starts the renewal of the keys that are due by `time`. Returns when the next of the others is due. */
+  /** Starts renewing the keys that are due by `time`. Returns when the next remaining key is due. */
   #enqueue (time: number): number {
     const [locks, others, read]: [Lease[], Lease[], Lease[]] = [[], [], []]
     const isUploading = this.#releaseBy === null && this.#connector.open?.isUploading === true
@@ -202,7 +202,7 @@ export class ClientLeases {
     this.#isOwnSlotUsed = false
   }
 
-  /** If no slot gets free, the renewals take turns in their own. */
+  /** If no slot becomes free, the renewals run one by one in `RENEWAL_SLOT`. */
   async #workInBorrowedSlot (): Promise<void> {
     this.#borrowed++
     const slot = await this.#tickets.slots.take(this.#env.now() + RETRY_MS).catch(() => null)
@@ -224,7 +224,7 @@ export class ClientLeases {
     this.#tickets.slots.free(slot)
   }
 
-  /** Renews a batch, or queues its halves if one key may be in the way. */
+  /** Renews a batch, or requeues its halves if a single key may have failed it. */
   async #renew (batch: readonly Lease[], slot: number, passesUploads = true): Promise<void> {
     const keys = batch.filter(lease => this.#leases.get(lease.name)?.includes(lease))
     const [sending, isRelease] = [this.begin(), this.#releaseBy !== null]

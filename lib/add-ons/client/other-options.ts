@@ -14,14 +14,17 @@ const protective = new Map([
   ['cluster', 'the client uses any cluster that knows its secret. Give each cluster its own secrets']
 ])
 
-/** A misspelling of these is an error. That of a newer option is not: programs may have given that name to hooks. */
+/**
+ * Misspelling these options is an error. Newer options are exempt, because programs may already pass similar names to
+ * hooks.
+ */
 const strict = ['peers', 'secret', 'transport', 'timeoutMs', 'failureTimeoutMs', 'keyEncoding', 'valueEncoding']
 
 export interface SortedOptions {
   readonly declared: object
   /** abstract-level hands these to its `postopen` hooks. */
   readonly forHooks: object
-  /** One for each option that only hooks see. */
+  /** One warning per option that only hooks see. */
   readonly warnings: readonly string[]
 }
 

@@ -21,7 +21,7 @@ interface Write extends TimeLimit {
   readonly body: Uint8Array
   readonly idempotencyKey: string
   readonly calledAt: number
-  /** An attempt may have committed it. */
+  /** Whether an attempt may have committed this write. */
   isInDoubt: boolean
   readonly resolve: () => void
   readonly reject: (error: unknown) => void
@@ -40,9 +40,9 @@ export class Pipeline {
   #batch: Write[] = []
   #queue: Write[] = []
   #queueBytes = 0
-  /** A batch has left many writes behind, and none has emptied the queue since. */
+  /** Whether a batch has left many writes queued, and the queue has not emptied since. */
   #hasBacklog = false
-  /** Halves when a batch is refused, until the write that is the cause goes alone. Doubles with each commit. */
+  /** Halves when a batch is refused, until the offending write is sent alone. Doubles with each commit. */
   #batchMax = BATCH_WRITES
   /** The ticket of the last attempt, while that attempt may still commit. */
   #unsettled: Ticket | null = null
@@ -55,7 +55,7 @@ export class Pipeline {
     this.#schema = schema
   }
 
-  /** When a batch of a backlog has last committed. The time of the writes behind it counts from then. */
+  /** When a backlog batch last committed. The timeouts of queued writes count from then. */
   get progressAt (): number { return this.#progress.progressAt }
 
   write (body: Uint8Array, idempotencyKey: string): Promise<void> {
@@ -87,9 +87,9 @@ export class Pipeline {
 
   async #pump (): Promise<void> {
     const { env, connector } = this.#session
-    // The callers of one turn share a batch, and so do those whom the last batch has woken.
+    // Waiting a turn batches concurrent callers, including those that the last batch has just resolved.
     for (await nextTurnOf(env); this.#queue.length > 0; await nextTurnOf(env)) {
-      // Earlier gets must also be the first to wait for a connection.
+      // Let earlier gets queue for the connection first, so writes cannot overtake them.
       if (this.#session.gathering !== null) await this.#session.gathering
       const connection = connector.open ?? await this.#connect()
       this.#expire(env.now())
@@ -121,7 +121,7 @@ export class Pipeline {
     const batch = this.#batch = this.#take()
     this.#hasBacklog = this.#queue.length > (this.#hasBacklog ? 0 : BACKLOG_MIN) || this.#queueBytes > BATCH_BYTES
     if (!this.#hasBacklog) this.#progress.endBacklog()
-    // The node gets the latest deadline, and `#watch()` keeps the earlier ones.
+    // The node gets the latest deadline, and `#watch()` enforces the earlier ones.
     const deadline = this.#deadlineOf(batch.at(-1) as Write)
     const { idempotencyKey } = batch.at(-1) as Write
     this.#watch()
@@ -129,7 +129,7 @@ export class Pipeline {
       const opening = this.#session.writeBarrier()
       if (opening !== null) await opening
       if (idempotencyKey !== '' && this.#unsettled !== null) {
-        // A keyed write has no receipt that would keep the earlier attempt from committing after it.
+        // A write with an idempotency key stores no receipt, so the earlier attempt could still commit after it.
         await this.#session.tickets.fence(this.#unsettled, deadline)
         this.#unsettled = null
       }
@@ -145,7 +145,7 @@ export class Pipeline {
     this.#queue = [...batch.splice(0), ...this.#queue]
   }
 
-  /** `batch` loses the writes that expire meanwhile. */
+  /** Writes that time out meanwhile are removed from `batch`. */
   async #attempt (connection: Connection, batch: Write[], deadline: number): Promise<void> {
     const { env, connector, tickets, leases } = this.#session
     const { idempotencyKey, calledAt, isInDoubt: wasInDoubt } = batch[0] as Write
@@ -159,7 +159,7 @@ export class Pipeline {
       })
       if (attempt === 'void') {
         this.#unsettled = unsettled
-        // A keyed write may have committed before its ticket became void.
+        // A write with an idempotency key may have committed before its ticket became void.
         if (idempotencyKey === '') for (const write of batch) write.isInDoubt = false
         return
       }
@@ -180,7 +180,7 @@ export class Pipeline {
     }
   }
 
-  /** A keyed write goes alone. */
+  /** Dequeues the next batch. A write with an idempotency key is sent alone. */
   #take (): Write[] {
     let [count, bytes] = [0, 0]
     for (const { idempotencyKey, body } of this.#queue) {

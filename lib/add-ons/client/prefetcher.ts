@@ -1,19 +1,19 @@
 import type { ClientCall } from './lanes.ts'
 import type { ReadCache } from './read-cache.ts'
 
-/** After a conflict, the client expects further runs until so many transactions have committed in their first. */
+/** After a conflict, the client expects retries until this many transactions have committed on their first attempt. */
 const CALM_COMMITS = 16
 /** Prefetches may wait on the node, and must leave room for other calls in the window of the connection. */
 const CALLS_MAX = 128
 
-/** Fetches what functions have read in their last run, before they run again. One for each client. */
+/** Before a transaction retries, fetches the keys that its last attempt read. One per client. */
 export class Prefetcher {
-  /** The first runs that have committed since one has not. */
+  /** Counts first-attempt commits since the last conflict. */
   #calmCommits = CALM_COMMITS
-  /** The calls that are not answered. */
+  /** The number of prefetch requests in flight. */
   #calls = 0
 
-  /** Whether a first run is likely to conflict, so that it pays to prefetch before the verdict is known. */
+  /** Whether a first attempt is likely to conflict, so prefetching before the verdict pays off. */
   get expectsConflict (): boolean { return this.#calmCommits < CALM_COMMITS && this.#calls < CALLS_MAX / 2 }
 
   onFirstVerdict (isConflict: boolean): void {

@@ -14,19 +14,19 @@ export type PointItem = ResultOf<PointCall>[number]
 
 export type RangeQuery = Pick<ArgsOf<'iterate'>, 'range' | 'reverse' | 'values'>
 
-/** What a run has read, as far as the next run prefetches it. The maps are by `mapKeyOf()` and `nameOfRange()`. */
+/** An attempt's reads, which the next attempt prefetches. The maps are keyed by `mapKeyOf()` and `nameOfRange()`. */
 export interface ReadList extends Record<PointCall, Map<string, Uint8Array>> {
   readonly ranges: Map<string, { readonly query: RangeQuery, readonly size: number }>
   /** The estimated memory of the answers. */
   bytes: number
 }
 
-/** The most memory that the answers of one cache take, and so of one prefetch. */
+/** The memory limit of one cache, and therefore of one prefetch. */
 export const CACHE_BYTES_MAX = 2 ** 20
-/** What an answer takes beside its bytes. It keeps the keys of a prefetch within one call. */
+/** The assumed overhead per cached item, chosen so that a prefetch's keys fit into one call. */
 export const ITEM_BYTES = CACHE_BYTES_MAX / CALL_KEYS_MAX
 const BATCH_KEYS_MAX = 1024
-/** After this long without a call, a read goes to the node, which closes idle handles. */
+/** After this long without a request, even a cached read contacts the node, which closes idle handles. */
 const KEEP_ALIVE_MS = 5000
 
 export function emptyReadList (): ReadList {
@@ -41,19 +41,19 @@ export function bytesOf (key: Uint8Array, item: PointItem): number {
   return ITEM_BYTES + key.length + (typeof item === 'object' ? item.length : 0)
 }
 
-/** The node's transaction that a cache reads in. */
+/** The node's transaction behind a cache. */
 export interface CacheSource {
   readonly env: Environment
   readonly connection: Connection
   readonly handle: number
   readonly deadline: number
-  /** Sends `begin`, unless that was done. */
+  /** Sends `begin`, at most once. */
   begin (): unknown
 }
 
 /**
- * The reads of one run of a node's transaction, for all functions of the client that share it. The node has each key
- * in its read set from the first answer on, so a later read of that key needs no call.
+ * Caches the reads of one attempt of a node's transaction, for all functions in the chain. The first read puts a key
+ * into the node's read set, so later reads need no request.
  */
 export class ReadCache {
   readonly source: CacheSource
@@ -69,7 +69,7 @@ export class ReadCache {
     this.#calledAt = source.env.now()
   }
 
-  /** The run has ended. A call that followed would read the state of the next one. */
+  /** Refuses further requests, which would read the next attempt's snapshot. */
   end (): void { this.#isEnded = true }
 
   call<Name extends CallName> (name: Name, args: ArgsOf<Name>): Promise<ResultOf<Name>> {
@@ -83,7 +83,7 @@ export class ReadCache {
     return source.connection.call(name, args, source.deadline)
   }
 
-  /** Reads the keys that are not cached in one call with the others of this turn. `names`: their `mapKeyOf()`. */
+  /** Fetches uncached keys in one request with this turn's other reads. `names` holds each key's `mapKeyOf()`. */
   async read (kind: PointCall, keys: readonly Uint8Array[], names: readonly string[]): Promise<readonly PointItem[]> {
     if (this.source.env.now() - this.#calledAt >= KEEP_ALIVE_MS) await this.#fetch(kind, [])
     const cached = this.#items[kind]
@@ -106,7 +106,7 @@ export class ReadCache {
     return this.#pieces.size === 0 ? undefined : this.#pieces.get(nameOfRange(query))
   }
 
-  /** Fetches what earlier runs have read, with at most `callsMax` calls, which are sent before this returns. */
+  /** Fetches the reads of earlier attempts, with at most `callsMax` requests, which are sent before this returns. */
   prefetch (lists: readonly ReadList[], callsMax: number): Array<Promise<void>> {
     const all = union(lists)
     const kinds = pointCalls.filter(kind => all[kind].size > 0).slice(0, callsMax)
@@ -157,7 +157,7 @@ function union (lists: readonly ReadList[]): ReadList {
     if (all.bytes > CACHE_BYTES_MAX) break
     for (const kind of pointCalls) for (const [name, key] of list[kind]) all[kind].set(name, key)
     for (const [name, { query, size }] of list.ranges) {
-      // Functions that take the head of one range each need entries of their own.
+      // Add the sizes, because functions that consume the start of one range each need their own entries.
       all.ranges.set(name, { query, size: Math.min(CALL_KEYS_MAX, size + (all.ranges.get(name)?.size ?? 0)) })
     }
   }

@@ -36,12 +36,12 @@ export class RemoteReads {
     })
   }
 
-  /** Reads a key of the current state, in one call with the other keys that are asked for in this turn. */
+  /** Reads a key's current value, in one request with this turn's other gets. */
   get (key: Uint8Array): Promise<Value> {
     return this.#session.track(this.#gets.add({ key, deadline: this.#session.connector.deadline() }))
   }
 
-  /** One attempt, with half of the time. Its failure may be due to one key, or to the size of all values. */
+  /** Tries the batch once, within half the timeout. It may fail because of one key, or the values' total size. */
   async #getTogether (gets: readonly Get[]): Promise<readonly Value[]> {
     const { connector } = this.#session
     const { deadline } = gets[0] as Get
@@ -58,7 +58,7 @@ export class RemoteReads {
 
   /** `inOneCall`: rejects with LEVEL_TOO_LARGE if the values do not fit into one answer. */
   getMany (keys: readonly Uint8Array[], held: HeldState | null, inOneCall = false): Promise<readonly Value[]> {
-    // A transaction learns TTLs from the expiry records of its store, which a node does not hand out as they are.
+    // Transactions read TTLs from expiry records. A node does not expose those, so rebuild them from deadlines.
     if (keys[0] !== undefined && isExpiryKey(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
     const get = (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> =>
       readState(this.#session, held, (connection, state, deadline) => connection.call('get', { state, keys }, deadline))
@@ -97,7 +97,7 @@ export class RemoteReads {
     return deadlines.map(at => at === undefined ? undefined : encodeExpiry({ by: 'time', at }))
   }
 
-  /** Splits a read whose keys or values are too much for one call. All its parts read one state. */
+  /** Splits a read that is too large for one request. All parts read the same snapshot. */
   async #read<Item> (
     keys: readonly Uint8Array[],
     held: HeldState | null,

@@ -5,28 +5,28 @@ import { withOutcome } from './errors.ts'
 type Method = (...args: unknown[]) => unknown
 
 /**
- * The version of the data that all members read, as the nodes have told it. Values are encoded when a write is called,
- * so `versioned()` makes the writes wait for the first connection: a guess that is too low would drop new fields.
- * Later writes, transactions and `close()` keep their place behind them.
+ * The schema version that all members can read, as reported by the nodes. Values are encoded when a write is called, so
+ * `versioned()` defers writes until the first connection: guessing too low would drop new fields. Later writes,
+ * transactions and `close()` queue behind them.
  */
 export class ClientSchema {
   readonly #db: AnyLevel
   readonly #reported: () => number | undefined
   readonly #connect: () => Promise<void>
-  /** What starts each write that waits, and its promise, in the order of their calls. */
+  /** Each deferred write's start function and promise, in call order. */
   readonly #deferred = new Map<() => void, Promise<unknown>>()
   /** 0 until a node has admitted this client. */
   #known = 0
   #isDeferring = false
 
-  /** `told` gives the schema of the last connection. */
+  /** `reported` returns the last connection's schema. */
   constructor (db: AnyLevel, reported: () => number | undefined, connect: () => Promise<void>) {
     this.#db = db
     this.#reported = reported
     this.#connect = connect
   }
 
-  /** It never falls, although the next node may lag. */
+  /** Never decreases, even if the next node lags. */
   get value (): number { return (this.#known = Math.max(this.#known, this.#reported() ?? 0)) }
 
   /** Applies to the client, and to the sublevels that are made from now on. */
@@ -47,7 +47,7 @@ export class ClientSchema {
     return this.holdsWrites() ? Promise.allSettled(this.#deferred.values()) : null
   }
 
-  /** Each write waits for its own timeout. The first one that sees the connection starts them all. */
+  /** Each deferred write has its own timeout. The first to get a connection starts them all. */
   defer<Result> (write: () => Promise<Result>): Promise<Result> {
     let start!: () => void
     const written = new Promise<Result>((resolve, reject) => {

@@ -14,7 +14,7 @@ import type { Trace } from './tracing.ts'
 /** How often a closing client checks whether it still has a node. */
 const CLOSE_CHECK_MS = 10_000
 
-/** What the parts of a client share from one opening of its database until it closes. */
+/** The state that a client's components share while its database is open. */
 export class Session {
   readonly env: Environment
   readonly connector: Connector
@@ -28,7 +28,7 @@ export class Session {
   readonly #openings = new Set<Promise<unknown>>()
   #gathering: Promise<void> | null = null
   #running = 0
-  /** The part of that work that has no deadline. */
+  /** How many of the running operations have no deadline. */
   #unbounded = 0
 
   constructor (settings: ClientSettings, internals: ClientInternals, events: ClientEvents, trace: Trace) {
@@ -45,7 +45,7 @@ export class Session {
   /** Aborts when the database begins to close. */
   get closing (): AbortSignal { return this.#closing.signal }
 
-  /** `close()` waits for this work. */
+  /** Makes `close()` wait for `work`. */
   track<Result> (work: Promise<Result>, timeoutMs?: number): Promise<Result> {
     const onDone = timeoutMs === Infinity ? this.#onUnboundedDone : this.#onDone
     this.#running++
@@ -54,7 +54,7 @@ export class Session {
     return work
   }
 
-  /** An iterator or a snapshot opens. Later writes wait for that, because it must not see them. */
+  /** Holds back later writes until an iterator or snapshot has opened, so it cannot see them. */
   trackOpening<Result> (opening: Promise<Result>): Promise<Result> {
     const settled: Promise<unknown> = Promise.allSettled([opening]).then(() => this.#openings.delete(settled))
     this.#openings.add(settled)
@@ -75,7 +75,7 @@ export class Session {
   /** Null, or resolves when the gets that were called so far are sent, or wait for a connection. */
   get gathering (): Promise<void> | null { return this.#gathering }
 
-  /** Null if a write may be sent now. */
+  /** Returns null if a write may be sent now, or else a promise to await first. */
   writeBarrier (): Promise<unknown> | null {
     return this.#openings.size === 0 ? this.#gathering : Promise.all([...this.#openings, this.#gathering])
   }

@@ -20,7 +20,7 @@ export interface ClientSettings {
   readonly leaseMs: number
 }
 
-/** What a simulator replaces, beside the option `transport`. */
+/** The dependencies that a simulator replaces, besides `transport`. */
 export interface ClientInternals {
   readonly env: ClientEnvironment
   readonly resolver: Resolver

@@ -6,21 +6,24 @@ import type { Connector } from './connector.ts'
 /** The slots of plain writes and of renewals, which must not wait for transactions. */
 export const [PLAIN_SLOT, RENEWAL_SLOT] = [0, 1]
 const SHARED_SLOTS = SLOTS_MAX - 2
-/** One slot is left to the adapters, because every transaction of the application may be waiting for one of theirs. */
+/** One slot is reserved for adapters, because every application transaction may be awaiting an adapter call. */
 const APPLICATION_SLOTS = SHARED_SLOTS - 1
 
 /** Why a transaction may be late while all slots are taken. */
 export const SLOTS_TAKEN = `this client runs ${APPLICATION_SLOTS} transactions at a time, and others wait for them. ` +
   "If a transaction's function writes without its tx, that write waits for its own caller: pass tx to it"
 
-/** The calls of the application, or those of the adapters. */
+/** The slot quota of either the application or the adapters. */
 interface Quota {
   readonly heldMax: number
   readonly held: Set<number>
   readonly waiting: Conditions
 }
 
-/** Hands out the slots of transactions and increments. Within a share, callers get one in the order of their calls. */
+/**
+ * Allocates slots to transactions and increments, in call order within each quota. A slot carries one write attempt at
+ * a time.
+ */
 export class Slots {
   readonly #connector: Connector
   readonly #free = Array.from({ length: SHARED_SLOTS }, (_, i) => SLOTS_MAX - 1 - i)
@@ -59,7 +62,7 @@ export class Slots {
     throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
   }
 
-  /** The share that holds fewer slots goes first, so that neither can starve the other. */
+  /** Wakes the side with fewer slots first, so neither application nor adapters starve. */
   free (slot: number): void {
     const [application, adapters] = [this.#application, this.#adapters]
     if (!application.held.delete(slot)) adapters.held.delete(slot)

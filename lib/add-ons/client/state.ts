@@ -4,13 +4,12 @@ import type { Connection } from './connection.ts'
 import { isNodeFailure } from './errors.ts'
 import type { Session } from './session.ts'
 
-/** What a read needs of a connection. */
 export type ReadConnection = Pick<Connection, 'call' | 'nextId' | 'hold' | 'release' | 'isOpen'>
 
-/** A read of a state that a node holds under this handle; of the current state, if that is 0. */
+/** Reads from the snapshot or transaction with the handle `state`, or the current data if that is 0. */
 export type StateRead<Result> = (connection: ReadConnection, state: number, deadline: number) => Promise<Result>
 
-/** A state of the database that one node holds: that of a snapshot, or of a run of a transaction. */
+/** A snapshot or transaction attempt that one node holds open. */
 export interface HeldState {
   read<Result> (read: StateRead<Result>): Promise<Result>
 }
@@ -22,7 +21,7 @@ export function readState<Result> (session: Session, held: HeldState | null, rea
   return session.connector.retry(connection => read(connection, 0, deadline), deadline)
 }
 
-/** No other node has the same state, so the loss of a connection is final for a snapshot or an iterator. */
+/** Losing the connection is final for a snapshot or iterator, because no other node has that snapshot. */
 export function throwLost (error: unknown, connection: ReadConnection): never {
   if (connection.isOpen || !isNodeFailure(error)) throw error
   const message = 'The connection that held this iterator or snapshot was lost: open a new one, after the last key'
@@ -52,7 +51,7 @@ export class RemoteSnapshot extends AbstractSnapshot implements HeldState {
   }
 
   async _close (): Promise<void> {
-    // The reads of a snapshot that did not open have got its error.
+    // If the snapshot failed to open, its reads report the error.
     this.#opened.then(({ connection, handle }) => { connection.release(handle) }, () => {})
   }
 }

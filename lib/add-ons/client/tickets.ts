@@ -7,11 +7,14 @@ import type { Connector } from './connector.ts'
 import { isInDoubt, withOutcome } from './errors.ts'
 import { RENEWAL_SLOT, Slots } from './slots.ts'
 
-/** A ticket can be settled for most of a receipt's life, counted from its age. So that age must not be stale. */
+/** How stale the known log age may be. The window for settling a ticket counts from the age stamped on it. */
 const FRESH_MS = fixedLimits.receiptMs.value / 10
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [10, 200]
 
-/** What became of one attempt. `answer`: the node's own; `yielded`: it has committed, and the answer was lost. */
+/**
+ * An attempt's outcome: the node's `answer`, the `yielded` result of a commit whose answer was lost, or 'void' for a
+ * retry.
+ */
 export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: WriteResult } | 'void'
 
 /**
@@ -22,7 +25,7 @@ export class Tickets {
   readonly slots: Slots
   readonly #connector: Connector
   #number = 0
-  /** The client has heard the age of the log since this time. The wall clock also counts a suspension. */
+  /** When the known log age was requested. The wall clock also covers a suspended machine. */
   #ageSampledAt: { readonly at: number, readonly wall: number }
 
   constructor (connector: Connector) {
@@ -31,7 +34,9 @@ export class Tickets {
     this.#ageSampledAt = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
-  /** Sends a write until it has committed. `isKeyed`: an attempt that is void may have committed under its key. */
+  /**
+   * Retries a write until it commits. With `isKeyed`, even a void attempt may have committed under its idempotency key.
+   */
   async write (
     slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<WriteResult>,
     isKeyed = false
@@ -55,7 +60,7 @@ export class Tickets {
     }
   }
 
-  /** Null if the client knows a recent age of the log. Else resolves when it does, or when `connection` has closed. */
+  /** Refreshes the known log age; null if it is recent. Also resolves if `connection` closes. */
   refresh (connection: Connection, deadline: number): Promise<void> | null {
     const { env } = this.#connector
     const { at, wall } = this.#ageSampledAt
@@ -72,7 +77,7 @@ export class Tickets {
     await this.#connector.retry(connection => this.#callSettle(connection, ticket, deadline), deadline)
   }
 
-  /** Sends one attempt, and finds out what became of it. Rejects with the outcome `unknown` if no node can tell. */
+  /** Sends one attempt, and determines its outcome. Rejects with the outcome `unknown` if no node knows. */
   async attempt<Answer> (
     connection: Connection, slot: number, deadline: number, send: (ticket: Ticket) => Promise<Answer>
   ): Promise<Attempt<Answer>> {
@@ -85,7 +90,7 @@ export class Tickets {
     try {
       return { answer: await this.#sampleAge(send(ticket)) }
     } catch (error) {
-      // The ticket was too old, and this answer has told the present age.
+      // The ticket was too old. This answer has updated the log age for the retry.
       if ((error as ReplicatorError).code === codes.withdrawn && !isInDoubt(error)) return 'void'
       if (isInDoubt(error)) return await this.#settle(connection, ticket, error, deadline)
       this.#connector.failOver(connection, withOutcome(error, 'aborted'), deadline)
@@ -99,7 +104,7 @@ export class Tickets {
       connector.failOver(lost, cause, deadline)
       const { is, yielded } = await connector.retry(async connection => {
         const settled = await this.#callSettle(connection, ticket, deadline)
-        // After `recover()`, or with peers of two clusters, a missing receipt shows nothing.
+        // After `recover()`, or with peers from two clusters, a missing receipt proves nothing.
         const isSameCluster = connection.admission.cluster === lost.admission.cluster
         return settled.is === 'void' && !isSameCluster ? { ...settled, is: 'forgotten' as const } : settled
       }, deadline)
@@ -109,7 +114,7 @@ export class Tickets {
     } catch (error) {
       const { code, outcome } = error as ReplicatorError
       if (outcome !== 'aborted') throw withOutcome(error, 'unknown')
-      // The error tells that `settle` was not applied, which would be read as a statement about the write.
+      // The outcome `aborted` refers to `settle`, but callers would take it for the write's.
       const message = 'The answer to this write was lost, and no node could find its outcome: read its keys to find out'
       throw new ReplicatorError(code === codes.conflict ? codes.timeout : code, message, {
         cause: error, outcome: 'unknown'
@@ -117,7 +122,7 @@ export class Tickets {
     }
   }
 
-  /** Calls `settle`, and again while the node has no room for it: other calls must not make an outcome unknown. */
+  /** Retries `settle` while the node's queue is full, so that load cannot make an outcome unknown. */
   #callSettle (connection: Connection, ticket: Ticket, deadline: number): Promise<ResultOf<'settle'>> {
     const connector = this.#connector
     const isRenewal = ticket.slot === RENEWAL_SLOT
@@ -129,7 +134,7 @@ export class Tickets {
     })
   }
 
-  /** Counts an answer from when its call was sent, because a frozen process reads it late. */
+  /** Dates an answer's log age from when the request was sent, because a frozen process reads answers late. */
   async #sampleAge<Answer> (answered: Promise<Answer>): Promise<Answer> {
     const { env } = this.#connector
     const sent = { at: env.now(), wall: env.wall() }

@@ -3,19 +3,19 @@
 export type TracedOperation =
   'get' | 'getMany' | 'hasMany' | 'iterator' | 'write' | 'transaction' | 'increment' | 'timeLeft' | 'sync' | 'ready'
 
-/** Runs one call of a client. */
+/** Runs a client call, and publishes it on the tracing channel. */
 export type Trace = <Result>(operation: TracedOperation, call: () => Promise<Result>) => Promise<Result>
 
 // Not imported: a client also runs where this module does not exist.
 const diagnostics = globalThis.process?.getBuiltinModule?.('node:diagnostics_channel')
 const channel = diagnostics?.tracingChannel?.('quorum-level:client')
 
-/** `address`: that of the node that the client has last connected to. */
+/** `address` returns the most recently connected node's address. */
 export function tracer (client: object, address: () => string | undefined): Trace {
   async function publish<Result> (operation: TracedOperation, call: () => Promise<Result>): Promise<Result> {
     const context: { client: object, operation: TracedOperation, address?: string | undefined } = { client, operation }
     let result: Result | undefined
-    // The channel would publish what this function resolves with, and results are users' data.
+    // Return nothing here: the channel would publish the result, which is user data.
     await channel?.tracePromise(async () => {
       try {
         result = await call()

@@ -47,7 +47,7 @@ export class RemoteTransactions implements ChainHost {
     const queues = (): Queues =>
       ({ backlog: new Backlog(session.env, fixedLimits.backlog.value, pipeline), owners: new Map() })
     this.#queues = { application: queues(), adapters: queues() }
-    // The node does not ask for a run of a call whose key is in the log.
+    // `hasKey` is always false, because the node checks idempotency keys before requesting an attempt.
     this.runHost = { db, env: session.env, writeBytesMax: WRITE_BYTES_LIMIT, part: null, hasKey: () => false }
   }
 
@@ -89,7 +89,7 @@ export class RemoteTransactions implements ChainHost {
 
   #queuesOf (call: Call): Queues { return this.#queues[call.isOfAdapter ? 'adapters' : 'application'] }
 
-  /** A call that waits for a slot may be one that the holders of all slots await. Nothing tells whether it is. */
+  /** Hints at a possible deadlock, which cannot be detected: all slot holders may await a call that needs a slot. */
   #waitingFor (call: Call): string {
     const { connector, tickets } = this.session
     const lacksSlots = !call.hasConflicted && tickets.slots.wasFullSince(call.calledAt)
@@ -97,8 +97,8 @@ export class RemoteTransactions implements ChainHost {
   }
 
   /**
-   * The error of a call that has conflicted, and is over. A long queue on the node is as silent as an outage, until the
-   * node answers at the deadline. And the node knows only of the conflicts that the call has had there.
+   * Decides whether a timed-out call that has conflicted reports a conflict or a timeout. A long queue on the node
+   * looks like an outage until the node answers at the deadline, and the node knows only its own conflicts.
    */
   async #explain (call: Call, error: unknown): Promise<unknown> {
     const { code, outcome } = (error ?? {}) as Partial<ReplicatorError>
@@ -108,7 +108,7 @@ export class RemoteTransactions implements ChainHost {
     return late.code === codes.conflict ? late : error
   }
 
-  /** Waits for a slot and a node for as long as the first call may. */
+  /** Waits for a slot and a connection until the first call's deadline. */
   async #runChain (lane: ClientLane, callers: ClientCall[]): Promise<void> {
     const { connector, tickets } = this.session
     const first = callers[0] as ClientCall

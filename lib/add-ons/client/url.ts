@@ -26,7 +26,7 @@ const tlsParameters = { ca: 'caFile', cert: 'certFile', key: 'keyFile', serverna
 const numberParameters = ['timeoutMs', 'failureTimeoutMs', 'leaseMs'] as const
 const parameters = ['tls', 'readOnly', ...numberParameters, ...Object.keys(tlsParameters)]
 
-/** The options of a URL, and `options` on top. These can add TLS and `readOnly`, but not switch them off. */
+/** Merges `options` over those of the URL. They can enable TLS and `readOnly`, but not disable them. */
 export function withUrl (url: string | URL | undefined, options: UrlOptions = {}): UrlOptions {
   if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
   const read = readUrl(url === undefined ? '' : String(url))
@@ -70,7 +70,7 @@ function readUrl (given: string): Omit<UrlOptions, 'tls'> & { tls?: TlsOptions }
   }
   const [, secure, rest] = /^quorum-level(s|\+tls)?:\/\/(.*)$/is.exec(text) ?? []
   if (rest === undefined) throw urlError('must begin with quorum-level://, or with quorum-levels:// for TLS')
-  // By the last @, so that a secret in base64 needs no escapes.
+  // Split at the last @, so that a base64 secret needs no escapes.
   const at = rest.lastIndexOf('@')
   const [, hosts = '', path, query = ''] = /^([^/?#]*)(\/[^?#]*)?(?:\?([^#]*))?$/.exec(rest.slice(at + 1)) ?? []
   const secret = at === -1 ? undefined : readLogin(rest.slice(0, at))
@@ -108,7 +108,7 @@ function readHosts (hosts: string): Peers {
   const list = decodeText(hosts).split(/[\s,]+/).filter(host => host !== '')
   if (list.length === 0) throw urlError('has no host')
   return list.map((text, i) => {
-    // `dns:3000` and `srv:3000` are hosts of these names.
+    // In `dns:3000` and `srv:3000`, the first part is a host name.
     const [, kind, name = text] = /^(dns|srv):(?!\d+$)(.+)$/.exec(text) ?? []
     try {
       const hasPort = kind !== 'srv' && /:\d*$/.test(name)
@@ -151,7 +151,7 @@ function numberOf (values: ReadonlyMap<string, string>, name: string): number {
   return Number(text)
 }
 
-/** A `+` stays, and so does a `%` that encodes nothing. */
+/** Percent-decodes, leaving `+` and any stray `%` unchanged. */
 function decode (text: string): Uint8Array {
   return Uint8Array.from(text.split(/(%[\da-f]{2})/i)
     .flatMap((part, i) => i % 2 === 1 ? parseInt(part.slice(1), 16) : [...new TextEncoder().encode(part)]))

@@ -10,7 +10,7 @@ type Options = Record<string, unknown>
 interface Operation { readonly type: string, readonly key: Uint8Array, readonly value?: Uint8Array }
 
 const BOUNDS = ['gt', 'gte', 'lt', 'lte', 'reverse']
-/** That of classic-level. RocksDB has none, and would fetch a thousand large values at once. */
+/** The default of classic-level. RocksDB has none, and would fetch a thousand large values at once. */
 const HIGH_WATER_MARK_BYTES = 16 * 1024
 
 /** A database of abstract-level 3 that keeps its entries, byte for byte, in a store of abstract-level 1 or 2. */
@@ -21,7 +21,7 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   /** RocksDB stays open, and keeps its lock, if it is closed during a read. */
   readonly #calls = new Set<Promise<unknown>>()
 
-  /** `format` is that in which the store takes bytes. */
+  /** `format` is the store's binary encoding format. */
   constructor (store: OldStore, format: string, options: object, location: string | undefined) {
     const { permanence, seek, snapshots, createIfMissing, errorIfExists } = store.supports
     const features = { permanence, seek, createIfMissing, errorIfExists, implicitSnapshots: snapshots === true }
@@ -35,7 +35,7 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   }
 
   async _open ({ createIfMissing, errorIfExists, ...options }: Options): Promise<void> {
-    // The defaults of these two must not replace what the store was given.
+    // The defaults of these options must not override the store's own settings.
     if (createIfMissing === false) options['createIfMissing'] = false
     if (errorIfExists === true) options['errorIfExists'] = true
     await this.#store.open(options).catch(rethrowCause)
@@ -76,14 +76,17 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
     return this.#track(this.#store.clear({ ...this.#rangeOf(options), limit: options['limit'] }))
   }
 
-  /** The limit is kept here. Keys are always read, because RocksDB aborts the process if it is to read nothing. */
+  /**
+   * `CompatIterator` enforces the limit. Keys are always read, because RocksDB aborts the process if asked to read
+   * nothing.
+   */
   _iterator (options: Options): CompatIterator {
     const { values, highWaterMarkBytes = HIGH_WATER_MARK_BYTES } = options
     const iterator = this.#store.iterator({ ...this.#rangeOf(options), values, highWaterMarkBytes })
     return new CompatIterator(this, options, iterator)
   }
 
-  /** It does not use `get()`, which in abstract-level 1 rejects for a missing key. */
+  /** Avoids `get()`, which in abstract-level 1 rejects for a missing key. */
   async #read (keys: Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
     const values = await this.#track(this.#store.getMany(keys, this.#formats))
     // RocksDB gives null for the values beyond its limit of 2 GiB.
@@ -134,7 +137,7 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   }
 }
 
-/** A copy of a store has its original's identity, so with that one's `location` it would take over its log. */
+/** A copied store has the original's identity, so with the original's `location` it would take over that log. */
 function assertOwnDirectory (store: OldStore, location: string): void {
   const own = (store as { location?: unknown }).location
   const fs = globalThis.process?.getBuiltinModule?.('node:fs')
@@ -143,7 +146,7 @@ function assertOwnDirectory (store: OldStore, location: string): void {
   throw new ReplicatorError(codes.notSupported, `The option 'location' must name the store's directory, ${own}`)
 }
 
-/** The store has wrapped its error, as this database will, and programs look for `LEVEL_LOCKED` in the first cause. */
+/** Avoids wrapping the error twice, because programs look for `LEVEL_LOCKED` in the first cause. */
 function rethrowCause (error: Error): never {
   throw error.cause ?? error
 }

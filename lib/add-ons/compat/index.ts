@@ -1,4 +1,7 @@
-/** Makes a store of abstract-level 1 or 2 fit to be wrapped. See `docs/stores.md`. */
+/**
+ * Adapts an abstract-level 1 or 2 store for replication: `compatLevel()` validates it, and `CompatDatabase` forwards
+ * calls to it. See `docs/stores.md`.
+ */
 import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
@@ -84,7 +87,7 @@ function binaryFormatOf (store: OldStore): string {
   }
 }
 
-/** A standard encoding goes by its name, so that the new database fits it to its own format. */
+/** Passes a standard encoding by name, so the new database adapts it to its own format. */
 function copyOf (encoding: OldEncoding): unknown {
   return STANDARD_ENCODINGS.includes(encoding.commonName) ? encoding.commonName : encoding
 }

@@ -9,7 +9,7 @@ const FETCH_MAX = 1000
 /** Reads only with the store's `nextv()`, because RocksDB skips entries when that follows its `next()`. */
 export class CompatIterator extends AbstractIterator<unknown, Uint8Array, Uint8Array> {
   readonly #iterator: OldIterator
-  /** What `next()` has fetched ahead, the next entry last. */
+  /** The entries prefetched by `next()`, in reverse order. */
   #ahead: Entry[] = []
   /** Many callers want one entry, so `next()` begins with one, and fetches more each time. */
   #fetchSize = 1

@@ -2,7 +2,10 @@ import { Html, html } from '../monitor/html.ts'
 import { colors, policyOf } from '../monitor/page.ts'
 import { loadAssets } from './assets.ts'
 
-/** The data page is the same for everybody. Its script asks for a token, and calls the admin routes beside it. */
+/**
+ * Builds the data page, a browser UI for tables and queues. It is the same for all users: its script, which `assets.ts`
+ * bundles from `client/`, asks for a token and calls the admin routes.
+ */
 export async function dataPage (): Promise<{ type: string, body: string, policy: string }> {
   const assets = await loadAssets()
   const style = colors + assets.style

@@ -1,3 +1,7 @@
+/**
+ * Eventual consistency: a single node, plus an exchange of all its data with its peers. `replicator.ts` combines the
+ * two, and `options.ts` splits their options. See `spec/eventual.md`.
+ */
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { EventualOptions } from './options.ts'
 import { EventualReplicator } from './replicator.ts'

@@ -4,7 +4,6 @@ import { assertTcp } from '../../net/tcp.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readOptions } from '../../replicator/read-options.ts'
 
-/** Only a cluster has a use for them. */
 const clusterOptions = [
   'sublevel', 'cluster', 'founders', 'overwrite', 'replaces', 'autopilot', 'coordinator', 'demotion', 'observersMax'
 ] as const
@@ -20,8 +19,8 @@ export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterO
 }
 
 /**
- * Divides the options between the node and its exchange. Throws on all that either would refuse, because the exchange
- * is made when the database is wrapped already.
+ * Splits the options between the node and its exchange. Validates both now, because the database is already wrapped
+ * when the exchange is created.
  */
 export function splitOptions (options: EventualOptions = {}): { node: ReplicatorOptions, exchange: ExchangeOptions } {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
@@ -45,9 +44,9 @@ export function splitOptions (options: EventualOptions = {}): { node: Replicator
   const tls = (settings.tls ?? undefined) as ReplicatorOptions['tls']
   const { peers, transport, secret, host, port, failAfter, ...own } = { ...common, tls }
   const { failureTimeoutMs } = own
-  // A secret that is present and undefined gets a warning.
+  // Preserve an explicit `secret: undefined`, which triggers a warning.
   const given = 'secret' in common && { secret }
-  // A name may have lone surrogates, and a label may not.
+  // Replace lone surrogates, which node names allow but site labels do not.
   const site = new TextDecoder().decode(new TextEncoder().encode(settings.name)) || undefined
   return {
     node: { ...own, minConsensus: 0, consistency: 'eventual' },

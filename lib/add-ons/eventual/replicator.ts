@@ -20,7 +20,7 @@ import { splitOptions } from './options.ts'
 export type OwnExchange<K = any, V = any> =
   Pick<Exchange<K, V>, 'flush' | 'conflicts' | 'resolve' | 'counters' | 'sets' | 'accept' | 'reset' | 'stats'>
 
-/** The node is alone, whatever addresses its disk remembers. */
+/** Keeps the node from connecting, even to stored addresses. Only its exchange connects. */
 const noNetwork: ServedNetwork = {
   start () {},
   dial () {},
@@ -39,7 +39,7 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
     const { node, exchange } = splitOptions(options)
     super(db, node, {
       ...internals,
-      // Only the settings of the node say that, not those of an exchange.
+      // Only the node's settings say 'eventual', so the exchange gets a real network.
       network: (settings, ...rest) =>
         settings.consistency === 'eventual' ? noNetwork : internals.network(settings, ...rest),
       restarter: host => PageRestarter.of(host, logRepair) ?? internals.restarter?.(host)

@@ -27,7 +27,7 @@ export class ConfirmedVersions {
     return this.#stored
   }
 
-  /** Stores what these vectors of other nodes confirm. It writes nothing if that is stored already. */
+  /** Stores the confirmations in these vectors of other nodes, unless they are already stored. */
   async save (vectors: readonly Vector[]): Promise<void> {
     const { keys, batchKeys } = this.#scope
     const stored = await this.load()

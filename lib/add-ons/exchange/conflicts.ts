@@ -18,7 +18,7 @@ export interface Conflict<K, V> {
 const PAGE_KEYS = 100
 const PAGE_BYTES = 2 ** 22
 
-/** In key order, a page at a time: it holds no snapshot while its caller works. */
+/** Yields the conflicts in key order. Reads them in pages, so no snapshot stays open while the caller works. */
 export async function * conflictsOf<K, V> (
   site: Site, scope: Scope, decoder: Decoder<K, V>
 ): AsyncGenerator<Conflict<K, V>, void, void> {
@@ -49,7 +49,7 @@ export async function * conflictsOf<K, V> (
   }
 }
 
-/** Writes the key if its conflict still has these versions, and resolves with whether it had. */
+/** Writes the key if its conflict still has the `listed` versions. Returns whether it wrote. */
 export async function resolveConflict (
   draft: StepDraft, key: Uint8Array, listed: Conflict<unknown, unknown>['versions'], value: Uint8Array | null
 ): Promise<boolean> {

@@ -5,13 +5,16 @@ import { expiryStart } from '../../store/layout.ts'
 import type { Vector } from './model/vector.ts'
 import type { Scope } from './scope.ts'
 
-/** Deltas that follow each other this closely hold fresh writes, and share one table check. */
+/** Deltas within this interval hold fresh writes, so they share one check of the table files. */
 const RECENT_MS = 1000
 
 /** Ends a step that would begin a rescan. The step is repeated after `DataChecks.beforeRescan()`. */
 export class UncheckedError extends Error {}
 
-/** Keeps a damaged store's data from reaching other sites. A rescan would take the damage for a local write. */
+/**
+ * Keeps corrupt local data from reaching other sites. Without these checks, a rescan would mistake corruption for a
+ * local write.
+ */
 export class DataChecks {
   /** True from `beforeRescan()` until that rescan has ended. */
   mayRescan = false
@@ -28,13 +31,13 @@ export class DataChecks {
     this.#signal = signal
   }
 
-  /** Call it between steps: it may repair the store, which an earlier snapshot would not show. */
+  /** Verifies the store. Call it between steps, because a running step's snapshot would miss repairs. */
   beforeRescan (): Promise<void> {
     this.#verifying ??= this.#verify().finally(() => { this.#verifying = null })
     return this.#verifying
   }
 
-  /** Checks the tables that hold the values which a site with `since` lacks. */
+  /** Checks the table files that hold the values to be exported. */
   async beforeExport (since: Vector, vector: Vector): Promise<void> {
     const { keys, env } = this.#scope
     if (since.size === 0) {
@@ -52,7 +55,7 @@ export class DataChecks {
     this.#checkedAt = env.now()
   }
 
-  /** The keys, their expiry records, and the rows with which a rescan compares them. */
+  /** Verifies the user's keys, their expiry records, and the exchange's own records. */
   async #verify (): Promise<void> {
     const { range, keys } = this.#scope
     for (const each of [range, [expiryStart, HIDDEN], keys.state] as const) {

@@ -8,7 +8,6 @@ import { assertWritable } from './edits.ts'
 import type { Scope } from './scope.ts'
 
 export interface DataTypeHost {
-  /** The replicated database. */
   readonly db: AnyLevel
   readonly scope: Scope
   edit<Result> (edit: Edit<Result>): Promise<Result>
@@ -37,7 +36,7 @@ abstract class Collection {
     return key
   }
 
-  /** The entries of one name, each with the rest of its key. */
+  /** Returns the entries under `name`, with that prefix removed from their keys. */
   protected async entriesOf (name: string): Promise<Array<[rest: string, value: string]>> {
     const prefix = quote(name, 'name')
     const entries = await this.db.iterator<string, string>({ ...TEXT, gt: prefix, lt: `${prefix}~` }).all()
@@ -59,7 +58,7 @@ export class Counters extends Collection {
     const prefix = quote(name, 'name')
     if (!Number.isSafeInteger(by)) throw new TypeError("The second argument 'by' must be a safe integer")
     await this.host.edit(async draft => {
-      // No other node ever has this writer, not even a clone of this one, so its subtotal has no concurrent writes.
+      // A writer id belongs to one node, even after cloning, so its subtotal has no concurrent writes.
       const slot = await draft.loadOne(this.keyOf(prefix + draft.writer))
       const stored = await draft.visibleValue(slot)
       const subtotal = (stored === null ? 0 : readInteger(name, new TextDecoder().decode(stored))) + by

@@ -1,4 +1,4 @@
-/** What couriers, which carry deltas between sites, and the replica of one site know of each other. */
+/** The interfaces between a site's replica and the transports that carry its deltas to other sites. */
 import type { Environment } from '../../base/env.ts'
 import type { WaitOptions } from '../../base/wait.ts'
 import type { SecretUse } from '../../net/network.ts'
@@ -11,33 +11,34 @@ export type Direction = 'both' | 'push' | 'pull'
 /** A delta that is being sent. It holds a snapshot until it is closed. */
 export interface OutgoingDelta {
   readonly header: Header
-  /** One call at a time. Any piece up to the one after the highest so far may be asked for, also again. */
+  /** Reads the next piece, or any earlier one again. Calls must not overlap. */
   piece (number: number): Promise<{ readonly bytes: Uint8Array, readonly isLast: boolean }>
-  /** Idempotent. */
   close (): Promise<void>
 }
 
-/** What became of a piece. After all but `'stored'`, the delta is over, and further pieces of it are of no use. */
+/** The result of receiving a piece. Every result except `'stored'` ends the transfer. */
 export type Receipt =
-  /** It is in the inbox: give the next one. */
+  /** The piece is in the inbox: pass the next one. */
   | 'stored'
-  /** It was the last, and the site's vector covers that of the delta now. */
+  /** The piece was the last, and the site's vector now covers the delta's. */
   | 'applied'
   /** The site has all of this delta already. */
   | 'known'
-  /** The site lacks the delta's `since`, the pieces before this one, or one more segment: ask again. */
+  /**
+   * The site lacks the delta's `since`, earlier pieces, or a final follow-up delta, so the transport must ask again.
+   */
   | 'stale'
   /** Another large delta is arriving at this site, perhaps on another node: try again when `revision` has changed. */
   | 'busy'
 
-/** What one node knows of its site, after it has versioned all earlier local writes. */
+/** The site's state, once all earlier local writes have versions. */
 export interface SiteSummary {
   readonly vector: Vector
-  /** About how many bytes a delta from nothing would have. */
+  /** The approximate size of a delta with all the site's data. */
   readonly bytes: number
   /** The delta that is arriving, and how many of its pieces are stored. */
   readonly inbox: { readonly id: string, readonly pieces: number } | null
-  /** The ids of the deltas that have arrived in part, and have left the inbox. */
+  /** The ids of partly received deltas that were moved out of the inbox. */
   readonly parked?: readonly string[]
 }
 
@@ -48,19 +49,19 @@ export interface SiteSummary {
 export interface Replica {
   readonly name: string
   readonly site: string
-  /** The id of the site's cluster, once `standing()` has resolved. Unlike `site`, only a clone has the same. */
+  /** The cluster id, known once `summary()` has resolved. Unlike `site`, it is unique except for clones. */
   readonly cluster: string
   /** How many nodes of the site hold its data. */
   readonly members: number
   readonly env: Environment
   /** Rises whenever the site may have something new: a local write, an import on any node. */
   readonly revision: number
-  /** Resolves with true once `revision` differs from this one. Read that before the call whose result you wait on. */
+  /** Waits until the revision differs from the argument. Read `revision` before the state, so no change is missed. */
   changed (revision: number, options?: WaitOptions): Promise<boolean>
   summary (): Promise<SiteSummary>
-  /** Another site, or a delta in a folder, has this vector. Call it before `export()`: it may show a rollback. */
+  /** Checks a remote version vector for signs that this node was rolled back. Call it before `export()`. */
   observe? (vector: Vector): void
-  /** What a site with this vector lacks, of all that was written here before the call; null if nothing. */
+  /** Opens a delta with all writes so far that `since` does not cover; null if there are none. */
   export (since: Vector, id?: string): Promise<OutgoingDelta | null>
   /**
    * Throws if this site can never take such a delta (LEVEL_EXCHANGE_MISMATCH: another name or range), or not yet
@@ -72,13 +73,15 @@ export interface Replica {
    * LEVEL_TOO_LARGE or LEVEL_UPGRADE_NEEDED for a piece that it cannot take; then no data have changed.
    */
   receive (header: Header, piece: Uint8Array, continues?: Remainder): Promise<Receipt>
-  /** Moves a parked delta back to the inbox, if that is empty. Resolves with how many of its pieces are there. */
+  /**
+   * Moves an interrupted delta back into the inbox, if that is empty. Returns how many of its pieces the inbox holds.
+   */
   unpark? (id: string): Promise<number>
-  /** False if `remainder()` would find nothing, as of the last `standing()`. */
+  /** Whether a partly received delta existed at the last `summary()`. */
   readonly hasInterrupted?: boolean
-  /** What this site lacks of an interrupted delta that a site with this vector may be able to continue. */
+  /** Returns the missing part of an interrupted delta that this sender may be able to continue. */
   remainder? (sender: Vector): Promise<Remainder | null>
-  /** The next segment of a delta that another site has in part; null if this site cannot continue it. */
+  /** Opens the continuation of another site's partly received delta; null if this site cannot continue it. */
   exportRemainder? (remainder: Remainder): Promise<OutgoingDelta | null>
 }
 
@@ -86,58 +89,55 @@ export interface Replica {
 export interface SpoolRecords {
   get (number: number): Promise<Uint8Array | undefined>
   put (number: number, bytes: Uint8Array): Promise<void>
-  /** Deletes all, in the order of their numbers. */
+  /** Deletes all records, in ascending order. */
   clear (): Promise<void>
 }
 
-/** One other side: a folder, a configured address, or an inbound connection. */
+/** The status of one remote: a folder, a configured address, or an inbound connection. */
 export interface Link {
   readonly kind: 'folder' | 'stream'
-  /** For people: the folder, or `host:port`; empty for an inbound connection without an address. */
+  /** The folder or `host:port`, for display; empty for an inbound connection without an address. */
   readonly to: string
   /** The site at the other end of a stream; null until it is known, and for a folder. */
   readonly site: string | null
   /** The stream is up, or the last round with the folder has succeeded. */
   readonly connected: boolean
-  /** By the wall clock; null: never since this node started. */
+  /** Wall-clock time; null if there was no contact since this node started. */
   readonly lastContact: number | null
-  /** What the other side is known to have; null if that is not known. */
+  /** The remote's version vector; null if unknown. */
   readonly vector: Vector | null
-  /** Whether this site is to send there: false if it is pull-only, or the other side push-only. */
+  /** False if this site is pull-only, or the remote is push-only. */
   readonly sends: boolean
-  /** Why this link does not work now, in either direction; null once it does again. */
+  /** The current failure in either direction; null while the link works. */
   readonly error: Error | null
 }
 
-/** Starts in its constructor, and retries by itself until it is closed. */
+/** Carries deltas between sites. Starts when constructed, and retries until closed. */
 export interface DeltaTransport {
   readonly links: readonly Link[]
-  /** Of a courier that authenticates connections. */
+  /** Present only if the transport authenticates connections. */
   readonly secrets?: SecretUse[]
   /** When each other site was last heard, by the wall clock; null: not since this node started. */
   readonly heard?: ReadonlyMap<string, number | null>
-  /** For people: what keeps `flush()` waiting, if that is no error yet. */
+  /** A human-readable reason, other than an error, why `flush()` is waiting. */
   readonly waitingFor?: string | null
   /**
-   * Resolves when each other side (a folder, each configured address, each inbound connection that is up) has all of
-   * `vector`, and this site has all that the other side had at some moment after the call, as far as the directions
-   * allow. Waits through errors that a retry may fix, and rejects with the others, or when `signal` aborts.
+   * Resolves when every link's remote covers `vector`, and this site has everything that the remote had at some time
+   * after the call, as far as the directions allow. Rejects on errors that no retry can fix, or when `signal` aborts.
    */
   flush (vector: Vector, signal: AbortSignal): Promise<void>
   /**
-   * The highest counter of a writer at the other sides, without the help of the replica. Rejects if one of them cannot
-   * be asked.
+   * Returns the writer's highest counter at any remote, without using the replica. Rejects if a remote is unreachable.
    */
   highestCounter (writer: string, signal: AbortSignal): Promise<number>
-  /** Resolves when it uses the replica no more, and holds no timer, socket or `Outgoing`. Idempotent. */
+  /** Resolves once the replica is no longer used, and all timers, sockets and deltas are released. Idempotent. */
   close (): Promise<void>
 }
 
-/** What every courier is given beside its own options. */
 export interface TransportHost {
   readonly replica: Replica
   readonly direction: Direction
-  /** Tells the program. Couriers call it once for each new error, not for each retry that fails alike. */
+  /** Reports each new error to the application once, not at every retry. */
   readonly onError: (error: Error) => void
 }
 

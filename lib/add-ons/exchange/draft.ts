@@ -13,50 +13,48 @@ import { sameDot } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
-/** One key in one step. */
+/** One key's row during a step: as stored, and as modified. */
 export interface Slot {
   readonly key: Uint8Array
   readonly record: Uint8Array
   readonly stored: Row
   row: Row
-  /** Those that are at hand: of new versions, and of others once they are loaded. */
+  /** The values in memory: those of new versions, and those loaded so far. */
   readonly values: Array<{ readonly dot: Dot, readonly value: Uint8Array }>
 }
 
-/** A step takes no further key beyond this cost, which is about its bytes, plus a share for each key. */
+/** A step's cost budget. Cost is roughly the bytes written, plus an overhead per key. */
 const COST_MAX = 6 * 2 ** 20
-/** Of the keys of one batch together. */
+/** The total overhead charged for `batchKeys` keys. */
 const BATCH_COST = 2 * 2 ** 20
-/** A step that has no more than this takes one thing of any size: so every legal write fits. */
+/** Up to this cost, a step accepts one more item of any size, so every legal write fits. */
 const COST_SMALL = 2 ** 20
 const NOTHING = new Uint8Array(0)
 
-/** What one step has read, and is going to write. */
+/** Buffers the reads and writes of one step. */
 export class StepDraft {
   readonly snapshot: RawSnapshot
   readonly scope: Scope
-  /** A copy, which the step changes. */
+  /** The step's mutable copy of the head. */
   readonly head: Head
   readonly author: Author
-  /** The writer of the step's new versions. */
   readonly writer: string
-  /** The step has to be committed, even if no row has changed. */
+  /** Whether the step must commit. May be set without any row changing. */
   isDirty = false
-  /** What the step depends on, beside `guarded`. */
+  /** Key ranges in the step's read set, in addition to `guarded`. */
   readonly ranges: KeyRange[] = []
-  /** The slots that an import has left pending. */
+  /** Slots changed by an import, whose user keys still need updating. */
   readonly joined = new Set<Slot>()
-  /** Those that it has loaded, by `nameOf()` their keys. */
+  /** The loaded slots, by `keyString()`. */
   readonly slots = new Map<string, Slot>()
   readonly #keys: RecordKeys
   readonly #shown = new Map<Slot, Visible>()
-  /** Those in which a version has become shown, or that the step writes for the program. */
   readonly #guarded = new Set<Slot>()
   readonly #others: Array<readonly [key: Uint8Array, value: Uint8Array | null]> = []
   readonly #erased: Uint8Array[] = []
   #cost = 0
 
-  /** `last`: the writer's last dot, which each new version advances. */
+  /** Each new version increments `last.counter`. */
   constructor (snapshot: RawSnapshot, scope: Scope, head: Head, last: { writer: string, counter: number }) {
     const { site, keepMs, leaseMs } = scope
     this.snapshot = snapshot
@@ -68,28 +66,27 @@ export class StepDraft {
     this.author = { site, now, keepMs, leaseMs, newDot: () => ({ writer: last.writer, counter: ++last.counter }) }
   }
 
-  /** The visible keys that must not have changed meanwhile: that write would replace versions that it has not seen. */
+  /** User keys in the read set: a concurrent write to one would replace versions that it never saw. */
   get guarded (): Uint8Array[] { return [...this.#guarded].map(({ key }) => key) }
 
-  /** True while the step has room for one more write of any size. */
   get isSmall (): boolean { return this.#cost <= COST_SMALL }
 
-  /** What it costs to store a version: its key is in the row, the value, the lists and the data. */
+  /** Estimates the cost of storing a version. Its key is repeated in several records. */
   costOf (key: Uint8Array, valueBytes: number): number {
     return BATCH_COST / this.scope.batchKeys + 5 * key.length + valueBytes
   }
 
-  /** Reserves room. False: leave it to a later step. */
+  /** Reserves budget. Returns false if the work must wait for a later step. */
   take (cost: number, costMax = COST_MAX): boolean {
     if (this.#cost + cost > costMax && this.#cost > COST_SMALL) return false
     this.#cost += cost
     return true
   }
 
-  /** Whether all of this would fit, without the exception for one large thing. */
+  /** Whether `cost` fits the budget, without the exception for one oversized item. */
   hasRoom (cost: number, costMax = COST_MAX): boolean { return this.#cost + cost <= costMax }
 
-  /** The slot of each key. `areNeighbours`: few other rows are likely to lie between theirs. */
+  /** Loads each key's slot. `areAdjacent` hints that few other rows lie between the keys. */
   async load (keys: readonly Uint8Array[], areAdjacent = false): Promise<Slot[]> {
     const names = keys.map(keyString)
     const missing = new Map<string, Uint8Array>()
@@ -108,14 +105,14 @@ export class StepDraft {
 
   async loadOne (key: Uint8Array): Promise<Slot> { return (await this.load([key]))[0] as Slot }
 
-  /** In a first copy, one seek shows that none of these rows is there. */
+  /** Checks with one seek that none of these rows exists, as in an initial sync. */
   async #isEmptyAround (records: readonly Uint8Array[]): Promise<boolean> {
     const least = records.reduce((a, b) => compareBytes(b, a) < 0 ? b : a)
     const greatest = records.reduce((a, b) => compareBytes(b, a) > 0 ? b : a)
     return (await this.snapshot.entries([least, after(greatest)], 1)).entries.length === 0
   }
 
-  /** `added`: the value of a version that is new in this row. */
+  /** Replaces the slot's row. `added` is the value of its new version, if any. */
   update (slot: Slot, row: Row, added?: Slot['values'][number]): void {
     if (row === slot.row) return
     this.head.keys += (row.shown === null ? 0 : 1) - (slot.row.shown === null ? 0 : 1)
@@ -124,7 +121,7 @@ export class StepDraft {
     this.isDirty = true
   }
 
-  /** Reads the values of the live versions of these slots, unless they are at hand. */
+  /** Loads the missing values of these slots' live versions. */
   async loadValues (slots: readonly Slot[]): Promise<void> {
     const missing = slots.flatMap(slot => slot.row.versions
       .filter(version => isLive(version) && findValue(slot, version) === undefined)
@@ -133,7 +130,10 @@ export class StepDraft {
     missing.forEach(({ slot, dot }, i) => { slot.values.push({ dot, value: decodeValue(required(records[i])).value }) })
   }
 
-  /** Writes the visible values of the first of these slots, as many as there is room for. Returns how many. */
+  /**
+   * Writes the slots' winning or merged values to the user's keys, while the budget lasts. Returns how many slots were
+   * done.
+   */
   async show (slots: readonly Slot[]): Promise<number> {
     let bytes = 0
     const fitting = slots.filter(({ row }, i) => {
@@ -154,7 +154,7 @@ export class StepDraft {
     return fitting.length
   }
 
-  /** What the key holds, with the writes of this step. */
+  /** Reads the user's key, including this step's writes. */
   async visibleValue (slot: Slot): Promise<Uint8Array | null> {
     const written = this.#shown.get(slot)
     return written === undefined ? (await this.snapshot.getMany([slot.key]))[0] ?? null : written.value
@@ -171,19 +171,19 @@ export class StepDraft {
     this.#guarded.add(slot)
   }
 
-  /** Writes a record of the exchange that is no part of a row; null deletes it. */
+  /** Writes an exchange record that belongs to no row; null deletes it. */
   store (key: Uint8Array, value: Uint8Array | null): void {
     this.#others.push([key, value])
     this.isDirty = true
   }
 
-  /** Deletes a visible key at this site alone. */
+  /** Deletes a user key locally, without a tombstone. */
   erase (key: Uint8Array): void {
     this.#erased.push(key)
     this.isDirty = true
   }
 
-  /** All that it writes but the head, whose counts are right afterwards. */
+  /** Encodes all the step's writes except the head, and updates the head's counts. */
   finish (): OperationsWriter {
     const out = new OperationsWriter(0, Math.ceil(this.#cost / 2))
     this.#addVisible(out)
@@ -213,7 +213,7 @@ export class StepDraft {
       out.add(record, row.versions.length === 0 && row.shown === null && !row.isPending ? null : cut(start))
       this.#addLists(out, slot)
     }
-    // An iterator of LevelDB stops here, instead of stepping over all deleted values of the next writer.
+    // An end marker stops LevelDB iterators from scanning all deleted values of the next writer.
     for (const writer of writers) out.add(this.#keys.value({ writer, counter: NUMBER_MAX }), NOTHING)
     for (const [key, value] of this.#others) out.add(key, value)
     return out
@@ -259,7 +259,7 @@ export function findValue ({ values }: Slot, dot: Version): Uint8Array | undefin
   return values.find(each => sameDot(each.dot, dot))?.value
 }
 
-/** Of a record that another one refers to. */
+/** Throws if a record that another record refers to is missing. */
 export function required (bytes: Uint8Array | undefined): Uint8Array {
   if (bytes !== undefined) return bytes
   throw new ReplicatorError(codes.logCorrupt, 'A record of an exchange is missing: call reset() or purge() on it')
@@ -270,7 +270,6 @@ function isSame (a: Row, b: Row): boolean {
     a.versions.length === b.versions.length && a.versions.every((version, i) => version === b.versions[i])
 }
 
-/** A key as a string, for maps. */
 export function keyString (key: Uint8Array): string {
   if (key.length <= 4096) return String.fromCharCode.apply(null, key as unknown as number[])
   return keyString(key.subarray(0, key.length >> 1)) + keyString(key.subarray(key.length >> 1))

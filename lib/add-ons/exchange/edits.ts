@@ -1,10 +1,10 @@
-/** Writes that an exchange makes for the program. Each gets its version in the step that writes it. */
+/** Application writes made through the exchange. Each is written and versioned in one step. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { StepDraft } from './draft.ts'
 import type { Scope } from './scope.ts'
 
-/** Runs in a step, perhaps several times. It changes the draft only after all that may throw. */
+/** Runs in a step, possibly several times. Must not throw after changing the draft. */
 export type Edit<Result> = (draft: StepDraft) => Promise<Result>
 
 interface Performer {
@@ -19,7 +19,7 @@ interface Queued {
 
 const STEP_EDITS_MAX = 256
 
-/** Runs edits in the order of their calls. Those that wait share one step. */
+/** Runs edits in call order, batching queued edits into one step. */
 export class EditQueue {
   readonly #site: Performer
   readonly #queued: Queued[] = []
@@ -56,7 +56,7 @@ export class EditQueue {
   }
 }
 
-/** Throws unless the exchange carries this key, and the database takes it with a value of this size. */
+/** Throws if the key is outside the exchange's range, or a size limit is exceeded. */
 export function assertWritable ({ range, keyBytesMax, valueBytesMax }: Scope, key: Uint8Array, valueBytes = 0): void {
   if (compareBytes(key, range[0]) < 0 || compareBytes(key, range[1]) >= 0) {
     throw new RangeError('The key is outside of the range of the exchange')

@@ -41,7 +41,7 @@ const readFlushOptions = optionsOf<FlushOptions>('any argument')({
   signal
 })
 
-/** Half of what sites of 0.3.0 accept. */
+/** Half the writer limit of release 0.3.0. */
 const WRITERS_WARNING_AT = 50_000
 
 /** Keeps a range of a database converging with other sites. This is its API; an `ExchangeRun` does the work. */
@@ -156,7 +156,7 @@ export class Exchange<K = any, V = any> {
   /** The sets in a sublevel, which holds nothing else and lies within the range of this exchange. */
   sets (db: AnyLevel): Sets { return new Sets(this.#dataTypeHost, db) }
 
-  /** After LEVEL_EXCHANGE_HELD: the deletions were meant, so all sites get them. */
+  /** Confirms after LEVEL_EXCHANGE_HELD that the deletions were intended, so all sites get them. */
   async accept (): Promise<void> {
     const run = this.#running
     await run.site.accept()
@@ -184,7 +184,7 @@ export class Exchange<K = any, V = any> {
     const links = transports.flatMap(({ links }) => links).map(({ vector, sends, error, ...link }): LinkStats => ({
       ...link,
       unsent: !sends ? 0 : vector === null ? null : countBeyond(head?.vector ?? EMPTY, vector),
-      // One that has just connected is about to say what it has.
+      // A newly connected peer has not sent its vector yet, so report no lag.
       lagMs: sends && (vector !== null || !link.connected) ? this.#lag.of(vector ?? EMPTY, env.now()) : 0,
       error: plain(error)
     }))
@@ -231,7 +231,7 @@ export class Exchange<K = any, V = any> {
     return this.#run
   }
 
-  /** One run for each time that the database is open. */
+  /** Starts an `ExchangeRun` each time the database opens. */
   async #loop (): Promise<void> {
     const { kernel, errors } = this.#host
     const closing = this.#closing.signal
@@ -252,7 +252,7 @@ export class Exchange<K = any, V = any> {
     this.#closing.abort()
   }
 
-  /** A step notices only when it times out, and an idle site runs none. */
+  /** Returns an error while the node is not ready. Steps notice that only by timing out, and an idle site runs none. */
   #outage (): ReplicatorError | null {
     const { kernel } = this.#host
     if (kernel.status !== 'notready' || this.#run.site.head === null || this.#run.signal.aborted) return null
@@ -277,7 +277,7 @@ function plain (error: (Error & { code?: unknown }) | null): ExchangeStats['erro
   return error && { code: typeof error.code === 'string' ? error.code : '', message: error.message }
 }
 
-/** The number is rounded, so that the warning comes again as it grows. */
+/** Rounds the count down, so that the warning repeats at each multiple of the threshold. */
 function writersWarning (name: string, writers: number): string {
   return `The exchange ${JSON.stringify(name)} has had ${writers - writers % WRITERS_WARNING_AT} writers or more. ` +
     `It stops at ${WRITERS_MAX}, and at 100000 for sites of 0.3.0: see "Starts" in docs/reference/exchange.md`

@@ -1,4 +1,4 @@
-/** Reads a delta from one snapshot of a site whose head is whole. */
+/** Reads a delta from one snapshot, whose head must satisfy `isConsistent()`. */
 import { assert } from '../../base/errors.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { OutgoingDelta } from './delta-transport.ts'
@@ -18,13 +18,13 @@ import type { Scope } from './scope.ts'
 
 type Encoded = Awaited<ReturnType<OutgoingDelta['piece']>>
 
-/** Where a piece begins: at a record, after so many of its items. */
+/** The start of a piece: a record, and how many of its items to skip. */
 interface Cursor {
   readonly record: Uint8Array
   readonly skip: number
 }
 
-/** An item, before its value is read. `index`: of its version in the row; null if the row has nothing new. */
+/** An item whose value may be unread. `index` selects its version in the row; null if none is new. */
 interface PlannedItem extends Cursor {
   readonly key: Uint8Array
   readonly row: Row
@@ -41,15 +41,15 @@ export class DeltaReader implements OutgoingDelta {
   readonly #scope: Scope
   readonly #offset: number
   readonly #rest: Remainder['rest']
-  /** Covers the versions that are sent. */
+  /** Only versions that this vector covers are sent. */
   readonly #until: Vector
-  /** Those with something new, in key order; null: all rows are read instead, in key order. */
+  /** The sorted ids of writers with versions to send; null to scan all rows instead. */
   readonly #writers: string[] | null
   readonly #starts: Cursor[]
-  /** How many rows are read at once: few, where values are large. */
+  /** The number of rows per read, which shrinks when values are large. */
   #rows: number
 
-  /** Closes `snapshot`. `offset`: of the site's clock. `rest`: it continues an interrupted delta. */
+  /** Takes ownership of `snapshot`. `offset` is `Head.offset`. `rest` is given to continue an interrupted delta. */
   constructor (snapshot: RawSnapshot, scope: Scope, header: Header, offset: number, rest: Remainder['rest'] = null) {
     const { since } = header
     const vector = this.#until = rest?.until ?? header.vector
@@ -82,7 +82,7 @@ export class DeltaReader implements OutgoingDelta {
 
   close (): Promise<void> { return this.#snapshot.close() }
 
-  /** The items of one piece, and where the next begins; null if there is none. */
+  /** Selects one piece's items. `next` is null for the last piece. */
   async #plan (start: Cursor): Promise<{ planned: PlannedItem[], next: Cursor | null }> {
     const planned: PlannedItem[] = []
     let bytes = 0
@@ -165,20 +165,20 @@ export class DeltaReader implements OutgoingDelta {
   }
 }
 
-/** At least the `itemBytes()` of its item. */
+/** Returns an upper bound on `itemBytes()`. */
 function bytesOf ({ key, row: { versions }, index }: PlannedItem): number {
   const version = index === null ? undefined : versions[index]
   return key.length + 12 * versions.length + (version?.bytes ?? 0) + (version?.site.length ?? 0) + 24
 }
 
-/** All pieces in memory, for a store without snapshots. */
+/** Buffers all pieces, for a store without snapshots. */
 export async function readIntoMemory (source: OutgoingDelta): Promise<OutgoingDelta> {
   const pieces: Encoded[] = []
   while (pieces.at(-1)?.isLast !== true) pieces.push(await source.piece(pieces.length))
   return inMemory(source.header, pieces)
 }
 
-/** What the last step has added to a whole head, if that is little: live writes are sent without reading the store. */
+/** The last step's changes, kept if small, so that fresh writes are sent without reading the store. */
 export interface LatestStep {
   readonly before: Vector
   readonly draft: StepDraft
@@ -189,7 +189,7 @@ export function latestOf (before: Head, draft: StepDraft): LatestStep | null {
   return isSmall && isConsistent(before) && isConsistent(draft.head) ? { before: before.vector, draft } : null
 }
 
-/** Null if the header asks for more than that. */
+/** Builds a one-piece delta from the last step; null if the receiver needs more. */
 export function exportLatest ({ before, draft }: LatestStep, header: Header): OutgoingDelta | null {
   if (isFull(header) || !covers(header.since, before)) return null
   const now = draft.snapshot.age + draft.head.offset

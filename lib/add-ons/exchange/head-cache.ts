@@ -11,24 +11,23 @@ import { after, decodeRegistration, encodeRegistration } from './model/records.t
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
 
-/** The key that is there while `restore()` writes. */
+/** This key exists while `restore()` is writing. */
 export const RESTORING: Uint8Array = new TextEncoder().encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
 
-/** A head, as it is stored. */
 export interface StoredHead {
   readonly bytes: Uint8Array
   readonly base: Base
-  /** Its place may be further on, if the log has nothing for the exchange up to there. */
+  /** `head.place` may be ahead of the stored cursor, if the log in between has no relevant writes. */
   readonly head: Head
 }
 
-/** Reads the head of an exchange, and keeps the one of the last step until another node writes it. */
+/** Reads an exchange's head record, and caches it until another node writes it. */
 export class HeadCache {
   last: StoredHead | null = null
   readonly #kernel: Kernel
   readonly #scope: Scope
   readonly #signal: AbortSignal
-  /** On the keys that `at()` reads. */
+  /** Detect writes that invalidate the cache. */
   #watches: RangeWatch[] | null = null
   #isCached = false
 
@@ -38,7 +37,7 @@ export class HeadCache {
     this.#signal = signal
   }
 
-  /** Null if there is none. Throws if no step may run. */
+  /** Returns the head, or null if absent. Throws during a restore, or if the stored range differs. */
   async at (snapshot: RawSnapshot): Promise<StoredHead | null> {
     const isUntouched = this.#isCached && this.#watches?.every(({ isTouched }) => !isTouched) === true
     if (isUntouched && snapshot.isExact && snapshot.position === snapshot.applied) return this.last
@@ -56,12 +55,12 @@ export class HeadCache {
     throw mismatchError(`This database has the exchange ${JSON.stringify(known.name)} with another range: ${remedy}`)
   }
 
-  /** Empty if there is none. */
+  /** Returns the encoded head; empty if absent. */
   async bytesAt (snapshot: RawSnapshot): Promise<Uint8Array> {
     return (await snapshot.getMany([this.#scope.keys.head]))[0] ?? new Uint8Array(0)
   }
 
-  /** A step has ended with this head; null: it has deleted it. `isNewest`: nothing else has been applied since. */
+  /** Caches a step's resulting head, or null if deleted. `isNewest` means that nothing else was applied since. */
   keep (stored: StoredHead | null, isNewest: boolean): void {
     this.last = stored
     this.#isCached = isNewest && stored !== null && !this.#signal.aborted
@@ -80,7 +79,10 @@ export class HeadCache {
   }
 }
 
-/** Two exchanges of one key would each take the imports of the other for nothing, and lose them. */
+/**
+ * Registers the exchange's range. Refuses overlaps, because each exchange would skip the other's imports, and lose
+ * them.
+ */
 export async function register (draft: StepDraft): Promise<void> {
   const { snapshot, scope: { keys, name, range } } = draft
   for (let from = keys.registry[0], isEnd = false; !isEnd;) {

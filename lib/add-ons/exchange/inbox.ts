@@ -1,4 +1,4 @@
-/** The part of a step that imports. It runs only when every local write has its version. */
+/** Imports deltas, staging large ones in the site's single inbox. Runs only when all local writes have versions. */
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Receipt } from './delta-transport.ts'
 import type { StepDraft, Slot } from './draft.ts'
@@ -14,19 +14,19 @@ import {
   asParked, dropInbox, dropSuperseded, freeStart, headerAt, interruptedIn, parkInbox, startOf, unpark
 } from './parked.ts'
 
-/** An inbox that gets no piece for so long is parked. The largest piece takes about that at 64 kbit/s. */
+/** A delta idle for this long is moved out of the inbox. The largest piece takes about this long at 64 kbit/s. */
 export const IDLE_MS = 3_600_000
 /**
- * Another delta takes the place of one that has paused for this long, plus the time that it has taken so far. That
- * doubles with each such change, so two slow senders cannot displace each other forever.
+ * Another delta may take over the inbox when the current one has stalled this long, plus its duration so far. Each
+ * takeover doubles the wait, so two slow senders cannot displace each other forever.
  */
 const TAKEOVER_MS_MIN = 5000
 const TAKEOVER_MS_MAX = 600_000
 const NOTHING = new Uint8Array(0)
 
 /**
- * Null: this step has no room for it. `'applied'` holds of a delta in the inbox only once that is empty. `remainder`:
- * the delta continues an interrupted one.
+ * Applies or stages a piece; null if the step is full. For a staged delta, `'applied'` becomes true only once the inbox
+ * has drained. `remainder` is given for a continuation.
  */
 export async function receivePiece (
   draft: StepDraft, header: Header, piece: Piece, bytes: Uint8Array, remainder?: Remainder
@@ -50,7 +50,7 @@ async function storePiece (
 ): Promise<Receipt | null> {
   const { head, snapshot, author: { now }, scope: { keys, range } } = draft
   const own = head.inbox?.id === header.id ? head.inbox : null
-  // It was stored by a call that got no answer, or by another node that reads the same folder.
+  // The piece was already stored, by an unanswered call or by another node reading the same folder.
   if (own !== null && number < own.pieces) return 'stored'
   if (number > (own?.pieces ?? 0)) return 'stale'
   const continued = own === null && remainder !== undefined ? continuedBy(draft, header, remainder) : null
@@ -64,7 +64,7 @@ async function storePiece (
   if (!draft.take(bytes.length)) return null
 
   const phase = own === null ? remainder?.rest == null ? undefined : continued?.phase : own.phase
-  // If the rest has come from a later snapshot, it lacks the versions that were replaced since: one more delta follows.
+  // A continuation from a later snapshot lacks the versions replaced meanwhile, so one more delta must follow.
   const hasAllPieces = isLast &&
     (phase === undefined || covers((await headerAt(snapshot, keys, head, phase)).vector, header.vector))
   const patienceMs = own === null ? 2 * (other?.patienceMs ?? 0) : own.patienceMs + now - own.at
@@ -98,7 +98,7 @@ export async function restoreInbox (draft: StepDraft, id: string): Promise<numbe
   return head.inbox?.id === id ? head.inbox.pieces : 0
 }
 
-/** The interrupted delta that this one continues; null if that has gone, or has got further meanwhile. */
+/** Finds the interrupted delta that `header` continues; null if it was deleted or has advanced. */
 function continuedBy ({ head }: StepDraft, header: Header, remainder: Remainder): Parked | null {
   const { since, id, end } = remainder
   if (!canContinue(remainder, header) || !covers(since, header.since) || !covers(header.since, since)) {
@@ -160,7 +160,7 @@ export async function applyInbox (draft: StepDraft, inbox: Inbox, next: NonNulla
 }
 
 async function join (draft: StepDraft, { vector, since }: Header, items: readonly Item[]): Promise<void> {
-  // A first delta is in key order.
+  // An initial delta is in key order, so its rows are adjacent.
   const slots = await draft.load(items.map(({ key }) => key), since.size === 0)
   items.forEach(({ dots, write }, i) => {
     const slot = slots[i] as Slot
@@ -173,7 +173,7 @@ async function join (draft: StepDraft, { vector, since }: Header, items: readonl
 function advanceVector (draft: StepDraft, { vector, horizon }: Header): void {
   const { head } = draft
   head.vector = union(head.vector, vector)
-  // Also from a delta that is not full: its rows may have taken away tombstones that the sender has collected.
+  // Even an incremental delta may remove tombstones that the sender has garbage-collected.
   head.horizon = union(head.horizon, horizon)
   draft.isDirty = true
 }

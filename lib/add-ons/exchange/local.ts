@@ -1,4 +1,4 @@
-/** The part of a step that gives local writes their versions: from the log, or else by comparing the data. */
+/** Assigns versions to local writes, which it finds in the log, or else by rescanning the data. */
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { GapError } from '../../replicator/feeds/log-reader.ts'
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
@@ -15,12 +15,11 @@ import type { LocalPut, Version } from './model/row.ts'
 import { afterExpiry, afterWrite, differenceOf, distinctTime, isDeletable } from './model/row.ts'
 import type { LocalChange, LocalGroup } from '../../replicator/kernel/raw-snapshot.ts'
 
-/** A group that takes several steps, so that it is not read from the log for each. */
+/** Caches a log group that spans several steps, so it is read only once. */
 export interface GroupCache {
   group: (LocalGroup & { readonly line: string }) | null
 }
 
-/** What one step takes of a group. */
 type GroupSlice = Omit<LocalGroup, 'changes'> & { readonly changes: LocalChange[] }
 
 /** Resolves with true if every local write up to the step's snapshot has its version now. */
@@ -59,7 +58,7 @@ async function followLog (draft: StepDraft, cache: GroupCache): Promise<boolean>
     if (!isEnd) return false
   } catch (error) {
     if (!(error instanceof GapError)) throw error
-    // The writes since the place are unknown. An adoption that is interrupted stays one.
+    // The log no longer reaches the cursor, so rescan. An interrupted initial scan keeps time 0.
     head.scan = { from: range[0], time: Math.min(head.scan?.time ?? Infinity, Math.max(1, head.time)) }
     beginAudit(head)
     draft.isDirty = true
@@ -70,7 +69,9 @@ async function followLog (draft: StepDraft, cache: GroupCache): Promise<boolean>
   return true
 }
 
-/** As many as fit, in whole groups unless the first is too large. If these are not all, moves the place behind them. */
+/**
+ * Takes the writes that fit the step, splitting only an oversized first group. Advances the cursor if writes remain.
+ */
 async function takeWrites (draft: StepDraft, cache: GroupCache): Promise<{ taken: GroupSlice[], isEnd: boolean }> {
   const { head, snapshot } = draft
   const { line, first, done } = head.place
@@ -99,7 +100,7 @@ async function takeWrites (draft: StepDraft, cache: GroupCache): Promise<{ taken
   return { taken, isEnd: true }
 }
 
-/** Compares the next keys with their rows. */
+/** Compares the next batch of user keys with their rows, and versions the differences. */
 async function rescan (draft: StepDraft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
   const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const data = await snapshot.entries([from, range[1]], 2 * batchKeys)
@@ -134,9 +135,9 @@ function putOf (value: Uint8Array, lasts: Lifetime | undefined, now: number): Lo
   return { value, lasts: lasts === 'owned' ? lasts : lasts === undefined ? 0 : Math.max(1, now + lasts) }
 }
 
-/** `logTime`: 0 for adopted data. */
+/** Versions one local write. `logTime` is 0 for data that predate the exchange. */
 function write (draft: StepDraft, slot: Slot, put: LocalPut | null, logTime: number): void {
-  // Before its adoption, a key has no row, and another site may have adopted it.
+  // During a scan, even a key without a row needs a tombstone: another site may have it.
   if (put === null && !isDeletable(slot.row) && draft.head.scan === null) return
   const { audit } = draft.head
   if (put === null && audit !== null && slot.row.shown !== null) {
@@ -146,7 +147,7 @@ function write (draft: StepDraft, slot: Slot, put: LocalPut | null, logTime: num
   }
   const time = logTime === 0 ? 0 : distinctTime(slot.stored, Math.max(1, draft.snapshot.wallTime(logTime)))
   const row = afterWrite(slot.row, put, time, draft.author)
-  // Of a key that is written again and again, only the last value is needed.
+  // Only the last value of a repeatedly written key is needed.
   slot.values.length = 0
   draft.update(slot, row, put === null ? undefined : { dot: row.versions.at(-1) as Version, value: put.value })
 }

@@ -1,4 +1,4 @@
-/** Warns of the queues, indexes, sessions and rate limits that two sites write, which do not merge key by key. */
+/** Warns when two sites write the same queue, index, session or rate limit, since these do not merge key by key. */
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { adapterNamesOf } from '../handle/adapter-names.ts'
@@ -18,7 +18,7 @@ const risks = {
   'rate limits': "which two sites write, so hits go uncounted: give the exchange a 'db' without them"
 }
 
-/** Names only the first of each kind, because each of many tenants may have its own. */
+/** Warns once per kind, because many tenants may each have a queue or table. */
 export class MergeWarnings {
   readonly #db: object
   readonly #warn: (message: string) => void
@@ -29,7 +29,7 @@ export class MergeWarnings {
     this.#warn = warn
   }
 
-  /** Takes a step that has committed. */
+  /** Checks the keys of a committed step. */
   inspect ({ slots, scope }: StepDraft): void {
     const warn = (kind: keyof typeof risks, prefix: string): void => {
       if (this.#warned.has(kind)) return
@@ -47,7 +47,7 @@ export class MergeWarnings {
       } else if (key.startsWith('!')) {
         for (const [prefix, kind] of adapters) {
           const at = key.indexOf(prefix)
-          // The rest of the key may be the id of a session, which no log must have.
+          // Omit the rest of the key: it may be a session id, which must not be logged.
           if (at >= 0 && isSharedRecord(slot)) warn(kind, key.slice(0, at) + prefix)
         }
       }
@@ -55,15 +55,18 @@ export class MergeWarnings {
   }
 }
 
-/** By this site and another. The labels must differ too, because a restored site imports its own earlier writes. */
+/**
+ * Whether this site and another wrote the key. Compares labels too, because a restored site imports its own earlier
+ * writes.
+ */
 function isWrittenByTwoSites ({ stored, row }: Slot, counts: (version: Version) => boolean): boolean {
   const versions = [...stored.versions, ...row.versions].filter(counts)
   return versions.some(own => own.isOwn && versions.some(other => !other.isOwn && other.site !== own.site))
 }
 
 /**
- * A store writes with a TTL, unlike most applications that have a sublevel of the same name. What a site had before
- * the exchange does not count: a standby may begin with a backup.
+ * Whether two sites write this session or rate limit. The TTL distinguishes it from application data in a like-named
+ * sublevel. Data that predate the exchange are ignored: a standby may start from a backup.
  */
 function isSharedRecord (slot: Slot): boolean {
   const hasTtl = ({ kind, at, time }: Version): boolean => kind === 'put' && at > 0 && time > 0

@@ -19,10 +19,10 @@ import type { Scope } from './scope.ts'
 import { PREFIX } from './steps.ts'
 import type { StreamOptions } from './stream/index.ts'
 
-/** What `exchange()` takes. The sublevel, bounds and encodings are as for `changes()`. */
+/** The options of `exchange()`. The sublevel, bounds and encodings are as for `changes()`. */
 export interface ExchangeOptions<K = any, V = any>
   extends StreamOptions, Omit<FolderOptions, 'folder'>, Omit<ChangesOptions<K, V>, 'since' | 'live' | 'signal'> {
-  /** The same at all sites. Default: `'default'`. */
+  /** Identifies the exchange, and must be the same at all sites. Default: `'default'`. */
   name?: string | undefined
   /** Labels the writes of this site. Default: the first digits of its cluster's id. */
   site?: string | undefined
@@ -80,14 +80,14 @@ const readOptions = optionsOf<ExchangeOptions>()({
   keepMs: optional(integer({ min: 1, max: DURATION_MS_MAX }), 30 * 86_400_000),
   leaseMs: optional(integer({ min: 30, max: DURATION_MS_MAX }), 60_000),
   onError: nullable(callback),
-  // The couriers check their own options.
+  // The transports check their own options.
   folder: unchecked,
   key: unchecked,
   intervalMs: unchecked,
   ...Object.fromEntries(streamOptions.map(name => [name, unchecked])) as Record<keyof StreamOptions, typeof unchecked>
 })
 
-/** Throws on a wrong option, except those of the couriers. */
+/** Validates all options except those of the transports. */
 export function readScope<K, V> (
   kernel: Kernel, options: ExchangeOptions<K, V>, onError: (error: Error) => void
 ): { scope: Scope, decoder: Decoder<K, V>, encoder: Encoder<K, V>, direction: Direction } {
@@ -119,7 +119,7 @@ export function readScope<K, V> (
 
   const merged = (key: Uint8Array, values: readonly Uint8Array[]): Uint8Array | null => {
     if (merge === undefined) return null
-    // Copies: the function may change what it is given, and what it returns.
+    // Copy the bytes, because `merge` may mutate its arguments and its result.
     const value: unknown = merge(decoder.key(key), values.map(bytes => decoder.value(new Uint8Array(bytes))))
     if (value === undefined || value === null) throw new TypeError('It has returned nothing')
     if (value instanceof Promise) {

@@ -5,9 +5,9 @@ import { EMPTY, union } from './model/vector.ts'
 
 const SITES_MAX = 1000
 
-/** What a node knows of the other sites, including those whose connections have ended. */
+/** Tracks the other sites, including disconnected ones. */
 export class OtherSites {
-  /** The last contact with each site on a connection that has ended, the oldest first. */
+  /** The time of last contact with each disconnected site, oldest first. */
   readonly #departed = new Map<string, number | null>()
   #vector: Vector = EMPTY
 
@@ -21,15 +21,15 @@ export class OtherSites {
     if (this.#departed.size > SITES_MAX) this.#departed.delete(this.#departed.keys().next().value as string)
   }
 
-  /** The writes that at least one other side has confirmed to have. */
+  /** Returns the versions that at least one remote has confirmed. */
   copied (transports: readonly DeltaTransport[]): Vector { return this.vectors(transports).reduce(union) }
 
-  /** What the other sides have confirmed: those that have gone, and each link. */
+  /** Returns the vectors confirmed by past and current links. */
   vectors (transports: readonly DeltaTransport[]): Vector[] {
     return [this.#vector, ...transports.flatMap(({ links }) => links).map(({ vector }) => vector ?? EMPTY)]
   }
 
-  /** The sites that were heard most recently, by name. */
+  /** Returns the most recently heard sites, sorted by name. */
   stats (transports: readonly DeltaTransport[]): SiteStats[] {
     const times = new Map(this.#departed)
     for (const { heard = [], links } of transports) {

@@ -5,12 +5,12 @@ import { covers } from './model/vector.ts'
 import type { Scope } from './scope.ts'
 import type { Site } from './site.ts'
 
-/** Whether the site holds a version that it has written itself, in any start, and that `known` does not cover. */
+/** Whether the site holds a version of its own, from any run, that `known` does not cover. */
 export async function hasOwnWritesBeyond (site: Site, { keys }: Scope, known: Vector): Promise<boolean> {
   for (;;) {
     const { vector } = await site.settle()
     const answer = await site.steps.read(async snapshot => {
-      // All versions of a writer are of one site, so the first one tells. New writers come last in the vector.
+      // A writer belongs to one site, so checking one version suffices. Start with the newest writers.
       for (const [writer, last] of [...vector].reverse()) {
         const counter = (known.get(writer) ?? 0) + 1
         if (counter > last) continue
@@ -22,7 +22,7 @@ export async function hasOwnWritesBeyond (site: Site, { keys }: Scope, known: Ve
       }
       return false
     })
-    // A write that came in between may have replaced the version that was looked for.
+    // Retry after a concurrent write, which may have replaced the version sought.
     if (answer === true || (answer === false && covers(vector, (await site.settle()).vector))) return answer
   }
 }

@@ -13,18 +13,18 @@ import { NUMBER_MAX } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers } from './model/vector.ts'
 
-/** A parked delta is deleted after so long without a new piece. */
+/** A parked delta is deleted after this long without a new piece. */
 export const PARKED_MS = 7 * 86_400_000
 const PARKED_MAX = 16
-/** Each delta numbers the records of its pieces from a multiple of this. */
+/** Each staged delta stores its pieces in its own block of record numbers, of this size. */
 const SLOT = 2 ** 32
 
-/** The number of the first piece of the delta that has this piece. */
+/** Returns the first record number of the block that contains this piece. */
 export function startOf (piece: number): number {
   return piece - piece % SLOT
 }
 
-/** Where a new delta can store its pieces. */
+/** Returns the first unused block of piece numbers. */
 export function freeStart ({ parked = [] }: Head): number {
   const used = new Set(parked.map(({ end }) => startOf(end)))
   let start = 0
@@ -32,17 +32,16 @@ export function freeStart ({ parked = [] }: Head): number {
   return start
 }
 
-/** How the inbox would be parked. */
 export function asParked ({ id, pieces, at, key, first = 0, phase = 0 }: Inbox): Parked {
   return { id, at, key, phase, end: first + pieces }
 }
 
-/** The deltas that have arrived in part, the latest first. */
+/** Returns the partly received deltas, newest first. */
 export function interruptedIn ({ inbox, parked = [] }: Head): Parked[] {
   return [...parked, ...inbox?.next === null ? [asParked(inbox)] : []].reverse()
 }
 
-/** The header with which a piece has come. */
+/** Reads the header of the segment that contains this piece. */
 export async function headerAt (
   snapshot: RawSnapshot, keys: RecordKeys, { inbox }: Head, piece: number
 ): Promise<Header> {
@@ -53,7 +52,7 @@ export async function headerAt (
   return decodeHeader(required(bytes))
 }
 
-/** What is missing of the latest interrupted delta that a sender with this vector has all of; null if there is none. */
+/** Returns the missing part of the newest interrupted delta that `sender` covers, or null. */
 export async function remainderFor (
   snapshot: RawSnapshot, keys: RecordKeys, head: Head, sender: Vector
 ): Promise<Remainder | null> {
@@ -72,7 +71,7 @@ export async function remainderFor (
   return null
 }
 
-/** Empties the inbox of a delta that is still arriving, and keeps its pieces if the site's level allows that. */
+/** Moves an incomplete delta out of the inbox, keeping its pieces if the protocol level allows. */
 export async function parkInbox (draft: StepDraft): Promise<void> {
   const { head, snapshot, scope: { keys, canPark } } = draft
   if (head.inbox === null) return
@@ -97,7 +96,7 @@ export function dropParked (draft: StepDraft, entry: Parked): void {
   unpark(draft.head, entry)
 }
 
-/** Deletes the interrupted deltas that hold nothing beyond this one. */
+/** Deletes the interrupted deltas that this header's vector covers. */
 export async function dropSuperseded (draft: StepDraft, { vector }: Header): Promise<void> {
   const { head, snapshot, scope: { keys } } = draft
   const isSuperseded = async ({ end }: Parked): Promise<boolean> =>

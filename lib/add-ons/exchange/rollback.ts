@@ -1,4 +1,4 @@
-/** The part of a step that recovers from a rollback. See `spec/exchange.md`, "Rollbacks". */
+/** Recovers after a running machine was rolled back. See `spec/exchange.md`, "Rollbacks". */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { StepDraft, Slot } from './draft.ts'
 import { decodeValue } from './model/records.ts'
@@ -6,29 +6,29 @@ import type { Vector } from './model/vector.ts'
 import { sameDot, union } from './model/vector.ts'
 import type { Writer } from './writer.ts'
 
-/** The dots of a retired writer that other sites may know as those of other versions. */
+/** A retired writer's dots that may identify different versions at other sites. */
 export interface ReusedDots {
   readonly writer: string
-  /** They lie above this counter. */
+  /** The reused dots lie above this counter. */
   readonly confirmed: number
   readonly last: number
-  /** No version is left up to this counter. */
+  /** Versions up to this counter already have new dots. */
   readonly done: number
 }
 
-/** Null if there are none, or if other nodes of the site may have sent them. */
+/** Returns the writer's unconfirmed dots; null if there are none, or other nodes may have sent them. */
 export function reusedBy ({ id, confirmed, counter, isShared }: Writer): ReusedDots | null {
   return isShared || confirmed === counter ? null : { writer: id, confirmed, last: counter, done: confirmed }
 }
 
 /**
- * Gives the next versions with such dots new ones. The last step takes the dots out of the vector, so that the site
- * asks for the versions that others have under them. Returns what is left to do.
+ * Gives new dots to the next batch of affected versions, and returns the remaining work. The last step removes the
+ * reused dots from the vector, so that the site fetches other sites' versions with those dots.
  */
 export async function replaceDots (draft: StepDraft, reused: ReusedDots): Promise<ReusedDots | null> {
   const { head, snapshot, author, scope: { keys, batchKeys } } = draft
   const { writer, confirmed, last } = reused
-  // A reset has come in between.
+  // The site was reset meanwhile.
   if (head.vector.get(writer) !== last) return null
   const [from, to] = [keys.value({ writer, counter: reused.done + 1 }), keys.value({ writer, counter: last + 1 })]
   const { entries, isEnd } = await snapshot.entries([from, to], batchKeys)
@@ -39,7 +39,7 @@ export async function replaceDots (draft: StepDraft, reused: ReusedDots): Promis
     if (!draft.take(draft.costOf(key, value.length))) return { ...reused, done }
     const [slot, dot] = [slots[i] as Slot, author.newDot()]
     const versions = slot.row.versions.map(each => sameDot(each, { writer, counter }) ? { ...each, ...dot } : each)
-    // Dots break ties between concurrent versions.
+    // Dots break ties between concurrent versions, so the winner may change.
     draft.update(slot, { ...slot.row, versions, isPending: slot.row.isPending || versions.length > 1 }, { dot, value })
     done = counter
   }
@@ -47,7 +47,8 @@ export async function replaceDots (draft: StepDraft, reused: ReusedDots): Promis
 
   head.vector = lowered(head.vector, writer, confirmed)
   if ((head.horizon.get(writer) ?? 0) > confirmed) {
-    // A new dot stands for the tombstones that were collected, so that other sites still get a full delta.
+    // Add a new dot to the horizon in place of the garbage-collected tombstones, so that other sites still get a full
+    // delta.
     const dot = author.newDot()
     head.horizon = union(lowered(head.horizon, writer, confirmed), new Map([[dot.writer, dot.counter]]))
   }

@@ -22,9 +22,9 @@ import { spoolRecordsOf } from './spool-records.ts'
 import type { StreamEvents } from './stream/index.ts'
 import { StreamTransport } from './stream/index.ts'
 
-/** Local writes that no courier asks for get their versions within this time, and a step that fails is retried. */
+/** The pause between background steps, which version local writes and retry after failures. */
 const PAUSE_MS = 1000
-/** For so long, the end of a run waits for the other sides that can be reached. */
+/** The timeout of the final flush on closing. */
 const LAST_FLUSH_MS = 2000
 
 export interface RunHost extends Omit<TransportHost, 'replica'> {
@@ -33,20 +33,20 @@ export interface RunHost extends Omit<TransportHost, 'replica'> {
   readonly options: ExchangeOptions
   readonly events: StreamEvents
   readonly others: OtherSites
-  /** For the errors of the site's own work. Each courier has its own, and calls `onError` with what is new. */
+  /** Reports the errors of background steps. Each transport has its own reporter. */
   readonly errors: ErrorReporter
-  /** Given, not imported: the main entry point needs exchanges, and must not load the archive's folders and S3. */
+  /** Creates the folder transport. Injected, so that the main entry point does not load folders and S3. */
   readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => DeltaTransport) | undefined
-  /** Given for the same reason: eventual nodes have no queues or tables to warn of. */
+  /** Injected, so that the main entry point does not load the merge warnings, which eventual nodes never need. */
   readonly onCommit?: Site['steps']['onCommit']
   onHead (head: Head): void
 }
 
-/** An exchange from one opening of the database to its close: the site, its couriers, and the work between. */
+/** An exchange during one opening of the database: the site, its transports, and the background loop. */
 export class ExchangeRun {
   readonly site: Site
   readonly transports: DeltaTransport[] = []
-  /** Why the site's own work fails now. */
+  /** The current failure of the background loop. */
   error: Error | null = null
   readonly #host: RunHost
   readonly #ended = new AbortController()
@@ -54,11 +54,11 @@ export class ExchangeRun {
   readonly #pauses: Conditions
   readonly #sessions: Conditions
   readonly #transportHost: TransportHost
-  /** Only an eventual node needs them. */
+  /** Null unless this is an eventual node. */
   readonly #confirmed: ConfirmedVersions | null
   #stream: StreamTransport | null = null
 
-  /** Throws on a wrong option of a courier. */
+  /** Throws on an invalid transport option. */
   constructor (host: RunHost) {
     const { kernel, scope, options, direction, onError, folderCourier } = host
     this.#host = host
@@ -87,7 +87,7 @@ export class ExchangeRun {
     }
   }
 
-  /** Made when it is first needed. */
+  /** Returns the stream transport, creating it on first use. */
   stream (): StreamTransport {
     if (this.#stream !== null) return this.#stream
     const { options, kernel, others } = this.#host
@@ -101,10 +101,9 @@ export class ExchangeRun {
     return this.#stream
   }
 
-  /** Aborts when the run has ended. */
   get signal (): AbortSignal { return this.#ended.signal }
 
-  /** Works until `signal` aborts, and then sends what it can. Rejects if the node fails before. */
+  /** Runs until `signal` aborts, then attempts a final flush. Rejects if the node fails first. */
   async run (signal: AbortSignal): Promise<void> {
     const { range, keys: { head } } = this.#host.scope
     const watching = [this.#watch(range), this.#watch([head, after(head)])]
@@ -117,7 +116,7 @@ export class ExchangeRun {
     }
   }
 
-  /** `needsCopy`: if no other side has the writes and none is connected, it waits for one. */
+  /** With `needsCopy`, also waits until at least one other node has the local writes. */
   async flush (signal: AbortSignal, needsCopy: boolean, transports = this.transports): Promise<void> {
     for (;;) {
       const { rollback } = this.site
@@ -136,11 +135,11 @@ export class ExchangeRun {
       if (!needsCopy || await abortable(this.#isCopied(vector), signal)) break
       await this.#sessions.until(() => transports.some(isReached), { signal })
     }
-    // So that stats() and conflicts() tell what other nodes of this site have imported.
+    // Refresh the head, so that stats() and conflicts() include imports by this site's other nodes.
     await abortable(this.site.settle(), signal)
   }
 
-  /** Resolves when nothing of it runs any more. Idempotent. */
+  /** Stops the run, and waits for its work to end. Idempotent. */
   async end (): Promise<void> {
     const closing = this.transports.map(transport => transport.close())
     this.#ended.abort(closedError('replicator'))
@@ -148,7 +147,7 @@ export class ExchangeRun {
     await this.site.steps.exclusive(() => this.site.steps.handOverWriter())
   }
 
-  /** Whether other nodes have all of `vector` that was written here. What was imported, its sender had. */
+  /** Whether other nodes have all local writes in `vector`. Imported versions need no confirmation. */
   async #isCopied (vector: Vector): Promise<boolean> {
     const { others, scope } = this.#host
     await this.#loadConfirmed()
@@ -176,7 +175,7 @@ export class ExchangeRun {
   async #work (signal: AbortSignal): Promise<void> {
     const { site } = this
     const pauseMs = Math.min(PAUSE_MS, this.#host.scope.leaseMs / 6)
-    /** The schema in which results of `merge` were last made; the function, too, may be new at a start. */
+    /** The schema under which conflicts were last merged. Starts at 0, because `merge` may change across restarts. */
     let mergedSchema = 0
     while (!signal.aborted) {
       const { revision } = site
@@ -198,12 +197,12 @@ export class ExchangeRun {
       } catch (error) {
         if (!signal.aborted) this.#fail(error as ReplicatorError)
       }
-      // These reject only when they are aborted.
+      // These waits reject only when aborted.
       await Promise.allSettled([
         withSignal([signal], signal => Promise.race([
           sleep(this.#timers, Math.min(waitMs, Number.MAX_SAFE_INTEGER), signal),
           site.changed(revision, { signal }),
-          // A connected node is about to confirm what it gets.
+          // Keep polling while a connected node is about to confirm writes.
           this.#sessions.until(() => this.#confirmed?.isBehind === true && this.transports.some(isReached), { signal })
         ])),
         this.#pauses.until(() => site.isLate && this.error === null, { timeoutMs: pauseMs, signal })
@@ -213,12 +212,12 @@ export class ExchangeRun {
 
   #fail (error: ReplicatorError): void {
     this.error = error
-    // An eventual node cannot start its exchange after a restore, so waiting for one is no fault.
+    // An eventual node's exchange always starts before a restore, so waiting for the restore is no error.
     const isRestoring = error.code === codes.incomplete && this.#host.kernel.settings.consistency === 'eventual'
     if (!isRestoring) this.#host.errors.report(error)
   }
 
-  /** What is not sent now is stored here, and sent after the next start: so a timeout is no error. */
+  /** Attempts a final flush. A timeout is no error: the next run sends what is left. */
   async #sendLastWrites (): Promise<void> {
     const { kernel, errors } = this.#host
     if (this.error !== null || kernel.status !== 'ready') return

@@ -30,12 +30,12 @@ import { newHead, SiteSteps } from './steps.ts'
 import { runUpkeep, listedFrom, nextDue, wipe } from './upkeep.ts'
 import { onSent } from './writer.ts'
 
-/** After so many conflicts, an import stores its versions without showing them. */
+/** After this many transaction conflicts, an import stores its versions and updates the user's keys later. */
 const CONFLICTS_MAX = 3
-/** What a version takes in a delta beside its key and value. */
+/** A version's overhead in a delta. */
 const ITEM_BYTES = 24
 
-/** Called when the step has nothing more urgent to do. Null: it has no room, so try another. */
+/** Runs when a step has nothing more urgent. Returns null to be retried in the next step. */
 type Task<Result> = (draft: StepDraft, attempt: number) => Promise<Result | null>
 
 export interface SiteListener {
@@ -48,9 +48,9 @@ export class Site implements Replica {
   readonly steps: SiteSteps
   readonly edits: EditQueue = new EditQueue(this)
   revision = 0
-  /** The newest that this node has seen. */
+  /** The newest head that this node has seen. */
   head: Head | null = null
-  /** The log may soon leave the head behind, so the next step stores it. */
+  /** Whether the log may soon be truncated past the stored cursor, so the next step must store the head. */
   isLate = false
   readonly #kernel: Kernel
   readonly #scope: Scope
@@ -58,13 +58,13 @@ export class Site implements Replica {
   readonly #changed: Conditions
   readonly #checks: DataChecks
   readonly #groupCache: GroupCache = { group: null }
-  /** The next call of `settle()`, until it begins: callers until then share it. */
+  /** The queued `settle()`, which callers share until it starts. */
   #settling: Promise<Head> | null = null
-  /** While there are any, the site neither sends nor imports. */
+  /** Dots to replace after a rollback. Until then, the site neither sends nor imports. */
   #reused: ReusedDots[] = []
   #rollback = new AbortController()
 
-  /** `signal`: no step begins once it has aborted. */
+  /** No step starts after `signal` aborts. */
   constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, listener?: SiteListener) {
     this.#kernel = kernel
     this.#scope = scope
@@ -88,7 +88,7 @@ export class Site implements Replica {
     })
   }
 
-  /** Aborts when the node next learns of a rollback: an earlier vector may then have dots that no site ever gets. */
+  /** Aborts at the next detected rollback, after which earlier vectors may contain dots that no site will receive. */
   get rollback (): AbortSignal { return this.#rollback.signal }
 
   get name (): string { return this.#scope.name }
@@ -101,7 +101,7 @@ export class Site implements Replica {
 
   get env (): Scope['env'] { return this.#scope.env }
 
-  /** The range or the head was written. */
+  /** Called after a write to the exchanged range or the head. */
   onChange (): void {
     this.revision++
     this.#changed.check()
@@ -115,7 +115,7 @@ export class Site implements Replica {
     return this.#changed.until(() => this.revision !== revision, options)
   }
 
-  /** Resolves with a whole head that has a version of every write before the call. */
+  /** Runs steps until all earlier local writes have versions, and returns a consistent head. */
   settle (): Promise<Head> {
     const { current } = this.steps
     if (current !== null && this.#isSettled(current) && !this.isLate) return Promise.resolve(current)
@@ -187,7 +187,7 @@ export class Site implements Replica {
     this.observe(header.vector)
     let isChecked = false
     const receipt = await this.perform(async draft => {
-      // The site's schema is known only now.
+      // Check inside the step, where the site's schema is known.
       this.check(header)
       if (!isChecked) checkPiece(header, piece, this.#scope, isLegacyOwnKey)
       isChecked = true
@@ -196,11 +196,11 @@ export class Site implements Replica {
     if (receipt !== 'applied') return receipt
     const head = covers(this.head?.vector ?? EMPTY, header.vector) ? this.head as Head : await this.settle()
     if (head.lists.pending.count > 0) await this.showAll('pending')
-    // A reset may have come in between.
+    // The site may have been reset meanwhile.
     return covers(head.vector, header.vector) ? receipt : 'stale'
   }
 
-  /** Does all that is due, and resolves with the milliseconds until more is. */
+  /** Runs all due maintenance, and returns the milliseconds until more is due. */
   async upkeep (): Promise<number> {
     for (;;) {
       const { head, author } = await this.perform(async draft => {
@@ -212,7 +212,7 @@ export class Site implements Replica {
     }
   }
 
-  /** Shows each row of a list once. A batch that conflicts is halved, so a hot key holds up no other. */
+  /** Updates the user's key for each listed row. A conflicting batch is halved, so a hot key blocks no others. */
   async showAll (list: 'pending' | 'conflicts'): Promise<void> {
     let from: Uint8Array | null = this.#scope.range[0]
     while (from !== null) {
@@ -229,7 +229,7 @@ export class Site implements Replica {
     }
   }
 
-  /** Goes on, whatever was deleted before the call. */
+  /** Resumes an exchange that a mass deletion has suspended. */
   async accept (): Promise<void> {
     await this.settle().catch((error: ReplicatorError) => { if (error.code !== codes.exchangeHeld) throw error })
     await this.steps.run(async draft => {
@@ -239,11 +239,11 @@ export class Site implements Replica {
     })
   }
 
-  /** Deletes the state; for a reset, the data too. If this is interrupted, any later step goes on with it. */
+  /** Deletes the exchange's records and, for a reset, the user's data. If interrupted, any later step continues. */
   async wipe (kind: 'reset' | 'purge'): Promise<void> {
     let { head } = await this.steps.run(draft => this.#wipe(draft), kind)
     while (head.wiping !== null) {
-      // Another node may have finished it.
+      // Another node may have finished the wipe.
       const work: Work = async draft => draft.head.wiping === null ? undefined : await this.#wipe(draft)
       ;({ head } = await this.steps.run(work, kind === 'purge' ? kind : null))
     }
@@ -270,7 +270,7 @@ export class Site implements Replica {
       this.isLate = false
       if (head.wiping !== null) return await this.#wipe(draft)
       const wasAuditing = head.audit !== null
-      // What was written while this node ran no exchange may be an accident.
+      // Count the deletions made while the exchange was not running: they may be accidental.
       if (this.head === null) beginAudit(head)
       const isCurrent = await versionLocalWrites(draft, this.#groupCache, this.#checks)
       draft.isDirty ||= wasAuditing
@@ -282,7 +282,7 @@ export class Site implements Replica {
       if (attempt < CONFLICTS_MAX) await draft.show([...draft.joined])
       return undefined
     })
-    // Only now has the step committed. One that has begun meanwhile repeats this part, and finds it done.
+    // Record progress only after the commit. A step that started meanwhile repeats the batch harmlessly.
     const { before, after } = progress ?? {}
     if (before !== undefined) this.#reused = this.#reused.flatMap(each => each === before ? after ?? [] : each)
     return { head, snapshot, result }
@@ -308,7 +308,7 @@ export class Site implements Replica {
     return undefined
   }
 
-  /** Null if a step has come in between, and left no whole head. */
+  /** Returns null if a concurrent step has left no consistent head, or nothing to send. */
   async #exportAt (snapshot: RawSnapshot, known: Vector, id: string): Promise<OutgoingDelta | null> {
     const { head } = await this.steps.heads.at(snapshot) ?? {}
     if (head === undefined || !this.#isSettled(head) || covers(known, head.vector)) return null

@@ -1,10 +1,10 @@
-/** The records of a site in which the folder courier keeps its spool. */
+/** Stores the folder transport's upload spool in the site's database. */
 import type { SpoolRecords } from './delta-transport.ts'
 import { NUMBER_MAX } from './model/records.ts'
 import type { Scope } from './scope.ts'
 import type { Site } from './site.ts'
 
-/** Records have about 1 MiB each, and are read to be deleted. */
+/** Small, because deleting a record first reads its roughly 1 MiB. */
 const DELETED_PER_STEP = 8
 
 export function spoolRecordsOf (site: Site, { keys }: Scope): SpoolRecords {

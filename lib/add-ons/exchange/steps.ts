@@ -21,44 +21,44 @@ import type { Scope } from './scope.ts'
 import type { CounterFault, Writer } from './writer.ts'
 import { detectRollback, leaveWriter, newWriter, onCommitted, onObserved, resumedWriter, takeWriter } from './writer.ts'
 
-/** The records of all exchanges begin with this. */
+/** The key prefix of all exchange records. */
 export const PREFIX: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange)
 const CLAIM_MS_MIN = 50
 const PAUSE_MS_MAX = 50
-/** No vector has this counter, so the next step draws a writer. */
+/** No vector has this counter, so the next step creates a writer. */
 const NO_WRITER = -1
 
-/** Returns `'erase'` to have the head deleted. `attempt`: how many conflicts this step has had. */
+/** A step's body. Returns `'erase'` to delete the head. `attempt` counts the conflicts so far. */
 export type Work = (draft: StepDraft, attempt: number) => Promise<'erase' | undefined>
 
 export interface StepEvents {
-  /** A step has ended with this head. */
+  /** Called with the head after each step. */
   onHead (head: Head): void
-  /** Others have dots of this writer that they cannot have from this node. The step under way has a new one. */
+  /** Called when a writer was replaced because other sites have dots of it that this node never sent. */
   onRetired (writer: Writer, verdict: NonNullable<CounterFault>): void
 }
 
 /**
- * Runs the one kind of transaction that changes an exchange. Each reads and writes the head, so steps exclude each
- * other on all nodes of the site, without a lock. On this node they run one after the other.
+ * Runs steps, the transactions that change an exchange. Each reads and writes the head, so steps exclude each other on
+ * all nodes of the site without a lock. On this node they run sequentially.
  */
 export class SiteSteps {
   readonly heads: HeadCache
-  /** Gets each step of this node that has committed. */
+  /** Called after each step that this node commits. */
   onCommit: ((draft: StepDraft) => void) | undefined
   latest: LatestStep | null = null
   writer: Writer
-  /** Null where no writer outlives the process. */
+  /** Passes the writer on to the next process; null if unsupported. */
   handover: WriterHandover | null = null
   readonly #kernel: Kernel
   readonly #scope: Scope
   readonly #signal: AbortSignal
   readonly #events: StepEvents
-  /** The position of the log when this was made. Later writes are dated, even if they come before the first step. */
+  /** The log position at construction. Later writes keep their timestamps, even if they precede the first step. */
   #startPosition: number | null = null
   #last: Promise<unknown> = Promise.resolve()
 
-  /** `signal`: ends the step that is under way, and no other begins. */
+  /** `signal` aborts the running step, and prevents new ones. */
   constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, events: StepEvents) {
     this.heads = new HeadCache(kernel, scope, signal)
     this.#kernel = kernel
@@ -77,14 +77,14 @@ export class SiteSteps {
     return isCurrent && this.writer.unexplained.size === 0 && !this.#signal.aborted ? head : null
   }
 
-  /** Runs `fn` when no step is under way on this node, and none begins meanwhile. */
+  /** Runs `fn` in mutual exclusion with this node's steps. */
   exclusive<Result> (fn: () => Promise<Result>): Promise<Result> {
     const result = this.#last.then(fn)
     this.#last = Promise.allSettled([result])
     return result
   }
 
-  /** One step, which runs again after a conflict. `wiping`: it begins that, whatever head is stored. */
+  /** Runs one step, retrying after conflicts. `wiping` starts a reset or purge, whatever head is stored. */
   run (work: Work, wiping: Head['wiping'] = null): Promise<StepDraft> {
     return this.exclusive(async () => {
       for (let attempt = 0; ; attempt++) {
@@ -99,13 +99,15 @@ export class SiteSteps {
     })
   }
 
-  /** Calls `fn` with a new snapshot, and closes that. Null if another node has changed the exchange under it. */
+  /**
+   * Calls `fn` with a temporary snapshot. Returns null if the snapshot is not isolated and the head changed meanwhile.
+   */
   async read<Result> (fn: (snapshot: RawSnapshot) => Promise<Result>): Promise<Result | null> {
     const snapshot = await this.#kernel.snapshot(this.#signal)
     try {
       const before = snapshot.isIsolated ? null : await this.heads.bytesAt(snapshot)
       const [outcome] = await Promise.allSettled([fn(snapshot)])
-      // A step that has committed was validated by the coordinator. One that may have must not run a second time.
+      // The coordinator has validated a committed step. A step with an unknown outcome must not run again.
       const isValid = before === null ||
         (outcome.status === 'fulfilled' ? snapshot.hasCommitted : outcome.reason?.outcome === 'unknown')
       if (!isValid && compareBytes(before, await this.heads.bytesAt(snapshot)) !== 0) return null
@@ -133,14 +135,14 @@ export class SiteSteps {
     }
   }
 
-  /** Notes the vector of another site or of a delta. Returns true if a step has to judge it. */
+  /** Records a remote vector. Returns true if a step must check it for a rollback. */
   observe (vector: Vector): boolean {
     if (!vector.has(this.writer.id)) return false
     this.writer.isShared ||= this.#kernel.members > 1
     return onObserved(this.writer, vector)
   }
 
-  /** Leaves the writer to the next run on this database. Call it when no step can run any more. */
+  /** Passes the writer to the next run on this database. Call it after the last step. */
   async handOverWriter (): Promise<void> {
     const { writer } = this
     this.writer = newWriter('', NO_WRITER)
@@ -155,7 +157,7 @@ export class SiteSteps {
     this.#signal.throwIfAborted()
   }
 
-  /** Draws a new writer unless the next dots of this one are unused, as far as the node knows. */
+  /** Replaces the writer if its next dots may already be in use. */
   #checkWriter ({ vector }: Head): void {
     const { writer } = this
     if ((vector.get(writer.id) ?? 0) !== writer.counter) return this.#rotateWriter()
@@ -166,7 +168,7 @@ export class SiteSteps {
     this.#events.onRetired(writer, verdict)
   }
 
-  /** Null after a conflict. `'writer'`: it has the first dots of this run, so the writer has to be chosen before. */
+  /** Returns null after a conflict, or `'writer'` if the writer must be chosen before this run's first dots commit. */
   async #attempt (
     snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']
   ): Promise<StepDraft | 'writer' | null> {
@@ -195,14 +197,14 @@ export class SiteSteps {
     const bytes = encodeHead(head, base)
     out.add(keys.head, isErased ? null : bytes)
     if (isErased) out.add(keys.registration, null)
-    // Transactions of the program, and steps of other nodes, cannot keep it out for long.
+    // A retry claims its keys, so that other transactions cannot starve it.
     const claimMs = attempt === 0 ? 0 : Math.ceil(2 * (env.now() - began)) + CLAIM_MS_MIN
     try {
       await snapshot.commit(out.finish(), [keys.head, RESTORING, ...draft.guarded], draft.ranges, claimMs)
     } catch (error) {
       const { code, outcome } = error as ReplicatorError
       if (code === codes.conflict) return null
-      // Another node may send these dots, and this site lose them after all.
+      // The outcome is unknown, so never reuse these dots: another node may send them even if this site loses them.
       if (outcome !== 'aborted') this.#rotateWriter()
       throw error
     }
@@ -213,7 +215,7 @@ export class SiteSteps {
     return draft
   }
 
-  /** The head, if a purge is under way. Any other is given up, so it may be damaged. */
+  /** Returns the head only to continue a purge. Any other head is discarded, so damage is tolerated. */
   async #purging (snapshot: RawSnapshot, wiping: 'reset' | 'purge'): Promise<StoredHead | null> {
     const stored = await this.heads.at(snapshot).catch((error: ReplicatorError) => {
       if (error instanceof WireError || error.code === codes.logCorrupt) return null
@@ -228,14 +230,14 @@ export class SiteSteps {
     if (wiping === 'purge' && (await this.heads.bytesAt(snapshot)).length === 0) return head
     const began = this.#startPosition ?? Infinity
     if (wiping !== null || began >= snapshot.position) return { ...head, wiping }
-    // What a restore has written meanwhile is old.
+    // Data restored meanwhile count as predating the exchange.
     return await snapshot.wasWritten(RESTORING, began + 1) ? head : { ...head, place: snapshot.placeAt(began + 1) }
   }
 
-  /** `end`: where the log ends if nothing but this step has been applied since its snapshot. */
+  /** Caches the head. `end` is the applied position if nothing but this step followed the snapshot. */
   #keep (stored: StoredHead | null, snapshot: RawSnapshot, end: number): void {
     const isNewest = snapshot.applied === end
-    // Its own write needs no version.
+    // Skip the step's own log entry, which needs no version.
     if (isNewest && stored?.head.place.first === snapshot.position + 1) stored.head.place = snapshot.placeAt(end + 1)
     this.#startPosition = Infinity
     this.heads.keep(stored, isNewest)
@@ -247,13 +249,13 @@ export class SiteSteps {
   }
 }
 
-/** That of a site that adopts all its data. */
+/** Creates a head that treats all existing data as predating the exchange. */
 export function newHead (snapshot: RawSnapshot, { range }: Scope): Head {
   const { position, stamp } = snapshot
   return firstHead(snapshot.placeAt(position + 1), stamp.time, Math.max(1, stamp.age), range[0])
 }
 
-/** A copy. After a restore, the age of the log has begun anew: the site's clock goes on by the wall clock. */
+/** Copies the head. A restore restarts the log's age, so the site's clock then advances by wall time. */
 function withClockOf (snapshot: RawSnapshot, head: Head): Head {
   if (snapshot.knows(head.place)) return { ...head }
   return { ...head, offset: head.now + Math.max(0, snapshot.stamp.time - head.time) - snapshot.stamp.age }

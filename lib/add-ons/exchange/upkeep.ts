@@ -1,4 +1,4 @@
-/** The parts of a step that no courier asks for: collection, renewal, showing what was left, and deleting the state. */
+/** Background maintenance: collecting tombstones, renewing ephemeral keys, expiring versions, and wiping. */
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { StepDraft, Slot } from './draft.ts'
@@ -20,7 +20,7 @@ function waitOf (list: Timed, { keepMs, leaseMs }: Scope): number {
   return list === 'ended' ? keepMs : list === 'ephemeral' ? Math.ceil(leaseMs / 3) : 0
 }
 
-/** When `doWhatIsDue()` has work, by the site's clock. */
+/** Returns when `runUpkeep()` next has work, by the site's clock. */
 export function nextDue ({ lists, inbox, parked = [] }: Head, scope: Scope): number {
   const times = TIMED.filter(list => lists[list].count > 0).map(list => lists[list].first + waitOf(list, scope))
   return Math.min(...times, ...parked.map(({ at }) => at + PARKED_MS), inbox === null ? Infinity : inbox.at + IDLE_MS)
@@ -51,7 +51,7 @@ export async function runUpkeep (draft: StepDraft): Promise<void> {
   head.horizon = union(head.horizon, horizon)
 }
 
-/** The first rows of a list that are due, as many as fit. */
+/** Loads as many due rows of a list as fit the step. */
 async function takeDue (draft: StepDraft, list: Timed): Promise<Slot[]> {
   const { head, snapshot, scope, scope: { keys, batchKeys } } = draft
   const { count, first } = head.lists[list]
@@ -73,7 +73,7 @@ async function takeDue (draft: StepDraft, list: Timed): Promise<Slot[]> {
   return due.slice(0, taken)
 }
 
-/** The keys of a list without times, from a key on. */
+/** Reads the keys of an untimed list (`pending` or `conflicts`), starting at `from`. */
 export async function listedFrom (
   { snapshot, scope: { keys } }: Pick<StepDraft, 'snapshot' | 'scope'>, list: List, from: Uint8Array, limit: number
 ): Promise<Uint8Array[]> {
@@ -81,7 +81,7 @@ export async function listedFrom (
   return entries.map(([record]) => keys.readListed(record).key)
 }
 
-/** Deletes the next keys: for a reset those of the data, then those of the state. Resolves with true at the end. */
+/** Deletes one batch: first user data (for a reset), then the exchange's records. Returns true when finished. */
 export async function wipe (draft: StepDraft): Promise<boolean> {
   const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const from = head.scan?.from ?? range[0]

@@ -1,31 +1,32 @@
 /**
- * The id under which a node writes, and what the node remembers in order to notice that this id was used elsewhere:
- * the rollback of a running virtual machine brings back a writer whose next dots other sites already have.
- * See `spec/exchange.md`, "Rollbacks".
+ * A writer is the id under which a node creates versions. Its recent counters are tracked to detect the rollback of a
+ * running virtual machine, which would reuse dots that other sites already have. See `spec/exchange.md`, "Rollbacks".
  */
 import type { Vector } from './model/vector.ts'
 
-/** A counter that is older than so many steps is not checked. */
+/** Counters older than this many steps are not checked. */
 const STEPS_MAX = 4096
 
 /** Never stored in the database: a site that is restored or cloned must not use its dots again. */
 export interface Writer {
   readonly id: string
-  /** Of its last dot. */
+  /** The counter of the writer's last dot. */
   counter: number
-  /** The counter after each recent step, oldest first, and whether a delta has had it. No vector can have another. */
+  /**
+   * Maps each recent step's final counter to whether it was sent, oldest first. Vectors only contain final counters.
+   */
   readonly steps: Map<number, boolean>
   /** The highest counter that has been dropped from `steps`. */
   forgotten: number
   /** The highest counter that this node has sent, and then seen in the vector of another site or in a folder. */
   confirmed: number
-  /** Counters in the vectors of others that this node has not sent. The next step judges them. */
+  /** Counters seen in remote vectors that this node never sent. The next step checks them. */
   readonly unexplained: Set<number>
-  /** The site has had other nodes, which send this writer's dots without telling. */
+  /** Whether the site has had other nodes, which can send this writer's dots unnoticed. */
   isShared: boolean
 }
 
-/** `'rollback'`: others have a counter that no step here has ended with. `'unsent'`: one that was never sent. */
+/** Why a remote counter is suspect: no local step ended with it (`'rollback'`), or it was never sent (`'unsent'`). */
 export type CounterFault = 'rollback' | 'unsent' | null
 
 export function newWriter (id: string, counter = 0): Writer {
@@ -37,7 +38,6 @@ export function resumedWriter ({ id, counter, isShared }: Pick<Writer, 'id' | 'c
   return { ...newWriter(id, counter), forgotten: counter, confirmed: counter, isShared }
 }
 
-/** A step has committed dots up to this counter. */
 export function onCommitted (writer: Writer, counter: number): void {
   if (counter === writer.counter) return
   writer.counter = counter
@@ -47,13 +47,13 @@ export function onCommitted (writer: Writer, counter: number): void {
   writer.steps.delete(writer.forgotten)
 }
 
-/** A delta with this vector is about to leave the node. */
+/** Call before sending a delta with this vector. */
 export function onSent ({ id, steps }: Writer, vector: Vector): void {
   const counter = vector.get(id) ?? 0
   if (steps.has(counter)) steps.set(counter, true)
 }
 
-/** Another site, or a delta in a folder, has this vector. Returns true if the next step has to judge it. */
+/** Records a remote vector. Returns true if the next step must check it for a rollback. */
 export function onObserved (writer: Writer, vector: Vector): boolean {
   const counter = vector.get(writer.id) ?? 0
   const wasSent = writer.steps.get(counter)
@@ -66,7 +66,10 @@ export function onObserved (writer: Writer, vector: Vector): boolean {
   return true
 }
 
-/** Call it only between commits: another node can send a step's dots before this one hears that it has committed. */
+/**
+ * Checks the unexplained counters. Call it only between commits, because another node can send a step's dots before
+ * this node learns that the step committed.
+ */
 export function detectRollback ({ steps, unexplained, isShared }: Writer): CounterFault {
   if (unexplained.size === 0) return null
   if ([...unexplained].some(counter => !steps.has(counter))) return 'rollback'
@@ -82,7 +85,7 @@ export function leaveWriter (db: object, name: string, writer: Writer): void {
   idle.set(db, (idle.get(db) ?? new Map<string, Writer>()).set(name, writer))
 }
 
-/** Only one run gets it. */
+/** Removes and returns the previous run's writer, so that only one run uses it. */
 export function takeWriter (db: object, name: string): Writer | undefined {
   const writer = idle.get(db)?.get(name)
   idle.get(db)?.delete(name)

@@ -1,6 +1,6 @@
 /**
- * Bounds the file operations in flight. One on a hung network share blocks a thread of libuv until the share is back,
- * and cannot be cancelled. The database needs the same threads.
+ * Limits the file operations in flight. On a hung network share, each blocks a libuv thread and cannot be cancelled.
+ * The database needs the same threads.
  */
 import type { Environment } from '../../base/env.ts'
 import { realEnvironment } from '../../base/env.ts'
@@ -10,9 +10,9 @@ import { abortable, backgroundTimers, Conditions, withSignal } from '../../base/
 export class FileSlots {
   readonly #env: Pick<Environment, 'setTimer'>
   readonly #freed: Conditions
-  /** One thread is always left for the database. */
+  /** The overall limit, which leaves one thread for the database. */
   readonly #total: number
-  /** And one slot for another directory. */
+  /** Leaves slots for other directories when one hangs. */
   readonly #perDirectory: number
   /** The directory of each operation in flight. */
   readonly #running: string[] = []
@@ -25,8 +25,8 @@ export class FileSlots {
   }
 
   /**
-   * Runs `operation`, which makes one system call at a time. After `timeoutMs`, rejects with ETIMEDOUT: an operation
-   * that waits never begins then, and one that has begun keeps its slot until it ends.
+   * Runs `operation`, which must make one system call at a time. Rejects with ETIMEDOUT after `timeoutMs`: a queued
+   * operation then never starts, and a running one keeps its slot until it ends.
    */
   async run<Result> (directory: string, timeoutMs: number, operation: () => Promise<Result>): Promise<Result> {
     const error = (): Error => {
@@ -58,7 +58,7 @@ export class FileSlots {
   }
 }
 
-/** As libuv reads it. */
+/** Returns the size of libuv's thread pool. */
 function poolSize (): number {
   const { UV_THREADPOOL_SIZE: size = '4' } = process.env
   return Math.min(1024, Number.parseInt(size, 10) || 1)

@@ -1,3 +1,7 @@
+/**
+ * File storage for archives and exchanges. A `Folder` is a directory (this file), a bucket (`s3-bucket.ts`), or the
+ * user's own object. `seal.ts` compresses, checksums and encrypts the files.
+ */
 import { randomBytes } from 'node:crypto'
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, readFile, rename, stat, unlink, writeFile } from 'node:fs/promises'
@@ -13,9 +17,11 @@ import { BucketFolder } from './s3-bucket.ts'
 import type { Variables } from './s3-url.ts'
 import { bucketOptionsOf } from './s3-url.ts'
 
-/** Where the files of an archive are. Names have letters, digits, dots and dashes. No file is ever replaced. */
+/**
+ * Stores the files of an archive or exchange. Names have letters, digits, dots and dashes. No file is ever replaced.
+ */
 export interface Folder {
-  /** For people. Two folders of one archive have two texts. */
+  /** A human-readable name, which must differ between the folders of one archive. */
   toString (): string
   /** The names of its files, in any order; new ones may be missing for a while. */
   list (): Promise<string[]>
@@ -34,10 +40,10 @@ export interface Folder {
 
 const UNFINISHED = /^\.(.+\.ql[ax])\.part$/
 const DAY_MS = 86_400_000
-/** The timeout of a write, to which its size adds. */
+/** The base timeout of a write. Larger files get longer. */
 const WRITE_MS = 60_000
 const SLOWEST_BYTES_PER_MS = 64
-/** The size of a file or a listing is not known beforehand, and a slow share must still be restorable. */
+/** Generous, because a read's size is unknown, and restoring from a slow share must work. */
 const READ_MS = 600_000
 
 /**
@@ -50,7 +56,7 @@ export class DirectoryFolder implements Folder {
   readonly #mountGuard: MountGuard | null
   #isReady = false
 
-  /** `mustStay`: once the directory has existed, its absence is an error, and it is not made again. */
+  /** With `mustStay`, a directory that disappears causes an error instead of being recreated. */
   constructor (path: string, mustStay = false) {
     if (typeof path !== 'string' || path === '') {
       throw new TypeError("The first argument 'path' must be that of a directory")
@@ -75,7 +81,7 @@ export class DirectoryFolder implements Folder {
   async #list (): Promise<string[]> {
     await this.#mountGuard?.check()
     const names = await readdir(this.#path).catch(unlessMissing)
-    // Without its parent, the disk may be away, and the archive with it.
+    // A missing parent may mean an unmounted disk, not an empty folder.
     if (names === undefined) await stat(dirname(this.#path)).catch(error => { throw this.#withoutParent(error) })
     this.#recent.onListed(names ?? [])
     return names ?? []
@@ -97,7 +103,7 @@ export class DirectoryFolder implements Folder {
       const timeoutMs = WRITE_MS + bytes.length / SLOWEST_BYTES_PER_MS
       await fileSlots.run(this.#path, timeoutMs, async () => { await this.#write(name, bytes) })
     } catch (error) {
-      // Somebody has removed the directory: the next call makes it again.
+      // The directory was removed, so the next call must prepare it again.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') this.#isReady = false
       throw error
     }
@@ -109,9 +115,9 @@ export class DirectoryFolder implements Folder {
     })
   }
 
-  /** Writes under another name first: a partial file must not become a file of the archive. */
+  /** Writes a temporary file and renames it, so that no partial file is visible. */
   async #write (name: string, bytes: Uint8Array): Promise<void> {
-    // An attempt that has timed out may go on beside the next one, so each has its own file.
+    // A timed-out attempt may still be running, so each attempt has its own file.
     const unfinished = join(this.#path, `.${randomBytes(4).toString('hex')}.${name}.part`)
     try {
       const file = await open(unfinished, 'w')
@@ -138,7 +144,7 @@ export class DirectoryFolder implements Folder {
       // For the root of a drive, Windows gives EPERM instead of EEXIST.
       if (!await stat(this.#path).then(() => true, () => false)) throw this.#withoutParent(error)
     })
-    // Also if it exists: the process that made it may have crashed before this. The parent need not be readable.
+    // Sync even if the directory existed: its creator may have crashed first. The parent may be unreadable.
     await syncDirectory(dirname(this.#path)).catch((error: NodeJS.ErrnoException) => {
       if (!['EACCES', 'EPERM', 'EROFS'].includes(error.code ?? '')) throw error
     })
@@ -152,13 +158,13 @@ export class DirectoryFolder implements Folder {
     this.#isReady = true
   }
 
-  /** The time that a new file gets. The clock of a share may be far from that of this process. */
+  /** Returns a new file's timestamp, since a network share's clock may differ from ours. */
   async #fileSystemTime (): Promise<number> {
     const probe = join(this.#path, `.${randomBytes(4).toString('hex')}.clock.qla.part`)
     try {
       await writeFile(probe, '')
     } catch (error) {
-      // The unfinished files may be what fills the disk.
+      // Clean up even on a full disk: the unfinished files may be filling it.
       if (['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')) return Date.now()
       throw error
     }
@@ -176,7 +182,7 @@ export class DirectoryFolder implements Folder {
 }
 
 async function syncDirectory (path: string): Promise<void> {
-  // Windows cannot, and does not need it.
+  // Windows neither supports nor needs fsync on directories.
   if (process.platform === 'win32') return
   const directory = await open(path, constants.O_RDONLY)
   try {
@@ -193,7 +199,7 @@ function unlessMissing (error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT') throw error
 }
 
-/** A folder for `archive()` and the others: a text is the path of a directory, or `s3://bucket/prefix`. */
+/** Resolves a `folder` argument. A string is a directory path or `s3://bucket/prefix`. */
 export function folderOf (folder: Folder | string, env: Variables = process.env, mustStay = false): Folder {
   if (typeof folder === 'string') {
     const isBucket = /^\s*s3:\/\//i.test(folder)

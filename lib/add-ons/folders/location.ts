@@ -1,4 +1,4 @@
-/** Reads the place of a directory as people write it in settings and on command lines. */
+/** Parses directory paths from settings and command lines. */
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -12,12 +12,12 @@ const ADVICE: ReadonlyArray<readonly [RegExp, string]> = [
 ]
 
 /**
- * The path that `text` stands for: `file://` URLs and `~` are resolved, and whitespace around it is dropped. Throws a
- * TypeError for other URLs, with their scheme only: the rest may hold a password.
+ * Trims `text`, and resolves `file://` URLs and `~`. Other URLs throw a TypeError that names only their scheme, since
+ * the rest may hold a password.
  */
 export function pathOf (text: string): string {
   const trimmed = text.trim()
-  // One letter is a drive of Windows. `path.join()` leaves one slash of two.
+  // A one-letter scheme is a Windows drive. One slash suffices, because `path.join()` collapses two.
   const scheme = /^([a-z][a-z0-9+.-]+):[/\\]/i.exec(trimmed)?.[1]?.toLowerCase()
   if (scheme === undefined && trimmed === text && text !== '' && !text.startsWith('~')) return text
   // A directory that has exactly this name may hold an archive already.

@@ -12,7 +12,7 @@ export class MountGuard {
     this.#path = path
   }
 
-  /** Rejects with ENOENT while a directory that an earlier call has seen is away. */
+  /** Rejects with ENOENT while a previously seen directory is missing or unmounted. */
   async check (): Promise<void> {
     const [seen, device] = [this.#seen, await deviceOf(this.#path)]
     if (seen !== null && device !== seen.device) {
@@ -20,7 +20,7 @@ export class MountGuard {
         this.#wasUnmounted = true
         throw missingError(`${this.#path} is away: mount its disk at ${seen.mountPoint}`)
       }
-      // After an unmount, it may be a blank disk, on which the directory is made again.
+      // After a remount the disk may be a blank one, so allow recreating the directory.
       if (device === null && !this.#wasUnmounted) {
         throw missingError(`${this.#path} has vanished: bring it back, mount its disk, or create it again`)
       }
@@ -32,7 +32,6 @@ export class MountGuard {
   }
 }
 
-/** Null if the path does not exist. */
 async function deviceOf (path: string): Promise<number | null> {
   try {
     return (await stat(path)).dev

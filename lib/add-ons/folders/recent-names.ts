@@ -1,24 +1,24 @@
 import { access, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** Has the newest names, one per line. It is only a hint, and may be lost, torn or out of date. */
+/** Lists the newest file names, one per line. May be missing, torn or stale. */
 const HINT_FILE = '.recent'
 const HINT_NAMES = 100
-/** A smaller directory is just listed, and has no hint. */
+/** Directories with fewer files are simply listed, and have no hint file. */
 export const LARGE = 10_000
-/** Looking for one file takes as long as listing so many. */
+/** Checking one file's existence costs as much as listing this many. */
 const LOOKUP_COST = 30
 const KNOWN_MAX = 100_000
 
 /**
- * A directory can only be listed whole, which takes longer each day. So whoever adds a file to a large one notes its
- * name, and others list it again only if it has changed in a way that the note does not explain.
+ * Avoids full listings of a large directory. Writers add each new name to a hint file, and readers list again only
+ * after a change that the hint does not explain.
  */
 export class RecentNames {
   readonly #path: string
-  /** How many files the directory has, about. */
+  /** The directory's approximate file count. */
   #count = 0
-  /** The names from `first` on, in order, and what the directory and its hint were like then. */
+  /** The cached sorted names from `first` on, with the directory's mtime and the newest hint at that time. */
   #known: { first: string, names: string[], changed: number, newest: string } | null = null
 
   constructor (path: string) {
@@ -30,11 +30,11 @@ export class RecentNames {
   async onCreated (name: string): Promise<void> {
     if (++this.#count < LARGE) return
     const names = [...await this.#readHint(), name].slice(-HINT_NAMES)
-    // Without it, the others only list more often.
+    // Ignore failures: without the hint, readers only list more often.
     await Promise.allSettled([writeFile(join(this.#path, HINT_FILE), names.map(name => `${name}\n`).join(''))])
   }
 
-  /** The names from `first` on. Each was seen to exist in this call. `list` lists all. */
+  /** Returns the names from `first` on, each confirmed to exist. `list` does a full listing. */
   async from (first: string, list: () => Promise<string[]>): Promise<string[]> {
     const isWanted = (name: string): boolean => name >= first
     if (this.#count < LARGE) return (await list()).filter(isWanted)
@@ -57,7 +57,7 @@ export class RecentNames {
     return all.filter(isWanted)
   }
 
-  /** One at a time: this may use only one thread of the pool. */
+  /** Checks the files sequentially, to occupy only one libuv thread. */
   async #exist (names: readonly string[]): Promise<boolean> {
     for (const name of names) {
       const [found] = await Promise.allSettled([access(join(this.#path, name))])
@@ -66,7 +66,7 @@ export class RecentNames {
     return true
   }
 
-  /** Whole lines only. */
+  /** Ignores an incomplete last line. */
   async #readHint (): Promise<string[]> {
     const [text] = await Promise.allSettled([readFile(join(this.#path, HINT_FILE), 'utf8')])
     const lines = text.status === 'fulfilled' ? text.value.split('\n').slice(0, -1) : []

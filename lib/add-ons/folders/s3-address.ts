@@ -1,4 +1,4 @@
-/** Where the requests for a bucket go. Pure: nothing here connects. */
+/** Validates bucket addresses and builds their URLs, without I/O. */
 
 export interface Address {
   /** The bucket's name. With an `endpoint`, it may have capitals and underscores. */
@@ -55,7 +55,7 @@ export function checkAddress ({ bucket, endpoint, region = DEFAULT_REGION, addre
   }
 }
 
-/** The prefix of the keys. URLs resolve `.` and `..`, so a listing has to as well, or it would not find the files. */
+/** Validates the key prefix, and resolves `.` and `..` as URLs do, or listings would miss the files. */
 export function keyPrefixOf (prefix: unknown): string {
   if (typeof prefix !== 'string' || (prefix !== '' && !/^[\w.=-][\w./=-]*\/$/.test(prefix))) {
     throw new TypeError(
@@ -71,7 +71,7 @@ export function keyPrefixOf (prefix: unknown): string {
   return parts.join('/')
 }
 
-/** The URL of the bucket, with a slash at its end. */
+/** Returns the URL with a trailing slash. */
 export function bucketUrl ({ bucket, endpoint, region = DEFAULT_REGION, addressing }: Address): string {
   const { protocol, host, hostname, pathname } = new URL(endpoint ?? `https://s3.${region}.${amazonDomain(region)}`)
   const path = pathname.replace(/\/?$/, '/')

@@ -1,4 +1,4 @@
-/** A bucket as a folder. A status of 2xx proves nothing, since a proxy's login page has one: each answer is checked. */
+/** A `Folder` on S3. Every response is validated, because a proxy's login page also has status 2xx. */
 import { createHash, getFips } from 'node:crypto'
 import { md5 } from '@noble/hashes/legacy.js'
 import { checkAddress, keyPrefixOf } from './s3-address.ts'
@@ -20,7 +20,7 @@ export class BucketFolder {
     this.#client = new S3Client(this.#name, options)
   }
 
-  /** Part of a lock name that all versions share, so it has the prefix as it was given. */
+  /** Keeps the prefix as given, because this string is part of a lock name that all releases share. */
   toString (): string {
     return this.#name
   }
@@ -35,7 +35,7 @@ export class BucketFolder {
   }
 
   async listFrom (first: string): Promise<string[]> {
-    // `start-after` leaves out its own value.
+    // `start-after` is exclusive, so start slightly before `first`.
     return await this.#list('', first.slice(0, -1))
   }
 
@@ -49,7 +49,7 @@ export class BucketFolder {
     const digest = md5Of(bytes)
     const upload = { body: bytes, md5: digest.toString('base64') }
     const answer = await this.#client.send('PUT', this.#prefix + name, upload).catch(async (error: unknown) => {
-      // A bucket that forbids overwrites refuses to repeat an upload whose answer was lost. Its code is not standard.
+      // A bucket that forbids overwrites refuses a retried upload, with no standard code. So compare the stored file.
       const isRefusal = error instanceof RefusedError && error.status >= 400 && error.status < 500
       if (!isRefusal || !await this.#has(name, bytes)) throw error
       return null
@@ -58,7 +58,7 @@ export class BucketFolder {
     const etag = etagOf(answer)
     if (etag === digest.toString('hex')) return
     if (etag !== null && answer.body.length === 0) {
-      // The ETag of an encrypted object is not its MD5. Neither is that of some services, or of a web server.
+      // The ETag is not the MD5 for encrypted objects, on some services, or from a plain web server.
       if (answer.headers.has('x-amz-server-side-encryption')) return
       const stored = await this.#client.send('GET', this.#prefix + name).catch(unlessMissing)
       if (stored?.body.equals(bytes) === true) return
@@ -74,13 +74,13 @@ export class BucketFolder {
     throw this.#unexpected('does not confirm a deletion', answer)
   }
 
-  /** False also if that cannot be told. */
+  /** Whether the file exists with these bytes; false if reading fails. */
   async #has (name: string, bytes: Uint8Array): Promise<boolean> {
     const [stored] = await Promise.allSettled([this.#client.send('GET', this.#prefix + name, undefined, bytes.length)])
     return stored.status === 'fulfilled' && isObject(stored.value) && stored.value.body.equals(bytes)
   }
 
-  /** The names that begin with `start`, and sort behind `after`. */
+  /** Lists the names that begin with `start` and sort after `after`. */
   async #list (start: string, after = ''): Promise<string[]> {
     const names: string[] = []
     const prefix = this.#prefix + start
@@ -93,14 +93,14 @@ export class BucketFolder {
       const isTruncated = valuesOf('IsTruncated', page)[0] === 'true'
       const [next = ''] = valuesOf('NextContinuationToken', page)
       const isStuck = isTruncated && (next === '' || next === query.get('continuation-token'))
-      // A bucket that only seems to be empty, or to have no more, would be taken for one that has lost its files.
+      // Reject a malformed or incomplete listing, which would look like lost files.
       if (!page.includes('</ListBucketResult>') || isStuck || keys.some(key => !key.startsWith(prefix))) {
         throw this.#unexpected('does not list its files', answer)
       }
       // Web consoles store a folder as an empty object with the name of the prefix.
       for (const key of keys) if (key !== this.#prefix) names.push(key.slice(this.#prefix.length))
       if (!isTruncated) return names
-      // Some gateways refuse the two together.
+      // Some gateways refuse `start-after` together with a continuation token.
       query.delete('start-after')
       query.set('continuation-token', next)
     }
@@ -116,7 +116,7 @@ export class BucketFolder {
   }
 }
 
-/** Whether this is a stored object rather than a page in its place, which would be taken for a damaged file. */
+/** Whether the response is a stored object, not a proxy's web page, which would look like a damaged file. */
 function isObject (answer: S3Response): boolean {
   const type = answer.headers.get('content-type') ?? ''
   if (answer.status !== 200) return false

@@ -34,13 +34,13 @@ export interface Upload {
 }
 
 const TRIES = 5
-/** A request that has timed out is tried once more, so that a mute service is reported within minutes. */
+/** A timeout is retried only once, so that an unresponsive service is reported within minutes. */
 const TIMEOUTS_MAX = 2
 const FIRST_PAUSE_MS = 100
 const TIMEOUT_MS = 60_000
-/** An upload adds to the timeout. */
+/** The upload rate assumed when extending the timeout. */
 const SLOWEST_BYTES_PER_MS = 64
-/** Transient, although their status is 4xx. A digest is wrong if the body was damaged on its way. */
+/** Error codes that are retried despite status 4xx. A wrong digest means corruption in transit. */
 const TRANSIENT = ['RequestTimeout', 'IncompleteBody', 'BadDigest', 'XAmzContentSHA256Mismatch', 'OperationAborted']
 const SKEWED = ['RequestTimeTooSkewed', 'RequestExpired', 'RequestInTheFuture']
 const EXPIRED = ['ExpiredToken', 'TokenRefreshRequired']
@@ -73,7 +73,7 @@ export class S3Client {
   /** How far the clock of the service is ahead of ours. */
   #skewMs = 0
 
-  /** `name`: of the bucket, for messages. */
+  /** `name` identifies the bucket in error messages. */
   constructor (name: string, options: BucketOptions) {
     const { timeoutMs, region = DEFAULT_REGION } = readOptions(options)
     this.#name = name
@@ -87,7 +87,7 @@ export class S3Client {
     await this.#sign('GET', this.#url(''), await this.#credentials())
   }
 
-  /** Resolves with an answer of status 2xx, which the caller still has to recognize as that of S3. */
+  /** Sends a request, with retries. The caller must check that the 2xx response really came from S3. */
   async send (method: string, path: string, upload?: Upload, bytesMax = Infinity): Promise<S3Response> {
     let [tries, timeouts] = [0, 0]
     let isTransient = true
@@ -131,7 +131,7 @@ export class S3Client {
     const [message] = valuesOf('Message', xml)
     const region = answer.headers.get('x-amz-bucket-region') ?? valuesOf('Region', xml)[0]
     const isElsewhere = isRegion(region) && answer.status <= 400
-    // The next URL is built from the region. A Location is never followed: it would get the data and the token.
+    // Retry in the named region. Never follow Location, which would leak the data and the token.
     if (isElsewhere) this.#region = region
     const time = Date.parse(valuesOf('ServerTime', xml)[0] ?? answer.headers.get('date') ?? '')
     if (SKEWED.includes(code) && !Number.isNaN(time)) this.#skewMs = time - Date.now()
@@ -161,7 +161,7 @@ export class S3Client {
     } finally {
       timer.cancel()
     }
-    // Checked here, because `Headers` repeats a value that it refuses in its error.
+    // Validate here, because `Headers` would quote an invalid secret in its error.
     if (areCredentials(given) && /^[ -~]*$/.test(given.accessKeyId + (given.sessionToken ?? '').trim())) return given
     throw new BucketError(
       'InvalidCredentials',
@@ -187,7 +187,7 @@ export class S3Client {
     return await client.sign(url, { method, aws, body, headers })
   }
 
-  /** A large file may take long, on a slow line or beside others, as long as more of it comes. */
+  /** Fetches with an idle timeout, so a slow download continues as long as data arrive. */
   async #fetch (signed: Request, request: string, sendingMs: number, bytesMax: number): Promise<S3Response> {
     const controller = new AbortController()
     const wait = (ms: number): { cancel (): void } => realEnvironment.setTimer(() => {
@@ -237,9 +237,9 @@ function redirectOf ({ headers }: S3Response, url: URL): string {
   return `Its redirect${to} is not followed: check the endpoint and the region`
 }
 
-/** A service or a proxy may quote the request in its error. */
+/** Redacts credentials, since a service or proxy may quote the request in its error. */
 function withoutSecrets (text: string, { secretAccessKey, sessionToken }: Credentials): string {
-  // Shorter ones are placeholders, and would match parts of words.
+  // Shorter secrets are placeholders, and would match parts of words.
   const secrets = [secretAccessKey, sessionToken ?? ''].filter(({ length }) => length >= 8)
   return secrets.reduce((text, secret) => text.replaceAll(secret, '***'), text.replace(/(Signature=)\w+/g, '$1***'))
 }

@@ -1,7 +1,7 @@
-/** What an S3 service, or something in front of it, has answered. */
+/** Responses and errors from an S3 service or its proxy. */
 
 export interface S3Response {
-  /** For messages: `PUT shop/a.qla at s3.example.com`. */
+  /** Describes the request in error messages: `PUT shop/a.qla at s3.example.com`. */
   readonly request: string
   readonly status: number
   readonly headers: Headers
@@ -12,8 +12,8 @@ export interface S3Response {
 export class BucketError extends Error {
   override name = 'BucketError'
   /**
-   * That of the service, like `AccessDenied`, or of the system, like `ECONNREFUSED`.
-   * See docs/reference/archive.md#retries-and-errors.
+   * The service's error code, like `AccessDenied`, or the system's, like `ECONNREFUSED`. See
+   * docs/reference/archive.md#retries-and-errors.
    */
   readonly code: string
 

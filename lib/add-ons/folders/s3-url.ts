@@ -1,4 +1,4 @@
-/** What `s3://bucket/prefix` means, in the API and in the command: the rest comes from the standard AWS variables. */
+/** Builds bucket options from `s3://bucket/prefix` and the standard AWS environment variables. */
 import { createRequire } from 'node:module'
 import { isEndpoint } from './s3-address.ts'
 import { BucketError } from './s3-response.ts'
@@ -14,7 +14,7 @@ export function bucketOptionsOf (url: string, env: Variables): BucketOptions {
     throw new TypeError(`An s3:// URL has only a bucket and a prefix: ${SET_KEYS}, AWS_REGION and AWS_ENDPOINT_URL`)
   }
   const [bucket = '', ...rest] = url.slice('s3://'.length).split('/')
-  // Files of settings have empty values, and line breaks of Windows.
+  // Environment files may contain empty values and Windows line endings.
   const read = (name: string): string | undefined => env[name]?.trim() || undefined
   const variable = read('AWS_ENDPOINT_URL_S3') === undefined ? 'AWS_ENDPOINT_URL' : 'AWS_ENDPOINT_URL_S3'
   const endpoint = read(variable)
@@ -40,7 +40,7 @@ function credentialsOf (read: (name: string) => string | undefined): BucketOptio
   if (accessKeyId !== undefined && secretAccessKey !== undefined) {
     return { accessKeyId, secretAccessKey, sessionToken: read('AWS_SESSION_TOKEN') }
   }
-  // Half a key is a mistake, and must not lead to the credentials of somebody else.
+  // An incomplete key pair is a mistake, and must not fall back to other credentials.
   if (accessKeyId !== undefined || secretAccessKey !== undefined) {
     throw new TypeError(`For a bucket, ${SET_KEYS}: only one of them is set`)
   }
@@ -54,7 +54,7 @@ function credentialsOf (read: (name: string) => string | undefined): BucketOptio
     // The provider caches the credentials, and renews them before they expire.
     provider ??= loadProvider()
     return await (await provider)().catch((cause: Error & { tryNextLink?: unknown }) => {
-      // Each provider has failed, or one for good: a retry within seconds would not help.
+      // `tryNextLink: false` means that the provider chain has given up, so a prompt retry would not help.
       if (cause.tryNextLink !== false) throw cause
       throw new BucketError('InvalidCredentials', `${cause.message}. Use a role or profile, or ${SET_KEYS}`, { cause })
     })
@@ -62,7 +62,7 @@ function credentialsOf (read: (name: string) => string | undefined): BucketOptio
 }
 
 async function loadProvider (): Promise<() => Promise<Credentials>> {
-  // With `catch()`, a bundler does without the package.
+  // `catch()` makes bundlers treat the package as optional.
   const { defaultProvider } = await import('@aws-sdk/credential-provider-node').catch((cause: Error) => {
     throw new BucketError('InvalidCredentials', `${PROVIDER} could not be loaded: ${cause.message}`, { cause })
   })

@@ -3,23 +3,23 @@ import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompress, brotliDecompressSync, constants } from 'node:zlib'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 
-// A file: see `spec/archive.md`.
+// See `spec/archive.md` for the file format.
 const MAGIC = Buffer.from('QLA')
-/** Of a file that has keys of the hidden space; all others have format 1. */
+/** The format of files with hidden keys. All others have format 1. */
 export const HIDDEN_FORMAT = 2
 const ENCRYPTED = 1
 const HEAD_BYTES = 5
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 const DIGEST_BYTES = 32
-/** No writer makes more, so no reader allocates more. */
+/** Limits decompression. No writer produces larger content. */
 const CONTENT_BYTES_MAX = 2 ** 30
-/** Twice as fast as deflate, and smaller. */
+/** Quality 1 is twice as fast as deflate, and compresses better. */
 const BROTLI_OPTIONS = { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }
 
-/** The result comes in pieces of that size, each of which takes a turn. */
+/** Brotli's output chunk size. Each chunk costs a turn of the event loop. */
 const CHUNK_BYTES = 2 ** 20
-/** Less takes less time here than through another thread. */
+/** Up to this size, compressing synchronously is faster than using the thread pool. */
 const SMALL_BYTES = 16_384
 
 const compressAsync = promisify(brotliCompress) as (bytes: Uint8Array, options: object) => Promise<Buffer>
@@ -28,7 +28,6 @@ const decompressAsync = promisify(brotliDecompress) as (bytes: Uint8Array, optio
 /** A key for AES-256: 32 bytes, or 64 hex digits, also as the content of a text file. */
 export type Key = Uint8Array | string
 
-/** Null if there is none. */
 export function readKey (key: Key | undefined): Uint8Array | null {
   if (key === undefined) return null
   if (key instanceof Uint8Array && key.length === 32) return key
@@ -39,12 +38,12 @@ export function readKey (key: Key | undefined): Uint8Array | null {
   return Buffer.from(text.trim(), 'hex')
 }
 
-/** The `>` of Windows PowerShell writes UTF-16. */
+/** Decodes a key file, which is UTF-16 if written by Windows PowerShell's `>`. */
 function textOf (file: Uint8Array): string {
   return Buffer.from(file).toString(file[0] === 0xff && file[1] === 0xfe ? 'utf16le' : 'utf8')
 }
 
-/** The bytes of the file of this name with this content. */
+/** Compresses the content, encrypts it if there is a key, and appends a checksum that also covers `name`. */
 export async function seal (
   name: string, content: Uint8Array, key: Uint8Array | null, format = 1
 ): Promise<Uint8Array> {
@@ -64,14 +63,14 @@ export async function seal (
 /** Why a file cannot be unsealed. */
 export type Flaw = 'damaged' | 'newer' | 'key' | 'large'
 
-/** For files that are not those of an archive. */
+/** Overrides the archive's defaults, for other kinds of files. */
 export interface UnsealOptions {
   readonly contentBytesMax?: number
   readonly formatMax?: number
   readonly errorOf?: (flaw: Flaw, why: string, cause?: unknown) => Error
 }
 
-/** The inverse. Rejects with LEVEL_ARCHIVE_DAMAGED if these are not the bytes of that file, or the key is wrong. */
+/** Reverses `seal()`. By default, rejects with LEVEL_ARCHIVE_DAMAGED if the bytes, name or key are wrong. */
 export async function unseal (
   name: string, bytes: Uint8Array, key: Uint8Array | null, options: UnsealOptions = {}
 ): Promise<Uint8Array> {
@@ -116,12 +115,12 @@ export async function unseal (
   }
 }
 
-/** Of bytes that `unseal()` has accepted. */
+/** `bytes` must have passed `unseal()`. */
 export function isEncrypted (bytes: Uint8Array): boolean {
   return bytes[HEAD_BYTES - 1] === ENCRYPTED
 }
 
-/** Of bytes that `unseal()` has accepted. */
+/** `bytes` must have passed `unseal()`. */
 export function formatOf (bytes: Uint8Array): number {
   return bytes[MAGIC.length] as number
 }
@@ -130,7 +129,7 @@ export function damagedError (name: string, why: string, cause?: unknown): Repli
   return new ReplicatorError(codes.archiveDamaged, damageOf(name, why), { cause })
 }
 
-/** The file may be as it was written. */
+/** The encryption key is wrong or missing. The file may be intact. */
 export class KeyError extends ReplicatorError {
   constructor (name: string, why: string, cause?: unknown) {
     const remedy = "give the right one (the option 'key', for the command QUORUM_LEVEL_KEY)"
@@ -138,7 +137,7 @@ export class KeyError extends ReplicatorError {
   }
 }
 
-/** For `catch()`: null if the file is damaged, and not only the key another one. */
+/** A `catch()` handler: returns null for a damaged file, and rethrows other errors, including `KeyError`. */
 export function unlessDamaged (error: Error): null {
   if ((error as { code?: unknown }).code !== codes.archiveDamaged || error instanceof KeyError) throw error
   return null

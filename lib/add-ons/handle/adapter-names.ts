@@ -8,7 +8,7 @@ export function noteAdapter (db: object, name: string, kind: AdapterKind): void 
   names.set(db, (names.get(db) ?? new Map(defaults)).set(name, kind))
 }
 
-/** Those of this database's stores, and the default names, since a store may run on a client. */
+/** Returns this database's store names plus the defaults, since a store may run on a client. */
 export function adapterNamesOf (db: object): ReadonlyMap<string, AdapterKind> {
   return names.get(db) ?? defaults
 }

@@ -11,13 +11,13 @@
 interface Subject {
   readonly slots: Set<WriteSlot>
   last: Promise<unknown> | null
-  /** The first call waits for code of the user. */
+  /** Whether the first call is waiting for user code. */
   isSuspended: boolean
   /** For each read that waits for these calls, the function that starts it. */
   readonly reads: Set<() => void>
 }
 
-/** The place of one call in the order of writes. */
+/** One call's position in the write order. */
 export class WriteSlot {
   /** Null, or resolves when all earlier calls have ended or are suspended. Await it before you write. */
   earlier: Promise<unknown> | null = null
@@ -33,8 +33,8 @@ export class WriteSlot {
   }
 
   /**
-   * Waits for code of the user, which may itself await later calls. Meanwhile the calls on this subject give up their
-   * places, and its reads go ahead. Afterwards the calls take the last places.
+   * Waits for user code, which may itself await later calls. Meanwhile this subject's calls leave the write order, and
+   * its reads proceed. Afterwards the calls rejoin at the end.
    */
   async suspend<Result> (pending: Result | PromiseLike<Result>): Promise<Result> {
     if (typeof (pending as PromiseLike<Result> | undefined)?.then !== 'function') return pending as Result
@@ -63,11 +63,11 @@ export class WriteSlot {
 }
 
 export class CallOrder {
-  /** Null, or resolves when all places so far are left. */
+  /** Null, or resolves when all current slots are released. */
   last: Promise<unknown> | null = null
   readonly #subjects = new Map<string, Subject>()
 
-  /** Gives a call its places before this returns. */
+  /** Queues the call synchronously. */
   write<Result> (name: string, call: (slot: WriteSlot) => Promise<Result>): Promise<Result> {
     const subject = this.#subjects.get(name) ??
       { slots: new Set(), last: null, isSuspended: false, reads: new Set() }

@@ -8,26 +8,25 @@ import type { ArgsOf } from '../../wire/client-messages.ts'
 
 /** A node that is not ready, or a client that no node admits. */
 export interface Outage {
-  /** How long it has lasted. */
   readonly ms: number
   readonly waitingFor: string
   readonly canRead: boolean
-  /** Even a transaction that only reads waits for undecided writes. */
+  /** Whether a transaction can start. Even a read-only one waits for undecided writes. */
   readonly canTransact: boolean
 }
 
-/** Tells for how long some ephemeral keys are safe. */
+/** Reports how long some ephemeral keys are guaranteed to exist. */
 export interface Owner {
   readonly ownedMs: number
   owning (): Promise<AbortSignal>
 }
 
-/** A range of index entries, each of whose values, after `prefix`, is the key of a row. Keys are those of the root. */
+/** A range of index entries. `prefix` plus an entry's value is a row's key in the root database. */
 export type Lookup = ArgsOf<'lookup'>
 
 export interface LookupResult {
   readonly entries: ReadonlyArray<readonly [key: string, value: string]>
-  /** Those of the key `first`, and of each entry's row. They are from one state, which is not before the entries'. */
+  /** The values of the key `first` and of each entry's row, from one snapshot no older than the entries. */
   readonly values: ReadonlyArray<string | undefined>
 }
 
@@ -45,13 +44,13 @@ export interface Handle {
   readonly processName?: string | undefined
   readonly isClosed: boolean
   readonly isEventual: boolean
-  /** Its reads may miss acknowledged writes, unless it calls `sync()` first. */
+  /** Whether reads may miss acknowledged writes unless `sync()` is called first. */
   readonly isObserver: boolean
-  /** Its reads wait for no other node. */
+  /** Whether reads never wait for another node. */
   readonly readsLocally: boolean
   readonly readTimeoutMs: number
   readonly writeTimeoutMs: number
-  /** A position of the log that is committed, and not before the state that a transaction has just read. */
+  /** A committed log position, no older than the snapshot that a transaction has just read. */
   readonly position: number
   /** Only a client has to learn its schema: `value` is 0 until then, and `deferWrites()` makes writes wait for it. */
   readonly schema?: { readonly value: number, deferWrites (): void }
@@ -59,13 +58,13 @@ export interface Handle {
   readonly pipeline?: { readonly progressAt: number, settled (): Promise<unknown> | null } | undefined
   /** The hidden space, as far as locks need it. */
   readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'> & {
-    /** Only on a client, which owns the place of each lock apart from its other keys. */
+    /** Only on a client, which has a separate lease for each lock ticket. */
     leaseOf? (key: Uint8Array): Owner
   }
   /** A snapshot that is as fresh as a read. Undefined if the store has none, or the node is not ready. */
   consistentSnapshot (): Promise<AbstractSnapshot | undefined>
   follow (range: Parameters<Kernel['follow']>[0], signal: AbortSignal): ReturnType<Kernel['follow']>
-  /** Only on a client: a feed of text keys whose values the node leaves out, unless it is older. */
+  /** Only on a client: a feed of text keys without values. Older nodes still send the values. */
   followKeys? (
     range: { gte: string, lt: string }, signal: AbortSignal
   ): AsyncIterable<Changed<string, unknown> | Piece<string, unknown>>
@@ -75,15 +74,15 @@ export interface Handle {
   assertReachesAllKeys? (caller: string): Promise<void>
   /** Only on a client: publishes a call on its tracing channel. The transactions within it take `UNTRACED`. */
   trace?<Result> (operation: 'transaction', call: () => Promise<Result>): Promise<Result>
-  /** Writes a warning to the logger or console. The caller sees to it that this happens once. */
+  /** Writes a warning to the logger or console. The caller must avoid repeats. */
   warn (message: string): void
   /** The present outage, if it has lasted at least `minMs`. */
   outage (minMs: number): Outage | null
-  /** Whether the error tells of a cluster that may come back, and not of the call. */
+  /** Whether the error indicates a cluster outage, rather than a faulty call. */
   isAway (error: unknown): boolean
-  /** Throws if a lock would keep nobody out. */
+  /** Throws if locks would not be mutually exclusive. */
   assertLockable (): void
-  /** Throws if the lock of a dead holder would never pass on. */
+  /** Throws if a dead holder's lock would never be released. */
   assertLocksPass (): void
 }
 

@@ -1,3 +1,7 @@
+/**
+ * Lets add-ons run on a replicator or a client. `Handle` covers their differences; the other files are helpers that
+ * add-ons share.
+ */
 import type { Handle } from './handle.ts'
 import { HANDLE } from './handle.ts'
 import { ReplicatorHandle } from './replicator-handle.ts'

@@ -10,13 +10,13 @@ import { adminLimits } from './protocol.ts'
 import type { RequestMemory } from './request-memory.ts'
 import { OBJECT_BYTES } from './request-memory.ts'
 
-/** A row of a request is copied, checked, and encoded for the store and for its version or preview. */
+/** Storing a request's row takes two parsed copies and two encodings: for the store, and its version or preview. */
 const [STORED_COPIES, STORED_ENCODINGS] = [2, 2]
 const REQUEST = 'The request'
 
 /**
- * Reads the body of a request, and passes its JSON to `interpret`, which may be called again. Its bytes and its values
- * are charged before it is parsed. `gone` ends a wait for memory.
+ * Reads a request body and passes its JSON to `interpret`, which may run repeatedly. The body is charged to `memory`
+ * before parsing. `gone` aborts a wait for memory.
  */
 export async function readBody (
   request: IncomingMessage, memory: RequestMemory, gone: AbortSignal, interpret: (json: unknown) => Job

@@ -1,4 +1,7 @@
-/** Finds rows that a bound misjudges, since an index compares only values of one type, and compares times as text. */
+/**
+ * Warns of rows that a query bound wrongly includes or excludes: indexes compare only within one type, and compare
+ * times as text.
+ */
 import type { RangeOptions } from '../table/query.ts'
 import { decimal } from '../monitor/format.ts'
 import type { IndexedValue, IndexField } from './index-field.ts'
@@ -16,11 +19,10 @@ const LEADING_DATE = /^\d{4}-\d\d/
 
 export interface Bound {
   readonly name: 'gt' | 'gte' | 'lt' | 'lte'
-  /** What the index is compared with. */
   readonly value: unknown
   /** The text from which `value` was made, if it may stand for a time or a number. */
   readonly text: string | undefined
-  /** A person waits for the answer, so a longer check is worth its time. */
+  /** Whether a person typed the bound, which justifies slower checks. */
   readonly isTyped: boolean
 }
 
@@ -39,7 +41,7 @@ export async function boundWarnings (field: IndexField, bound: Bound): Promise<W
   return warnings
 }
 
-/** `find()` and SQL compare a bound as it is written. This looks for a row that its conversion moves. */
+/** Warns if converting a date bound changes the result, since `find()` and SQL compare bounds literally. */
 export async function conversionWarnings (field: IndexField, { name, value, text }: Bound): Promise<Warning[]> {
   const period = periodOf(text)
   if (typeof value !== 'string' || text === undefined || period === undefined || value === text) return []
@@ -59,14 +61,14 @@ export async function conversionWarnings (field: IndexField, { name, value, text
     `${now} ${row}. A comparison as text would ${asText}. ${remedy}`)]
 }
 
-/** A date that meets other text was probably meant for another field, such as the one after the tenant. */
+/** Warns if a date is compared with a field without dates, as when the tenant field was skipped. */
 export async function noDateWarnings (field: IndexField, text: string): Promise<Warning[]> {
   if ((periodOf(text)?.unit ?? 'year') === 'year') return []
   const found = await field.anyOfType('string')
   if (found === undefined) return []
   const isDate = (other: IndexedValue | undefined): boolean => LEADING_DATE.test(String(other?.value))
   if (isDate(found)) return []
-  // The values of an earlier field of a key cannot be searched by bounds.
+  // Only the last field of a primary key supports bounds.
   for (const range of field.takesBounds ? probesOf(text) : [{}]) if (isDate(await field.first(range))) return []
   const remedy = field.hasNextField
     ? `If the date is for a later field, give a value for ${field.name} first.`
@@ -75,7 +77,10 @@ export async function noDateWarnings (field: IndexField, text: string): Promise<
     `it is ${excerptOf(found.value as string)} in ${row}. ${remedy}`)]
 }
 
-/** An index has doubles, so it cannot tell apart the large integers that are rounded to the same one. */
+/**
+ * Warns if a large integer matches a row. An index stores doubles, so it cannot distinguish integers that round to the
+ * same one.
+ */
 export async function roundingWarnings (field: IndexField, value: number): Promise<Warning[]> {
   const found = Math.abs(value) > Number.MAX_SAFE_INTEGER ? await field.firstEqual(value) : undefined
   if (found === undefined) return []
@@ -100,7 +105,10 @@ async function secondsWarnings (field: IndexField): Promise<Warning[]> {
     `The date was taken as milliseconds, but ${field.name} may have seconds in ${row}.`)]
 }
 
-/** Only a time within a day of the bound can sort on its wrong side. This reads outwards from the bound. */
+/**
+ * Warns of a time whose text sorts on the wrong side of the bound. Only times within a day of it can, so this scans
+ * outwards from the bound.
+ */
 async function timeWarnings (field: IndexField, { name, value, isTyped }: Bound, period: Period): Promise<Warning[]> {
   const isAfter = name === 'gt' || name === 'lte'
   // The bound divides the times into those before `edge`, and the others.

@@ -6,7 +6,7 @@ import type { IndexReport } from './protocol.ts'
 
 type BuildReport = Pick<IndexReport, 'rows' | 'lastStepAt' | 'failure'>
 
-/** What the route `tables` tells of an index that is not ready. `text`: the stored progress of its build. */
+/** Reports an unfinished index build for the route `tables`. `text` is its stored progress. */
 export function buildReport (table: StoredTable, text: string | undefined): BuildReport {
   const { rows, at: lastStepAt, failure } = parseProgress(text)
   if (failure === undefined) return { rows, lastStepAt }

@@ -44,7 +44,7 @@ export const locks: Route = (node, request) => {
 export const scrub: Route = ({ replicator }, request) => {
   object({})(request, 'request')
   return {
-    // As a task, it ends when a shutdown begins, instead of keeping the HTTP server from closing.
+    // Run as a task, so that a shutdown aborts the scrub and the HTTP server can close.
     run: gone => replicator.task(async closing => {
       const report = await replicator.scrub({ signal: AbortSignal.any([gone, closing]) }).catch((error: unknown) => {
         throw closing.aborted ? closing.reason : error

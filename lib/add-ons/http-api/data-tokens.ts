@@ -18,14 +18,14 @@ export interface DataToken {
   readOnly?: boolean | undefined
 }
 
-/** What the token of a request allows. */
+/** The permissions and usage of one token. */
 export interface Caller {
   readonly rights: 'admin' | 'write' | 'read'
   /** The prefix of its sublevel; empty for the whole database. */
   readonly root: string
-  /** Aborts when the token is gone, or has other rights. */
+  /** Aborts when the token is removed, or its rights change. */
   readonly revoked: AbortSignal
-  /** Its requests that are being served. */
+  /** The number of requests in flight. */
   requests: number
 }
 
@@ -51,7 +51,7 @@ const readEntry = optionsOf<DataToken>()({
 export class DataTokens {
   #entries: readonly Entry[] = []
 
-  /** Replaces the list, or throws and keeps it. `isReserved` tells the admin token. */
+  /** Replaces the tokens, or throws and changes nothing. `isReserved` recognizes the admin token. */
   update (list: readonly DataToken[], isReserved = (token: string): boolean => false): void {
     checkList(list, 'dataTokens')
     const entries: Entry[] = []
@@ -74,7 +74,7 @@ export class DataTokens {
     this.#entries = entries
   }
 
-  /** All are tried, so the time does not depend on the token. */
+  /** Compares with every token, so that timing reveals nothing. */
   callerOf (given: unknown): Caller | null {
     return this.#entries.filter(({ isToken }) => isToken(given))[0] ?? null
   }

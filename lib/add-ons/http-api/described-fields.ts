@@ -1,4 +1,4 @@
-/** Tells what a description says of one field, over all alternatives in which the field appears. */
+/** Derives a field's type from all alternatives of a table's JSON Schema. */
 import type { DescribedType, Description } from '../table/schema/description.ts'
 import { PRIMARY } from '../table/definitions.ts'
 import type { StoredTable } from '../table/stored-table.ts'
@@ -42,7 +42,6 @@ export function fieldTypeAt ({ description }: StoredTable, path: readonly string
   return fieldTypeOf(schemas)
 }
 
-/** The path and the type of a field of the key or an index. */
 export function indexedField (
   table: StoredTable, name: string, position: number, budget = new StepBudget()
 ): FieldType & { path: string | undefined } {
@@ -70,7 +69,7 @@ export function isReadOnly (schemas: readonly Description[]): boolean {
   return flatten(schemas).some(({ readOnly }) => readOnly)
 }
 
-/** `schemas` are alternatives. */
+/** Merges the types of alternative `schemas`. */
 export function fieldTypeOf (schemas: readonly Description[]): FieldType {
   const all = flatten(schemas)
   const holdsForAll = (test: (schema: Description) => boolean): boolean =>

@@ -1,4 +1,4 @@
-/** Tells what other rows have in a field, for the writes to a table whose description does not say. */
+/** Samples other rows to infer a field's type when the table's description omits it. */
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
@@ -14,14 +14,14 @@ import { valueAt } from './row-paths.ts'
 import { hasStoredForm, MILLISECONDS, normalTimeOf, periodOf, TIME_EXAMPLE } from './times.ts'
 import { excerptOf, typeOf } from './typed-values.ts'
 
-/** The rows that are read at each end of a table: for a change by a person, and for any other. */
+/** How many rows are sampled at each end of a table, for hand-typed and for other changes. */
 export const SAMPLE_ROWS = { typed: 100, plain: 2 } as const
-/** Fewer rows are read once they have this many characters. */
+/** Sampling a range stops after this many characters. */
 const SAMPLE_LENGTH = 2 ** 18
-/** Of one row, only so many times are compared with those of other rows. */
+/** The maximum number of timestamps checked per row. */
 const TIMES_MAX = 8
 
-/** A type of JavaScript, or a time in the stored form, or one in milliseconds. Null has no kind. */
+/** A JSON type name, `'time'` for an ISO string, or `'milliseconds'`. Null has no kind. */
 export type Kind = string
 
 /** For each kind of value that a field has, the stored key of a row that has it. */
@@ -34,7 +34,7 @@ export function kindsOf (value: unknown): Kind[] {
   return isTime ? ['number', 'milliseconds'] : [typeOf(value)]
 }
 
-/** It reads outside of the transaction, which would otherwise conflict with each write to those rows. */
+/** Caches samples. It reads outside the transaction, to avoid conflicts with writes to the sampled rows. */
 export class FieldSamples {
   readonly #db: AnyLevel
   readonly #known = new Map<string, Sample>()
@@ -80,7 +80,7 @@ export class FieldSamples {
   }
 }
 
-/** `write` gets the name of the row at this stored key, and returns the message. */
+/** `write` builds the message from the row's display name. */
 export function warningAbout (table: StoredTable, key: string, write: (row: string) => string): Warning {
   return { message: write(`the row ${describeKey(table, key)}`), key: decodeKey(table.key, key) }
 }

@@ -8,7 +8,7 @@ export type Field<Value> = (json: unknown, name: string) => Value
 type Fields = Record<string, Field<unknown>>
 type Read<Shape extends Fields> = { [Name in keyof Shape]: ReturnType<Shape[Name]> }
 
-/** Refuses other fields: a bound that is ignored would delete more than was asked for. */
+/** Refuses unknown fields, because an ignored bound would delete too much. */
 export function object<Shape extends Fields> (shape: Shape): Field<Read<Shape>> {
   const fields = Object.entries(shape)
   return (json, name) => {
@@ -40,7 +40,7 @@ export function bytes (json: unknown, name: string): Buffer {
   if (typeof json === 'string' && !/\p{Surrogate}/u.test(json)) return bytesOf(json)
   const { base64 } = Object(json) as { base64?: unknown }
   const read = typeof base64 === 'string' ? bytesOf(json as Bytes) : null
-  // The decoder skips what it does not know.
+  // Re-encode to validate, since the decoder skips invalid characters.
   if (read === null || read.toString('base64') !== base64) throw fieldError(name, 'text, or like {"base64":"AA=="}')
   return read
 }
@@ -67,7 +67,7 @@ export function oneOf<const Word extends string> (...words: Word[]): Field<Word>
   }
 }
 
-/** For what a table or queue checks itself. */
+/** Accepts any value, leaving validation to the table or queue. */
 export function anyJson (json: unknown): unknown {
   return json
 }

@@ -5,10 +5,10 @@ import type { Range } from '../queue/storage.ts'
 import { Storage } from '../queue/storage.ts'
 import { assertAllParsable } from './json-memory.ts'
 
-/** A job is written again for its version, and for the reply. */
+/** A job is serialized for its version, and for the reply. */
 const JOB_ENCODINGS = 2
 
-/** A client can store any text in a queue. A read of values that cannot be parsed in the heap is LEVEL_TOO_LARGE. */
+/** Throws LEVEL_TOO_LARGE if parsing would exhaust the heap, since clients can store any text in a queue. */
 export class GuardedQueueStorage extends Storage {
   override async get (tx: Transaction, keys: string[]): Promise<Array<string | undefined>> {
     const texts: Array<string | undefined> = []

@@ -12,7 +12,7 @@ import type { StepBudget } from './step-budget.ts'
 import type { TableSnapshot } from './table-snapshot.ts'
 import { excerptOf, typeOf } from './typed-values.ts'
 
-/** So many keys are in memory at once. */
+/** The number of keys per read. */
 const PIECE_KEYS = 250
 
 export const ORDERED_TYPES = ['number', 'string', 'boolean'] as const
@@ -27,17 +27,16 @@ export interface QueryTarget {
 }
 
 export interface IndexedValue {
-  /** Undefined at a key that is not that of a row. Control characters of a string stay escaped. */
+  /** Undefined if the key is no row's. Control characters in strings stay escaped. */
   readonly value: unknown
   readonly position: string
 }
 
-/** The field that follows the values `eq`, among the entries that have those. */
+/** The first index field after the prefix `eq`, within the entries matching that prefix. */
 export class IndexField {
-  /** For messages. */
   readonly name: string
   readonly described: FieldType
-  /** Of a key, only the last field does. */
+  /** Whether the field supports bounds. In a primary key, only the last does. */
   readonly takesBounds: boolean
   readonly #target: QueryTarget
   readonly #eq: readonly unknown[]
@@ -74,26 +73,24 @@ export class IndexField {
     return this.first({ eq: [...this.#eq, value] })
   }
 
-  /** A key has only strings and numbers, and one that callers give has only a string. */
+  /** Primary keys hold only strings and numbers, or only a string without key fields. */
   canHave (type: string): boolean {
     const { table, index } = this.#target
     return index !== PRIMARY || type === 'string' || (type === 'number' && table.key !== null)
   }
 
-  /** Whether the key or the index has a further field. */
   get hasNextField (): boolean {
     const { table, index } = this.#target
     const fields = index === PRIMARY ? table.key : table.indexes.find(({ name }) => name === index)?.fields
     return this.#eq.length + 1 < (fields?.length ?? 1)
   }
 
-  /** One value of this type, if there is any. */
   async anyOfType (type: OrderedType): Promise<IndexedValue | undefined> {
     if (!this.#ofType.has(type)) this.#ofType.set(type, await this.#find(type))
     return this.#ofType.get(type)
   }
 
-  /** `write` gets the name of the value's row, and returns the message. */
+  /** `write` builds the message from the row's display name. */
   async warning ({ position }: IndexedValue, write: (row: string) => string): Promise<Warning> {
     const { snapshot, table, index } = this.#target
     const key = await snapshot.rowKeyAt(table, index, position)

@@ -1,4 +1,8 @@
-/** The HTTP API that a monitor serves under `/admin/`, to commands and other languages. See `spec/admin.md`. */
+/**
+ * The HTTP API that a monitor serves under `/admin/`, to commands and other languages (`spec/admin.md`). `server.ts`
+ * authenticates a request, a route from `routes.ts` validates it into a job, and `reply.ts` sends the job's output.
+ * `scope.ts` confines a token to its sublevel, and `request-memory.ts` bounds its memory.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Replicator } from '../../../index.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
@@ -9,7 +13,7 @@ import { readToken, TOKEN_RULE, tokenCheck } from './token.ts'
 /** `route`: the path after `/admin/`. */
 export type AdminListener = (route: string, request: IncomingMessage, response: ServerResponse) => void
 
-/** The admin routes of a monitor; null without any token. Only a program that has one loads them. */
+/** Creates the listener for the admin routes. Without any token, returns null and loads nothing. */
 export function adminOf (
   replicator: object, adminToken: unknown, given: readonly DataToken[] | DataTokens | undefined
 ): AdminListener | null {
@@ -26,7 +30,7 @@ export function adminOf (
   if (given !== undefined && !(given instanceof DataTokens)) dataTokens.update(given, isAdmin)
   const admin: Caller = { rights: 'admin', root: '', revoked: new AbortController().signal, requests: 0 }
   const callerOf = (header: unknown): Caller | null => dataTokens.callerOf(header) ?? (isAdmin(header) ? admin : null)
-  // Now, not in an incident: by then a deployment may have replaced the files.
+  // Load the routes now, rather than during an incident: by then a deployment may have replaced the files.
   const loading = import('./server.ts')
     .then(({ AdminServer }) => new AdminServer({ replicator: replicator as Replicator, kernel }, callerOf))
   return (route, request, response) => { void loading.then(server => server.serve(route, request, response)) }

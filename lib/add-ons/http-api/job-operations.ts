@@ -84,7 +84,7 @@ function pauseOrResume (method: 'pause' | 'resume'): OperationReader {
 
 async function assertQueue (context: WriteContext, queue: string, within: string): Promise<void> {
   const { replicator } = context
-  // Not through the transaction, which would conflict with the producers that write this key.
+  // Read outside the transaction, which would conflict with producers writing this key.
   const { registryKey } = new Storage(replicator, queue, within)
   const keys = await replicator.db.keys({ gte: registryKey, lte: registryKey, keyEncoding: 'utf8' }).all()
   if (keys.length === 0 && await context.get(registryKey) === undefined) throw unknownQueue(queue)

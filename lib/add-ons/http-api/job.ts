@@ -18,29 +18,29 @@ export type Lines = AsyncGenerator<object[], object, void>
 
 /** How the lines of a job appear with `?reply=json`. */
 export interface Collection {
-  /** The field that has them as an array; null if they are dropped. */
+  /** The array field that collects the lines; null drops them. */
   readonly field: string | null
   readonly itemOf?: (line: any) => unknown
 }
 
-/** What a request asks for, once its fields are checked. */
+/** A validated request, ready to run. */
 export interface Job {
-  /** If it changes something: what the log says of that. Never keys or values. */
+  /** The details to log for a mutating request. Never keys or values. */
   readonly change?: object
-  /** The change is logged for a data token, too. */
+  /** Whether the change is logged even for data tokens. */
   readonly isAlwaysLogged?: boolean
-  /** Values of the request are stored, so it is refused if parsing has changed one of its numbers. */
+  /** Whether the request's JSON is stored, so numbers too large to parse exactly are refused. */
   readonly storesJson?: boolean
-  /** By default, the field `lines`, if there are any. Null if the lines never end. */
+  /** Defaults to collecting any lines in the field `lines`. Null for endless streams. */
   readonly collection?: Collection | null
   /**
-   * `signal` aborts when the client has gone. It also ends `Lines` when the node shuts down. Values are read from the
-   * store through `reads`.
+   * Runs the request, reading the store through `reads`. `signal` aborts when the client disconnects, and for `Lines`
+   * also at shutdown.
    */
   readonly run: (signal: AbortSignal, reads: Reads) => Promise<object> | Lines
 }
 
-/** Throws if the request is wrong, and has no effect. `root`: the token's sublevel. */
+/** Validates a request without side effects. `root` is the token's sublevel. */
 export type Route = (node: AdminNode, request: unknown, root: Scope, rights: Caller['rights']) => Job
 
 const details = new WeakMap<Error, FailureDetails>()

@@ -7,16 +7,19 @@ import { sizeOf } from './json-pieces.ts'
 
 /** Shorter texts are not measured: they fit into the margin of the heap. */
 const MEASURED_LENGTH = 2 ** 16
-/** No text has an estimate of more bytes for each character. */
+/** An upper bound of the estimated bytes per character. */
 const CHARACTER_BYTES_MAX = 96
 /** The sizes in V8, without pointer compression. Each value also has a slot in its parent. */
 const [SLOT, ARRAY, OBJECT, EMPTY_OBJECT, STRING, NUMBER] = [8, 48, 24, 56, 24, 16]
-/** A name that no object has had after the same names gets a hidden class, with a descriptor for each of those. */
+/** Each new sequence of property names costs a hidden class, plus a descriptor per preceding name. */
 const [SHAPE, DESCRIPTOR] = [160, 24]
-/** V8 shares only so many hidden classes, and keeps an object with more names as a hash table. */
+/** V8's limits on shared hidden classes, and on properties before an object becomes a hash table. */
 const [SHAPES_MAX, NAMES_MAX] = [1024, 127]
 const DEPTH_MAX = 64
-/** A key is escaped, prefixed, encoded, and noted in a transaction, where each byte takes 32 for a moment. */
+/**
+ * The peak memory per key byte: keys are escaped, prefixed and encoded, and a transaction briefly needs 32 bytes for
+ * each.
+ */
 const KEY_COPIES = 64
 /** An indexed value is in an entry's key and in several maps: the bytes for the value, and for each character. */
 const [TERM, TERM_CHARACTER] = [512, 16]
@@ -26,18 +29,21 @@ const [QUOTE, BACKSLASH, COLON, COMMA, MINUS, POINT] = [0x22, 0x5c, 0x3a, 0x2c, 
 const [BRACKET, BRACE, BRACE_END, SPACE, LETTER_E] = [0x5b, 0x7b, 0x7d, 0x20, 0x65]
 const WIDE = /[\u0100-\uffff]|\\u/
 
-/** The names of an object so far. `shape` numbers their sequence; it is null if that may have no hidden class yet. */
+/** An object being scanned. `shape` identifies its property sequence; null if that may need a new hidden class. */
 interface OpenObject {
   shape: number | null
   names: number
 }
 
-/** Throws LEVEL_TOO_LARGE unless the heap has room for so many parsed copies of the text. `what` names the text. */
+/** Throws LEVEL_TOO_LARGE unless the heap has room to parse `text` `copies` times. `what` names the text. */
 export function assertParsable (text: string | undefined, what: () => string, copies = 1): void {
   if (text !== undefined && text.length >= MEASURED_LENGTH) assertAllParsable([text], what, copies)
 }
 
-/** The same for texts whose parsed values are in memory together. `encodings`: how often they are written again. */
+/**
+ * Like `assertParsable()`, for texts held in memory together. `encodings` counts how many times they are serialized
+ * again.
+ */
 export function assertAllParsable (
   texts: ReadonlyArray<string | undefined>, what: () => string, copies = 1, encodings = 0
 ): void {
@@ -50,7 +56,7 @@ export function assertAllParsable (
   assertHeapRoom(bytes, what())
 }
 
-/** The same for the fields of a request that become keys or bounds. One that is refused is far longer than any key. */
+/** Checks the heap for request fields that become keys or bounds. Only fields far beyond any valid key fail. */
 export function assertKeysFit (fields: unknown): void {
   const bytes = sizeOf(fields, 0)
   if (bytes >= MEASURED_LENGTH) assertHeapRoom(KEY_COPIES * bytes, 'A key of the request')
@@ -83,7 +89,7 @@ function termBytesOf (text: string, indexes: readonly IndexShape[], bytesMax: nu
   return bytes
 }
 
-/** About the most heap that the result of `JSON.parse()` takes. The text need not be valid. `width`: of a character. */
+/** Estimates the maximum heap size of the parsed `json`, which may be invalid. `width` is bytes per character. */
 function parsedBytesOf (json: string, width: number): number {
   const shapes = new Map<string, number>()
   const open: OpenObject[] = []
@@ -91,7 +97,7 @@ function parsedBytesOf (json: string, width: number): number {
 
   function bytesOfName (name: string, object: OpenObject = { shape: null, names: 0 }): number {
     const { shape, names } = object
-    // A position, such as "30", can give the object an array with holes.
+    // An integer-like name, such as "30", can allocate a sparse array.
     const isPosition = /^[\d\\]/.test(name)
     const path = shape === null || isPosition || names >= NAMES_MAX ? undefined : `${shape} ${name}`
     const known = path === undefined ? undefined : shapes.get(path)
@@ -112,7 +118,7 @@ function parsedBytesOf (json: string, width: number): number {
       bytes += isName ? bytesOfName(json.slice(start + 1, at), open[depth - 1]) : STRING + width * (at - start)
     } else if (code === MINUS || isDigit(code)) {
       while (isDigit(json.charCodeAt(at + 1))) at++
-      // A small integer is in its slot.
+      // Small integers need no allocation.
       const next = json.charCodeAt(at + 1)
       if (at - start >= 9 || code === MINUS || next === POINT || (next | 0x20) === LETTER_E) bytes += NUMBER
     } else if (code === BRACE) {

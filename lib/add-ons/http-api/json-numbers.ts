@@ -1,7 +1,7 @@
 /** Finds the numbers that parsing would change, such as the 64-bit ids of other languages. Pages import this, too. */
 import { EXACT_MARK, ExactNumber } from '../../base/exact-number.ts'
 
-/** A number that a double cannot hold has at least 16 digits, or an exponent of three. */
+/** A number that a double cannot hold has at least 16 digits, or a three-digit exponent. */
 const MAY_BE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/
 
 /** The numbers of valid JSON as they are written, each with its position. */
@@ -18,7 +18,7 @@ export function * numbersOf (json: string): Generator<[text: string, at: number]
   }
 }
 
-/** Whether a JSON number has the same value after it was parsed and written again. `1.50` has. */
+/** Whether a JSON number keeps its value through a round trip, as `1.50` does. */
 export function isExact (text: string): boolean {
   if (!MAY_BE_INEXACT.test(text)) return true
   const number = Number(text)

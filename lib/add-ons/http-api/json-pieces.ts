@@ -5,11 +5,11 @@
 import { isUtf8 } from 'node:buffer'
 import { stringifyDeep } from '../../base/deep-json.ts'
 
-/** So many bytes or characters are encoded at once. It is a multiple of three, so that pieces of base64 join. */
+/** The bytes or characters encoded at a time. A multiple of three, so base64 pieces can be concatenated. */
 export const PIECE_SIZE = 3 * 2 ** 14
 /** The estimated memory of a value, beside its content. */
 const VALUE_BYTES = 64
-/** Anything deeper is a user's JSON, which has no bytes, and could exhaust the stack. */
+/** Deeper values are user JSON, which contains no `Uint8Array`, and could overflow the stack. */
 const DEPTH_MAX = 8
 
 /** A user's JSON that stays encoded, so that its memory is known whatever its shape. */
@@ -115,7 +115,7 @@ function * slicesOf (text: Buffer | string): Iterable<string> {
   const isString = typeof text === 'string'
   for (let at = 0; at < text.length;) {
     let end = at + PIECE_SIZE
-    // A part takes the rest of its last character: a low surrogate, or continuation bytes.
+    // Never split a character: include its low surrogate or continuation bytes.
     while (isString ? (text.codePointAt(end - 1) ?? 0) > 0xffff : (text[end] ?? 0) >> 6 === 0b10) end++
     yield isString ? text.slice(at, end) : text.toString('utf8', at, end)
     at = end

@@ -1,6 +1,6 @@
 /**
- * What the admin routes and the commands agree on. A request is `POST admin/ROUTE` with a JSON object. The reply has
- * one JSON object a line, and its last line is `{ end }` or `{ error }`: without that, it was cut. See `spec/admin.md`.
+ * The protocol of the admin routes. A request is `POST admin/ROUTE` with a JSON object. The reply has one JSON object
+ * per line, and is truncated unless it ends with `{ end }` or `{ error }`. See `spec/admin.md`.
  */
 import type { EraseReport, ScrubReport } from '../../../index.ts'
 import type { DeadJob, FoundJob, Schedule } from '../queue/types.ts'
@@ -10,53 +10,55 @@ import type { QueueReport } from '../monitor/queues.ts'
 
 /** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
 export const TOKEN_HEADER = 'quorum-level-token'
-/** Of requests and replies. The JSON parser of a framework leaves such a body alone. */
+/** Used in both directions. Frameworks' JSON parsers ignore this type. */
 export const CONTENT_TYPE = 'application/x-ndjson'
 
 export const adminLimits = {
-  /** The largest write of a node fits, in base64. */
+  /** Fits a node's largest write, in base64. */
   requestBytes: 36 * 2 ** 20,
-  /** The prefix of a request's sublevel, counted once for each key and bound. */
+  /** The total bytes that a request's sublevel prefix may add, counted once for each key and bound. */
   prefixBytes: 36 * 2 ** 20,
   /** Keys or entries of one request. */
   items: 10_000,
   /** Operations of one `write`. */
   operations: 1000,
-  /** Rows or jobs of a page without a `limit`. */
+  /** The default page size. */
   pageItems: 100,
-  /** One step of a search ends after so many rows, or characters of them. */
+  /** The most rows, and characters, that one search request examines. */
   searchRows: 10_000,
   searchLength: 16 * 2 ** 20,
-  /** The entries on each side of a time that are compared with it: for a typed bound, and for a plain one. */
+  /** How many index entries are checked on each side of a time bound, hand-typed or plain. */
   typedTimeEntries: 10_000,
   plainTimeEntries: 100,
-  /** The work of one request on descriptions and typed fields. A step is about the check of one value. */
+  /** One request's validation budget. A step is roughly the check of one value. */
   checkSteps: 1_000_000,
-  /** Requests that a node serves at once for the admin token, and for each data token. */
+  /** Concurrent requests for the admin token, and for each data token. */
   requests: 64,
   dataRequests: 256,
-  /** Reads of the store that run at once for each data token. */
+  /** Concurrent store reads per data token. */
   dataTokenReads: 2,
   /** Iterators that stay open between two reads, for all tokens together. */
   idleIterators: 4,
-  /** Once the bodies and unread replies of a data token exceed the first, it may only add those up to the second. */
+  /**
+   * Once a data token's bodies and unread replies exceed this, only requests up to `smallRequestBytes` are accepted.
+   */
   dataTokenBytes: 64 * 2 ** 20,
   smallRequestBytes: 128 * 2 ** 10,
-  /** Once all data tokens hold more, the requests of those with more than an equal part wait. */
+  /** When data tokens together exceed this, those above an equal share wait. */
   allTokensBytes: 256 * 2 ** 20,
-  /** Characters of a reply that is one JSON object, which is held in memory. */
+  /** The maximum length of a `?reply=json` reply, which is buffered in memory. */
   wholeReplyLength: 36 * 2 ** 20,
-  /** How long a request may take to arrive, and a client may leave its reply unread: that holds a snapshot. */
+  /** The timeout for receiving a request, and for an unread reply, which pins a snapshot. */
   stallMs: 600_000,
   /** How long the sender of a refused request may be silent before its connection is closed. */
   lingerMs: 5000,
-  /** A reply that has nothing to say sends an empty line this often. */
+  /** The interval of empty keep-alive lines in a reply. */
   heartbeatMs: 5000,
   /** How long a command waits for a node that sends nothing at all. */
   silenceMs: 30_000
 } as const
 
-/** Text, if the bytes are UTF-8. */
+/** Bytes in JSON: a string if they are valid UTF-8, and otherwise base64. */
 export type Bytes = string | { readonly base64: string }
 
 export interface Entry {
@@ -85,9 +87,9 @@ export interface Member {
   readonly live: boolean
   readonly coordinator: boolean
   readonly applied: number
-  /** Which of the asked node's secrets its connection uses, from 0. */
+  /** The index of the answering node's secret that this connection uses. */
   readonly secret: number | null
-  /** Why it is not live. */
+  /** Why the member is not live. */
   readonly why: string
 }
 
@@ -99,13 +101,13 @@ export interface Members {
   readonly waitingFor: string
   readonly cluster: string
   readonly nodes: readonly Member[]
-  /** How each of its secrets is used. */
+  /** The usage of each of this node's secrets. */
   readonly secrets: ReadonlyArray<{ readonly connections: number, readonly lastUsed: number | null }>
 }
 
 export interface HeldLock {
   readonly name: string
-  /** Null if it was released just now. For a client, `id` is that of its place in the lock's queue. */
+  /** Null if the lock was just released. For a client, `id` identifies its lock ticket. */
   readonly holder: { readonly id: string, readonly name: string, readonly client?: true } | null
   readonly waiting: number
 }
@@ -117,7 +119,7 @@ export interface IndexReport extends IndexStatus {
   readonly failure?: {
     readonly cause: 'duplicates' | 'size'
     readonly keys: ReadonlyArray<FoundRow['key']>
-    /** For people, such as `the rows 200 and 250 have duplicate values`. */
+    /** Human-readable, such as `the rows 200 and 250 have duplicate values`. */
     readonly message: string
   }
 }
@@ -125,18 +127,17 @@ export interface IndexReport extends IndexStatus {
 export interface TableReport {
   readonly name: string
   readonly sublevel?: readonly string[]
-  /** Null if callers give the keys. */
+  /** The key fields; null if callers supply the keys. */
   readonly key?: readonly string[] | null
   readonly indexes?: readonly IndexReport[]
   /** The JSON Schema of its rows, if it is a strict table that has stored one. */
   readonly description?: Description
   /** The top-level fields of `description`, in its order. */
   readonly fields?: readonly DescribedField[]
-  /** Why it has neither `key` nor `indexes`. */
+  /** Why the definitions are unreadable. `key` and `indexes` are then absent. */
   readonly unreadable?: string
 }
 
-/** What a description says of one field. */
 export interface DescribedField {
   readonly name: string
   /** The types of JSON Schema that it allows, such as `integer` and `null`. Absent if it allows any. */
@@ -152,12 +153,12 @@ export interface DescribedField {
 export interface Warning {
   /** A whole sentence, which names the row. */
   readonly message: string
-  /** The key of a row that has caused it. */
+  /** The row that caused the warning. */
   readonly key?: FoundRow['key']
 }
 
 export interface FoundRow {
-  /** Null if a write that bypassed the table has made a key that no values give. */
+  /** Null for a malformed key, from a write that bypassed the table. */
   readonly key: ReadonlyArray<string | number> | null
   readonly row: Record<string, unknown>
   readonly version: string
@@ -184,7 +185,7 @@ export interface RowResult {
 
 /** A row that the route `restore` has left out. */
 export interface RefusedRow {
-  /** As the request has given it. */
+  /** The key as given in the request. */
   readonly storedKey: Bytes
   readonly key: FoundRow['key']
   readonly cause: 'duplicate' | 'size' | 'invalid'
@@ -206,7 +207,7 @@ export interface FailureDetails {
   /** The position of the operation of a `write` that has failed. */
   readonly operation?: number
   readonly index?: string | undefined
-  /** A typed value that has several meanings, and a text for each. */
+  /** An ambiguous hand-typed value. `choices` lists its unambiguous spellings. */
   readonly typed?: string
   readonly choices?: readonly string[]
   /** With `LEVEL_INVALID_ROW`: the first faults. */
@@ -216,13 +217,13 @@ export interface FailureDetails {
 export interface Failure extends FailureDetails {
   readonly message: string
   readonly code?: string | undefined
-  /** Only if the request was to change something. */
+  /** Present only for mutating requests. */
   readonly outcome?: 'aborted' | 'unknown' | undefined
   /** The key whose condition did not hold. */
   readonly key?: Bytes | undefined
 }
 
-/** Of each route: its lines, and its `end`. */
+/** The types of each route's reply lines and final `end`. */
 export interface Replies {
   get: [line: { value: Bytes | null }, end: { ttlMs?: number, warning?: string }]
   scan: [line: Put, end: { warning?: string }]
@@ -237,7 +238,7 @@ export interface Replies {
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
   queues: [line: QueueReport, end: object]
-  /** Wrapped, because a line with the field `error` ends a reply. */
+  /** The jobs of `dead`, below, are wrapped, because a line with the field `error` ends a reply. */
   counts: [line: QueueReport, end: { isPartial?: true }]
   dead: [line: { readonly job: DeadJob }, end: object]
   revive: [line: { skipped: string }, end: { changed: number }]

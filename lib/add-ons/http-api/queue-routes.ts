@@ -28,15 +28,15 @@ import { readOne } from './read-limiter.ts'
 import { sublevel } from './scope.ts'
 import { versionOfJob } from './version.ts'
 
-/** A job may have 512 KiB. */
+/** Jobs per read. Small, because one may have 512 KiB. */
 const PAGE_JOBS = 32
-/** The same for the routes that data tokens reach. */
+/** Jobs per read on routes open to data tokens. */
 const READ_JOBS = 8
 
 export const queueFields = { queue: queueName, sublevel }
 const pageFields = { ...queueFields, after: cursor, limit: optional(count) }
 
-/** Its reads count against the node's budget, but their wait for the cluster does not. */
+/** Charges reads to the node's budget, except while they wait for the cluster. */
 class LimitedStorage extends GuardedQueueStorage {
   readonly #reads: Reads
 
@@ -168,7 +168,7 @@ export const discard = deadJobRoute(deleteDead, allDeadJobs)
 
 /** The jobs of one transaction, in order: by their id, or by their cursor if they have one. */
 type JobBatch = Array<{ id: string, cursor?: string }>
-/** The steps of one array run at once. */
+/** The batches of one array run concurrently. */
 type Selection = AsyncGenerator<JobBatch[]>
 
 function deadJobRoute (change: typeof deleteDead, selectAll: (storage: Storage) => Selection): Route {
@@ -186,7 +186,7 @@ function deadJobRoute (change: typeof deleteDead, selectAll: (storage: Storage) 
         const storage = new GuardedQueueStorage(replicator, queue, sublevel)
         let changed = 0
         for await (const chunk of chunks(storage)) {
-          // After the first yield, an error has the outcome 'unknown', as some of these may commit.
+          // Yielding first gives later errors the outcome 'unknown', since some batches may commit.
           yield []
           const results = await Promise.all(chunk.map(batch => runBatch(storage, batch, change)))
           changed += chunk.flat().length - results.flat().length
@@ -198,7 +198,7 @@ function deadJobRoute (change: typeof deleteDead, selectAll: (storage: Storage) 
   }
 }
 
-/** Resolves with a line for each skipped job. A step that exceeds `writeBytesMax` takes a transaction for each job. */
+/** Returns a line per skipped job. A batch exceeding `writeBytesMax` is retried job by job. */
 async function runBatch (storage: Storage, batch: JobBatch, change: typeof deleteDead): Promise<object[]> {
   try {
     return await storage.transaction(async tx => {
@@ -226,7 +226,7 @@ async function * allDeadJobs (storage: Storage): Selection {
   for await (const page of pages) yield page.map(job => [job])
 }
 
-/** The jobs of a group share a step, which keeps their order. Any other job has a step of its own. */
+/** Batches the jobs of a group together, to keep their order. Ungrouped jobs run separately. */
 async function * revivals (storage: Storage): Selection {
   type Sized = LatestDeath & { chars: number }
   const scan = (): AsyncGenerator<Sized[]> => pagesOf<Sized>(storage, Infinity, async (last, count) => {
@@ -250,7 +250,7 @@ async function * revivals (storage: Storage): Selection {
   }
 }
 
-/** A misspelt name must not look like a queue without dead jobs. */
+/** Throws for an unknown queue, so that a misspelt name does not look empty. */
 async function * pagesOf<Item> (
   storage: Storage, limit: number, readAfter: (last: Item | undefined, count: number) => Promise<Item[]>
 ): AsyncGenerator<Item[]> {

@@ -1,6 +1,6 @@
 /**
- * An open LevelDB iterator holds its last entries and a block of each level, so several times the largest value
- * nearby. The store does not tell that size, so the iterators of waiting requests are limited by their number.
+ * An open LevelDB iterator holds its last entries and a block per LSM level: several times the largest nearby value.
+ * The store does not report that size, so idle iterators are limited by count.
  */
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
@@ -18,7 +18,7 @@ interface RangeOptions {
 
 /** Reads a range of a snapshot. It opens an iterator at its position whenever it needs one. */
 export class RangeReader<Value = Uint8Array> {
-  /** Sees each entry before the caller does. If it throws, the next read goes on behind that entry. */
+  /** Called before each entry is returned. If it throws, the next read continues after that entry. */
   onEntry? (key: Uint8Array, value: Value): void
   readonly #db: AnyLevel
   readonly #options: Omit<RangeOptions, 'gte' | 'lt'>
@@ -35,7 +35,7 @@ export class RangeReader<Value = Uint8Array> {
     this.#upper = lt === undefined ? {} : { lt }
   }
 
-  /** On a store without explicit snapshots, the iterator has to stay: another one would read another state. */
+  /** Without explicit snapshots, the iterator must stay open, because a new one would see newer data. */
   get isSuspendable (): boolean { return this.#iterator !== null && this.#db.supports.explicitSnapshots }
 
   /** Call it only within a `Reads.run()` that was given this reader. */

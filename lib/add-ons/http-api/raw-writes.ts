@@ -10,13 +10,13 @@ import type { Reads } from './read-limiter.ts'
 import { readOne } from './read-limiter.ts'
 import type { Scope } from './scope.ts'
 
-/** Tells a request that has written bytes which tables now need a repair. */
+/** Warns of tables whose indexes a request's raw writes have bypassed. */
 export class RawWrites {
   readonly #node: AdminNode
   readonly #tables = new WrittenTables()
   readonly #rootLength: number
   #root: string | undefined
-  /** A key was directly in the token's sublevel, which may itself be a table. */
+  /** Whether a key lay directly in the token's sublevel, which may be a table. */
   #hasOwnKey = false
 
   constructor (node: AdminNode, root: Scope) {
@@ -35,7 +35,7 @@ export class RawWrites {
     return this
   }
 
-  /** Reads only this node's store, and only if a key was in a sublevel. It never rejects. `other` comes last. */
+  /** Builds the warning, with `other` appended. Reads only locally, for keys in sublevels, and never rejects. */
   async warning (reads: Reads, other?: string): Promise<{ warning?: string }> {
     const root = this.#root ?? ''
     const own = this.#hasOwnKey
@@ -47,7 +47,7 @@ export class RawWrites {
     return warning === '' ? {} : { warning }
   }
 
-  /** `keys`: those of definitions. */
+  /** `keys` are the keys of table definitions. */
   async #haveIndexes (reads: Reads, keys: string[]): Promise<boolean[]> {
     const { db } = this.#node.kernel
     const snapshot = db.supports.explicitSnapshots ? db.snapshot() : undefined
@@ -64,7 +64,7 @@ export class RawWrites {
   }
 }
 
-/** Definitions that cannot be read may have indexes. */
+/** Assumes that unparsable definitions have indexes. */
 function hasIndexes (definitions: string | undefined): boolean {
   assertDefinitionsParsable(definitions)
   const indexes = parseRow(definitions)?.indexes

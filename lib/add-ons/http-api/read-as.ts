@@ -1,4 +1,4 @@
-/** Tells how a query was read, if a value that is compared with the index is not the text that was given. */
+/** Explains how a query was interpreted, if any of its values was converted. */
 import type { Bound } from './bound-warnings.ts'
 import type { QueryTarget } from './index-field.ts'
 import { IndexField } from './index-field.ts'
@@ -24,7 +24,7 @@ export function readAsOf (
   return `The query was read as ${parts.join(' and ')}.`
 }
 
-/** The number that a text spells, such as 17, does not count. */
+/** Parsing "17" as 17 is not a conversion. */
 function isConverted ({ value, text }: Condition): boolean {
   return text !== undefined && text !== String(value)
 }

@@ -11,14 +11,14 @@ import type { IdleReaders, RangeReader } from './range-reader.ts'
 import type { RequestMemory } from './request-memory.ts'
 
 const UNKNOWN_BYTES: number = optionLimits.writeBytesMax.value
-/** As objects, small operations take about so many times their size in the log. */
+/** The memory of small decoded operations, relative to their size in the log. */
 const LOG_EXPANSION = 32
 
 /** The reads of one request. */
 export interface Reads {
-  /** `read` may wait for nothing but the store. `reader`: the one that it uses, which may be suspended afterwards. */
+  /** Runs `read`, which may await only the store. Its `reader` may be suspended afterwards. */
   run (read: () => Promise<object[]>, reader?: RangeReader<unknown>): Promise<object[]>
-  /** For one change feed. Its consumer calls `onWait()` after each `next()`, which ends the reservation. */
+  /** Creates a change feed's pacer. Call `onWait()` after each `next()` to release its memory reservation. */
   pacer (): Pacer
 }
 
@@ -52,8 +52,8 @@ export async function * readPieces<Item extends object> (
 }
 
 /**
- * Runs the reads of one token within the node's budget for reads. The size of a value is known only after its read, so
- * a read reserves what the token's last reads suggest, and only a few run at once.
+ * Runs one token's reads within the node's read budget. Sizes are known only afterwards, so each read reserves an
+ * estimate from recent ones, and few run concurrently.
  */
 export class ReadLimiter {
   readonly #slots: Semaphore
@@ -69,7 +69,7 @@ export class ReadLimiter {
     this.#logAccount = new ReadAccount(budget, budget.groupOf(caller))
   }
 
-  /** `signal` ends each wait for memory. With `isAbortable`, it also prevents the reads that have room. */
+  /** `signal` aborts waits for memory, and with `isAbortable` all further reads. */
   readsOf (memory: RequestMemory, signal: AbortSignal, isAbortable = true): Reads {
     return {
       run: (read, reader) => this.#run(memory, signal, () => {
@@ -80,7 +80,7 @@ export class ReadLimiter {
     }
   }
 
-  /** The memory is checked when the read has its turn, but a request that waits for memory holds no turn. */
+  /** Checks memory after acquiring a slot, but releases the slot while waiting for memory. */
   async #run (memory: RequestMemory, signal: AbortSignal, read: () => Promise<object[]>): Promise<object[]> {
     for (;;) {
       let release = (): void => {}

@@ -12,7 +12,7 @@ import type { RequestMemory } from './request-memory.ts'
 export const JSON_TYPE = 'application/json'
 /** Short items are joined up to this length, since each `Buffer` takes memory beside its content. */
 const JOINED_LENGTH = 2048
-/** Lines are encoded at once if less than this part of their memory is content. */
+/** Lines are encoded eagerly if content is less than this fraction of their memory. */
 const CONTENT_SHARE_MIN = 0.9
 const NEWLINE = 0x0a
 
@@ -20,7 +20,7 @@ const headers = {
   'content-type': CONTENT_TYPE,
   'cache-control': 'no-store, no-transform',
   'x-content-type-options': 'nosniff',
-  // Else nginx holds back the lines of a watch.
+  // Otherwise nginx buffers the lines of `watch`.
   'x-accel-buffering': 'no'
 }
 
@@ -32,7 +32,7 @@ const requiredHeaders: Readonly<Record<number, object>> = {
 
 /** Answers a request that has had no effect. */
 export function refuse (response: ServerResponse, status: number, error: Failure, type = CONTENT_TYPE): void {
-  // The server may have given up waiting, and answered by itself.
+  // The host server may already have sent a timeout response.
   if (response.headersSent) return
   const body = `${JSON.stringify({ error })}\n`
   replyEarly(response, status, { ...headers, 'content-type': type, ...requiredHeaders[status] }, body)
@@ -40,17 +40,17 @@ export function refuse (response: ServerResponse, status: number, error: Failure
 
 export type LastLine = { end: object } | { error: Failure }
 
-/** Where the lines of a job go. A sink charges what it holds to the request. */
+/** Receives a job's reply lines, and charges buffered ones to the request. */
 export interface Sink {
   /** Aborts when the client has gone. */
   readonly signal: AbortSignal
-  /** It may empty `lines`. */
+  /** Sends `lines`, and may empty the array. */
   send (lines: object[], signal: AbortSignal): Promise<void>
-  /** `isRefusal`: the error is that of the request, and would come again. */
+  /** `isRefusal`: the request is invalid, so a retry would fail too. */
   end (last: LastLine, isRefusal?: boolean): void
 }
 
-/** The status of a whole reply, by the code of its error. */
+/** The HTTP status for each error code. */
 export const statuses: Readonly<Record<string, number>> = {
   [codes.unauthorized]: 401,
   [codes.condition]: 409,
@@ -59,7 +59,7 @@ export const statuses: Readonly<Record<string, number>> = {
   [codes.queueFull]: 429
 }
 
-/** For `?reply=json`: one JSON object, sent when the job has ended, so that the status tells how. */
+/** For `?reply=json`: one JSON object, sent at the end, so that the HTTP status reflects the outcome. */
 export class BufferedReply implements Sink {
   readonly #response: ServerResponse
   readonly #memory: RequestMemory
@@ -140,13 +140,13 @@ function finish (response: ServerResponse, pieces: Buffer[]): void {
   response.once('close', () => { clearTimeout(stalled) })
 }
 
-/** The lines of a reply, as fast as the client reads them. */
+/** Streams reply lines, with backpressure. */
 export class Reply implements Sink {
   readonly #response: ServerResponse
   readonly #memory: RequestMemory
   readonly #gone = new AbortController()
   readonly #heartbeat: NodeJS.Timeout
-  /** A part of a line is sent, so nothing else may be. */
+  /** Whether a line is partly sent, so nothing may be interleaved. */
   #isWithinLine = false
 
   constructor (response: ServerResponse, memory: RequestMemory) {
@@ -181,7 +181,7 @@ export class Reply implements Sink {
     this.#memory.release(bytes)
   }
 
-  /** Many small values take less memory as JSON, so they are encoded at once. Others are, as the client reads. */
+  /** Encodes many small values immediately, since they take less memory as JSON. Other lines are encoded lazily. */
   #charge (lines: object[]): { pieces: Iterable<string | Buffer>, bytes: number } {
     const size = sizeOf(lines)
     if (size <= adminLimits.smallRequestBytes || sizeOf(lines, 0) >= CONTENT_SHARE_MIN * size) {

@@ -1,39 +1,39 @@
 /**
- * The memory of the requests of data tokens. See "Memory" in `spec/admin.md`. Requests wait while they hold memory, so
- * the largest request of a token never waits: else they could all wait for each other.
+ * Bounds the memory of data tokens' requests: see "Memory" in `spec/admin.md`. Waiting requests hold memory, so a
+ * token's largest request never waits, which prevents deadlock.
  */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Caller } from './data-tokens.ts'
 import { adminLimits } from './protocol.ts'
 
-/** An entry with base64 and a TTL has six JSON values. */
+/** The JSON values allowed per item of a request. An entry with base64 and a TTL needs six. */
 const VALUES_PER_ITEM = 16
-/** The memory of a chunk or a parsed value, beside its content. The key `""` has two bytes of JSON. */
+/** The memory overhead of a chunk or parsed value, even one as short as `""`. */
 export const OBJECT_BYTES = 128
 
 /** The requests of one token. */
 interface Account {
-  /** The size of their bodies and unread replies. */
+  /** The bytes of request bodies and unread replies. */
   held: number
-  /** What parsed values and prefixes add to that. */
+  /** The additional bytes of parsed values and prefixes. */
   expanded: number
   readonly requests: Set<RequestMemory>
   /** For each request that waits: resumes it, if it has room or is the largest. */
   readonly waiters: Set<(largest: RequestMemory) => void>
 }
 
-/** What the data tokens of a monitor hold together. */
+/** The combined memory of a monitor's data tokens. */
 export class MemoryPool {
   bytes = 0
-  /** Has only the tokens with requests. */
+  /** Only tokens with active requests. */
   readonly accounts = new Map<Caller, Account>()
 }
 
-/** Interrupts an expansion that has to wait. */
+/** Interrupts parsing in `expand()` until memory is available. */
 class NoRoomError extends Error {}
 
-/** Counts one request as it expands, and the unsent part of its reply. */
+/** Tracks the memory of one request's body, parsed values and unsent reply. */
 export class RequestMemory {
   readonly #caller: Caller
   readonly #pool: MemoryPool
@@ -59,11 +59,14 @@ export class RequestMemory {
     while (this.mustWait) await this.#waitWhile(() => this.#exceedsShare, signal)
   }
 
-  /** Throws if the token's other requests hold too much. So a request alone is never refused, nor is a small one. */
+  /**
+   * Charges `bytes`, or throws if the token's other requests hold too much. A token's only request is never refused,
+   * nor is a small one.
+   */
   add (bytes: number): void {
     const isLarge = this.#held + bytes > adminLimits.smallRequestBytes
     if (isLarge && this.#account.held - this.#held > adminLimits.dataTokenBytes) {
-      // At once, so that the others can go on.
+      // Release immediately, so that other requests can continue.
       this.release()
       throw new ReplicatorError(codes.queueFull, 'This token has too many large requests or unread replies under way')
     }
@@ -84,7 +87,7 @@ export class RequestMemory {
     }
   }
 
-  /** Counts memory that the body does not show. Call it only within `expand()`. */
+  /** Charges memory beyond the body's size. Call it only within `expand()`. */
   addExpansion (bytes: number): void {
     const small = adminLimits.smallRequestBytes
     const becomesLarge = this.#expanded <= small && this.#expanded + bytes > small
@@ -108,19 +111,19 @@ export class RequestMemory {
     )
   }
 
-  /** Counts what cannot be refused any more, such as the result of a write. */
+  /** Charges memory that can no longer be refused, such as a write's result. */
   hold (bytes: number): void { this.#change(bytes, 0) }
 
   release (bytes = this.#held): void { this.#change(-bytes, 0) }
 
-  /** Releases everything. It may be called again. */
+  /** Releases everything. Idempotent. */
   close (): void {
     if (!this.#account.requests.delete(this)) return
     if (this.#account.requests.size === 0) this.#pool.accounts.delete(this.#caller)
     this.#change(-this.#held, -this.#expanded)
   }
 
-  /** The pool is full, and this token has more than an equal part. Its own expansion does not hold up a request. */
+  /** Whether the pool is full and this token exceeds an equal share, ignoring this request's parsed values. */
   get #exceedsShare (): boolean {
     const { bytes, accounts } = this.#pool
     const { held, expanded } = this.#account

@@ -1,6 +1,6 @@
 /**
- * The state that one request reads. It is a snapshot. On a store without explicit snapshots, only an iterator has one
- * state, so a request that promises one state reads all its keys with one iterator.
+ * The snapshot that one request reads. On a store without explicit snapshots, a single iterator serves all reads that
+ * must be consistent.
  */
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
@@ -18,12 +18,12 @@ type ByteIterator = AbstractIterator<AnyLevel, Uint8Array, Uint8Array>
 const view = { keyEncoding: 'view', valueEncoding: 'view' } as const
 
 export class RequestSnapshot {
-  /** For the reads of the database. Without a snapshot, each of them sees the latest state. */
+  /** The options for database reads. Without a snapshot, each sees the latest data. */
   readonly options: { readonly snapshot?: AbstractSnapshot }
   readonly #db: AnyLevel
   #iterator: ByteIterator | null = null
 
-  /** `local`: what is applied here, without asking the cluster. Else it has every write acknowledged before. */
+  /** The snapshot includes all acknowledged writes, or with `local` only those applied on this node. */
   static async open ({ replicator, kernel: { db } }: AdminNode, local: boolean): Promise<RequestSnapshot> {
     if (!db.supports.explicitSnapshots) {
       if (!db.supports.implicitSnapshots) throw refusal('snapshots, so it cannot read one state for this request')
@@ -38,7 +38,7 @@ export class RequestSnapshot {
     this.options = db.supports.explicitSnapshots ? { snapshot: db.snapshot() } : {}
   }
 
-  /** All calls of this method and of `reader()` see one state. They must not overlap. */
+  /** Calls of `get()` and `reader()` see one snapshot, and must not overlap. */
   async get (key: Uint8Array): Promise<Uint8Array | undefined> {
     if (this.options.snapshot !== undefined) return await this.#db.get(key, { ...view, ...this.options })
     return (await this.reader({ gte: key, lt: Buffer.concat([key, Buffer.of(0)]) }).next())?.[1]

@@ -21,8 +21,8 @@ export const routes: Readonly<Record<RouteName, Route>> = {
 }
 
 /**
- * What a data token needs for a route. It is refused on each route that is not listed. A route belongs here only if it
- * keeps to the token's sublevel, by passing each key through a `Scope`.
+ * The right that a data token needs for each route; unlisted routes are refused. List a route only if it confines every
+ * key to the token's sublevel, through a `Scope`.
  */
 export const dataRoutes: Readonly<Partial<Record<RouteName, 'read' | 'write'>>> = {
   ...{ get: 'read', scan: 'read', watch: 'read', put: 'write', del: 'write', clear: 'write', write: 'write' },

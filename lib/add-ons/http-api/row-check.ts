@@ -1,7 +1,6 @@
 /**
- * Checks what a write changes in a row against the table's description. The validator judges each single value. The
- * walk through objects, arrays and alternatives is done here, because the validator's own has no bound on its work,
- * and cannot pass over the faults that a stored row had before.
+ * Checks a row's changes against the table's JSON Schema. The library validates single values. This file walks objects,
+ * arrays and alternatives itself, because the library's walk is unbounded, and cannot ignore pre-existing faults.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Schema } from '@cfworker/json-schema'
@@ -19,9 +18,9 @@ import { nameOfType } from './typed-values.ts'
 
 const FAULTS_MAX = 10
 const CHOICES_SHOWN = 20
-/** So many characters of a string or of a list of choices count as one step. */
+/** The characters of a string or enum that cost one budget step. */
 const STEP_LENGTH = 64
-/** No value of a format is longer, and a longer text could exhaust the stack of the validator's expressions. */
+/** No valid value is longer, and longer text could overflow the stack in the validator's regular expressions. */
 const FORMAT_LENGTH_MAX = 320
 
 const formatNames = {
@@ -42,7 +41,7 @@ const limitNames: Readonly<Record<string, string>> = {
   maxItems: 'have a length of at most #'
 }
 
-/** A linked list, so that a step into a value copies nothing. Null is the row. */
+/** A path as a linked list, so that descending copies nothing. Null is the root. */
 type PathNode = { readonly parent: PathNode, readonly name: string } | null
 
 interface Fault {
@@ -54,11 +53,11 @@ interface Fault {
 
 interface Findings {
   readonly faults: Fault[]
-  /** The times that have another form than the stored one. */
+  /** The timestamps to normalize, with their new text. */
   readonly times: Array<readonly [PathNode, string]>
 }
 
-/** Gives the new times in `row` their stored form, and throws for its new faults. `before` is the row it replaces. */
+/** Normalizes the changed timestamps in `row`, and throws for faults that the old row `before` lacked. */
 export function checkRow (description: Description, before: Row | undefined, row: Row, budget: StepBudget): void {
   const checker = new RowChecker(budget)
   const { faults, times } = checker.check(description, before, row, null)
@@ -73,7 +72,7 @@ export function checkRow (description: Description, before: Row | undefined, row
   throw invalidRow(faults.slice(0, FAULTS_MAX).map(fault => ({ message: messageOf(fault), path: pathOf(fault.place) })))
 }
 
-/** It remembers comparisons, so the row must not change while it is used. */
+/** Caches comparisons, so the row must not change during use. */
 class RowChecker {
   readonly #budget: StepBudget
   readonly #keywords = new Map<Description, { keywords: Schema, steps: number }>()
@@ -102,7 +101,9 @@ class RowChecker {
     return found
   }
 
-  /** A field is read-only if any alternative says so. Elements of arrays and records may still come and go. */
+  /**
+   * Finds changed fields that any alternative marks read-only. Array and record elements may still be added or removed.
+   */
   findReadOnly (schemas: Description[], before: unknown, value: unknown, place: PathNode, faults: Fault[]): void {
     if (schemas.length === 0 || faults.length >= FAULTS_MAX || this.#equals(before, value)) return
     const all = flatten(schemas)
@@ -131,7 +132,7 @@ class RowChecker {
     this.#budget.spend(steps + (readsText ? 4 + value.length / STEP_LENGTH : 0))
     const time = schema.format === 'date-time' ? normalTimeOf(value) : undefined
     if (time !== undefined && time !== value) found.times.push([place, time])
-    // The validator lists the fields of an object, although none of these keywords concerns them.
+    // Pass `{}` for an object, whose fields the validator would enumerate needlessly.
     const [error] = validate(time ?? (isObject(value) ? {} : value), keywords, '2020-12', {}).errors
     const isOtherTime = schema.format === 'date-time' && typeof value === 'string' && time === undefined
     const keyword = error?.keyword ?? (isOtherTime ? 'format' : undefined)
@@ -164,7 +165,9 @@ class RowChecker {
     }
   }
 
-  /** A field that stays as it is can still be wrong for another alternative, so only a faulty old value is excused. */
+  /**
+   * An unchanged field can be invalid in another alternative, so it is excused only if the old value was invalid too.
+   */
   #checkAlternatives (alternatives: Description[], before: unknown, value: unknown, place: PathNode): Findings {
     const { schema, found } = this.#closest(alternatives, value, place)
     if (found.faults.length === 0) return found
@@ -191,7 +194,10 @@ class RowChecker {
     }).reduce((best, next) => next.distance < best.distance ? next : best)
   }
 
-  /** Whether `value` differs in a field to which `schema` leaves one choice. A time may differ in its form alone. */
+  /**
+   * Whether a discriminator field rules out `schema`. Fields with formats are ignored, since equal times can be spelled
+   * differently.
+   */
   #hasOtherTag (schema: Description, value: unknown): boolean {
     if (schema.properties === undefined || !isObject(value)) return false
     const names = Object.keys(value)
@@ -219,7 +225,7 @@ class RowChecker {
     return this.#isUnchanged.get(value) === true
   }
 
-  /** What each element replaces: itself if it has only moved, or else the one at its position, if that has gone. */
+  /** Returns each element's predecessor: itself if it only moved, or else the removed element at its position. */
   #oldElementsOf (before: unknown, value: readonly unknown[]): unknown[] {
     if (!Array.isArray(before)) return []
     let old = this.#oldElements.get(value)
@@ -238,7 +244,7 @@ function isOtherKind ({ keyword }: Fault): boolean {
   return keyword === 'type' || keyword === 'enum'
 }
 
-/** How unlikely it is that this alternative was meant. A field with one choice tells the kinds of an object apart. */
+/** Scores how badly an alternative fits. A wrong type weighs most, then a wrong discriminator. */
 function distanceOf ({ faults }: Findings, place: PathNode): number {
   const weightOf = (fault: Fault): number => fault.place === place && isOtherKind(fault)
     ? 10_000

@@ -26,10 +26,13 @@ import { typeOf } from './typed-values.ts'
 import { conditionFailed, versionOf } from './version.ts'
 import type { OpenTable, Operation, OperationReader, WriteContext } from './write-context.ts'
 
-/** Each change repeats its path, so a value below a longer one, or with more changes, is one change. */
+/** Beyond these limits, a preview reports a subtree as one change, because each change repeats its path. */
 const PATH_LENGTH_MAX = 256
 const CHANGES_MAX = 1000
-/** The operation and the table each parse the row that is replaced. An update, which keeps its TTL, copies it. */
+/**
+ * How many copies of the old row are in memory. The operation and the table each parse it, and an update, which keeps
+ * the TTL, also copies it.
+ */
 const oldRowCopies = { replace: 2, update: 4 }
 
 const ifVersion = optional((json, name) => json === null ? null : text(json, name))
@@ -86,7 +89,7 @@ function putOperation ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: Pu
       const sentTimes = sentTimesOf(opened, row)
       if (description !== undefined) {
         checkRow(description, before, row, context.budget)
-        // If only some alternatives of a key field are times, the check may have chosen another form than `key` has.
+        // If only some alternatives make a key field a time, `checkRow()` may have formatted it differently from `key`.
         for (const [i, field] of stored.key?.entries() ?? []) setAt(row, field.split('.'), key[i])
       }
       warnings.push(...await timeFormWarnings(context, stored, before, row))
@@ -108,7 +111,7 @@ function putOperation ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: Pu
   }
 }
 
-/** The values of a key with its declared times in the stored form, unless an older row has exactly these values. */
+/** Normalizes the timestamps in a key, unless a row exists under the key as given. */
 async function withStoredTimes (context: WriteContext, table: StoredTable, key: unknown[]): Promise<unknown[]> {
   if (table.description === undefined) return key
   const normal = key.map((value, i) =>
@@ -129,7 +132,6 @@ function keyFor (table: StoredTable, row: Row, given: unknown[] | undefined): st
   throw invalidRow([{ message: 'Its key cannot change: insert another row, and delete this one' }])
 }
 
-/** Throws unless the row has this version. */
 async function readIfVersion (
   context: WriteContext, table: StoredTable, key: string, use: keyof typeof oldRowCopies, version?: string | null
 ): Promise<string | undefined> {
@@ -140,14 +142,14 @@ async function readIfVersion (
   throw conditionFailed(`The row was ${json === undefined ? 'deleted' : 'changed'} after it was read`)
 }
 
-/** The table has stored the row as JavaScript writes it. This puts `json` in its place, with the same deadline. */
+/** Overwrites the row just stored with the exact text `json`, keeping its TTL. */
 async function replaceJson ({ tx }: WriteContext, { storage }: OpenTable, key: string, json: string): Promise<void> {
   const db = storage.level('rows')
   const leftMs = await tx.timeLeft(key, { db })
   await tx.put(key, json, { db, valueEncoding: 'utf8', ...leftMs !== null && { ttlMs: Math.max(1, leftMs) } })
 }
 
-/** A preview has parsed values, so it shows a number that no double holds with other digits. */
+/** Warns that a dry run's preview rounds a stored number. */
 function roundedPreviewWarnings ({ isDryRun }: WriteContext, number: string | undefined): Warning[] {
   if (!isDryRun || number === undefined) return []
   return [{ message: `The preview shows the stored number ${number.slice(0, 64)} with other digits.` }]

@@ -1,4 +1,3 @@
-/** The keys that a request can name. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { scopedIdempotencyKey } from '../serve/rights.ts'
 import { sublevelPrefix } from '../../base/sublevel-prefix.ts'
@@ -30,30 +29,29 @@ export const rangeFields = { sublevel, prefix: key, gt: key, gte: key, lt: key, 
 export type Bounds = Record<'prefix' | 'gt' | 'gte' | 'lt' | 'lte', Buffer | undefined>
 
 /**
- * Each key and range of a data route passes through here on its way to the store. So it cannot leave the root, and its
- * prefix is charged to the request before it is copied.
+ * Confines the keys and ranges of data routes to a sublevel, and charges each copy of its prefix to the request
+ * beforehand.
  */
 export class Scope {
   readonly #memory: RequestMemory
   readonly #tokenPrefix: string
-  /** ASCII. */
+  /** The sublevel's full prefix, in ASCII. It begins with `#tokenPrefix`. */
   readonly #root: string
 
-  /** `ofToken`: the prefix of the token's sublevel, with which `root` begins. */
   constructor (memory: RequestMemory, tokenPrefix: string, root = tokenPrefix) {
     this.#memory = memory
     this.#tokenPrefix = tokenPrefix
     this.#root = root
   }
 
-  /** `prefix`: the field `sublevel` of the request. */
+  /** Narrows the scope to a nested sublevel. */
   within (prefix: string): Scope {
     return new Scope(this.#memory, this.#tokenPrefix, this.#root + prefix)
   }
 
   get tokenPrefixLength (): number { return this.#tokenPrefix.length }
 
-  /** The stored prefix of a sublevel, for an add-on. That copies it in front of each of its keys, so it is short. */
+  /** Returns a sublevel's full prefix. Its length is limited, because tables and queues copy it into every key. */
   prefix (ofSublevel: string): string {
     const prefix = this.#root + ofSublevel
     if (prefix.length > PREFIX_LENGTH_MAX) {
@@ -63,12 +61,12 @@ export class Scope {
     return prefix
   }
 
-  /** Charges what a running route holds until the request ends. Throws if the token holds too much. */
+  /** Charges memory until the request ends. Throws if the token holds too much. */
   charge (bytes: number): void {
     this.#memory.add(bytes)
   }
 
-  /** Counts the values of a text of the request that may be parsed as JSON. A text that is no container has one. */
+  /** Charges the values in a string that may be parsed as a JSON array or object. */
   countJson (text: string): void {
     if (/^\s*[[{]/.test(text)) this.#memory.addValues(countValues(Buffer.from(text)))
   }
@@ -81,7 +79,7 @@ export class Scope {
     return stored
   }
 
-  /** A stored key, as the request names it. It is a copy, since a view would hold the prefix without being charged. */
+  /** Strips the prefix from a stored key. It copies, since a view would retain the prefix's uncharged memory. */
   local (key: Uint8Array): Uint8Array {
     return this.#root === '' ? key : Buffer.from(key.subarray(this.#root.length))
   }
@@ -91,7 +89,7 @@ export class Scope {
     return scopedIdempotencyKey(this.#tokenPrefix, key)
   }
 
-  /** All bounds hold together. An open end is left out, since to abstract-level `undefined` is a bound. */
+  /** Intersects all bounds. Open ends are omitted, since abstract-level treats `undefined` as a bound. */
   range ({ prefix = Buffer.alloc(0), gt, gte, lt, lte }: Bounds): { gte?: Buffer, lt?: Buffer } {
     const next = (key: Buffer | undefined): Buffer | undefined => key && Buffer.concat([key, Buffer.of(0)])
     const stored = (...keys: Array<Buffer | undefined>): Buffer[] => keys.flatMap(key => key ? [this.stored(key)] : [])
@@ -101,7 +99,9 @@ export class Scope {
   }
 }
 
-/** Whether a request that deletes takes all keys. An empty bound is mostly an unset variable, and does not count. */
+/**
+ * Whether a deletion covers all keys. An empty prefix or lower bound is usually an unset variable, and does not count.
+ */
 export function takesAll ({ prefix, gt, gte, lt, lte }: Bounds, all: boolean): boolean {
   if ([prefix, gt, gte].some(key => key !== undefined && key.length > 0) || (lt ?? lte) !== undefined) return false
   if (all) return true

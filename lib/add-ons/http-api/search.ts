@@ -1,4 +1,4 @@
-/** Finds rows by a part of their text. No index helps with that, so one request examines only so many rows. */
+/** Searches rows for a substring. No index helps, so each request examines a limited number of rows. */
 import { isObject } from '../table/keys.ts'
 import type { StoredTable } from '../table/stored-table.ts'
 import { counted } from '../monitor/format.ts'
@@ -14,10 +14,10 @@ import { excerptOf } from './typed-values.ts'
 const TEXT_LENGTH_MAX = 256
 /** The name under which the tools show the key of a table without key fields. */
 const KEY_FIELD = '(key)'
-/** The parsed row, and the lists of its values. */
+/** The memory factor for a parsed row and the lists of its values. */
 const ROW_COPIES = 1.5
 const NON_ASCII = /[\u0080-\uffff]/
-/** Those of Latin, Greek and Cyrillic. The marks of other scripts are vowels, or make another letter. */
+/** Latin, Greek and Cyrillic accents. In other scripts, marks are vowels or change the letter. */
 const ACCENTS = /(?<=\p{L})[\u0300-\u036f]+/gu
 /** Normalization sorts each run of marks in quadratic time, so a joiner ends a run after 30 marks, as in UAX #15. */
 const MANY_MARKS = /\p{M}{30}(?=\p{M})/gu
@@ -57,7 +57,7 @@ export class SearchStep {
     return this.examined >= adminLimits.searchRows || this.#length >= adminLimits.searchLength
   }
 
-  /** A misspelt field would look like a search without a match. */
+  /** Warns if no row had the field, since a typo would look like no match. */
   get warnings (): Warning[] {
     if (this.#field === undefined || this.#hasSeenField || this.#searchesKey || this.examined === 0) return []
     return [{ message: `The field ${excerptOf(this.#field)} is not in the first ${counted(this.examined, 'row')}.` }]
@@ -69,7 +69,7 @@ export class SearchStep {
     this.#length += position.length + (text?.length ?? 0)
     if (text === undefined) return false
     if (this.#searchesKey && this.#matches(key)) return true
-    // As strings, the numbers have their stored digits.
+    // Quote numbers, so that their exact digits are searched.
     const quoted = quoteNumbers(text, () => true)
     assertRowParsable(this.#table, key, quoted, ROW_COPIES)
     const row: unknown = JSON.parse(quoted)
@@ -89,7 +89,7 @@ export class SearchStep {
     for (let start = 0, end; start < text.length; start = end) {
       end = pieceEnd(text, start)
       const piece = fold(text.slice(start, end))
-      // A part can begin with an accent, which it keeps, and which the whole text loses.
+      // Also match with accents: the search text may begin with one, which `withoutAccents()` would not strip.
       folded = folded.slice(-this.#wanted.length) + piece
       if (folded.includes(this.#wanted)) return true
       letters = letters.slice(-this.#wantedLetters.length) + withoutAccents(piece)
@@ -106,7 +106,7 @@ function pieceEnd (text: string, start: number): number {
   return PIECE_START.exec(text)?.index ?? text.length
 }
 
-/** Upper case, because in lower case a sigma depends on its place in the word, and ß is not ss. */
+/** Folds to upper case, because in lower case a sigma depends on its position in the word, and ß differs from ss. */
 function fold (text: string): string {
   return (NON_ASCII.test(text) ? text.replace(MANY_MARKS, '$&\u034f').normalize() : text).toUpperCase()
 }

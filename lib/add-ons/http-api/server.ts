@@ -23,10 +23,10 @@ const wrongRequests = new Set<unknown>([
   codes.invalidRow, codes.invalidJob, codes.invalidCursor, codes.tableMismatch
 ])
 
-/** With these, too, a call has had no effect, although its error has no `outcome`. */
+/** Further error codes that imply no effect, although they carry no `outcome`. */
 const refusals = new Set<unknown>([codes.notMember, 'LEVEL_DATABASE_NOT_OPEN'])
 
-/** Takes a request from its token to the last line of its reply. */
+/** Authenticates, runs and answers admin requests. */
 export class AdminServer {
   readonly #node: AdminNode
   readonly #callerOf: (token: unknown) => Caller | null
@@ -46,7 +46,7 @@ export class AdminServer {
       refuse(response, status, { code, message, ...details }, format === 'json' ? JSON_TYPE : CONTENT_TYPE)
     }
     const from = request.socket.remoteAddress ?? ''
-    // Once for each text, so that strangers cannot fill the log.
+    // Each text is logged once, so that strangers cannot fill the log.
     const warn = (event: string, text: string): void => {
       this.#node.kernel.warn(text, { event, from, code: codes.unauthorized })
     }
@@ -83,7 +83,7 @@ export class AdminServer {
         : new BufferedReply(response, memory, collection ?? undefined)
       await this.#run(name, job, caller, from, reply, memory)
     } catch (error) {
-      // The sender may take long to finish, and its body is not kept.
+      // Release the discarded body's memory now, since the upload may take long.
       memory.close()
       const { code, message } = failureOf(error as ReplicatorError)
       deny(statuses[code] ?? 400, code, message, detailsOf(error as Error))
@@ -100,16 +100,16 @@ export class AdminServer {
     const stop = new AbortController()
     const signal = AbortSignal.any([reply.signal, stop.signal])
     const unlisten = onAbort(caller.revoked, () => { stop.abort(new ReplicatorError(codes.unauthorized, REVOKED)) })
-    // The writes of a data token are an application's traffic, like those of a client.
+    // Data tokens' writes are application traffic, and are not logged by default.
     const log = (text: string): void => { if (caller.rights === 'admin' || isAlwaysLogged) this.#node.kernel.log(text) }
     let isBegun = false
     try {
-      // First, so that a crash leaves no change without its line.
+      // Log first, so that a crash leaves no change unlogged.
       if (change !== undefined) log(`admin ${name} ${JSON.stringify({ from, ...change })}`)
-      // A change chooses where it stops, as `clear` does after a batch.
+      // Mutating routes choose their own abort points, as `clear` does between batches.
       const running = run(signal, this.#limiterOf(caller).readsOf(memory, signal, change === undefined))
       if (running instanceof Promise) return reply.end({ end: await running })
-      // As a task, a stream ends when a shutdown begins, instead of keeping the HTTP server from closing.
+      // Run as a task, so that a shutdown ends the stream and the HTTP server can close.
       const end = await this.#node.replicator.task(async closing => {
         closing.addEventListener('abort', () => { stop.abort(closing.reason) })
         return await pump(running, async lines => {
@@ -139,7 +139,7 @@ export class AdminServer {
   }
 }
 
-/** The request itself is wrong, so it would fail on any node and at any time. */
+/** Whether the request itself is invalid, so that no retry could succeed. */
 function isRefusal (error: ReplicatorError): boolean {
   return error instanceof TypeError || error instanceof RangeError || wrongRequests.has(error.code)
 }

@@ -2,8 +2,8 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { adminLimits } from './protocol.ts'
 
 /**
- * Bounds the work of one request on descriptions. Clients write both descriptions and rows, and although the size of
- * each is limited, their product could occupy a node for minutes. A step is about the check of one value.
+ * Bounds one request's validation work. Clients write both JSON Schemas and rows, and although each is limited in size,
+ * their product could occupy a node for minutes. A step is roughly the check of one value.
  */
 export class StepBudget {
   #left: number = adminLimits.checkSteps

@@ -1,4 +1,4 @@
-/** Keeps the digits of a row that was stored as text, as by another language, through an edit that has parsed it. */
+/** Preserves the exact digits of stored numbers, such as another language's 64-bit ids, when a row is edited. */
 import { invalidRow } from '../table/errors.ts'
 import type { Row } from '../table/keys.ts'
 import { isObject } from '../table/keys.ts'
@@ -6,7 +6,7 @@ import { assertParsable } from './json-memory.ts'
 import { isExact, numbersOf, quoteNumbers } from './json-numbers.ts'
 import { childOf } from './row-paths.ts'
 
-/** The row is parsed with and without its digits, and written value by value. */
+/** The row is parsed with and without quoted numbers, and then serialized. */
 const ROW_COPIES = 3
 
 export interface EditedJson {
@@ -16,8 +16,8 @@ export interface EditedJson {
 }
 
 /**
- * The JSON of `row`, in which each number that is still in its place is written as in `stored`. Undefined if `stored`
- * writes all numbers as JavaScript does. Throws if a rounded number has moved, since its digits cannot be told.
+ * Serializes `row`, writing each unchanged number as in `stored`. Undefined if `stored` writes all numbers as
+ * JavaScript does. Throws if a rounded number has moved, since its digits cannot be recovered.
  */
 export function withStoredDigits (stored: string, row: Row): EditedJson | undefined {
   const quoted = quoteNumbers(stored, text => String(Number(text)) !== text)
@@ -61,7 +61,7 @@ function isRoundTripOf (before: number, value: unknown): boolean {
   return value === (Number.isFinite(before) ? before : null)
 }
 
-/** Two elements can differ only in digits that were rounded away, so one must not get those of another. */
+/** Whether no element can have moved. Elements may differ only in rounded digits, which must not be swapped. */
 function keepsPositions (before: readonly unknown[], after: readonly unknown[]): boolean {
   const changed = before.filter((each, i) => JSON.stringify(each) !== JSON.stringify(after[i])).length
   return after.length === before.length ? changed <= 1 : changed === 0

@@ -25,7 +25,7 @@ import { readOne } from './read-limiter.ts'
 
 const SEPARATOR = 0x21
 
-/** An entry of an index. It has no `text` if it leads to no row that has this entry. */
+/** An index entry with its row's JSON. `text` is undefined for a stale entry. */
 export interface ScannedEntry {
   readonly position: string
   readonly key: string
@@ -87,7 +87,6 @@ export class TableSnapshot {
     return keys.map(key => key.slice(start.length))
   }
 
-  /** The key of the row to which the entry at this position of an index leads. */
   async rowKeyAt (table: StoredTable, name: string, position: string): Promise<string> {
     const index = table.indexes.find(index => index.name === name)
     return (index && await this.get(metaPrefixOf(table.prefix) + entryPrefix(index.id) + position)) ?? position
@@ -114,7 +113,9 @@ export class TableSnapshot {
   }
 }
 
-/** Reads one key, and skips its siblings. Gives the prefix of its table, null if it has none, undefined at the end. */
+/**
+ * Reads one key, and skips its siblings. Returns its table's prefix, null if there is none, or undefined at the end.
+ */
 async function nextPrefix (reader: RangeReader): Promise<string | null | undefined> {
   const [key] = await reader.next() ?? []
   if (key === undefined) return undefined
@@ -126,7 +127,7 @@ async function nextPrefix (reader: RangeReader): Promise<string | null | undefin
   return next > SEPARATOR && rowsPrefixOf(prefix) !== prefix ? rowsPrefixOf(prefix) : null
 }
 
-/** `start`: what the keys of the range's index begin with. */
+/** Returns the range's database bounds, and the index's key prefix as `start`. */
 function locate (
   table: StoredTable, range: QueryRange
 ): { index: Index | undefined, start: string, bounds: { gte: string, lt: string } } {

@@ -4,10 +4,10 @@ const DATE = String.raw`(\d{4})(?:-(\d\d)(?:-(\d\d)`
 const CLOCK = String.raw`[T ](\d\d)(?::(\d\d)(?::(\d\d)(?:[.,](\d{1,12}))?)?)?`
 const ZONE = String.raw` ?(Z|UTC|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?)`
 const PERIOD = new RegExp(`^${DATE}(?:${CLOCK}(?:${ZONE})?)?)?)?$`, 'i')
-/** An index with `lower` has it in lower case. */
+/** Matches `toISOString()` output, which a `lower` index holds in lower case. */
 const STORED_FORM = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d\.\d{3}[Zz]$/
 
-/** Numbers in this range are taken for times where a time is asked for: in milliseconds, the years 1973 to 5138. */
+/** The numbers that plausibly are timestamps in milliseconds: the years 1973 to 5138. */
 export const MILLISECONDS = { gte: 1e11, lt: 1e14 } as const
 export const TIME_EXAMPLE = '2026-01-31T09:30:00Z'
 
@@ -20,7 +20,7 @@ export interface Period {
   readonly hasZone: boolean
 }
 
-/** Undefined for any other value, and for a date that does not exist. Digits after the milliseconds are dropped. */
+/** Parses an ISO 8601 date or time, truncated to milliseconds; undefined if invalid. */
 export function periodOf (value: unknown): Period | undefined {
   const match = typeof value === 'string' ? PERIOD.exec(value) : null
   if (match === null) return undefined
@@ -45,7 +45,7 @@ export function instantOf (value: unknown): number | undefined {
   return period?.unit === 'time' || period?.unit === 'day' ? period.first : undefined
 }
 
-/** The form in which JSON stores a `Date`. Only times in one form sort rightly as text. */
+/** Formats a time as JSON does. Times sort correctly as text only within one format. */
 export function storedFormOf (milliseconds: number): string {
   return new Date(milliseconds).toISOString()
 }

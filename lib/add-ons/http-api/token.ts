@@ -3,13 +3,13 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 /** What `readToken()` accepts, for messages. */
 export const TOKEN_RULE = '16 to 1,024 ASCII characters without spaces, such as the output of: openssl rand -hex 32'
 
-/** Without the whitespace around it, which a header cannot carry. Null if it is no token. */
+/** Returns the token trimmed, since headers cannot carry surrounding whitespace; null if invalid. */
 export function readToken (given: unknown): string | null {
   const text = given instanceof Uint8Array ? Buffer.from(given).toString() : given
   return typeof text === 'string' && /^[!-~]{16,1024}$/.test(text.trim()) ? text.trim() : null
 }
 
-/** Keeps only a digest of the token. Digests have one length, so the time of a comparison tells nothing. */
+/** Keeps and compares only digests, whose fixed length prevents timing leaks. */
 export function tokenCheck (token: string): (given: unknown) => boolean {
   const wanted = digestOf(token)
   return given => typeof given === 'string' && timingSafeEqual(digestOf(given), wanted)

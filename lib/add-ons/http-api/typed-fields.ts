@@ -1,6 +1,6 @@
 /**
- * Gives the text that a person has typed into a field that field's type. The description decides it, or else the value
- * that the text replaces, or else the values of other rows.
+ * Converts hand-typed text to its field's type. That comes from the table's description, or else the old value, or else
+ * other rows.
  */
 import { invalidRow } from '../table/errors.ts'
 import type { Row } from '../table/keys.ts'
@@ -19,7 +19,7 @@ import { excerptOf, nameOfType, numberJsonOf, resemblesNumber, typeOf, whyNoNumb
 import type { WriteContext } from './write-context.ts'
 
 const PATH_NAMES_MAX = 64
-/** What the reading of other rows costs of a request's budget. */
+/** The budget cost of sampling other rows. */
 const SAMPLE_STEPS = 10_000
 const JSON_TYPES = ['string', 'number', 'boolean', 'array', 'object']
 
@@ -67,7 +67,7 @@ export async function setTypedFields (
   return warnings
 }
 
-/** A text that fits no declared type stays text, and the check of the row says what is expected. */
+/** Converts text to a declared type. If none fits, the row's validation reports the expected one. */
 function declaredJson (field: TypedField, described: FieldType, kinds: ReadonlySet<Kind>): string {
   const { text } = field
   const spelt = /^(?:true|false|null)$/i.test(text) ? text.toLowerCase() : numberJsonOf(text) ?? text
@@ -82,7 +82,7 @@ function declaredJson (field: TypedField, described: FieldType, kinds: ReadonlyS
   throw refusal(field, `${excerptOf(text)} can be text or ${nameOfType(type)} here: give the value as JSON`)
 }
 
-/** `old`: the kinds of the value that the text replaces. Where nothing else decides, the text is JSON if it is that. */
+/** Converts text for an undeclared field, by default parsing it if it is JSON. `old` describes the replaced value. */
 function inferredJson (field: TypedField, kinds: ReadonlySet<Kind>, old: readonly Kind[]): string {
   const { text } = field
   const type = typeOfJson(text)

@@ -27,14 +27,16 @@ const BOUND_NAMES = ['gt', 'gte', 'lt', 'lte'] as const
 type Query = RangeOptions & { eq: unknown[] }
 
 interface ResolvedQuery {
-  /** It has only plain values. */
+  /** The query with every `{ typed }` value resolved. */
   readonly query: Query
   readonly readAs: string | undefined
-  /** The reasons why the answer may not be what was meant. */
   readonly warnings: Warning[]
 }
 
-/** The plain values of a row's key. It converts no text to a number that it does not spell, unless that is declared. */
+/**
+ * Resolves the hand-typed values of a key. Text other than a JSON number becomes numeric only if the description
+ * requires that.
+ */
 export async function resolveKey (target: QueryTarget, key: readonly unknown[]): Promise<unknown[]> {
   return await resolveEqual(target, key, async (field, text) =>
     allows(field.described, 'string') ? text : await toNumber(field, text, 'first'))
@@ -47,7 +49,7 @@ export async function resolveQuery (target: QueryTarget, given: Query): Promise<
     const period = periodOf(text)
     if (period?.unit === 'day') warnings.push(...await dayWarnings(field, text, period))
     warnings.push(...await noDateWarnings(field, text))
-    // A text that spells a number gets here only if no key can have that number.
+    // Numeric text gets here only if the number is invalid in a key.
     if (meaningsOf({ typed: text }).length > 1) return text
     if (await hasOnlyNumbers(field)) return await toNumber(field, text, 'first')
     return period?.unit === 'time' ? await toTimeText(field, text, period, 'first') : text
@@ -73,11 +75,11 @@ export async function resolveQuery (target: QueryTarget, given: Query): Promise<
     if (!isEquality) warnings.push(...await conversionWarnings(field, bound))
   }
   if (prefix !== undefined) warnings.push(...await noDateWarnings(field, prefix))
-  // Both bounds can have the same cause.
+  // Deduplicate, since both bounds can cause the same warning.
   return { query, readAs, warnings: [...new Map(warnings.map(warning => [warning.message, warning])).values()] }
 }
 
-/** A day is a range of times, and one time may be stored in several forms. */
+/** Turns a final date in `eq` into bounds, since a day spans many times, and a time has several formats. */
 function withLastTimeAsRange (target: QueryTarget, query: Query): Query {
   const last = query.eq.at(-1)
   const eq = query.eq.slice(0, -1)
@@ -86,7 +88,7 @@ function withLastTimeAsRange (target: QueryTarget, query: Query): Query {
   return { ...query, eq, gte: last, lte: last }
 }
 
-/** `convert` gives the value of a typed text that spells nothing but a string, which the index does not have. */
+/** Resolves the values of `eq`. `convert` is the fallback for a hand-typed string that the index lacks. */
 async function resolveEqual (
   target: QueryTarget, all: readonly unknown[], convert: (field: IndexField, text: string) => Promise<unknown>
 ): Promise<unknown[]> {
@@ -112,7 +114,7 @@ async function resolveBound (
   const text = isDeclaredTime ? given as string : untaggedTextOf(given)
   if (text === undefined) {
     const [value] = meaningsOf(given)
-    // A text that names its type is meant exactly so.
+    // Plain values and explicit types, as in `17::number`, are not converted.
     return { name, value, text: typeof given === 'string' ? given : undefined, isTyped: false }
   }
   const meanings = declaredMeaningsOf(field, { typed: text }).filter(value => field.canHave(typeOf(value)))
@@ -138,10 +140,10 @@ async function resolveBound (
   return { ...bound, value: text }
 }
 
-/** The meanings of a typed text that the description allows. Empty if the text can only be a number in another form. */
+/** Returns the interpretations that the description allows. Empty if the text still needs converting to a number. */
 function declaredMeaningsOf ({ described, name }: IndexField, given: unknown): unknown[] {
   const all = meaningsOf(given)
-  // An index has null for a field that a row lacks.
+  // Null is accepted whatever the description says.
   const allowed = all.filter(value => value === null || allows(described, typeOf(value)))
   if (allowed.length > 0 || allows(described, 'number')) return allowed
   const types = described.types?.map(nameOfType).join(' or ')
@@ -153,7 +155,7 @@ async function hasOnlyNumbers (field: IndexField): Promise<boolean> {
   return await field.anyOfType('string') === undefined && await field.anyOfType('number') !== undefined
 }
 
-/** For a field of numbers. A word stays text, unless the description rules that out. */
+/** Converts text for a numeric field. A word stays text, unless the description forbids that. */
 async function toNumber (field: IndexField, text: string, end: 'first' | 'last'): Promise<number | string> {
   const json = numberJsonOf(text)
   if (json !== undefined) return Number(json)
@@ -167,7 +169,7 @@ async function toNumber (field: IndexField, text: string, end: 'first' | 'last')
   throw invalidKey(`${field.name} has numbers that are no times in milliseconds: give a number, not ${excerptOf(text)}`)
 }
 
-/** For a field of strings. Those need not be times, so the text changes only if the values near it are. */
+/** Converts a date for a string field, if the field is declared as a time or nearby values are times. */
 async function toTimeText (field: IndexField, text: string, period: Period, end: 'first' | 'last'): Promise<string> {
   const isDeclared = field.described.format === 'date-time'
   if (period.unit === 'time') {
@@ -194,7 +196,7 @@ async function isStoredAsWritten (
   return await field.firstEqual(text) !== undefined && await field.firstEqual(converted) === undefined
 }
 
-/** A day that is followed by further conditions cannot become a range. */
+/** Warns that a day followed by further conditions matches no timestamps, since it cannot become a range. */
 async function dayWarnings (field: IndexField, text: string, { first, last }: Period): Promise<Warning[]> {
   const isNumber = await hasOnlyNumbers(field)
   const found = field.takesBounds

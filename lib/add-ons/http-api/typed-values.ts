@@ -9,7 +9,7 @@ import { withDetails } from './job.ts'
 const LITERAL = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/
 const NUMBER = /^(?:\+|(-|\u2212))?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?$/
 const TYPE_SUFFIX = /^(.*)::(string|number|boolean|null)$/s
-/** Bounds the reads for an index with many fields that each have both types. */
+/** Bounds the reads when many index fields hold both strings and numbers. */
 const TUPLES_MAX = 16
 
 const typeNames: Readonly<Record<string, string>> = {
@@ -21,10 +21,9 @@ const typeNames: Readonly<Record<string, string>> = {
   object: 'an object'
 }
 
-/** What one value of `eq` may stand for. */
 export interface Interpretations {
   readonly meanings: readonly unknown[]
-  /** Gives the value if the only meaning is a string that the index does not have, or if there is no meaning. */
+  /** The fallback if `meanings` is empty, or only a string that the index lacks. */
   readonly otherwise?: () => Promise<unknown>
 }
 
@@ -74,12 +73,10 @@ export function typeOf (value: unknown): string {
   return value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value
 }
 
-/** For a message. */
 export function nameOfType (type: string): string {
   return typeNames[type] ?? type
 }
 
-/** For a message. */
 export function excerptOf (text: string): string {
   return quoted(text.length > 64 ? `${text.slice(0, 64)}…` : text)
 }
@@ -89,7 +86,7 @@ export function untaggedTextOf (given: unknown): string | undefined {
   return isObject(given) && typeof given.typed === 'string' && !TYPE_SUFFIX.test(given.typed) ? given.typed : undefined
 }
 
-/** What a value of a query spells in JSON, and the string itself, which comes last. */
+/** Lists a query value's interpretations: its JSON literal, if any, and then the string. */
 export function meaningsOf (given: unknown): unknown[] {
   if (!isObject(given) || typeof given.typed !== 'string') return [given]
   const [, text = given.typed, type] = TYPE_SUFFIX.exec(given.typed) ?? []

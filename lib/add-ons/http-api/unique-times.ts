@@ -1,6 +1,6 @@
 /**
- * Refuses a time that a unique index has in another form. The node stores each time of a description in one form, but
- * a program stores its own text, so the index alone would let the same time pass twice.
+ * Refuses a timestamp that a unique index holds in another format. This API normalizes timestamps, but programs store
+ * their own text, so the index alone would miss the duplicate.
  */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
@@ -18,10 +18,10 @@ import type { Term } from '../table/types.ts'
 import { normalTimeOf } from './times.ts'
 import type { OpenTable } from './write-context.ts'
 
-/** For each field of an index that is a time, the text that was sent for each of its terms. */
+/** For each indexed time field, maps normalized values to the text that was sent. */
 type SentTimes = ReadonlyMap<string, ReadonlyMap<Term, string>>
 
-/** Call it before the times of `row` get their stored form. */
+/** Must be called before the timestamps in `row` are normalized. */
 export function sentTimesOf ({ stored, uniqueTimes }: OpenTable, row: Row): Map<Index, SentTimes> {
   const indexes = stored.indexes.filter(({ unique, fields }) => unique && fields.some(field => uniqueTimes.has(field)))
   return new Map(indexes.map(index => {
@@ -31,7 +31,7 @@ export function sentTimesOf ({ stored, uniqueTimes }: OpenTable, row: Row): Map<
   }))
 }
 
-/** Looks each new unique value of `after` up with its times as they were sent, and without their `.000`. */
+/** Throws if a new unique value is taken with its timestamps as sent, or without `.000`. */
 export async function assertTimesUnique (
   tx: Transaction, { storage }: OpenTable, sent: ReadonlyMap<Index, SentTimes>,
   key: string, before: Row | undefined, after: Row

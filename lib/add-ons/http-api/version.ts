@@ -1,4 +1,4 @@
-/** Versions let a change depend on the row or job that its sender has seen. */
+/** Versions are content hashes of rows and jobs, for optimistic concurrency control. */
 import { createHash } from 'node:crypto'
 import { stringifyDeep } from '../../base/deep-json.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
@@ -8,7 +8,7 @@ export function versionOf (json: string): string {
   return createHash('sha256').update(json).digest().toString('hex', 0, 16)
 }
 
-/** It leaves out the fields that follow from the job's key. */
+/** Ignores the fields derived from the job's key. */
 export function versionOfJob ({ state, cursor, dueAt, ...job }: Partial<FoundJob>): string {
   return versionOf(stringifyDeep(job))
 }

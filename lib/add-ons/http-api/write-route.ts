@@ -18,7 +18,7 @@ import { WriteContext } from './write-context.ts'
 
 const readers = { insert, put, del, add, runNow, retry, discard, pause, resume }
 const readType = oneOf(...Object.keys(readers) as Array<keyof typeof readers>)
-/** A line of the log names so many pairs of a type and a table or queue. */
+/** The most pairs of operation type and target in one log line. */
 const LOGGED_MAX = 20
 
 /** Ends the transaction of a dry run without a commit. */

@@ -3,9 +3,9 @@ import type { Transaction } from '../../../index.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Answer, Progress, Push } from './format.ts'
 
-/** The record of one outbox. */
+/** The server's record of one page outbox. */
 export interface Device extends Progress {
-  /** The transient errors of mutation `n`, each at a time when this record could be written. */
+  /** Counts the transient failures of mutation `n` while the database was writable. */
   failing?: { n: number, count: number, since: number }
   usedAt?: number
 }
@@ -35,7 +35,7 @@ export class Devices {
     await tx.put(keyOf(user, device), { ...record, usedAt: Date.now() }, { ...this.#at, ttlMs: DEVICE_TTL_MS })
   }
 
-  /** Only this creates records, so a push never takes a dropped device for a new one. */
+  /** Only this method creates records, so a push never mistakes a dropped device for a new one. */
   async register (tx: Transaction, { user, claim }: Push): Promise<Answer> {
     const { device = randomUUID(), done = 0, ageMs = -Infinity } = claim ?? {}
     const receipt = { device, rejected: [] }
@@ -58,7 +58,7 @@ export function progressOf ({ n, id, from, rejected }: Device): Progress {
   return { n, id, from, rejected }
 }
 
-/** No user in JSON is a prefix of another. */
+/** JSON quoting keeps one user from being a prefix of another. */
 function keyOf (user: string, device: string): string {
   return JSON.stringify(user) + device
 }

@@ -1,6 +1,6 @@
 import { codes } from '../../base/errors.ts'
 
-/** The only error whose message reaches the page. With a `cause`, that is reported on the server. */
+/** The only error whose message reaches the page. Its `cause` is reported on the server. */
 export class Rejection extends Error {}
 
 /** Errors of the database that the mutation itself causes, so that a retry would meet them again. */
@@ -15,7 +15,7 @@ export function codeOf (error: unknown): unknown {
   return (error as { code?: unknown } | null | undefined)?.code
 }
 
-/** Whether the error may pass. Only retries show whether it does. */
+/** Whether a retry might succeed. */
 export function isTransient (error: unknown): boolean {
   const code = codeOf(error)
   return typeof code === 'string' && code.startsWith('LEVEL_') && !permanentCodes.has(code)

@@ -6,10 +6,10 @@ import type { PositionCipher } from './positions.ts'
 import type { Range, Shape } from './shape.ts'
 import type { Stream } from './stream.ts'
 
-/** After so many events the event loop gets a turn, so that the node keeps answering its peers. */
+/** Yield to the event loop after this many events, so the node keeps answering its peers. */
 const EVENTS_PER_TURN = 256
 
-/** How far a stream or a shared feed has come. A position that a client has sent has no known number and line. */
+/** The progress of a stream or shared feed. A position from a client lacks `number` and `line`. */
 interface Cursor {
   readonly position: string | undefined
   readonly number?: number
@@ -28,7 +28,7 @@ interface Subscription { resolve (unsent?: Buffer): void, reject (error: unknown
 interface SharedFeed {
   readonly followers: Map<Follower, Subscription>
   readonly controller: AbortController
-  /** Of the last item, also while that is being sent. */
+  /** The last item's cursor, set before the item is sent. */
   cursor: Cursor
 }
 
@@ -62,13 +62,13 @@ export class FanOut {
     }
   }
 
-  /** Resolves with whether it has sent pieces of the state. Only a feed that ends tells when the last one is sent. */
+  /** Resolves with whether it sent snapshot pieces. Only a non-live feed, by ending, shows that the last was sent. */
   async #catchUp (range: Range, follower: Follower): Promise<boolean> {
     const { stream, scope, cursor: { position: since } } = follower
     let hasPieces = false
     for await (const item of this.#source.changes({ ...range, since, signal: stream.signal, live: false })) {
       hasPieces ||= item.entries !== undefined
-      // Only the first piece of a state begins where the range does.
+      // Only a snapshot's first piece begins where the range does.
       const isFirst = item.range !== undefined && (item.range.gte === undefined || range.gte?.equals(item.range.gte))
       const event = encodeChanges(item)(this.#positions.seal(item.position, scope))
       await stream.send(isFirst === true ? Buffer.concat([encodeEvent({ type: 'reset' }), event]) : event)
@@ -104,7 +104,7 @@ export class FanOut {
     const { followers, controller: { signal } } = feed
     try {
       for await (const item of this.#source.changes({ ...range, since: feed.cursor.position, signal })) {
-        // The log has left this feed behind, or was replaced.
+        // The log was truncated past this feed, or replaced.
         if (item.entries !== undefined) break
         await this.#broadcast(feed, item)
       }
@@ -146,7 +146,7 @@ export class FanOut {
   }
 }
 
-/** False if that is unknown: numbers can be compared only within one line of history. */
+/** Returns false if unknown: numbers are comparable only within one history id. */
 function hasReached ({ number = NaN, line }: Cursor, other: Cursor): boolean {
   return line === other.line && number >= (other.number ?? NaN)
 }

@@ -1,4 +1,4 @@
-/** What the server and the client agree on. See `spec/live.md`. */
+/** The protocol between server and page. See `spec/live.md`. */
 
 import type { MutatorTransaction } from './transaction.ts'
 
@@ -11,7 +11,7 @@ export type Bytes = string | [base64: string]
 export type Change = [key: Bytes, value?: Bytes]
 
 export type LiveEvent =
-  /** The first event. `resumed`: the position is of this user and range. */
+  /** The first event. `resumed` means that the request's position is valid for this user and range. */
   | { type: 'open', format: number, user: string, resumed: boolean, heartbeatMs: number } & Answer
   /** Empty the copy: the whole range comes again. */
   | { type: 'reset' }
@@ -22,12 +22,12 @@ export type LiveEvent =
 
 export const PUSH_BYTES_MAX = 64 * 1024
 export const PUSH_MUTATIONS_MAX = 100
-/** The name of a call that takes the place of a mutation. Every server rejects it, unless that mutation was first. */
+/** The name of a placeholder call that replaces a mutation. Servers reject it, unless the original arrived first. */
 export const SKIP = '(skip)'
 
 /** One call of a mutator. */
 export interface Call {
-  /** Rises on each device. */
+  /** The sequence number within the device. */
   n: number
   /** Random. It exposes a number that a restored browser profile has used twice. */
   id: string
@@ -44,7 +44,7 @@ export interface Claim {
   device: string
   /** The mutations up to this number must never run. */
   done: number
-  /** Of the oldest pending mutation. */
+  /** The age of the oldest pending mutation. */
   ageMs: number
 }
 
@@ -56,7 +56,7 @@ export type Receipt = { device: string, rejected: Array<[n: number, reason: stri
 
 /** How far the mutations of a device are decided. */
 export interface Progress {
-  /** Of the last decided mutation. */
+  /** The number of the last decided mutation. */
   n: number
   id: string
   /** The outcomes of lower numbers are no longer stored. */
@@ -70,7 +70,7 @@ export interface Answer {
   receipt?: Receipt | undefined
   /** The next `ready` has the effects of these mutations. Servers of 0.5.0 do not send it. */
   progress?: Progress | undefined
-  /** Of a claim that is 'forgotten': older mutations may have run under a record that was dropped. */
+  /** Set for a 'forgotten' claim: mutations older than this may have run under a dropped record. */
   remembersMs?: number | undefined
 }
 

@@ -1,3 +1,7 @@
+/**
+ * The server's side of live copies. `LiveStreams` answers each request with a `Stream`, which `FanOut` feeds with
+ * changes. `Mutations` applies each pushed mutation once, using the records in `Devices`. `client/` is the page's side.
+ */
 import type { ServerResponse } from 'node:http'
 import { unrefTimer } from '../../base/env.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
@@ -46,9 +50,9 @@ export interface LiveOptions {
    */
   mutatorTimeoutMs?: number | undefined
   /**
-   * A mutation that meets errors of the database for so long, and five times, is rejected. An attempt counts only if
-   * the database takes another write right after it, so an outage rejects nothing. `LEVEL_ABORTED` is such an error,
-   * also from a `signal` that the mutator has passed itself.
+   * A mutation that meets database errors for this long, and at least five times, is rejected. An attempt counts only
+   * if the database accepts another write right after it, so an outage rejects nothing. `LEVEL_ABORTED` is such an
+   * error, even from the mutator's own `signal`.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
@@ -129,7 +133,7 @@ class LiveStreams {
   readonly #mutations: Mutations | undefined
   readonly #byUser = new Map<string, Set<Stream>>()
   #size = 0
-  /** Runs while there are streams. */
+  /** The heartbeat timer, which runs while streams are open. */
   #timer: NodeJS.Timeout | undefined
   #isChecking = false
   #isClosed = false
@@ -211,7 +215,7 @@ class LiveStreams {
     const unlisten = signals.map(signal => signal && onAbort(signal, stream.abort))
     let status = 503
     try {
-      // As a task, it ends at the start of a graceful shutdown, so that a hook can close the HTTP server.
+      // As a task, the stream ends when a graceful shutdown starts, so a hook can close the HTTP server.
       status = await this.#source.task(closing => {
         onAbort(closing, stream.abort)
         return this.#send(request, shape, stream)
@@ -288,7 +292,7 @@ class LiveStreams {
     return true
   }
 
-  /** A node that is cut off hears of no writes. Its clients must not take that for being up to date. */
+  /** Syncs before each heartbeat, so that clients of a partitioned node do not believe they are up to date. */
   async #heartbeat (): Promise<void> {
     if (this.#isChecking) return
     this.#isChecking = true

@@ -13,7 +13,7 @@ export function isAllowedOrigin (header: (name: string) => unknown, { origins, o
   const text = (name: string): string => String(header(name) ?? '')
   const [origin, site] = [text('origin'), text('sec-fetch-site')]
   if (origins.includes(origin) || ownOrigins?.includes(origin) === true) return true
-  // The browser knows best, but tells only over HTTPS and to loopback addresses.
+  // `Sec-Fetch-Site` is authoritative, but sent only over HTTPS and to loopback addresses.
   if (site !== '') return site === 'same-origin' || site === 'none'
   // A browser sends `Origin` with every POST.
   if (origin === '') return true
@@ -29,13 +29,13 @@ export function isAllowedOrigin (header: (name: string) => unknown, { origins, o
   return original === host || isInternal(original) || [host, ...forwarded].includes(new URL(origin).hostname)
 }
 
-/** Without the port, which proxies drop and change; '' if there is none. */
+/** Strips the port, which proxies drop and change. Returns '' for an invalid host. */
 function hostnameOf (host: string): string {
   const url = `http://${host.trim()}`
   return URL.canParse(url) ? new URL(url).hostname : ''
 }
 
-/** Whether this is how proxies name their upstream servers. */
+/** Whether the hostname looks like a proxy's upstream server. */
 function isInternal (hostname: string): boolean {
   return isIP(hostname) !== 0 || !hostname.includes('.') || /\.(internal|local|localhost|svc)$/.test(hostname)
 }

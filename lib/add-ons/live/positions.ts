@@ -1,7 +1,7 @@
 import { createCipheriv, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 
 const TAG_BYTES = 16
-/** A position within the first copy contains a key, and has to fit into a request header. */
+/** A position within the initial snapshot contains a key, and must fit into a request header. */
 const POSITION_MAX = 1024
 
 /**
@@ -27,7 +27,7 @@ export class PositionCipher {
     return Buffer.concat([tag, this.#crypt(plain, tag)]).toString('base64url')
   }
 
-  /** Undefined unless `seal()` made it, for this scope. */
+  /** Decrypts a position. Undefined unless `seal()` produced it for this scope. */
   open (sealed: unknown, scope: string): string | undefined {
     const bytes = Buffer.from(typeof sealed === 'string' ? sealed : '', 'base64url')
     if (bytes.length <= TAG_BYTES || bytes.length > TAG_BYTES + POSITION_MAX) return

@@ -7,7 +7,6 @@ import { isAllowedOrigin } from './origins.ts'
 /** A request of `node:http`, Express or Fastify. */
 export type NodeRequest = Pick<IncomingMessage, 'method' | 'headers'> & { readonly body?: unknown }
 
-/** All that is read of a request. */
 export interface HttpRequest {
   readonly method: string | undefined
   header (name: string): unknown
@@ -31,7 +30,7 @@ export function fromNode (request: NodeRequest): HttpRequest {
       const raw = request as IncomingMessage
       // Destroying the request would also destroy the socket, before the status is sent.
       if (raw.readable && !raw.readableDidRead) return await readText(raw.iterator({ destroyOnReturn: false }))
-      // A body parser has read it.
+      // A body parser has consumed the stream.
       const { body } = request
       if (body === undefined && !raw.readableAborted && headers['content-length'] !== '0') {
         throw new ConsumedBodyError("set 'body' of the request for serve(); in Koa, ctx.req.body = ctx.request.body")
@@ -74,7 +73,7 @@ export async function readPush (request: HttpRequest, user: string, settings: Or
     return 400
   }
   if (!isPush(body)) return 400
-  // Otherwise somebody else has logged in since the page made these mutations.
+  // A mismatch means that another user has logged in since the page made these mutations.
   return body.user === user ? body : 401
 }
 

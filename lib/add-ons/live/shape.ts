@@ -14,7 +14,9 @@ export interface MutatorContext {
 
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {
-  /** Whose stream it is, or `''` for public data. The page is told, and must expect the same, so use no secret here. */
+  /**
+   * The stream's user, or `''` for public data. The page receives it, and must expect the same, so use no secret here.
+   */
   user: string
   /** A sublevel, or the database. Its own sublevels are included. */
   db: AnyLevel<K>

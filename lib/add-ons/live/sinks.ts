@@ -5,13 +5,13 @@ import { unrefTimer } from '../../base/env.ts'
 export interface Sink {
   /** Call it once, first. Any status but 200 has no body. */
   start (status: number): void
-  /** False: wait for `onDrain`. */
+  /** Returns false on backpressure; `onDrain` follows. */
   write (bytes: Uint8Array): boolean
   end (): void
   onDrain: () => void
 }
 
-/** So long may a client take to read the end of its stream. */
+/** How long a client may take to read the end of its stream. */
 const LINGER_MS = 1000
 
 function headersOf (status: number): Record<string, string> {
@@ -22,7 +22,7 @@ function headersOf (status: number): Record<string, string> {
   return status === 405 ? { ...always, allow: 'GET, HEAD' } : always
 }
 
-/** As much of a Fastify reply as is needed. */
+/** The required subset of a Fastify reply. */
 export interface Reply {
   readonly raw: ServerResponse
   getHeaders (): Record<string, string | number | string[] | undefined>
@@ -51,7 +51,7 @@ export function nodeSink (response: ServerResponse, onGone: () => void): Sink {
     write (bytes) {
       if (response.writableEnded) return false
       const hasRoom = response.write(bytes)
-      // Compression middleware adds this.
+      // Compression middleware adds `flush()`.
       ;(response as { flush?: () => void }).flush?.()
       return hasRoom
     },

@@ -1,9 +1,9 @@
 import { abortable } from '../../base/wait.ts'
 import type { Sink } from './sinks.ts'
 
-/** A large event is written in parts, so that a slow client can be told from one that has stopped reading. */
+/** Large events are written in parts, to distinguish a slow client from a stalled one. */
 const PART_BYTES = 64 * 1024
-/** A client that takes no part during more heartbeats than this is disconnected. */
+/** A client that reads nothing for more heartbeats than this is disconnected. */
 const STALLED_BEATS_MAX = 6
 const HEARTBEAT = Buffer.from(':\n\n')
 
@@ -52,14 +52,14 @@ export class Stream {
     return true
   }
 
-  /** The node has just been found up to date. */
+  /** Called after each successful `sync()`. Disconnects a stalled client. */
   heartbeat (): void {
     if (!this.#hasRoom) {
       if (++this.#stalledBeats > STALLED_BEATS_MAX) this.abort()
     } else if (this.#isStarted && !this.#isSending) this.#hasRoom = this.#sink.write(HEARTBEAT)
   }
 
-  /** `status`: the answer, if nothing has been sent. */
+  /** `status` is used only if the response has not started. */
   end (status: number): void {
     this.abort()
     this.#start(status)

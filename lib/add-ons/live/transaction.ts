@@ -56,7 +56,7 @@ export interface MutatorTransaction<K = any, V = any> extends OptionalInMocks<Ra
   reject (reason: string): never
 }
 
-/** What each side implements. Its options are checked, and have no `undefined` but that of `ifValue`. */
+/** Implemented by the page and the server. Options arrive validated, and only `ifValue` can be `undefined`. */
 export interface Operations {
   get (key: unknown, options: MutatorReadOptions): Promise<unknown>
   /** With `isKeysOnly`, values are not decoded. */

@@ -1,10 +1,9 @@
 import { abortError } from '../../base/abort-error.ts'
 import { onAbort } from '../../base/wait.ts'
 
-/** A call of `enter`. */
 interface EnqueueBatch {
   readonly done: Promise<void>
-  /** It is for several callers. */
+  /** Whether the batch has several callers. */
   readonly isShared: boolean
 }
 
@@ -14,8 +13,8 @@ interface WaitingCaller<Caller> {
 }
 
 /**
- * Gathers the callers of one node that want the same lock, so that they enter its line with one transaction, in the
- * order of their calls. With one each, every transaction would conflict with all others.
+ * Batches one node's callers for the same lock, so that they join its queue in one transaction, in call order. Separate
+ * transactions would all conflict.
  */
 export class EnqueueBatcher<Caller extends { readonly signal: AbortSignal | undefined }> {
   readonly #enqueue: (callers: readonly Caller[]) => Promise<void>
@@ -24,14 +23,14 @@ export class EnqueueBatcher<Caller extends { readonly signal: AbortSignal | unde
   readonly #waiting = new Set<WaitingCaller<Caller>>()
   #isBusy = false
 
-  /** `enter` gets one group after the other. `onIdle`: all have been served. */
+  /** `enqueue` receives one batch at a time. `onIdle` is called when none is left. */
   constructor (enqueue: (callers: readonly Caller[]) => Promise<void>, groupMax: number, onIdle: () => void) {
     this.#enqueue = enqueue
     this.#groupMax = groupMax
     this.#onIdle = onIdle
   }
 
-  /** Resolves when `enter` is called for this caller. Until then, the caller's signal ends the wait. */
+  /** Resolves when the caller's batch starts. Until then, the caller's signal aborts the wait. */
   join (caller: Caller): Promise<EnqueueBatch> {
     return new Promise((resolve, reject) => {
       const { signal } = caller

@@ -1,3 +1,7 @@
+/**
+ * Distributed locks. Each caller adds an ephemeral ticket (`ticket.ts`) to the lock's queue (`queues.ts`), and watches
+ * its predecessor. The first ticket holds the lock.
+ */
 import { asyncDispose } from '../../base/async-dispose.ts'
 import { abortError } from '../../base/abort-error.ts'
 import { captureContext } from '../../base/context.ts'
@@ -40,14 +44,14 @@ export class Lock {
   readonly name: string
   /** A fencing token: rises from holder to holder. Services outside of the cluster can refuse a lower one. */
   readonly token: number
-  /** Aborts when the lock is released, or may be lost: in time, as long as this process runs on time. */
+  /** Aborts when the lock is released or may be lost. It can be late if this process stalls. */
   readonly signal: AbortSignal
   readonly #ticket: LockTicket
   readonly #controller = new AbortController()
   /** The listeners of `signal` run in the async context of the holder. */
   readonly #context = captureContext()
 
-  /** `owning`: aborts when what this node owns may be gone. The parameters are part of the released types. */
+  /** `owning` aborts when this node's ephemeral keys may be gone. The parameters are part of the released types. */
   constructor (_replicator: Lockable, name: string, ticket: LockTicket, token: number, owning: AbortSignal) {
     this.name = name
     this.#ticket = ticket
@@ -57,12 +61,12 @@ export class Lock {
     void this.#watchTicket()
   }
 
-  /** Checks the clocks: right also just after this process was paused, when `signal` could not abort yet. */
+  /** Whether the lock is still held. Checks the clocks, so it is right even after a pause that has delayed `signal`. */
   get held (): boolean {
     return !this.signal.aborted && LockTicket.ownerOf(this.#ticket).ownedMs > 0
   }
 
-  /** Passes the lock on. Resolves when that is done. */
+  /** Releases the lock, and resolves when the next caller can take it. */
   async release (): Promise<void> {
     this.#end('The lock was released')
     await this.#ticket.leave()
@@ -72,7 +76,7 @@ export class Lock {
     await this.release()
   }
 
-  /** Below level 3, a program may delete the entry. */
+  /** Watches for the ticket's deletion: below protocol level 3, the application can delete it. */
   async #watchTicket (): Promise<void> {
     try {
       await untilDeleted(this.#ticket, this.signal)
@@ -85,7 +89,7 @@ export class Lock {
   #lose (): void {
     if (this.signal.aborted) return
     this.#end('The lock may be lost: its holder was cut off from the cluster, or has closed. Stop, and lock again')
-    // If this gets through, the next caller need not wait for the end of this node.
+    // Try to delete the ticket, so the next caller need not wait for it to expire.
     this.#ticket.leave().catch(() => {})
   }
 
@@ -98,14 +102,14 @@ export class Lock {
 const callerCounts = new WeakMap<Lockable, Map<string, number>>()
 
 /**
- * Waits until this node or client holds the lock of this name, also while the cluster is away. One caller in the
- * cluster holds it at a time, in the order of the calls. `await using` releases it; so does the end of its holder.
+ * Waits until this node or client holds the named lock, even through cluster outages. One caller in the cluster holds
+ * it at a time, in call order. It is released by `await using`, or when its holder closes or dies.
  */
 export async function acquire (replicator: Lockable, name: string, options: LockOptions = {}): Promise<Lock> {
   return await requestLock(replicator, name, options, true) as Lock
 }
 
-/** The same, without waiting: null if another caller holds it, or waits for it. */
+/** Like `acquire()`, but returns null if another caller holds the lock or waits for it. */
 export async function tryAcquire (
   replicator: Lockable,
   name: string,
@@ -115,10 +119,10 @@ export async function tryAcquire (
 }
 
 /**
- * Runs a function on one node of the cluster: all nodes call this, and one of them runs it, at a time. `signal` aborts
- * when its turn may be over: then the function must return or throw, and another node begins. This node runs it again
- * at its next turn. Resolves with the function's result, if that comes before `signal` aborts. A graceful shutdown
- * aborts `signal`, too, and keeps the lock until the function has ended, for at most `drainTimeoutMs`.
+ * Runs a function on one node at a time; all nodes call this. `signal` aborts when the lock may be lost: the function
+ * must then return or throw, and another node takes over. This node runs it again when it regains the lock. Resolves
+ * with the function's result, if that comes before `signal` aborts. A graceful shutdown also aborts `signal`, and keeps
+ * the lock until the function ends, for at most `drainTimeoutMs`.
  */
 export async function runOnOne<Result> (
   replicator: Replicated, name: string, fn: Job<Result>, options?: LockOptions & { onClose?: 'reject' | undefined }
@@ -143,20 +147,20 @@ export async function runOnOne<Result> (
   if (typeof fn !== 'function') throw new TypeError("The third argument 'fn' must be a function")
   const handle = handleOf(replicator)
   const ending = readOnClose(onClose, 'onClose') ?? (handle.isClient ? 'resolve' : 'reject')
-  // Otherwise a loop around this call would spin after the close.
+  // A call after the close must reject, or a loop around it would spin.
   const resolvesOnClose = ending === 'resolve' && !handle.isClosed
   let asked = !Object.hasOwn(options, 'onClose') ? options : { ...others, signal }
   const lockAndRun = async (): Promise<JobOutcome<Result>> => {
     const lock = await acquire(replicator, name, asked)
-    // Others of this node may come to wait before the next turn.
+    // Other callers on this node may be queued by the next attempt.
     asked = { ...others, signal, queue: true }
     try {
-      // The lock stays until the function has ended: no other node may begin before.
+      // Keep the lock until the function ends, so that no other node starts early.
       const turn = (closing?: AbortSignal): Promise<JobOutcome<Result>> => runJob(fn, lock, closing, signal)
       return await (replicator.task?.(turn) ?? turn())
     } finally {
       const released = lock.release().catch(() => {})
-      // The caller may be about to close the last node.
+      // After an abort, do not wait: the caller may be about to close the last node.
       if (signal?.aborted !== true) await released
     }
   }
@@ -171,13 +175,13 @@ export async function runOnOne<Result> (
   }
 }
 
-/** Markers that exist only in types: they tell the arguments of a wrapper of `runOnOne()` from all others. */
+/** Type-only markers that distinguish arguments forwarded by a wrapper of `runOnOne()`. */
 interface Forwarded { readonly _isForwarded?: true }
 interface Direct { readonly _isForwarded?: false }
 
 type Job<Result> = (signal: AbortSignal, lock: Lock) => Promise<Result>
 
-/** What the function came to. `isOver`: its signal had aborted by then. */
+/** `isOver` is true if the job's signal aborted before it ended. */
 type JobOutcome<Result> = { isOver: boolean, error?: unknown } | { isOver: boolean, error?: never, result: Result }
 
 async function runJob<Result> (
@@ -196,7 +200,7 @@ async function runJob<Result> (
   }
   const isOver = over.signal.aborted
   for (const unlisten of ends) unlisten?.()
-  // What the function has started may go on until this.
+  // Stop any background work that the function has started.
   over.abort(abortError('The lock was released', undefined))
   if (signal?.aborted !== true) closing?.throwIfAborted()
   return { ...ending, isOver }
@@ -204,13 +208,13 @@ async function runJob<Result> (
 
 const transientCodes = new Set<unknown>([codes.unreachable, codes.conflict, codes.withdrawn])
 
-/** The cluster is away, or was for so long that this node has lost its keys; or many want the lock. */
+/** Whether the error comes from an outage, the resulting loss of ephemeral keys, or contention. */
 function isTransient (replicator: Lockable, error: unknown): boolean {
   const { code } = error as { code?: unknown }
   return transientCodes.has(code) || handleOf(replicator).isAway(error)
 }
 
-/** Retries while the cluster is away, if the caller `waits`. What else `ready()` rejects with, the next try tells. */
+/** Retries transient errors if `waits` is set. Errors of `ready()` are left for the next attempt to raise. */
 function retryTransient<Result> (
   replicator: Lockable, waits: boolean, signal: AbortSignal | undefined, attempt: () => Promise<Result>
 ): Promise<Result> {
@@ -263,7 +267,7 @@ async function requestLock (
   }
 }
 
-/** 'lost': the place is gone. Null: it would have to wait. */
+/** Returns the lock, 'lost' if the ticket is gone, or null if the lock is taken and `waits` is false. */
 async function waitUntilFirst (
   replicator: Lockable, name: string, ticket: LockTicket, signal: AbortSignal | undefined, waits: boolean
 ): Promise<Lock | 'lost' | null> {
@@ -274,7 +278,8 @@ async function waitUntilFirst (
       const before = await ticket.before(signal)
       if (before === 'lost') return before
       if (before === 'none') {
-        // All earlier holders had gone by this position, and this one has not: the next look shows it.
+        // This position is a valid fencing token: all earlier holders have left, and the check below confirms our
+        // ticket.
         const token = handle.position
         const owning = await ticket.own(signal)
         const isStill = await ticket.before(signal) === 'none' && owning?.aborted === false
@@ -291,7 +296,7 @@ async function waitUntilFirst (
     return await retryTransient(replicator, waits, signal, attempt)
   } catch (error) {
     const left = ticket.leave().catch(() => {})
-    // Where the cluster is away, nobody waits for that.
+    // Do not wait for the deletion after an abort or during an outage.
     if (signal?.aborted !== true && !isTransient(replicator, error)) await left
     throw error
   }

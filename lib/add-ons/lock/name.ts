@@ -1,4 +1,4 @@
-/** Throws unless it is a text that can be stored: half of a character would be taken for any other half. */
+/** Validates a name. Lone surrogates are refused because they would all encode alike. */
 export function assertName (name: unknown, argument: 'first' | 'second'): void {
   if (typeof name === 'string' && name !== '' && name.length <= 1000 && !/\p{Surrogate}/u.test(name)) return
   const message = `The ${argument} argument 'name' must be a string of 1 to 1,000 characters, without lone surrogates`

@@ -14,20 +14,20 @@ export interface Watched {
   changes(options: { db: AnyLevel, gte: string, lte: string, signal: AbortSignal }): AsyncIterable<TicketUpdate>
 }
 
-/** Where the places for all locks are: ephemeral keys, which are ASCII. */
+/** Stores the tickets of all locks, as ephemeral ASCII keys. */
 export interface LockQueues {
   readonly isHidden: boolean
-  /** The last key from `gte` on and before `lt`; empty if there is none. */
+  /** Returns the last key in the range; empty if there is none. */
   last (tx: any, gte: string, lt: string): Promise<string>
   has (tx: any, key: string): Promise<boolean>
   put (tx: any, key: string): void
   del (key: string): Promise<void>
   changes (key: string, signal: AbortSignal): AsyncIterable<TicketUpdate>
-  /** Undefined if the place goes with all other ephemeral keys of its node. */
+  /** Returns the ticket's own lease; undefined if it expires with its node's other ephemeral keys. */
   leaseOf? (key: string): Owner | undefined
 }
 
-/** Below level 3: the sublevel `locks`. */
+/** Stores tickets in the sublevel `locks`, below protocol level 3. */
 export class LegacyLockQueues implements LockQueues {
   readonly isHidden = false
   readonly #replicator: Pick<Watched, 'changes'>
@@ -45,7 +45,7 @@ export class LegacyLockQueues implements LockQueues {
 
   async has (tx: any, key: string): Promise<boolean> { return await tx.get(key, { db: this.#db }) !== undefined }
 
-  /** The value is also valid where the whole database is read as JSON. */
+  /** Stores '0', which also decodes if the whole database is read as JSON. */
   put (tx: any, key: string): void { tx.put(key, '0', { db: this.#db, ephemeral: true }) }
 
   async del (key: string): Promise<void> { await this.#db.del(key) }
@@ -58,7 +58,7 @@ export class LegacyLockQueues implements LockQueues {
 const ALL = hiddenRange('locks')
 const EMPTY = new Uint8Array(0)
 
-/** From level 3 on. */
+/** Stores tickets in the hidden key space, from protocol level 3 on. */
 export class HiddenLockQueues implements LockQueues {
   readonly isHidden = true
   readonly #handle: Handle

@@ -27,18 +27,18 @@ export interface Replicated extends Watched {
   transaction<Result>(fn: (tx: any) => Promise<Result>, options?: { signal?: AbortSignal | undefined }): Promise<Result>
 }
 
-/** What takes a lock: a replicator, or a client that `connect()` has returned. */
+/** A replicator, or a client from `connect()`. */
 export type Lockable = Omit<Replicated, 'db' | 'on' | 'off' | 'stats'>
 
-/** A place, which need not be this node's. */
+/** Locates any node's ticket. */
 export interface TicketRef {
   readonly line: LockQueues
   readonly key: string
 }
 
 /**
- * A place in the line for a lock: an entry that goes with this node. The first place holds the lock. From level 3 on,
- * the line is hidden, and what is left of the old line comes before it. See `spec/protocol.md`, "Locks".
+ * An ephemeral entry in a lock's queue. The first ticket holds the lock. From protocol level 3 on, tickets are hidden
+ * keys, and any remaining legacy tickets come first. See `spec/protocol.md`, "Locks".
  */
 export class LockTicket implements TicketRef {
   readonly key: string
@@ -47,10 +47,10 @@ export class LockTicket implements TicketRef {
   readonly #replicator: Lockable
   readonly #name: string
   readonly #forget: () => void
-  /** Aborts when the entry may go. Null if that is not known. */
+  /** Aborts when the ticket may expire; null until ownership is confirmed. */
   #owning: AbortSignal | null = null
 
-  /** Adds an entry behind all others. `forget`: this node does not wait here any more. */
+  /** Appends a ticket to the queue. `forget` is called when it leaves. */
   static async take (
     replicator: Lockable,
     name: string,
@@ -70,14 +70,14 @@ export class LockTicket implements TicketRef {
     }
     await abortable(entered, isShared ? signal : undefined).catch((error: unknown) => {
       entered.then(takeBack, (error: unknown) => {
-        // It may get into the line yet, and keep the others waiting; but what this node writes later comes behind it.
+        // The ticket may still commit and block others. A later deletion by this node is ordered after it.
         const isThere = (error as { outcome?: string }).outcome === 'unknown'
         if (isThere) takeBack()
       })
       throw error
     })
     const spot = entrant.spot as TicketRef
-    // It may have committed after the rise: then a hidden place may hold the lock already.
+    // A legacy ticket may have committed after the protocol level rose, when a hidden ticket may already hold the lock.
     if (!spot.line.isHidden && handleOf(replicator).hidden.exists) {
       await abortable(spot.line.del(spot.key).catch(takeBack), signal)
       return await LockTicket.take(replicator, name, signal, forget)
@@ -96,10 +96,10 @@ export class LockTicket implements TicketRef {
     this.#owner = line.leaseOf?.(key) ?? replicator
   }
 
-  /** Tells for how long the place is safe. */
+  /** Returns the owner whose lease keeps the ticket alive. */
   static ownerOf (ticket: LockTicket): Owner { return ticket.#owner }
 
-  /** The place before this one. 'lost': this node has lost its place. */
+  /** Returns the preceding ticket, or 'lost' if this ticket is gone. */
   async before (signal: AbortSignal | undefined): Promise<TicketRef | 'none' | 'lost'> {
     const { line, key } = this
     const prefix = prefixOf(this.#name)
@@ -114,10 +114,10 @@ export class LockTicket implements TicketRef {
     )
   }
 
-  /** Resolves with a signal that aborts when this entry may go; with null if it has gone. */
+  /** Returns a signal that aborts when the ticket may expire; null if it is gone. */
   async own (signal: AbortSignal | undefined): Promise<AbortSignal | null> {
     if (this.#owning?.aborted === false) return this.#owning
-    // The node may have lost what it owned, and the entry be about to go: it has to belong to what the node is now.
+    // The node's ownership may have lapsed, so rewrite the ticket under its current ownership.
     const isThere = await this.#replicator.transaction(
       async tx => {
         if (!await this.line.has(tx, this.key)) return false
@@ -132,29 +132,25 @@ export class LockTicket implements TicketRef {
     return this.#owning
   }
 
-  /**
-   * Resolves when the next one can have its turn. If it rejects, the entry is still deleted as soon as that can be
-   * done.
-   */
+  /** Deletes the ticket. If this rejects, the deletion is retried in the background. */
   async leave (): Promise<void> {
     this.#forget()
     const leave = async (): Promise<void> => { await this.line.del(this.key) }
     await leave().catch((error: unknown) => {
       retryCleanup(this.#replicator, leave).catch(() => {})
-      // It goes with the node.
+      // A closed node's tickets expire anyway.
       if (!isClosed(error)) throw error
     })
   }
 }
 
-/** Resolves when this entry is not there. */
 export async function untilDeleted ({ line, key }: TicketRef, signal = new AbortController().signal): Promise<void> {
   for await (const news of line.changes(key, signal)) {
     if ('entries' in news ? news.entries.length === 0 : news.changes.some(({ type }) => type === 'del')) return
   }
 }
 
-/** Passes over the user's keys in the sublevel of the old line. */
+/** Skips the user's own keys in the sublevel `locks`. */
 async function lastLegacyTicket (replicator: Lockable, tx: unknown, prefix: string): Promise<TicketRef | 'none'> {
   const line = new LegacyLockQueues(replicator)
   for (let key = `${prefix}:`; (key = await line.last(tx, `${prefix}0`, key)) !== '';) {
@@ -163,17 +159,17 @@ async function lastLegacyTicket (replicator: Lockable, tx: unknown, prefix: stri
   return 'none'
 }
 
-/** A caller that is to get a place. */
+/** A caller waiting for a ticket. */
 interface Entrant {
   readonly id: string
-  /** Set by each run of the transaction. */
+  /** Set by each attempt of the transaction. */
   spot: TicketRef | null
   readonly signal: AbortSignal | undefined
-  /** For the hooks and events of the database. */
+  /** The caller's async context, for database hooks and events. */
   readonly context: Context
 }
 
-/** About how much one transaction writes for its entrants. */
+/** The approximate size limit of one batch of tickets. */
 const GROUP_BYTES = 16 * 1024
 
 const batchers = new WeakMap<Lockable, Map<string, EnqueueBatcher<Entrant>>>()
@@ -191,7 +187,7 @@ function batcherOf (replicator: Lockable, name: string): EnqueueBatcher<Entrant>
   return known
 }
 
-/** Adds their entries behind all others. */
+/** Appends a ticket for each caller, in one transaction. */
 async function enqueue (replicator: Lockable, prefix: string, entrants: readonly Entrant[]): Promise<void> {
   await replicator.transaction(
     async tx => {
@@ -205,14 +201,14 @@ async function enqueue (replicator: Lockable, prefix: string, entrants: readonly
         entrant.context(() => { line.put(tx, key) })
       }
     },
-    // The signal of one must not end the wait of the others.
+    // One caller's signal must not abort a shared transaction.
     { signal: entrants.length === 1 ? entrants[0]?.signal : undefined }
   )
 }
 
 /**
- * Retries until it succeeds. Where this node closes or fails, or the cluster does not hear of it for long, its entries
- * are deleted anyway. A client tries once: it no longer renews a place that it has failed to delete.
+ * Retries until it succeeds, or the node closes or fails, which expires its tickets anyway. A client tries once, since
+ * it stops renewing a ticket that it failed to delete.
  */
 async function retryCleanup (replicator: Lockable, action: () => Promise<void>): Promise<void> {
   if (handleOf(replicator).isClient) return await action()
@@ -226,27 +222,27 @@ export function pauseOf (replicator: Lockable): ReturnType<typeof backoff> {
   return backoff(handleOf(replicator).env, 20, 1000)
 }
 
-/** A node that leaves its cluster refuses calls like one that closes, and may have to stay. */
+/** Whether the node refused the call because it is leaving the cluster. Leaving may fail, so callers retry. */
 export function isLeaving (error: unknown): boolean {
   return isClosed(error) && (error as { reason?: unknown }).reason === 'leaving'
 }
 
-/** Null unless this node owns its keys already: it may never do so again. */
+/** Returns the ownership signal only if it is available now, since waiting might never end. */
 async function ownsNow (owner: Owner, env: Environment): Promise<AbortSignal | null> {
   if (owner.ownedMs === 0) return null
   return await Promise.race([owner.owning(), nextTurnOf(env).then(() => null)])
 }
 
-/** A program may close the database, and the replicator with it. */
+/** Whether the replicator or its database was closed. */
 export function isClosed (error: unknown): boolean {
   const { code } = error as { code?: unknown }
   return code === codes.closed || code === 'LEVEL_DATABASE_NOT_OPEN'
 }
 
-/** Not `crypto.randomUUID()`: a page that is served by plain HTTP lacks it. */
+/** Avoids `crypto.randomUUID()`, which pages served over plain HTTP lack. */
 function randomId (env: Environment): string {
   const hex = Array.from(env.randomBytes(16), byte => byte.toString(16).padStart(2, '0')).join('')
-  // By the shape of a UUID, dump() of every version tells a place from a user's key.
+  // Keep the UUID shape: dump() of every release uses it to distinguish tickets from user keys.
   return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 }
 

@@ -5,11 +5,11 @@ import { sinceOf } from './format.ts'
 export interface Absence {
   /** By the wall clock, in milliseconds. */
   since: number
-  /** False: it may have been missing for longer, as when this node started later. */
+  /** False if the member may have been missing longer, as when this node started later. */
   isExact: boolean
 }
 
-/** Those that are not connected, or hold data and are not live. A node that does not run knows nothing of them. */
+/** Lists members that are disconnected, or hold data but are not live. Empty unless this node is running. */
 export function missingMembers ({ id, status, role, members, witnesses, live, peers }: ReplicatorStats): string[] {
   if (status !== 'ready' && status !== 'notready') return []
   return members.filter(member => {
@@ -19,7 +19,7 @@ export function missingMembers ({ id, status, role, members, witnesses, live, pe
   })
 }
 
-/** `seenAt`: when the monitor first saw it missing, which is all there is if the trace has dropped the event. */
+/** `seenAt` is when the monitor first saw the member missing: the fallback if the trace has dropped the event. */
 export function absenceOf (
   id: string,
   { role, live, connected }: { role: 'member' | 'witness', live: boolean, connected: boolean },
@@ -27,7 +27,7 @@ export function absenceOf (
   seenAt: number
 ): Absence {
   let [lostAt, excludedAt] = [Infinity, Infinity]
-  // A node that has just started learns late what has happened meanwhile.
+  // A starting node learns of earlier view changes late, so their times are ignored.
   let isStarting = false
   for (const event of events) {
     if (event.event === 'start') [lostAt, excludedAt, isStarting] = [Infinity, Infinity, true]
@@ -44,7 +44,7 @@ export function absenceOf (
   return { since: isExact ? since : Math.min(since, seenAt), isExact }
 }
 
-/** For people: `missing since 02:00:01 UTC (3 min)`. */
+/** For example: `missing since 02:00:01 UTC (3 min)`. */
 export function describeAbsence ({ since, isExact }: Absence, connected: boolean, now: number): string {
   return `${connected ? 'not live' : 'missing'} since ${sinceOf(since, now, isExact)}`
 }

@@ -18,10 +18,7 @@ const unreachableCodes = new Set([
   'ECONNREFUSED', 'ETIMEDOUT', 'EHOSTUNREACH', 'EHOSTDOWN', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'
 ])
 
-/**
- * Asks a monitor for one of its files, and rejects with why that did not work, in a few words. The URL may have a user
- * and a password.
- */
+/** Fetches a JSON file from a monitor, or rejects with a short reason. The URL may include a user and password. */
 export async function fetchFromMonitor (url: URL, file: string, timeoutMs: number, tls?: RequestTls): Promise<unknown> {
   const folder = withoutLogin(url)
   if (!folder.pathname.endsWith('/')) folder.pathname += '/'
@@ -32,7 +29,7 @@ export async function fetchFromMonitor (url: URL, file: string, timeoutMs: numbe
   if (statusCode === 404) throw new Error('there is no monitor')
   if (statusCode >= 300 && statusCode < 400) throw new Error('it redirects to another address: give that one')
   if (statusCode !== 200) {
-    // A proxy answers with a page, which says no more than its status does.
+    // A proxy's HTML error page adds nothing to its status.
     const isPage = headers['content-type']?.startsWith('text/html') === true
     const why = isPage ? '' : answer.trim().replace(/\s+/g, ' ').slice(0, 1000)
     // A monitor's own 503 is plain text.
@@ -52,7 +49,7 @@ export async function tlsOptionsOf (url: URL, settings: RequestTls | undefined):
   return verificationOf(await settings.tls.current(), namesOf(hostOf(url), settings))
 }
 
-/** Without the brackets of an IPv6 address. */
+/** Returns the hostname without IPv6 brackets. */
 export function hostOf ({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '')
 }
@@ -74,39 +71,39 @@ async function request (url: URL, options: https.RequestOptions, timeoutMs: numb
   })
 }
 
-/** Why a request got no answer, with the likely typo. */
+/** Explains a failed request, and suggests the likely mistake. */
 export function explainRequestError ({ message, code }: { message: string, code?: string | undefined }): string {
   if (code === 'ECONNRESET') return `${message}. Is this the port of the monitor, and not that of the replicator?`
   if (code === 'EPROTO') return 'it does not speak TLS: try http://'
   if (/SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)/.test(code ?? '')) {
     return `${message}. Its TLS certificate is not from a trusted authority: check --tls-ca, or 'tls.ca'`
   }
-  // Where a name has several addresses, there is only a code.
+  // If a name has several addresses, the error has only a code.
   return message || String(code)
 }
 
 export function loginOf ({ username, password }: URL): http.OutgoingHttpHeaders {
   // Some proxies want a password without a name.
   if (username === '' && password === '') return {}
-  // A '%' that encodes nothing is one.
+  // `unescape()` keeps a stray '%' as it is.
   const login = Buffer.from(`${unescape(username)}:${unescape(password)}`).toString('base64')
   return { authorization: `Basic ${login}` }
 }
 
-/** For people to see. */
+/** Strips the credentials, for display. */
 export function withoutLogin (url: URL): URL {
   const plain = new URL(url)
   plain.username = plain.password = ''
   return plain
 }
 
-/** Reads the URL of a monitor. Null if the text is none. */
+/** Parses a monitor's URL. Null unless it is a valid HTTP or HTTPS URL. */
 export function readUrl (text: string): URL | null {
   const url = URL.canParse(text) ? new URL(text) : null
   return url !== null && /^https?:$/.test(url.protocol) ? url : null
 }
 
-/** For people, what is no URL: without its login, in which a letter may be what is wrong. */
+/** Quotes an invalid URL without its credentials, and adds a hint, since they may contain the mistake. */
 export function describeInvalidUrl (text: string): string {
   const shown = text.replace(/^([a-z]+:\/\/)?.*@/s, '$1…@')
   return shown === text ? `'${text}'` : `'${shown}'. In a login, write # as %23, / as %2F and ? as %3F`

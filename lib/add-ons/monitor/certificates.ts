@@ -1,4 +1,3 @@
-/** What the monitor says of the nodes' TLS certificates. */
 import type { TlsStats } from '../../../index.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
@@ -10,13 +9,13 @@ export interface OwnTls {
   /** 0 without a certificate. */
   expiresAt: number
   expiresSoon: boolean
-  /** Empty if there is none. */
+  /** Empty unless the last renewal failed. */
   renewalError: string
 }
 
 const noTls: OwnTls = { mode: '', expiresAt: 0, expiresSoon: false, renewalError: '' }
 
-/** The field of a node's report, from its `stats()` or from another monitor's answer. */
+/** Builds a report's `tls` field from `stats()` or another monitor's answer. */
 export function describeTls (tls: TlsStats | OwnTls | null | undefined): { tls?: OwnTls } {
   return tls == null ? {} : { tls: conformTo(noTls, tls) }
 }

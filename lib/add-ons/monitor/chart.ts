@@ -1,4 +1,4 @@
-/** Lines over the last ten minutes, which are broken where nothing is known. */
+/** Line charts of the last ten minutes, with gaps for missing data. */
 import { decimal, duration, timeOf } from './format.ts'
 import type { Moment } from './history.ts'
 import type { Html } from './html.ts'
@@ -10,7 +10,7 @@ const TICK_MS = 120_000
 type Line = [name: string, valueOf: (moment: Moment) => number | null]
 
 interface Scale {
-  /** From the lowest to the highest. */
+  /** In ascending order. */
   readonly ticks: readonly number[]
   /** From 0 at the bottom to 1 at the top. */
   readonly heightOf: (value: number) => number

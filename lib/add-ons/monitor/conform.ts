@@ -1,4 +1,7 @@
-/** The fields of `given` that have this shape, and the rest from the pattern. Lists are left to the caller. */
+/**
+ * Takes each field from `given` if its type matches that in `pattern`, or else from `pattern`. Arrays are left to the
+ * caller.
+ */
 export function conformTo<T extends object> (pattern: T, given: unknown): T {
   const from = typeof given === 'object' && given !== null ? given as Record<string, unknown> : {}
   return Object.fromEntries(Object.entries(pattern).map(([name, value]) => {

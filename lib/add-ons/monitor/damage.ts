@@ -1,10 +1,9 @@
-/** What the monitor says about nodes whose files were damaged. */
 import type { DamageReport } from '../../../index.ts'
 import { timeOf } from './format.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
 
-/** `failed`: the ids of the nodes whose own state already says why they have stopped. */
+/** `failed` lists the nodes whose status already explains why they stopped. */
 export function remarksOnDamage (reports: readonly DamageReport[], failed: readonly string[], now: number): Remark[] {
   return reports
     .filter(({ id, state }) => state === 'set-aside' || !failed.includes(id))

@@ -1,17 +1,15 @@
-/** How full the file system of a database is. */
 import { diskSpaceOf } from '../../store/disk-space.ts'
 
-/** How long a disk may take to tell its size: less than other monitors wait for an answer. */
+/** The timeout for reading disk usage. Shorter than other monitors' request timeout. */
 const DISK_MS = 500
 
-/** Bytes; 0 if that is not known. */
+/** Disk usage in bytes; 0 if unknown. */
 export interface Disk {
   diskFree: number
   diskSize: number
 }
 
 const unknownDisk: Disk = { diskFree: 0, diskSize: 0 }
-/** Of each database whose disk is being asked. */
 const pendingQueries = new WeakMap<object, Promise<Disk>>()
 
 /** The directory of a database, or of the root of a sublevel. Null if the store has none. */
@@ -20,11 +18,11 @@ export function locationOf (db: { location?: unknown, db?: { location?: unknown 
   return typeof path === 'string' ? path : null
 }
 
-/** A disk that stalls does not tell its size, and just then people want to see the rest. */
+/** Times out on a stalled disk, because operators then most need the rest of the report. */
 export async function diskOf (db: object): Promise<Disk> {
   const path = locationOf(db)
   if (path === null) return unknownDisk
-  // Each question may keep a thread that the database needs: one at a time is enough.
+  // Run one query at a time, because each may block a thread that the database needs.
   const answer = pendingQueries.get(db) ?? queryDisk(path).finally(() => { pendingQueries.delete(db) })
   pendingQueries.set(db, answer)
   let timer: NodeJS.Timeout | undefined

@@ -2,19 +2,19 @@ import type { TraceEvent } from '../../../index.ts'
 import { duration, timeOf } from './format.ts'
 import { slowCauses } from './slow-members.ts'
 
-/** Something that has happened, for people. */
+/** A human-readable event. */
 export interface Told {
-  /** When; of several times, the last. */
+  /** The time of the last occurrence. */
   at: number
   text: string
-  /** Only if it happened several times: how often, and when first. */
+  /** Only for a repeated event: the number of occurrences, and the time of the first. */
   count?: number
   firstAt?: number
 }
 
-/** An event that comes again so soon, with no other in between, is told once. */
+/** Identical consecutive events within this time are merged. */
 const REPEAT_MS = 60_000
-/** An event that comes so soon after a pause has begun tells of its beginning. */
+/** An event this soon after a write pause began counts as its start. */
 const NOTICE_MS = 500
 /** A shorter wait is not listed: any write may take as long. */
 const WAIT_MIN_MS = 10
@@ -22,9 +22,9 @@ const WAIT_MIN_MS = 10
 type Names = (ids: readonly string[]) => string
 
 /**
- * What a person would ask for after a bad night. How a view came about, `trace()` tells.
+ * Summarises a trace for an operator who reviews an incident. The details of view changes stay in `trace()`.
  *
- * Changes of state are never merged across other events: the end of one pause would take the place of another's.
+ * State changes are never merged across other events, or one pause's end would replace another's.
  */
 export function describeEvents (events: readonly TraceEvent[], nameOf: (id: string) => string): Told[] {
   const described: Array<Required<Told>> = []
@@ -41,7 +41,7 @@ export function describeEvents (events: readonly TraceEvent[], nameOf: (id: stri
     : { at, text: `${text} (${count} times, first at ${timeOf(firstAt, at)})`, count, firstAt })
 }
 
-/** One for each event that matters. A wait that is over tells how long it was. */
+/** Returns one sentence per relevant event. A finished wait includes its duration. */
 function sentences (events: readonly TraceEvent[], names: Names): Array<Required<Told>> {
   const all: Array<Required<Told>> = []
   const add = (text: string, firstAt: number, at = firstAt, count = 1): Told => {

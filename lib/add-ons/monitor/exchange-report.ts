@@ -18,7 +18,7 @@ export interface ExchangeReport extends OwnExchange {
   /** The name of the member. */
   node: string
   health: Health
-  /** How it is, for people. */
+  /** A human-readable status. */
   state: string
 }
 
@@ -31,7 +31,7 @@ export function reportExchanges (nodes: readonly Member[]): ExchangeReport[] {
     .sort((a, b) => a.name.localeCompare(b.name))
 }
 
-/** `isLinked`: on any member. Other sites need to reach only one of them. */
+/** `isLinked` is true if any member has a connected link, since other sites need to reach only one. */
 function stateOf (own: OwnExchange, isLinked: boolean, isUnasked: boolean): Pick<ExchangeReport, 'health' | 'state'> {
   const { status, error, lagMs, links, linkCount, connectedCount, direction } = own
   if (status === 'held') {
@@ -57,7 +57,7 @@ function stateOf (own: OwnExchange, isLinked: boolean, isUnasked: boolean): Pick
     : { health: 'fair', state: 'not connected with any site' }
 }
 
-/** One for each exchange that is in trouble, from the member where it is worst. */
+/** Returns one remark per unhealthy exchange, from the member where it is worst. */
 export function remarksOnExchanges (exchanges: readonly ExchangeReport[]): Remark[] {
   const troubled = (['fair', 'bad'] as const).flatMap(wanted => exchanges.filter(({ health }) => health === wanted))
   return [...new Map(troubled.map(exchange => [exchange.name, exchange])).values()]

@@ -1,17 +1,16 @@
-/** What a node reports of its own exchanges. */
 import type { ExchangeStats, LinkStats } from '../../../index.ts'
 import { duration } from './format.ts'
 import { conformTo } from './conform.ts'
 
-/** An exchange may have thousands of inbound connections. */
+/** Limits the reported links, because an exchange may have thousands. */
 const LINKS_MAX = 5
 
-/** A folder, or another site. */
+/** An exchange's link to a folder or another site. */
 export interface OwnLink {
   /** The site, its address, or both; or the folder. */
   to: string
   connected: boolean
-  /** How long ago the last contact was, by the clock of that node; -1: none since it started. */
+  /** The time since the last contact, by the reporting node's clock; -1 if there was none since it started. */
   silentMs: number
   lagMs: number
   error: string
@@ -26,17 +25,17 @@ export interface OwnExchange {
   keys: number
   conflicts: number
   lagMs: number
-  /** The lowest of all its links. */
+  /** The lowest `silentMs` of all links. */
   silentMs: number
-  /** How many there were since it started. */
+  /** The number of errors since the exchange started. */
   errors: number
-  /** Empty if it has none now. */
+  /** The current error, or empty. */
   error: string
   linkCount: number
   connectedCount: number
-  /** At most five: first those with an error, then those that are not connected, then by their lag. */
+  /** At most five links: failing ones first, then disconnected ones, then by lag. */
   links: OwnLink[]
-  /** Whether it is to import from a folder, and knows of no other site. */
+  /** Whether the exchange imports from a folder, but knows no other site. */
   isAlone: boolean
   siteCount: number
   /** At most five other sites: those that have been silent longest. `silentMs` is as for a link. */
@@ -105,7 +104,7 @@ export function describeExchange (stats: ExchangeStats, now: number): OwnExchang
   }
 }
 
-/** The latest with any of its links. */
+/** Returns the latest contact time over all links. */
 export function lastContactOf ({ links }: ExchangeStats): number | null {
   return links.reduce<number | null>((last, { lastContact: at }) => at === null ? last : Math.max(last ?? at, at), null)
 }
@@ -115,7 +114,7 @@ function describeError (error: ExchangeStats['error']): string {
   return `${error.message || 'an error'}${error.code === '' ? '' : ` (${error.code})`}`
 }
 
-/** From the answer of another monitor. Those of earlier versions have no such list. */
+/** Parses another monitor's exchanges. Earlier versions send none. */
 export function readExchanges (json: unknown): OwnExchange[] {
   const listOf = (given: unknown): Array<Record<string, unknown> | null> => Array.isArray(given) ? given : []
   return listOf(json).map(given => ({
@@ -125,7 +124,6 @@ export function readExchanges (json: unknown): OwnExchange[] {
   }))
 }
 
-/** For people. */
 export function formatLastContact ({ silentMs }: { silentMs: number }): string {
   return silentMs < 0 ? 'none' : `${duration(silentMs)} ago`
 }

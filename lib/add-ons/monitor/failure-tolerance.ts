@@ -6,7 +6,7 @@ import type { Remark } from './health.ts'
 export interface FailureTolerance {
   /** How many more members may fail before writes stop on the node that was asked. */
   members: number
-  /** The same in a sentence, which names `minConsensus` if a lower one would allow more. */
+  /** `members` as a sentence, which mentions `minConsensus` if lowering it would allow more failures. */
   text: string
 }
 

@@ -1,4 +1,4 @@
-/** Figures for people. */
+/** Human-readable numbers and times. */
 export function decimal (value: number): string {
   return value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })
 }
@@ -21,13 +21,13 @@ export function size (bytes: number): string {
 
 const units = [[1e12, 'TB'], [1e9, 'GB'], [1e6, 'MB'], [1e3, 'kB']] as const
 
-/** By the wall clock, UTC. With the day, if that is not today. */
+/** Formats a time in UTC, with the date unless it is today. */
 export function timeOf (at: number, now = at): string {
   const [day = '', time = ''] = new Date(at).toISOString().split('T')
   return `${new Date(now).toISOString().startsWith(day) ? '' : `${day} `}${time.slice(0, 8)}`
 }
 
-/** A moment in the past, and how long ago it was. `isExact`: otherwise it may have been earlier. */
+/** Formats a past time and its age. Without `isExact`, adds "or earlier". */
 export function sinceOf (at: number, now: number, isExact = true): string {
   const ago = duration(Math.max(0, now - at))
   return isExact ? `${timeOf(at, now)} UTC (${ago})` : `${timeOf(at, now)} UTC or earlier (over ${ago})`

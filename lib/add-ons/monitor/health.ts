@@ -1,10 +1,10 @@
-/** `'fair'`: a person should look at it, but it can wait. */
+/** `'fair'` needs an operator's attention, but not urgently. */
 export type Health = 'good' | 'fair' | 'bad'
 
 export interface Remark {
   health: Health
   text: string
-  /** It is shown, but does not count in `Status.health`, which scripts wait for. */
+  /** An advisory is shown, but does not affect `Status.health`, which scripts wait for. */
   isAdvisory?: true
 }
 

@@ -7,15 +7,15 @@ import { mergedBetween } from './merged-writes.ts'
 const SAMPLE_MS = 5000
 const SAMPLES_MAX = 121
 
-/** Some seconds of a node. What is not known is null. */
+/** A node's statistics over a few seconds. Unknown values are null. */
 export interface Moment {
-  /** The end of it, by the wall clock, in milliseconds. */
+  /** The end of the interval, by the wall clock, in milliseconds. */
   at: number
-  /** Writes of the whole cluster. */
+  /** The whole cluster's write rate. */
   writesPerSecond: number | null
   /**
-   * How long the writes took that were called on this node or its clients, or that it coordinated for observers: half
-   * of them, and 99 of 100, took no longer.
+   * The median and 99th percentile latency of the writes called on this node or its clients, or coordinated here for
+   * observers.
    */
   medianMs: number | null
   p99Ms: number | null
@@ -24,13 +24,13 @@ export interface Moment {
 interface Sample {
   readonly at: number
   readonly committed: number
-  /** It got the writes of the cluster as they were made. */
+  /** Whether the node was ready, and not catching up. */
   readonly isCurrent: boolean
   readonly write: Latency
   readonly merged: number
 }
 
-/** The last ten minutes of a node. */
+/** Samples a node's statistics, keeping the last ten minutes. */
 export class History {
   readonly #stats: () => ReplicatorStats
   readonly #merged: () => number
@@ -44,7 +44,7 @@ export class History {
     this.#stats = stats
   }
 
-  /** Goes on until the replicator is closed. It does not keep the process alive. */
+  /** Samples until the replicator closes, without keeping the process alive. */
   watch (): void {
     if (this.#timer !== null || this.#stats().status === 'closed') return
     this.#sample()
@@ -66,7 +66,7 @@ export class History {
     })
   }
 
-  /** For other monitors. Empty if there were none. */
+  /** This node's merged write counts, for other monitors. Empty if none were merged. */
   get mergedWrites (): MergedWrites {
     const now = { at: Date.now(), merged: this.#merged() }
     const points = [...this.#samples, now]
@@ -74,7 +74,7 @@ export class History {
     return points.map(({ at, merged }) => [now.at - at, merged])
   }
 
-  /** The last minute as one. */
+  /** The last minute as a single interval. */
   get lastMinute (): Moment | null {
     const last = this.#samples.at(-1)
     const first = this.#samples.at(-13) ?? this.#samples[0]
@@ -106,11 +106,11 @@ function between (from: Sample, to: Sample, mergedElsewhere = 0): Moment {
   const seconds = (to.at - from.at) / 1000
   const writes = to.committed - from.committed
   const all = writes + Math.max(0, to.merged - from.merged) + mergedElsewhere
-  // What a node fetches after an absence was written earlier.
+  // Writes fetched during catch-up were made earlier, and would inflate the rate.
   const isLate = !from.isCurrent && writes > 0
   return {
     at: to.at,
-    // After a restart, a node learns again what is committed, and counts anew.
+    // After a restart, a node relearns its committed position, so the difference is meaningless.
     writesPerSecond: seconds <= 0 || writes < 0 || from.committed === 0 || isLate ? null : all / seconds,
     medianMs: quantile(from.write, to.write, 0.5),
     p99Ms: quantile(from.write, to.write, 0.99)
@@ -118,8 +118,8 @@ function between (from: Sample, to: Sample, mergedElsewhere = 0): Moment {
 }
 
 /**
- * Between two bounds, durations count as if they were evenly spread. Beyond the last bound, only their sum is known:
- * then it is the least that their mean can be.
+ * Estimates a quantile by linear interpolation within its bucket. Beyond the last bucket only the sum is known, so it
+ * returns the lowest possible mean there.
  */
 function quantile (from: Latency, to: Latency, share: number): number | null {
   const [all, sumMs] = [to.count - from.count, to.sumMs - from.sumMs]
@@ -128,7 +128,7 @@ function quantile (from: Latency, to: Latency, share: number): number | null {
   let [below, belowMs, belowSumMs] = [0, 0, 0]
   for (const [i, [ms, count]] of to.atMost.entries()) {
     const here = count - (from.atMost[i]?.[1] ?? 0)
-    // No write took longer than all together, which tells more than its bucket if it is the only slow one.
+    // No write took longer than the sum, which is a tighter bound if only one write was slow.
     if (here >= wanted) return Math.min(sumMs, belowMs + (ms - belowMs) * (wanted - below) / (here - below))
     belowSumMs += (here - below) * ms
     below = here

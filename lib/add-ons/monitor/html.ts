@@ -1,4 +1,4 @@
-/** Markup, as opposed to text. */
+/** Trusted markup, which is not escaped. */
 export class Html {
   readonly markup: string
 
@@ -9,7 +9,7 @@ export class Html {
 
 type Part = Html | string | number | null | readonly Part[]
 
-/** Each part is text, unless it was made by this function. Null is nothing. */
+/** A template tag that escapes every value except `Html`, and omits null. */
 export function html (strings: TemplateStringsArray, ...parts: readonly Part[]): Html {
   return new Html(strings.reduce((markup, string, i) => markup + toMarkup(parts[i - 1] ?? null) + string))
 }

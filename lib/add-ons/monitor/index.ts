@@ -1,3 +1,7 @@
+/**
+ * The monitor's HTTP routes. `self.ts` describes this node, `others.ts` fetches the other nodes' reports, and
+ * `report.ts` combines them into the `Status` that `page.ts` renders. `metrics.ts` defines the Prometheus metrics.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ReplicaDigest, ReplicatorStats } from '../../../index.ts'
 import { checked, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
@@ -34,9 +38,7 @@ export type { Archive, ArchiveStats, Self, Watched } from './self.ts'
 export type { Told } from './event-log.ts'
 
 export interface MonitorOptions {
-  /**
-   * Where it is found on the server: `'/monitor'`, for example. Default: at the root, or where a framework has put it.
-   */
+  /** The monitor's path on the server, such as `'/monitor'`. Default: the root, or wherever a framework mounts it. */
   path?: string | undefined
   /**
    * The URLs of all monitors, each of which is asked with a timeout of a second. This node's own may be among them.
@@ -83,7 +85,7 @@ const readOptions = optionsOf<MonitorOptions>('any argument')({
   dataTokens: unchecked
 })
 
-/** For any server of Node.js; `next`, as Express has it, gets requests for other handlers. */
+/** A request listener for any Node.js server. As in Express, `next` is called for other paths. */
 export type MonitorListener = (request: IncomingMessage, response: ServerResponse, next?: () => void) => void
 
 interface Reply {
@@ -95,7 +97,7 @@ interface Reply {
   readonly location?: string
 }
 
-/** Failures after which a restart helps, as soon as the cause is gone. After any other, a person has to decide. */
+/** Failures that a restart fixes once their cause is gone. All others need an operator. */
 const restartableCodes = new Set(['LEVEL_STORE_FAILED', 'LEVEL_INTERNAL', 'LEVEL_NAME_TAKEN'])
 
 /**
@@ -138,7 +140,7 @@ export function monitor (
   const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({
     '/': async () => ({ type: 'text/html; charset=utf-8', body: page(await status(), admin !== null) }),
     '/status.json': async () => json(await status()),
-    // What other monitors ask for.
+    // Requested by other monitors.
     '/node.json': async () => {
       return json({ ...await describeSelf(replicator, history, archive), mergedWrites: history.mergedWrites })
     },
@@ -147,7 +149,7 @@ export function monitor (
       : { type: registry.contentType, body: await registry.metrics() },
     '/livez': () => live(statsOf(replicator)),
     '/readyz': (query: URLSearchParams) => ready(statsOf(replicator), query.has('reads')),
-    // It reads all data: once at a time is enough.
+    // A digest reads all data, so concurrent requests share one.
     '/digest.json': async () => {
       digest ??= replicator.digest().finally(() => { digest = null })
       return json({ id: replicator.stats().id, name: replicator.stats().name, ...await digest })
@@ -193,7 +195,7 @@ export function monitor (
   }
 }
 
-/** The path as requests have it, where it has spaces, or letters that no URL has. */
+/** Percent-encodes the path as it appears in requests, without a trailing slash. */
 function prefixOf (path: string): string {
   return new URL(`http://any${path.replace(/[?#]/g, encodeURIComponent)}`).pathname.replace(/\/$/, '')
 }
@@ -205,7 +207,7 @@ function live ({ status, failure }: ReplicatorStats): Reply {
   return plain(200, 'ok')
 }
 
-/** `forReads`: it is enough that the node answers consistent reads. */
+/** With `forReads`, serving consistent reads counts as ready. */
 function ready ({ status, pause, readable, waitingFor }: ReplicatorStats, forReads: boolean): Reply {
   if (status === 'ready') return plain(200, pause === null ? 'ok' : `ok, writes pause: ${pause.waitingFor}`)
   if (forReads && status === 'notready' && readable) return plain(200, `ok for reads, writes wait: ${waitingFor}`)

@@ -3,17 +3,17 @@
  * counts the writes that it has merged into another's position, and monitors add up these counts.
  */
 
-/** A count at several times, the oldest first. Ages, because the clocks of the members may differ. */
+/** Samples of a running total, oldest first. They carry ages, because the members' clocks may differ. */
 export type MergedWrites = Array<[ageMs: number, total: number]>
 
-/** From the answer of another monitor. */
+/** Parses another monitor's answer. */
 export function readMergedWrites (json: unknown): MergedWrites {
   const { mergedWrites } = json as { mergedWrites?: unknown }
   if (!Array.isArray(mergedWrites)) return []
   return mergedWrites.filter(point => Array.isArray(point) && point.length === 2 && point.every(Number.isFinite))
 }
 
-/** How many writes were merged between two ages. Between two counts, they are taken to be evenly spread. */
+/** Counts the writes merged between two ages, interpolating linearly between samples. */
 export function mergedBetween (points: MergedWrites, olderMs: number, newerMs: number): number {
   let sum = 0
   for (const [i, [ageMs, total]] of points.entries()) {

@@ -19,11 +19,11 @@ export type Labels = Readonly<Record<string, string | number>>
 export interface Source {
   readonly replicator: Watched
   readonly archive: Archive | null
-  /** The label `level_database`; empty if it has none. */
+  /** The value of the label `level_database`; empty to omit it. */
   readonly database: string
 }
 
-/** All that one scrape needs of a source. With thousands of links, `stats()` is too slow to call for each metric. */
+/** One scrape's data from a source. With thousands of links, `stats()` is too slow to call per metric. */
 export interface Reading {
   readonly stats: ReplicatorStats
   readonly archive: ArchiveStats | null
@@ -34,7 +34,7 @@ export interface Reading {
 }
 
 export interface Sample {
-  /** What follows the name of its metric, as `_bucket` does. */
+  /** Appended to the metric's name, like `_bucket`. */
   readonly suffix?: string
   readonly labels: Labels
   readonly value: number
@@ -101,7 +101,7 @@ function histogram (name: string, help: string, read: (latency: ReplicatorStats[
   define('histogram', name, help, ({ stats }) => bucketsOf(read(stats.latency)))
 }
 
-/** Missing while the size is unknown: a 0 would look like a full disk. */
+/** Defines a gauge that is omitted while the size is unknown: 0 would look like a full disk. */
 function ofDisk (name: string, help: string, read: (disk: Disk) => number): void {
   define('gauge', name, help, ({ disk }) => disk.diskSize === 0 ? [] : toSamples(read(disk)))
 }
@@ -110,7 +110,7 @@ function ofArchive (name: string, help: string, read: (archive: ArchiveStats) =>
   define('gauge', name, help, ({ archive }) => archive === null ? [] : toSamples(read(archive)), true)
 }
 
-/** Missing unless the node serves clients. */
+/** Defines a metric that is omitted unless the node serves clients. */
 function ofClients (type: Metric['type'], name: string, help: string, read: (clients: ClientStats) => Values): void {
   define(type, name, help, ({ clients }) => clients === null ? [] : toSamples(read(clients)))
 }
@@ -177,7 +177,7 @@ counter('autopilot_actions_total', 'What autopilot has done on this node.', ({ a
 )
 gauge('catching_up', 'Whether the node is getting what it lacks.', ({ sync }) => Number(sync !== null))
 gauge('log_position', 'Positions of the log.', ({ logStart, end, durable, committed, applied }) => {
-  // Until the log has been read. A 0 would look as if everything was written anew afterwards.
+  // Omitted until the log is loaded. A jump from 0 would look like a burst of writes.
   if (logStart === 0) return []
   return Object.entries({ start: logStart, end, durable, committed, applied }).map(([at, position]) => [
     { at },
@@ -205,7 +205,7 @@ gauge(
   ({ timeAheadMs }) => timeAheadMs / 1000
 )
 
-/** For each secret of the cluster and of its exchanges, by its index in the option. */
+/** Yields one series per secret of the cluster and its exchanges, labelled by its index in the option. */
 const secrets = (read: (use: SecretUse) => number) => (stats: ReplicatorStats): Value[] =>
   [{ name: '', secrets: stats.secrets }, ...stats.exchanges].flatMap(({ name, secrets }) =>
     secrets.map((use, secret): Value => [{ exchange: name, secret }, read(use)]))
@@ -216,7 +216,7 @@ gauge(
   secrets(use => (use.lastUsed ?? 0) / 1000)
 )
 
-/** Missing without the option `tls`. */
+/** Omits the metric without the option `tls`. */
 const ofTls = (read: (tls: TlsStats) => Values) => ({ tls }: ReplicatorStats): Values => tls ? read(tls) : []
 gauge(
   'tls_certificate_expiry_timestamp_seconds',
@@ -272,7 +272,7 @@ gauge(
   'damage_timestamp_seconds',
   'When a node last set damaged data aside, or was stopped by damage; missing once that is acknowledged.',
   ({ scrub }) => {
-    // The newest of each series: the reports are oldest first.
+    // The reports are oldest first, so the map keeps the newest of each series.
     const series = scrub.damage.map(({ id, name, state, code, at }): [string, Value] => {
       const labels = { node: name || id, state, code }
       return [JSON.stringify(labels), [labels, at / 1000]]
@@ -306,7 +306,7 @@ counter(
   members(({ bytesOut }) => bytesOut)
 )
 
-/** For each member, this node included. `slow` is missing for one that was never slow. */
+/** Yields series for each member, including this node. `slow` is undefined if the member was never slow. */
 const slowness = (read: (slow?: SlowMember) => Values) => (stats: ReplicatorStats): Value[] =>
   [stats, ...stats.peers].filter(({ id }) => stats.members.includes(id)).flatMap(({ id, name }) =>
     listOf(read(stats.slowMembers.find(slow => slow.id === id)))

@@ -5,13 +5,13 @@ import { counted, decimal } from './format.ts'
 export interface ObserverLag {
   id: string
   name: string
-  /** How many positions of the log it lacks, by its last report; null if it has reported no position. */
+  /** How many log positions the observer lacked at its last report; null if it has reported none. */
   behind: number | null
 }
 
 const OBSERVERS_SHOWN = 20
 
-/** Those that lag most come first. */
+/** Sorts the observers by descending lag. */
 export function lagsOf (
   observers: readonly PeerStats[],
   committed: number,

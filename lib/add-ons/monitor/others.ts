@@ -10,10 +10,9 @@ import { readMergedWrites } from './merged-writes.ts'
 import type { Self } from './self.ts'
 import { readSelf } from './self.ts'
 
-/** How long another monitor may take to answer. */
 const REQUEST_TIMEOUT_MS = 1000
 
-/** In a URL of the option `others`, the host that stands for the host of each member. */
+/** A placeholder in the option `others`, replaced by each member's host. */
 export const EACH_HOST = '{host}'
 
 /** The node whose monitor has answered at an address. */
@@ -23,7 +22,7 @@ type Occupant = Pick<PeerStats, 'id' | 'name' | 'address' | 'observer'>
 interface Failure {
   url: string
   error: string
-  /** Nothing has answered, as opposed to a wrong answer. */
+  /** Whether nothing answered, as opposed to an invalid answer. */
   isSilent?: boolean
   /** The node that answered there last, since this monitor started. */
   last?: Occupant | undefined
@@ -43,7 +42,10 @@ export function readOthers (others: unknown): URL[] {
   })
 }
 
-/** `pattern` with another host. Null if that is no plain name or IP address: it must not change the port or path. */
+/**
+ * Replaces the host in `pattern`. Null unless `host` is a plain name or IP address, so it cannot change the port or
+ * path.
+ */
 export function withHost (pattern: URL, host: string): URL | null {
   const hostname = host.includes(':') ? `[${host}]` : host
   if (!/^[\p{L}\p{N}_.:-]+$/u.test(host) || !URL.canParse(`http://${hostname}`)) return null
@@ -53,7 +55,7 @@ export function withHost (pattern: URL, host: string): URL | null {
 export class OtherMonitors {
   readonly #listed: readonly URL[]
   readonly #tls: RequestTls | undefined
-  /** By URL; only of those that are still asked. */
+  /** The last node seen at each URL that is still polled. */
   #occupants = new Map<string, Occupant>()
 
   /** `tls`: the replicator's settings, with which `https:` addresses are verified. */
@@ -105,7 +107,7 @@ export function knowsAllMembers ({ status, members, autopilot }: ReplicatorStats
   return status === 'ready' && members.length >= (autopilot?.members ?? 1)
 }
 
-/** Whether an observer of this node is gone, other than a one-off one. It may be at any silent address. */
+/** Whether a known observer, other than a one-off one, is disconnected. Any silent address may belong to it. */
 export function lacksObserver (replicator: object, { peers }: ReplicatorStats): boolean {
   const names = peers.filter(({ observer }) => observer).map(({ name }) => name)
   return kernelOf(replicator)?.knownObservers?.expectsOtherThan(names) === true
@@ -120,7 +122,7 @@ export function remarksOnAnswers (
   const isVacant = (answer: Answer): boolean => {
     if ('self' in answer || answer.isSilent !== true || !knowsAllMembers(stats)) return false
     const { last } = answer
-    // An observer never leaves, so one that is gone cannot be told from one that is down.
+    // Observers never formally leave, so a retired one looks like one that is down.
     if (last?.observer ?? isObserverGone) return false
     return unchecked.every(member => last !== undefined && !mayReplace(member, last))
   }
@@ -141,7 +143,7 @@ function warningOn (answer: Answer, own: ReplicatorStats): Remark | null {
   const warning = (text: string): Remark => ({ health: 'fair', text })
   if ('error' in answer) return warning(`No answer from the monitor at ${answer.url}: ${answer.error}`)
   const { id, status, why, cluster = '' } = answer.self
-  // If this node could not open its database, what has no id is itself.
+  // If this node could not open its database, the report without an id is its own.
   if (id === '' && status === 'failed' && own.id !== '') return warning(`The node at ${answer.url} has stopped: ${why}`)
   // Each eventual node is a cluster of its own.
   if (cluster === '' || own.cluster === '' || cluster === own.cluster || own.consistency === 'eventual') return null

@@ -19,7 +19,7 @@ import type { Told } from './event-log.ts'
 
 const HEADLINE_MAX = 80
 const EVENTS_SHOWN = 20
-/** With those that are folded away. */
+/** Includes the collapsed events. */
 const EVENTS_MAX = 200
 
 export const colors = `
@@ -67,8 +67,8 @@ summary { color: var(--soft); font-size: .9rem; padding: .25rem 0; cursor: point
 `
 
 /**
- * Changes only the parts that have changed: the selection and the focus stay. In the background, where only the title
- * is seen, it asks once a minute.
+ * Refreshes the page by patching only changed nodes, which preserves selection and focus. A background tab, which shows
+ * only its title, polls once a minute.
  */
 const script = `
 const lost = document.getElementById('lost')
@@ -106,7 +106,7 @@ document.addEventListener('visibilitychange', update)
 
 const hash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`
 
-/** A page needs nothing from elsewhere, and nothing that is not in it runs. */
+/** Builds a Content Security Policy that allows only the page's own inline style and script. */
 export function policyOf (style: string, script: string): string {
   return `default-src 'none'; style-src ${hash(style)}; script-src ${hash(script)}; ` +
     "connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'"

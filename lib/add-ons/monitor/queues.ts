@@ -15,23 +15,23 @@ import type { Watched } from './self.ts'
 
 export interface QueueReport extends Counts {
   readonly name: string
-  /** The names of the sublevel that its clients are confined to; empty in the whole database. */
+  /** The path of the queue's sublevel, to which clients are confined; empty for the root database. */
   readonly sublevel: readonly string[]
 }
 
 export interface QueueCounts {
   readonly queues: readonly QueueReport[]
-  /** Why some or all of them could not be counted; empty if they were. */
+  /** Why some queues could not be counted; empty on success. */
   readonly error: string
-  /** Some queues are left out. */
+  /** Whether queues beyond `QUEUES_MAX` were omitted. */
   readonly isPartial?: boolean
 }
 
-/** A monitor counts so many in each sublevel, so that one tenant cannot hide the queues of another. */
+/** The limit applies per sublevel, so one tenant cannot hide another's queues. */
 const QUEUES_MAX = 1000
 /** The alert rule has the same limit. */
 export const OVERDUE_MS = 15 * 60_000
-/** A scrape or page waits so long to learn whether there are queues, and then so long for their counts. */
+/** How long a scrape or page waits to find queues, and then to count their jobs. */
 const [FIND_MS, COUNT_MS] = [250, 2000]
 /** A count that takes longer than this is reused for nine times as long, which bounds its load. */
 const SLOW_MS = 250
@@ -69,7 +69,7 @@ class JobCounter {
   readonly #replicator: Replicator
   #running: Promise<QueueCounts> | null = null
   #last = { counts: none, at: -Infinity, reuseMs: 0 }
-  /** Without queues, a monitor says nothing of them, not even that it could not look. */
+  /** Whether a queue was ever found. Until then, even failures to count are not reported. */
   #hasQueues = false
 
   constructor (replicator: Replicator) {
@@ -118,7 +118,7 @@ async function within<Result> (ms: number, promise: Promise<Result>): Promise<Re
   return await Promise.race([promise, late]).finally(() => { clearTimeout(timer) })
 }
 
-/** They concern the application, so they do not change the cluster's health. */
+/** Returns only advisories: queue problems concern the application, not the cluster's health. */
 export function remarksOnQueues ({ queues, error, isPartial = false }: QueueCounts): Remark[] {
   const advise = (found: readonly QueueReport[], what: string): Remark[] => {
     const names = found.slice(0, 3).map(({ name, sublevel }) => quoted([...sublevel, name].join(' > '))).join(', ')

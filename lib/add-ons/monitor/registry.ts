@@ -3,7 +3,7 @@ import { locationOf } from './disk.ts'
 import type { Metric, Reading, Source } from './metrics.ts'
 import { metricsOf, read, samplesOf } from './metrics.ts'
 
-/** What is used of a registry of prom-client or `@prometheus-io/client`. */
+/** The required subset of a prom-client or `@prometheus-io/client` registry. */
 export interface Registry {
   readonly contentType: string
   registerMetric (metric: any): void
@@ -63,7 +63,7 @@ class Collector {
     })
   }
 
-  /** A source continues the series of the one that it follows: one of its name, of its store, or one that has ended. */
+  /** Lets a source continue its predecessor's series: one with the same name or store, or a closed one. */
   #assignLabel (source: Source): void {
     const isNamed = source.database !== ''
     const rivals = this.#entries.filter(entry => {
@@ -89,7 +89,7 @@ class Collector {
     return String(number)
   }
 
-  /** The classes of those packages count by themselves, so this has only what a registry uses of them. */
+  /** Registers a minimal metric object, because the metric classes of prom-client keep their own counts. */
   #register (metric: Metric): void {
     if (this.#registered.has(metric.name)) return
     const { name, help, type } = metric
@@ -112,7 +112,7 @@ class Collector {
     this.#registered.set(name, registered)
   }
 
-  /** A registry asks all its metrics at once, and they share one reading. */
+  /** A registry collects all metrics concurrently, so they share one reading. */
   #read (): Promise<Reading[]> {
     this.#readings ??= Promise.all(this.#entries.map(({ source, database }) => read({ ...source, database })))
       .finally(() => { this.#readings = null })

@@ -35,55 +35,55 @@ export interface NodeReport {
   role: 'member' | 'witness'
   coordinator: boolean
   health: Health
-  /** How it is, for people. */
+  /** A human-readable status. */
   state: string
-  /** It holds every write, as the cluster has agreed. */
+  /** Whether the member is live in the view, and so holds every write. */
   live: boolean
   connected: boolean
-  /** Since when it has not been connected, or not live; null if it is both. Earlier versions do not tell. */
+  /** Since when the member has been disconnected or not live; otherwise null. Earlier versions omit it. */
   absence?: Absence | null
-  /** How many positions of the log it lacks, for all that is known here. */
+  /** How many log positions the member lacks, as far as this node knows. */
   behind: number
-  /** Its own report; null if this node cannot ask it. */
+  /** The member's own report; null if this node cannot fetch it. */
   self: Self | null
-  /** Of its monitor; empty if that is not known. */
+  /** The URL of the member's monitor; empty if unknown. */
   url: string
 }
 
-/** What `/status.json` tells. */
+/** The response of `/status.json`. */
 export interface Status {
   at: number
-  /** Of the node that was asked. */
+  /** The id of the reporting node. */
   id: string
   name: string
   /** The worst of the summary and the remarks, except for advisory ones. */
   health: Health
-  /** How the cluster is. */
+  /** The cluster's overall condition. */
   summary: Remark
-  /** Since when the node that was asked has not been ready, or writes there have paused; else null. */
+  /** Since when the reporting node has been not ready, or its writes have paused; else null. */
   blockedSince?: number | null
-  /** Null on witnesses and observers, and without other members. Versions before 0.4.0 do not tell. */
+  /** Null on witnesses and observers, and without other members. Versions before 0.4.0 omit it. */
   failureTolerance?: FailureTolerance | null
-  /** What else a person should know. */
+  /** Further warnings and notes for operators. */
   remarks: Remark[]
   nodes: NodeReport[]
   /** Each exchange, on each member that has answered. */
   exchanges: ExchangeReport[]
-  /** Missing if there are none, or this node cannot count their jobs now. */
+  /** Missing if there are no queues, or this node cannot count their jobs now. */
   queues?: readonly QueueReport[]
   /** Observers that are connected with this node. */
   observers: string[]
-  /** The same observers, those that lag most first. Versions before 0.5.0 do not tell. */
+  /** The connected observers, by descending lag. Versions before 0.5.0 omit it. */
   observerLags?: ObserverLag[]
   history: Moment[]
   events: Told[]
-  /** What `stats()` gives. Of errors, code and message. */
+  /** The result of `stats()`, with errors reduced to code and message. */
   stats: unknown
 }
 
-/** Of its disk, a node should have so much left. */
+/** A smaller fraction of free disk space causes a warning. */
 const FREE_SHARE_MIN = 0.1
-/** A step of the store takes some milliseconds. */
+/** A slower disk write causes a warning. Normal ones take milliseconds. */
 const BUSY_MAX_MS = 5000
 /** Members send several heartbeats a second. */
 const SILENCE_MAX_MS = 1000
@@ -124,7 +124,7 @@ export function report (
       ...node,
       ...stateOf(node, peer, stats),
       absence: missing.includes(member) ? absenceOf(member, node, events, history.missingSince(member) ?? at) : null,
-      // A live one has all that is acknowledged; how much of it is in its data, only the coordinator hears in time.
+      // A live member has every acknowledged write. Only the coordinator promptly learns its applied position.
       behind:
         node.live || node.role === 'witness'
           ? 0
@@ -136,7 +136,7 @@ export function report (
   const summary = summarize(nameOf(id), stats, own, nodes)
   const selves = [own, ...reports.map(({ self }) => self)]
   const asked = new Set(selves.map(({ id }) => id))
-  // Of others that could write an archive, too, this one knows only those that are connected with it.
+  // The nodes that could write an archive. Among observers, only the connected ones are known.
   const holders = [...stats.members.filter(id => !stats.witnesses.includes(id)), ...observers.map(({ id }) => id)]
   const exchanges = reportExchanges(nodes)
   const merged = stats.members.filter(member => member !== id).map(member => answerOf(member)?.mergedWrites ?? [])
@@ -144,7 +144,7 @@ export function report (
   const remarks = [
     ...remarksOnTolerance(stats),
     ...remarksOnTime(stats),
-    // An observer need not be connected with it.
+    // An observer need not be connected to witnesses.
     ...stats.role === 'observer' ? [] : nodes.flatMap(remarksOnWitness),
     ...stats.slowMembers.map(slow => remarkOnSlowMember(nameOf(slow.id), slow)),
     ...nodes.flatMap(remarksOnDisk),
@@ -178,7 +178,6 @@ export function report (
   }
 }
 
-/** `own`: the stats of this node. */
 function stateOf (
   { role, live, connected, self }: Pick<NodeReport, 'role' | 'live' | 'connected' | 'self'>,
   peer: PeerStats | undefined,
@@ -186,7 +185,7 @@ function stateOf (
 ): Pick<NodeReport, 'health' | 'state'> {
   if (self?.status === 'failed') return { health: 'bad', state: `stopped: ${self.why}` }
   if (self?.status === 'closed') return { health: 'bad', state: 'closed' }
-  // A node that is not ready may be cut off, and then does not hear who is live by now.
+  // A node that is not ready may be partitioned, so its list of live members may be stale.
   const isOutdated = own.status !== 'ready'
   if (!connected) {
     return live && (!isOutdated || self?.status === 'ready')
@@ -194,7 +193,7 @@ function stateOf (
       : { health: 'bad', state: 'not connected' }
   }
   if (live && role === 'member' && self?.status === 'notready') {
-    // The summary says why they wait on this node.
+    // For this node, the summary already gives the reason.
     const because = self.id === own.id ? '' : `: ${self.why}`
     return { health: 'fair', state: `${isOutdated ? '' : 'live, but '}writes there wait${because}` }
   }
@@ -237,7 +236,7 @@ function summarize (
   if (status !== 'ready') {
     return { health: isAnyReady || role === 'observer' ? 'fair' : 'bad', text: `Writes on ${name} wait${because}` }
   }
-  // Witnesses and observers are ready while they reach the coordinator. Whether writes go on, the members say.
+  // Witnesses and observers are ready while they reach the coordinator. Only the members know whether writes commit.
   const reached = role === 'member' ? [] : holding.filter(({ live, connected }) => live && connected)
   const [first] = reached
   if (first?.self != null && reached.every(({ self }) => self !== null && self.status !== 'ready')) {
@@ -260,7 +259,7 @@ function summarize (
   return { health: 'good', text: live === 1 ? 'The only member is live' : `All ${live} members are live` }
 }
 
-/** Those that hold the data go on without it, and all is well with them; but the next failure may stop them. */
+/** Data members stay healthy without the witness, but the next failure may stop writes. */
 function remarksOnWitness ({ name, role, health, state }: NodeReport): Remark[] {
   return role === 'member' || health === 'good'
     ? []
@@ -291,8 +290,8 @@ function remarksOnTime ({ timeAheadMs }: ReplicatorStats): Remark[] {
 }
 
 /**
- * Each node checks its own folder, and two may have one name: so one that is in trouble speaks for that name, else the
- * one that writes. `isAll`: no other could write one.
+ * Returns one remark per folder name. Different nodes' folders may share a name, so an unhealthy report wins, and
+ * otherwise the writer's. `isAll` means that every possible writer has reported.
  */
 function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
   const rank = ({ error, behindMs, running }: Self['archive']): number =>
@@ -315,7 +314,7 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
   })
 }
 
-/** An archive that is not pruned lacks nothing, so it must not hold up a roll-out that waits for good health. */
+/** Failed pruning loses no data, so it must not block a roll-out that waits for good health. */
 function remarksOnPruning (selves: readonly Self[]): Remark[] {
   const failing = selves.map(({ archive }) => archive).filter(({ error }) => error.startsWith(NOT_PRUNED))
   return [...new Map(failing.map(({ folder, error }) => [folder, error]))]

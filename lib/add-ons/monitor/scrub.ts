@@ -1,4 +1,3 @@
-/** What the monitor says about scrubs. */
 import type { ScrubStats } from '../../../index.ts'
 import { counted, duration } from './format.ts'
 import type { Remark } from './health.ts'
@@ -7,27 +6,30 @@ import { advisory } from './health.ts'
 /** From this protocol level on, a scrub compares the members. */
 export const COMPARING_LEVEL = 4
 
-/** A scrub follows each start. Within this time of a repair, it does not end the warning. */
+/** A repair's warning lasts at least this long, because the scrub after each restart would otherwise clear it. */
 const RECENT_MS = 86_400_000
 
 /** The scrubs of one node, as monitors exchange them. */
 export interface OwnScrub {
   /** How long ago the last complete scrub ended; -1 if there was none since the start. */
   agoMs: number
-  /** How long ago the last complete scrub began, also before a restart; -1 if there was none, or the node is older. */
+  /**
+   * How long ago the last complete scrub began, even before a restart; -1 if there was none, or an older release
+   * reports.
+   */
   checkedAgoMs: number
-  /** What the last scrub since the start has found, on any member. */
+  /** The damaged keys that the last scrub since startup found, on any member. */
   damagedKeys: number
-  /** The cluster's level is too low for members to compare their data, so a scrub checks only files. */
+  /** Whether scrubs check only files, because the protocol level is too low to compare members. */
   onlyFiles: boolean
   /** As in `stats().scrub`. */
   overdue: boolean
   overdueFromEarlierRun: boolean
   repairedKeys: number
   disputedKeys: number
-  /** The repaired keys that nobody has acknowledged, also of earlier starts; -1 if the node does not store them. */
+  /** The unacknowledged repaired keys, including those from before a restart; -1 if the node does not store them. */
   unacknowledgedKeys: number
-  /** They were repaired before the start, and within a day or after the last scrub. */
+  /** Whether the last repair predates the restart, but happened within a day or after the last scrub. */
   isRepairRecent: boolean
 }
 
@@ -66,7 +68,7 @@ export function describeScrub (stats: typeof noScrub, onlyFiles = false): OwnScr
   }
 }
 
-/** Only what needs a person. */
+/** Reports only findings that need an operator. */
 export function remarksOnScrubs (nodes: readonly ScrubbedNode[]): Remark[] {
   const scrubs = scrubsOf(nodes)
   const remarks: Remark[] = []
@@ -102,7 +104,7 @@ function lastOf ({ agoMs, checkedAgoMs }: OwnScrub): string {
   return checkedAgoMs < 0 ? 'none has ended since its start' : `the last one began ${duration(checkedAgoMs)} ago`
 }
 
-/** When the last complete scrub of a node was, and what it found. Monitors of earlier versions tell of none. */
+/** Describes a node's last complete scrub. Monitors of earlier versions report none. */
 export function describeLastScrub (scrub: OwnScrub | undefined): string {
   if (scrub === undefined) return 'none yet'
   if (scrub.agoMs < 0) {

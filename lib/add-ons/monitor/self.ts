@@ -39,17 +39,17 @@ export function statsOf (replicator: Watched): ReplicatorStats {
   return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers, scrub, latency }
 }
 
-/** How far an archive is, as `stats()` of `quorum-level/archive` tells it. */
+/** An archive's progress, from `stats()` of `quorum-level/archive`. */
 export interface ArchiveStats {
   folder: string
-  /** Of the log: everything up to there is in the archive. */
+  /** The log position up to which the archive is complete. */
   position: number
   behindMs: number
   behindEntries: number
-  /** It is written from this node. */
+  /** Whether this node writes the archive. */
   running: boolean
   error: string | null
-  /** Says so if another cluster writes to the same folder. */
+  /** A message, if another cluster writes to the same folder. */
   conflict?: string | null
 }
 
@@ -60,36 +60,36 @@ export interface Archive {
 /** The report of a node on itself. Monitors of all versions exchange it, so newer fields may be missing. */
 export interface Self {
   id: string
-  /** The id of its cluster; empty if it has none, or does not tell. */
+  /** The cluster id; empty if the node has none, or does not report it. */
   cluster?: string
-  /** Empty if it does not tell. */
+  /** Empty if not reported. */
   role?: string
   status: string
-  /** Why it is not ready, or has stopped; empty if it is ready. */
+  /** Why the node is not ready, or has stopped; empty if it is ready. */
   why: string
-  /** Why writes pause although it is ready; empty if they do not. */
+  /** Why writes pause although the node is ready; otherwise empty. */
   pause: string
   version: string
-  /** Of the log. */
+  /** The last applied log position. */
   applied: number
-  /** What it is getting: `'log'`, `'copy'`, `'verify'`; empty if nothing. */
+  /** The catch-up phase: `'log'`, `'copy'` or `'verify'`; empty if not catching up. */
   sync: string
-  /** How much of that it has, from 0 to 1. */
+  /** The catch-up phase's progress, from 0 to 1. */
   syncDone: number
-  /** The size of the copy that it is getting; 0 if there is none, or its size is not known. */
+  /** The size of the incoming snapshot transfer; 0 if none, or unknown. */
   syncBytes?: number
   waitingWrites: number
   waitingBytes: number
   logBytes: number
-  /** How long the oldest step that is being stored has taken so far. */
+  /** How long the oldest pending disk write has taken so far. */
   diskBusyMs: number
-  /** Bytes, where its database is. 0 if that is not known. */
+  /** The free bytes on the database's file system; 0 if unknown. */
   diskFree: number
   diskSize: number
-  /** Of the last minute; 0 if nothing was written. */
+  /** The write latency over the last minute; 0 without writes. */
   medianMs: number
   p99Ms: number
-  /** Without a folder: there is none. */
+  /** `folder` is empty if the node has no archive. */
   archive: {
     folder: string, behindMs: number, behindEntries: number, running: boolean, error: string, conflict?: string
   }
@@ -162,10 +162,10 @@ export async function describeSelf (replicator: Watched, history: History, archi
   }
 }
 
-/** Reads the answer of another monitor. Null if it is none. */
+/** Parses another monitor's answer. Null if it is not a node report. */
 export function readSelf (json: unknown): Self | null {
   const self = conformTo(emptyReport, json)
-  // One that could not open its database has no id.
+  // Check `status`, because a node that could not open its database has no id.
   if (self.status === '') return null
   const { exchanges, clients, tls } = json as Partial<Self>
   const optional = { ...typeof clients === 'number' ? { clients } : {}, ...describeTls(tls) }

@@ -2,7 +2,6 @@ import type { SlowMember } from '../../../index.ts'
 import { counted } from './format.ts'
 import type { Remark } from './health.ts'
 
-/** Why a member is slow, for people. */
 export const slowCauses: Record<NonNullable<SlowMember['cause']>, string> = {
   silent: 'it does not answer',
   process: 'its event loop is blocked at times',

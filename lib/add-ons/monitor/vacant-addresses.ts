@@ -7,8 +7,8 @@ import { knowsAllMembers } from './others.ts'
 import type { Told } from './event-log.ts'
 
 /**
- * Replaces the failed attempts to reach other addresses than those of the peers by one event, at the time of the first.
- * While a member is missing, any address may be its own, so all stay. So do refusals, as by another cluster.
+ * Collapses failed dials of addresses without a known peer into one event, at the time of the first. While a member is
+ * missing, any address may be its own, so nothing is collapsed. Refusals, as by another cluster, are always kept.
  */
 export function foldVacant (
   events: readonly TraceEvent[], stats: ReplicatorStats

@@ -4,8 +4,9 @@ import type { Environment } from '../../base/env.ts'
 export const SKEW_MS_MAX = 60_000
 
 /**
- * The wall clock, checked against the times that a worker's feed shows. Only a clock that is ahead is corrected: it
- * would put jobs where nobody sees them as late. One that seems behind may be right, as the log's time never goes back.
+ * The wall clock, checked against the log times in a worker's feed. Only a fast clock is corrected, because it would
+ * schedule jobs in the future, where they never count as late. A clock that seems slow may be right, since log time
+ * never goes back.
  */
 export class QueueClock {
   /** Called when the skew has changed. A late feed or a suspended process looks the same, until the next write. */
@@ -19,7 +20,7 @@ export class QueueClock {
     this.#env = env
   }
 
-  /** An estimate; undefined until a write has been observed. */
+  /** The estimated log time; undefined until a write has been observed. */
   get logTime (): number | undefined {
     return this.#offset === undefined ? undefined : Math.floor(this.#offset + this.#env.now())
   }
@@ -34,7 +35,7 @@ export class QueueClock {
     return skewMs > SKEW_MS_MAX ? wall - skewMs : wall
   }
 
-  /** A write with this time of the log has just arrived. */
+  /** Records the log time of a write that has just arrived. */
   observe (time: number): void {
     this.#offset = time - this.#env.now()
   }

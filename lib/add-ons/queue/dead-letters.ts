@@ -1,9 +1,9 @@
 /**
- * Stores, finds and counts the deaths of ids. See `spec/queues.md`, "Deaths".
+ * Stores and finds dead letters: one record for each death of a job. See `spec/queues.md`, "Deaths".
  *
- * Each death has a cursor, which is its id and a suffix that orders the deaths of that id. A death keeps its cursor
- * when it moves. An id stands for its *latest* death, until that is revived by the id. The id then has none, and only
- * cursors lead to its earlier deaths, so that no call by id runs an old payload after a newer one.
+ * Each has a stable cursor: the job id, and a suffix that orders the deaths of that id. An id refers to its *latest*
+ * death. After a revival by id, earlier deaths are reachable only by cursor, so that no call by id runs an old payload
+ * after a newer one.
  *
  * A later success of the id *outlives* its deaths. They are still listed, counted and revived, but `get()` omits them.
  */
@@ -23,13 +23,13 @@ export interface DeadLetter {
 }
 
 interface Outlived {
-  /** The deaths of the id up to this suffix are outlived. */
+  /** Dead letters up to this cursor suffix precede a success of their id. */
   readonly suffix: string
-  /** The id has a death that is not. */
+  /** Whether the id has died again since its last success. */
   readonly hasDiedSince?: boolean
 }
 
-/** Ends the `dueKey` of a death that has followed no other. */
+/** Ends the `dueKey` of an id's first dead letter. */
 const FIRST_DEATH_MARK = '+'
 const encoder = new TextEncoder()
 
@@ -54,7 +54,7 @@ export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: numbe
   const before = [...cursors.map(suffixOf), ...outlived === undefined ? [] : [outlived.suffix]]
   // The suffix sorts after those of the earlier deaths, whatever the clocks of their workers said.
   const time = Math.max(storage.clock.now(), ...before.map(suffix => timeOf(suffix) + 1))
-  // It also orders the deaths of a group within one millisecond.
+  // The suffix also orders a group's deaths within one millisecond.
   const isOrdered = before.length > 0 || job.group !== undefined
   const mark = before.length > 0 ? '' : FIRST_DEATH_MARK
   const dead = { ...publicJob(job), ...isOrdered && { dueKey: storage.newKey(time) + mark } }
@@ -76,7 +76,7 @@ export async function outliveDeaths (draft: QueueDraft, id: string, keepMs: numb
   draft.put(storage.outlivedKey(id), JSON.stringify({ suffix }), Math.max(keepMs, leftMs))
 }
 
-/** The latest death of this id, unless a success has outlived it. */
+/** Finds the id's latest dead letter, unless the id has succeeded since. */
 export async function findFinalDeath (draft: QueueDraft, id: string): Promise<DeadLetter | undefined> {
   const [death, outlived] = await Promise.all([findDeath(draft, id), readOutlived(draft, id)])
   return death !== undefined && suffixOf(death.cursor) > (outlived?.suffix ?? '') ? death : undefined
@@ -87,7 +87,7 @@ async function readOutlived (draft: QueueDraft, id: string): Promise<Outlived | 
   return typeof stored?.suffix === 'string' ? stored as Outlived : undefined
 }
 
-/** Moves the death that is stored under this id to the earlier ones. Resolves with it, if there is one. */
+/** Moves the id's dead letter, if any, to the sublevel `dead+earlier`, and returns it. */
 export async function moveToEarlier (draft: QueueDraft, id: string): Promise<DeadLetter | undefined> {
   const death = await read(draft, draft.storage.deadPrefix + id)
   if (death !== undefined) await move(draft, death, draft.storage.earlierPrefix + death.cursor)
@@ -109,13 +109,13 @@ export async function findDeath (draft: QueueDraft, idOrCursor: string): Promise
   return (await readAll(draft, keys)).find(death => death.cursor === idOrCursor || isFirst(death))
 }
 
-/** Deletes a death for its revival, and resolves with the job to add. Flush the draft only if that is added. */
+/** Deletes a dead letter, and returns the job to revive. Flush the draft only if that job is added. */
 export async function takeDeath (draft: QueueDraft, idOrCursor: string): Promise<StoredJob | undefined> {
   const death = await findDeath(draft, idOrCursor)
   if (death === undefined) return undefined
   await (isCursor(idOrCursor) ? deleteDeath(draft, death) : deleteLatest(draft, death))
   const { diedAt, onDeadError, ...job } = publicJob(death.job)
-  // A death that another has followed has moved.
+  // A dead letter has another key if its id died again later.
   const mayHaveOthers = hasPredecessor(death) || death.key !== draft.storage.deadPrefix + death.id
   return { ...job, attempts: 0, ...mayHaveOthers && { hasDeaths: true } }
 }
@@ -130,11 +130,11 @@ async function deleteDeath (draft: QueueDraft, death: DeadLetter): Promise<void>
   if (previous !== undefined) await move(draft, previous, death.key)
 }
 
-/** Deletes the latest death of an id, and leaves the id without one. */
+/** Deletes an id's latest dead letter. Earlier ones remain reachable only by cursor. */
 async function deleteLatest (draft: QueueDraft, latest: DeadLetter): Promise<void> {
   const [, previous] = await readLastTwoDeaths(draft, latest.id)
   del(draft, latest.key)
-  // The deaths that 0.7.0 has left in `dead` may be too many to move.
+  // Record the revival in a marker, since 0.7.0 may have left too many dead letters to move.
   if (previous !== undefined) draft.put(draft.storage.revivedKey(latest.id), previous.cursor)
 }
 
@@ -183,7 +183,7 @@ export async function listLatest (draft: QueueDraft, after: string | undefined, 
 /** The deaths after the cursor `after`, in the order of their ids, and the oldest of an id first. */
 export async function listDeaths (draft: QueueDraft, after: string | undefined, limit: number): Promise<DeadLetter[]> {
   const { storage, tx } = draft
-  // One more, because the death that is stored under an id has the first key of that id, but may be its last death.
+  // Read one extra key: the dead letter under the bare id sorts first, but may be the newest.
   const found = await Promise.all([storage.deadPrefix, storage.earlierPrefix].map(prefix =>
     storage.keysIn(tx, { ...rangeAfter(prefix, after), limit: limit + 1 })))
   const idAt = (key: string): string => idOfDeath(placeOf(storage, key))
@@ -191,7 +191,7 @@ export async function listDeaths (draft: QueueDraft, after: string | undefined, 
   const lastId = idAt(keys[limit - 1] ?? keys.at(-1) ?? '')
   const wanted = keys.filter((key, i) => i < limit || idAt(key) === lastId)
   if (after !== undefined && suffixOf(after) !== '') wanted.push(storage.deadPrefix + idOfDeath(after))
-  // Only the value of a death that is stored under its id tells its cursor.
+  // For a dead letter under the bare id, the cursor comes from the value.
   await draft.load(wanted.filter(key => !isCursor(placeOf(storage, key))))
   const cursors = await Promise.all(wanted.map(async key =>
     ({ key, cursor: isCursor(placeOf(storage, key)) ? placeOf(storage, key) : (await read(draft, key))?.cursor })))
@@ -201,7 +201,7 @@ export async function listDeaths (draft: QueueDraft, after: string | undefined, 
   return await readAll(draft, page.slice(0, limit).map(({ key }) => key))
 }
 
-/** Of these ids, each with its places in `dead`, the latest deaths. */
+/** Reads the latest dead letter of each id, given its candidate keys in `dead`. */
 export async function latestAmong (
   draft: QueueDraft, ids: Array<[id: string, places: string[]]>
 ): Promise<DeadLetter[]> {
@@ -216,17 +216,17 @@ export async function latestAmong (
   return latest
 }
 
-/** Adds the next place of an id in `dead`. Only the first and the last of them can have its latest death. */
+/** Adds a candidate key. Only an id's first or last key can hold its latest dead letter. */
 export function withPlace (places: string[] | undefined, place: string): string[] {
   return [...places?.slice(0, 1) ?? [], place]
 }
 
-/** The ids in `dead` after `after`, each with the places that can have its latest death. It reads no values. */
+/** Yields each id after `after`, with the candidate keys of its latest dead letter. Reads no values. */
 async function * placesById (
   { storage, tx }: QueueDraft, after: string | undefined
 ): AsyncGenerator<[id: string, places: string[]], void> {
   const { deadPrefix, handle: { db } } = storage
-  // An id is open until the keys have passed its deaths. Only an id that goes on with a NUL lies among them.
+  // Ids whose keys the scan has not yet passed. Only ids that extend them with a NUL can interleave.
   const open = new Map<string, string[]>()
   for await (const key of tx.keys<string>({ db, ...rangeAfter(deadPrefix, after), ...TEXT })) {
     const place = key.slice(deadPrefix.length)
@@ -241,7 +241,7 @@ async function * placesById (
   yield * open
 }
 
-/** The last two deaths of an id in `dead`, the later one first. Only 0.7.0 stores more than one there. */
+/** Reads an id's candidates for its two newest dead letters, newest first. Only 0.7.0 stores several in `dead`. */
 async function readLastTwoDeaths (draft: QueueDraft, id: string): Promise<DeadLetter[]> {
   const key = draft.storage.deadPrefix + id
   const [further] = await Promise.all([lastKeys(draft, within(key + DEATH_SEPARATOR), 2), draft.load([key])])
@@ -249,7 +249,7 @@ async function readLastTwoDeaths (draft: QueueDraft, id: string): Promise<DeadLe
 }
 
 async function lastKeys ({ storage, tx }: QueueDraft, range: Range, limit: number): Promise<string[]> {
-  // In reverse over an empty range, LevelDB would step over the deleted keys of all jobs that were revived before.
+  // Probe forward first: a reverse scan of an empty range would cross the tombstones of all revived jobs.
   if ((await storage.keysIn(tx, { ...range, limit: 1 })).length === 0) return []
   return await storage.keysIn(tx, { ...range, limit, reverse: true })
 }
@@ -266,7 +266,7 @@ function compareCursors (a: string, b: string): number {
   return compareKeys(idOfDeath(a), idOfDeath(b)) || compareKeys(a, b)
 }
 
-/** The order of UTF-8, which is that of code points. */
+/** Compares by code point, which matches UTF-8 byte order. */
 function compareKeys (a: string, b: string): number {
   let i = 0
   while (i < a.length && a[i] === b[i]) i++
@@ -294,7 +294,7 @@ async function read (draft: QueueDraft, key: string): Promise<DeadLetter | undef
   return { id, cursor: id + DEATH_SEPARATOR + suffix, key, text, job }
 }
 
-/** The death keeps its deadline. */
+/** Moves a dead letter, keeping its expiry time. */
 async function move (draft: QueueDraft, { key, text }: DeadLetter, to: string): Promise<void> {
   const leftMs = await draft.timeLeft(key)
   del(draft, key)

@@ -3,12 +3,12 @@ import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Operation, Storage } from './storage.ts'
 import { BATCH_CHARS } from './storage.ts'
 
-/** The limit of a payload bounds the size of so many jobs, so they are read in one call with other keys. */
+/** Up to this many jobs are read in one call with other keys, since the payload limit bounds their size. */
 export const FEW_JOBS = 64
 
 /**
- * Collects the reads and writes of many jobs in a transaction, so that they take one call of each kind. Reads see the
- * draft's own writes. Nothing else may write the queue in that transaction until `flush()`.
+ * Batches a transaction's reads and writes for many jobs. Reads see the draft's own writes. Nothing else may write the
+ * queue in that transaction until `flush()`.
  */
 export class QueueDraft {
   readonly storage: Storage
@@ -23,7 +23,6 @@ export class QueueDraft {
     this.tx = tx
   }
 
-  /** Runs `fn` on a new draft, and flushes that. */
   static async apply<Result>(
     storage: Storage, tx: Transaction, fn: (draft: QueueDraft) => Promise<Result>
   ): Promise<Result> {
@@ -33,7 +32,7 @@ export class QueueDraft {
     return result
   }
 
-  /** Whether a job of this size still belongs into the transaction. The first always does. */
+  /** Whether the transaction has room for `chars` more characters. The first job always fits. */
   hasRoom (chars = 0): boolean {
     return this.#chars === 0 || this.#chars + chars <= BATCH_CHARS
   }
@@ -44,7 +43,7 @@ export class QueueDraft {
     missing.forEach((key, i) => this.#values.set(key, values[i]))
   }
 
-  /** Loads `keys`, and in the same round trip the first of the `jobs`: all if they are few, or else as many as fit. */
+  /** Loads `keys`, and as many of the `jobs` as fit, in one round trip. */
   loadWithJobs (keys: readonly string[], jobs: readonly string[]): Promise<unknown> {
     if (jobs.length <= FEW_JOBS) return this.load([...keys, ...jobs])
     const missing = jobs.filter(key => !this.#values.has(key))
@@ -60,7 +59,7 @@ export class QueueDraft {
     return this.#values.has(key)
   }
 
-  /** Something else has written in the transaction, so the keys that it has written have to be loaded again. */
+  /** Drops the cached values of keys that the transaction has written, since they may be stale. */
   forgetWritten (): void {
     const [{ db }, { writes }] = [this.storage.handle, Transaction.viewOf(this.tx)]
     for (const key of this.#values.keys()) {

@@ -1,4 +1,4 @@
-/** Decides what becomes of a running job, and writes that. */
+/** Decides and writes the next state of a running job. */
 import { outliveDeaths } from './dead-letters.ts'
 import type { QueueDraft } from './draft.ts'
 import { isPermanent, stackOf, textOf } from './errors.ts'
@@ -24,7 +24,7 @@ export interface Policy {
 export interface Claim {
   readonly key: string
   readonly text: string
-  /** The handler may change its payload, so what is stored again comes from `text`. */
+  /** The handler may mutate this payload, so jobs are stored again from `text`. */
   readonly job: StoredJob
 }
 
@@ -36,9 +36,9 @@ export interface JobEnding {
   readonly delayMs?: number
 }
 
-/** With this error, a waiting or dead job is no larger than it was while it ran. */
+/** A replacement error, short enough that the stored job does not grow. */
 const SHORT_ERROR = 'Too large to keep'
-/** After so many failures of `onDead`, a job dies without it, so that the alert for dead jobs fires. */
+/** After this many `onDead` failures, the job dies anyway, so that the alert for dead jobs fires. */
 export const ON_DEAD_TRIES = 10
 
 export class EndingRules {
@@ -54,7 +54,7 @@ export class EndingRules {
     const to = this.#policy.keepDoneMs === 0 ? 'deleted' : 'done'
     const ended = to === 'deleted' ? job : parseJob(key, text)
     const { watchedIds } = this.#storage
-    // Without its due key, even a job with a generated id passes that on, so its successor need not wait for the watch.
+    // Clearing `dueKey` makes even a generated id pass to its successor now, without waiting for the supervisor.
     return { key, to, job: watchedIds.size > 0 && watchedIds.has(job.id) ? { ...ended, dueKey: undefined } : ended }
   }
 
@@ -77,7 +77,7 @@ export class EndingRules {
     return { key, to: 'dead', job: { ...job, error, diedAt: Math.floor(this.#storage.clock.now()) } }
   }
 
-  /** The job waits for another try of `onDead`. Its handler does not run again. */
+  /** Schedules a retry of `onDead`, up to `ON_DEAD_TRIES`. The handler does not run again. */
   onDeadFailure ({ key, job }: JobEnding, error: unknown): JobEnding {
     const onDeadFailures = (job.onDeadFailures ?? 0) + 1
     const failed = { ...job, diedAt: undefined, onDeadFailures, onDeadError: textOf(error) }
@@ -85,14 +85,14 @@ export class EndingRules {
     return { key, to: 'retry', job: failed, delayMs: this.#backoffMs(onDeadFailures) }
   }
 
-  /** What to write if the database refuses an ending. */
+  /** Shortens the error details after the database has refused an ending. */
   smaller (ending: JobEnding): JobEnding {
     const { stack, ...job } = ending.job
     if (stack !== undefined || job.error === undefined) return { ...ending, job }
     return { ...ending, job: { ...job, error: SHORT_ERROR, onDeadError: job.onDeadError && SHORT_ERROR } }
   }
 
-  /** Resolves with the place of a job that waits again. The most common ending needs no promise. */
+  /** Writes the ending. Resolves with the job key if requeued. The common case allocates no promise. */
   write (draft: QueueDraft, { key, to, job, delayMs }: JobEnding): Promise<string | void> | undefined {
     draft.del(key)
     if (to === 'retry' || to === 'returned') return requeue(draft, job, delayMs)

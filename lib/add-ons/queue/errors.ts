@@ -8,19 +8,19 @@ const CAUSES_MAX = 5
 export const DELAY_MS_MAX = 2 ** 46
 export const LEASE_LOST = 'Its worker stopped renewing its lease'
 
-/** Registered, because a bundler may load this module twice. */
+/** A global symbol, because a bundler may load this module twice. */
 const KIND = Symbol.for('quorum-level.queue.error')
 
-/** A handler throws it to make its job dead at once, whatever attempts are left. */
+/** Throw this from a handler to make the job dead immediately, even with attempts left. */
 export class PermanentError extends Error {
   override readonly name = 'PermanentError'
 
-  // Not a declared member, so that any error with this name has this type.
+  // Undeclared, so that any error with this name satisfies the type.
   static { Object.defineProperty(this.prototype, KIND, { value: 'permanent' }) }
 }
 
 /**
- * A handler throws it to run again after `delayMs`. That spends no attempt, and `onError` is not told.
+ * Throw this from a handler to retry after `delayMs`, without spending an attempt or calling `onError`.
  * @example
  * if (response.status === 429) throw new RetryLater(60_000)
  */
@@ -49,7 +49,7 @@ export function isRetryLater (error: any): error is RetryLater {
   return error?.[KIND] === 'later'
 }
 
-/** What `onError` gets for an attempt that another worker has not ended. */
+/** Creates the error for an attempt whose worker crashed. */
 export function lostAttempt (message = LEASE_LOST): ReplicatorError {
   return new ReplicatorError(codes.timeout, message)
 }
@@ -77,7 +77,7 @@ export function isTransient (error: unknown): boolean {
   return outcome === 'unknown' || transient.has(code)
 }
 
-/** What a job keeps of anything that a handler has thrown. */
+/** Converts any thrown value to the job's `error` text. */
 export function textOf (error: unknown): string {
   try {
     const isPlain = typeof error === 'object' && error?.toString === Object.prototype.toString

@@ -1,27 +1,26 @@
 /**
- * Numbers the jobs of a group. A tail that was written as bytes may be too low, so a job takes a place only if the
- * transaction has read it as free. The places that are likely to be next are read together with the tail.
+ * Assigns sequence numbers to a group's jobs. The stored *tail* (the last number) may be too low after a raw write, so
+ * a number is used only once the transaction has read it as free.
  */
 import type { QueueDraft } from './draft.ts'
 import { groupPrefix } from './job.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf } from './storage.ts'
 
-/** So many places after the last known tail are read with the tail. */
+/** How many sequence numbers are prefetched with a group's tail. */
 const READ_AHEAD = 4
 /**
- * In a group that has jobs, a client reads up to a multiple of this number. Contending adds and repeated runs then
- * mostly read the same places, which are cached or prefetched, and need no round trip.
+ * In a non-empty group, a client reads sequence numbers up to a multiple of this. Contending adds and retries then
+ * mostly hit cached or prefetched keys.
  */
 const CLIENT_BLOCK = 32
 const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
-/** What one transaction knows of a group. */
 interface FreeSequences {
   /** One for each call that adds to the group. */
   readonly drafts: Set<QueueDraft>
-  /** The numbers from `from` to before `to` were read as free. */
+  /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number
   to: number
   checking?: Promise<void> | undefined
@@ -29,7 +28,7 @@ interface FreeSequences {
 
 const freeByTransaction = new WeakMap<object, Map<string, FreeSequences>>()
 
-/** Loads `keys`, the group's tail and the next places: in one round trip, unless the tail is not the expected one. */
+/** Loads `keys`, the group's tail and the next sequence numbers: in one round trip if the tail is as expected. */
 export async function loadWithGroup (draft: QueueDraft, keys: string[], group: string | undefined): Promise<void> {
   if (group === undefined) return await draft.load(keys)
   const { storage } = draft
@@ -43,7 +42,7 @@ export async function loadWithGroup (draft: QueueDraft, keys: string[], group: s
   drafts.add(draft)
   await Promise.all([draft.load([...keys, storage.tailKey(group)]), free.checking])
   const tail = draft.loaded(storage.tailKey(group))
-  // Concurrent calls check their places here, where they still share their round trips.
+  // Check for free numbers now, while concurrent calls still share round trips.
   if (isFirstLoad && (tail !== undefined || drafts.size > 1)) await firstFree(draft, group, Number(tail ?? 0) + 1)
 }
 
@@ -69,7 +68,7 @@ async function firstFree (draft: QueueDraft, group: string, start: number): Prom
   return free.from
 }
 
-/** Finds the first free places from `start` on: a place for each call, as far as they follow each other. */
+/** Finds consecutive free sequence numbers from `start`, ideally one per call. */
 async function check (draft: QueueDraft, group: string, start: number, free: FreeSequences): Promise<void> {
   let first = Number.isSafeInteger(start) ? Math.max(1, start) : 1
   for (let wanted = Math.max(1, free.drafts.size); ; wanted *= 2) {
@@ -79,7 +78,7 @@ async function check (draft: QueueDraft, group: string, start: number, free: Fre
   }
 }
 
-/** Reads at least `count` places, without their jobs, and notes those after the last taken one as free. */
+/** Checks at least `count` sequence numbers, and records those after the last taken one as free. */
 async function read (
   draft: QueueDraft, group: string, first: number, count: number, free: FreeSequences
 ): Promise<void> {

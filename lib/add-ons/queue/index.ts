@@ -1,3 +1,7 @@
+/**
+ * Job queues over transactions and feeds (`spec/queues.md`). `queue.ts` is the API, `storage.ts` the key layout,
+ * `moves.ts` the state transitions, and `worker/` runs jobs. `job.ts` defines the terms.
+ */
 import type { Stored } from '../table/types.ts'
 import { Queue } from './queue.ts'
 import type { QueueOptions, QueueOwner } from './types.ts'

@@ -12,13 +12,13 @@ import type { Storage } from './storage.ts'
 import { isQueueName, parseObject, REGISTRY, SAMPLE_RATE, TEXT, timeOf, within } from './storage.ts'
 import type { Counts } from './types.ts'
 
-/** So many keys are counted one by one. */
+/** Larger counts are estimated from samples. */
 const EXACT_MAX = 10_000
-/** With more waiting jobs than that, so many at the head of each band are checked for their lateness. */
+/** How many jobs per band are checked for lateness when counts are estimated. */
 const HEAD_MAX = 1000
-/** So many schedules are checked for a late tick. */
+/** How many schedules are checked for a late tick. */
 const SCHEDULES_MAX = 1000
-/** So many jobs that wait for their id are checked, because each check downloads a payload. */
+/** How many successor jobs are checked for lateness. Each check downloads a payload. */
 const SUCCESSORS_MAX = 16
 const SUCCESSOR_PREFIX = '/successor/'
 
@@ -50,7 +50,7 @@ export async function countJobs (storage: Storage, isExact: boolean): Promise<Co
     const bands = control.flatMap(([key]) => storage.bandAt(key) ?? [])
     const leases = control.filter(([key]) => workerOf(storage, key) !== undefined)
     const busy = new Set<string | undefined>()
-    // No job runs without a lease, and a scan would step over the deleted keys of all that have run.
+    // Without leases no job runs, so skip a scan that would only cross tombstones.
     const runningMax = leases.length > 0 || isExact ? Infinity : 0
     const runningKeys: string[] = []
     let hasSuccessors = false
@@ -83,7 +83,7 @@ export async function countJobs (storage: Storage, isExact: boolean): Promise<Co
   }, isExact ? { timeoutMs: Infinity } : {})
 }
 
-/** The earliest next tick of the first schedules; Infinity if they have none. */
+/** Returns the earliest next tick among the first `SCHEDULES_MAX` schedules, or Infinity. */
 async function earliestTick (storage: Storage, tx: Transaction): Promise<number> {
   const { gte, lt } = within(storage.scheduleKey(''))
   let earliest = Infinity
@@ -96,7 +96,7 @@ async function earliestTick (storage: Storage, tx: Transaction): Promise<number>
   }
 }
 
-/** Counts all deaths of the ids that have a latest one, so the count is 0 exactly if `dead()` is empty. */
+/** Counts all dead letters of the ids that `dead()` lists. */
 async function countDeaths (
   storage: Storage, tx: Transaction, exactMax: number
 ): Promise<{ count: number, isEstimate: boolean }> {
@@ -137,7 +137,9 @@ async function countDeaths (
   return { count, isEstimate: earlierKeys > exactMax }
 }
 
-/** False if the queue has a schedule, or a job that is not done. Workers delete their own leases. */
+/**
+ * Deletes the queue, or returns false if it has schedules or jobs that are not done. Workers delete their own leases.
+ */
 export async function removeQueue (storage: Storage): Promise<boolean> {
   const { handle: { db }, duePrefix, waitingPrefix, runningPrefix, deadPrefix, earlierPrefix, donePrefix } = storage
   const isEmpty = async (tx: Transaction): Promise<boolean> => {
@@ -145,7 +147,7 @@ export async function removeQueue (storage: Storage): Promise<boolean> {
     return !(await Promise.all(prefixes.map(prefix => scan(storage, tx, prefix, 1)))).includes(1)
   }
   if (!await storage.read(isEmpty)) return false
-  // There may be more of these than a transaction can delete.
+  // Done jobs may be too many for one transaction.
   await db.clear({ ...within(donePrefix), keyEncoding: 'utf8' })
   return await storage.transaction(async tx => {
     if (!await isEmpty(tx)) return false
@@ -172,13 +174,13 @@ async function scan (
   return count
 }
 
-/** When a job that waits behind another is due. An older release has stored no time, so that may be long ago. */
+/** Reads the due time of a job waiting behind another; 0 if an older release stored none. */
 async function readDue (storage: Storage, tx: Transaction, place: string): Promise<number> {
   const [text = ''] = await storage.get(tx, [storage.keyAt(place)])
   return dueTimeOf(parseJob(place, text)) ?? 0
 }
 
-/** When the first of the jobs was due that wait for their id, and not in the group of its holder. */
+/** Returns the earliest due time among jobs that wait for their id, outside its holder's group. */
 async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: readonly string[]): Promise<number> {
   let ids: string[] = []
   await scan(storage, tx, storage.keyAt(SUCCESSOR_PREFIX), EXACT_MAX, id => ids.push(id))
@@ -187,7 +189,7 @@ async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: 
   return Math.min(...ids.map((id, i) => dueTimeOf(parseJob(SUCCESSOR_PREFIX + id, texts[i] ?? '')) ?? Infinity))
 }
 
-/** Running keys have no time, but they are in the order of each worker's claims. So its oldest jobs come first. */
+/** Sorts ids by their running job's age. Running keys have no time, so each worker's claim order approximates it. */
 async function byAgeOfHolder (
   storage: Storage, tx: Transaction, ids: readonly string[], runningKeys: readonly string[]
 ): Promise<string[]> {
@@ -197,7 +199,7 @@ async function byAgeOfHolder (
     const prefix = key.slice(0, key.indexOf('/'))
     const rank = counts.get(prefix) ?? 0
     counts.set(prefix, rank + 1)
-    // The index leads to a running job unless its key has the mark of its id.
+    // Match running jobs by their `idMark()`, or else by the id index.
     ranks.set(key.includes('#') ? key.slice(key.indexOf('#')) : `>${key}`, rank)
   }
   const places = await storage.get(tx, ids.map(id => storage.idKey(id)))
@@ -205,7 +207,7 @@ async function byAgeOfHolder (
     .sort((a, b) => a.rank - b.rank).map(({ id }) => id)
 }
 
-/** Of a job that waits behind another. Undefined if 0.7.0 has added it without a delay. */
+/** The due time of a job waiting behind another. Undefined if 0.7.0 added it without a delay. */
 function dueTimeOf ({ dueAt, dueKey }: StoredJob): number | undefined {
   return dueAt ?? (dueKey === undefined ? undefined : timeOf(dueKey))
 }

@@ -1,28 +1,35 @@
-/** A job as it is stored, and the places where it can wait. See `spec/queues.md`, "Layout". */
+/**
+ * The stored form of a job. See `spec/queues.md`, "Layout".
+ *
+ * - A *job key* (`place`) is a job's key within its sublevel.
+ * - A *band* is a key range from which workers claim jobs, sorted by *due key*: the due time and a unique suffix.
+ * - A *suspect* is a job whose workers crashed repeatedly.
+ * - A *dying* job waits only for `onDead`.
+ */
 import { isPlain, parseObject } from './storage.ts'
 import type { DeadJob } from './types.ts'
 
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
   /**
-   * The place where a running job has waited. In a job that waits behind another, it is the time when that was added.
-   * In a dead job, it is the suffix of the cursor. All releases drop this field when they move the job to its band.
+   * For a running job, its key while it waited. For a job waiting behind another, the time it was added. For a dead
+   * job, the cursor's suffix. All releases drop this field when the job enters its band.
    */
   readonly dueKey: string
   /** When a delayed job is due, while it waits behind another job. */
   readonly dueAt: number
-  /** Its number in its group. */
+  /** The job's position in its group. */
   readonly sequence: number
   readonly replace: true
-  /** How many of its attempts in a row have ended with the loss of their worker. */
+  /** The number of consecutive attempts whose worker crashed. */
   readonly crashes: number
-  /** How many of its attempts do not count, because another job may have caused their crash. */
+  /** The number of attempts not counted, because another job may have caused the crash. */
   readonly excused: number
-  /** Present once the job has to die: how often `onDead` has failed for it. */
+  /** The number of `onDead` failures. Present only once the job must die. */
   readonly onDeadFailures: number
-  /** A death of its id may be kept, so its success has to be recorded. */
+  /** Set if the id may have dead letters, so a success must be recorded. */
   readonly hasDeaths: true
-  /** The job's own id, where 0.7.0 has stored the key of a further death in `id`. */
+  /** The real job id, if 0.7.0 stored a dead letter's key in `id`. */
   readonly ownId: string
 }
 
@@ -30,19 +37,18 @@ type Fields = DeadJob & Bookkeeping
 export type JobChange = { readonly [Name in Exclude<keyof Fields, 'id' | 'attempts'>]?: Fields[Name] | undefined }
 export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
-/** The band that is the sublevel `due`. Workers of 0.6.0 know no other. */
+/** The default band, stored in the sublevel `due`. Workers of 0.6.0 know no other. */
 export const PLAIN = ''
-/** After so many crashes in a row, a job is a *suspect*. After one more, it runs alone. */
+/** After this many consecutive crashes, a job is a *suspect*. After one more, it runs alone. */
 export const SUSPECT_CRASHES = 2
-/** Stands between the id and the suffix in the cursor of a death. */
 export const DEATH_SEPARATOR = '\0death\0'
-/** Follows the due key of a plain job that has to die. A worker of 0.6.0 would keep a field even after a revival. */
+/** A key suffix for plain jobs that must die. Not a field, which 0.6.0 would keep after a revival. */
 const DYING_MARK = '~dying'
 
-/** Where suspects wait: each is the name of a band, and a mark at the end of a due key in the plain band. */
+/** How a job suspected of crashes is isolated. Used as a band name, or a key suffix in the plain band. */
 export type SuspectClass = 'apart' | 'alone'
 
-/** A value that is no job becomes one without attempts left, so that it ends among the dead and blocks nothing. */
+/** Parses a job. An invalid value becomes a job without attempts left, so it dies and blocks nothing. */
 export function parseJob (key: string, text: string): StoredJob {
   const job = parseObject(text)
   if (typeof job?.id === 'string' && Number.isSafeInteger(job.attempts)) return job as StoredJob
@@ -55,12 +61,12 @@ export function parseWaiting (place: string, text: string): StoredJob {
   return isPlain(place) && place.includes(DYING_MARK) ? { ...job, onDeadFailures: 0 } : job
 }
 
-/** False if this value of the index shows that its job need not die. */
+/** Whether the job behind this id index value may be waiting only for `onDead`. */
 export function mayBeDyingAt (place: string): boolean {
   return place.startsWith('>') || place.startsWith('/lane/') || (isPlain(place) && place.includes(DYING_MARK))
 }
 
-/** The place and the value of a job that waits in its band with this due key. */
+/** Returns the job key and value for storing a job in its band. */
 export function encodeWaiting (job: StoredJob, dueKey: string): [place: string, job: StoredJob] {
   const band = bandOf(job)
   if (band !== PLAIN) return [bandPrefix(band) + dueKey, job]
@@ -68,7 +74,6 @@ export function encodeWaiting (job: StoredJob, dueKey: string): [place: string, 
   return [dueKey + marks, { ...job, onDeadFailures: undefined }]
 }
 
-/** Undefined unless a suspect waits at this place. */
 export function suspectClassAt (place: string): SuspectClass | undefined {
   const pattern = isPlain(place) ? /~(apart|alone)$/ : /^\/lane\/(apart|alone)\//
   return pattern.exec(place)?.[1] as SuspectClass | undefined
@@ -86,8 +91,8 @@ export const suspectClassOf = ({ crashes = 0 }: JobChange): SuspectClass =>
   crashes > SUSPECT_CRASHES ? 'alone' : 'apart'
 
 /**
- * Whether this running job is a suspect that runs beside no other. Two crashes may have had a cause outside of the
- * jobs, so suspects run together once more, unless they have no attempt to spare for that.
+ * Whether this suspect must run without other suspects. Two crashes may have an external cause, so suspects run
+ * together once more if they can spare an attempt.
  */
 export function isExclusive (job: StoredJob, attempts: number): boolean {
   return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)
@@ -98,7 +103,7 @@ export function refunded (job: StoredJob): StoredJob {
   return isDying(job) ? job : { ...job, attempts: job.attempts - 1 }
 }
 
-/** A job leaves the plain band only for an option that 0.6.0 lacks. Crashes alone never hide it from that release. */
+/** Chooses a job's band. Only features that 0.6.0 lacks move it out of the plain band; crashes alone never do. */
 export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job
   const needsBand = priority !== 0 || (group ?? replace) !== undefined || onDeadFailures > 0
@@ -106,33 +111,32 @@ export function bandOf (job: JobChange): string {
   return needsBand ? String(priority) : PLAIN
 }
 
-/** What the places of a band have before their due key. */
 export const bandPrefix = (band: string): string => band === PLAIN ? '' : `/lane/${band}/`
-/** As JSON, no name of a group begins with another. */
+/** JSON quoting keeps one group's name from being a prefix of another. */
 export const groupPrefix = (group: string): string => `/group/${JSON.stringify(group)}/`
 
-/** Undefined unless a job waits at this place behind the first of its group. */
+/** Extracts the group prefix; undefined unless the job waits behind its group's first. */
 export function groupPrefixAt (place: string): string | undefined {
   return place.startsWith('/group/') ? place.slice(0, place.lastIndexOf('/') + 1) : undefined
 }
 
-/** A short hash, by which a key tells of an id or a group: the lowest 30 bits of FNV-1a over UTF-16 code units. */
+/** Hashes an id or group for use in keys: the lowest 30 bits of FNV-1a over UTF-16 code units. */
 export function tagOf (text: string): string {
   let hash = 0x811c9dc5
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
   return (hash & 0x3fffffff).toString(32)
 }
 
-/** Ends the running key of a job of the plain band, to which the index does not lead. */
+/** A key suffix that identifies running plain jobs, which the id index does not locate. */
 export const idMark = (id: string): string => `#${tagOf(id)}`
 
-/** Tests running keys, without their prefix, for a job of the plain band with this id. Older workers write no mark. */
+/** Returns a filter for unprefixed running keys that may hold this plain job. Older workers write no `idMark()`. */
 export function runningKeyMayHave (id: string): (key: string) => boolean {
   const mark = idMark(id)
   return key => key.endsWith(mark) || /^\w+\/\d+$/.test(key)
 }
 
-/** Undefined for the place of a job that waits behind another. */
+/** Extracts the due key; undefined if the job waits behind another. */
 export function dueKeyOf (place: string): string | undefined {
   return place.startsWith('/') ? /^\/lane\/[^/]+\/(.*)/.exec(place)?.[1] : place
 }

@@ -1,8 +1,8 @@
 /**
- * Tells from keys how late a queue is. See `spec/queues.md`, "Lateness".
+ * Computes a queue's lateness from its keys. See `spec/queues.md`, "Lateness".
  *
- * A due key has the time at which its job has entered its band. Two kinds of jobs stand for older work, so their due
- * keys and running keys end with a *lateness mark*: the first job of a group, and a job that has replaced a failed one.
+ * A due key records when the job entered its band. A group's first job, and the replacement of a failed job, represent
+ * older work, so their keys end with a *lateness mark* holding the original due time.
  */
 import { dueKeyOf, groupPrefix, groupPrefixAt, tagOf } from './job.ts'
 import { timeOf, timingOf } from './storage.ts'
@@ -10,24 +10,24 @@ import { timeOf, timingOf } from './storage.ts'
 export interface Lateness {
   /** When the job was first due. */
   readonly since?: number | undefined
-  /** It has replaced a job that had failed, or one that had done so. */
+  /** Whether the job replaces a failed one, directly or indirectly. */
   readonly isFailing?: boolean
 }
 
-/** Stands where a mark otherwise has the tag of the group. */
+/** Replaces the group hash in a failing job's lateness mark. */
 const FAILING = 'failing'
 /** A group that seems at least this late is checked by reading its second job, which may have been due much later. */
 const CHECK_THRESHOLD_MS = 60_000
-/** So many groups are checked, because each check downloads a payload. */
+/** The most groups to check, since each check downloads a payload. */
 const CHECKS_MAX = 16
 
-/** Empty for a job that needs none. */
+/** Builds the key suffix that records the original due time; empty if unneeded. */
 export function latenessMark (since: number, isFailing: boolean, group: string | undefined): string {
   if (isFailing) return `@${Math.floor(since)}-${FAILING}`
   return group === undefined ? '' : `@${Math.floor(since)}-${tagOf(groupPrefix(group))}`
 }
 
-/** The mark of a place in a band, or of a running key; empty if it has none. */
+/** Extracts a key's lateness mark; empty if it has none. */
 export function latenessMarkAt (key: string): string {
   const at = key.lastIndexOf('@')
   return at === -1 ? '' : key.slice(at)
@@ -38,19 +38,18 @@ export function latenessAt (key: string): Lateness & { readonly tag?: string | u
   return since === undefined ? {} : { since: Number(since), isFailing: tag === FAILING, tag }
 }
 
-/** Collects keys in any order, and finds the earliest time from which one of their jobs is late. */
+/** Finds the oldest due time from job keys, given in any order. */
 export class OldestDue {
   #oldest = Infinity
-  /** By the prefix of its group, the place of each job that is next after a first one. */
+  /** The key of each group's second job, by group prefix. */
   readonly #secondJobs = new Map<string, string>()
-  /** By the tag of its group, when a first job was due that runs or waits for a retry. */
+  /** By group hash, the due time of a first job that is running or awaiting a retry. */
   readonly #begun = new Map<string, number>()
 
   onTime (time: number): void {
     this.#oldest = Math.min(this.#oldest, time)
   }
 
-  /** A place in the sublevel `waiting`. */
   onWaiting (place: string): void {
     const prefix = groupPrefixAt(place)
     const dueKey = dueKeyOf(place)
@@ -65,8 +64,8 @@ export class OldestDue {
   }
 
   /**
-   * Infinity if no job is late. Unless `hasAllGroups`, any group may have further jobs. `readDue` tells when the job
-   * at a place behind another is due.
+   * Returns the oldest due time, or Infinity. Without `hasAllGroups`, any group may have unseen jobs. `readDue` reads
+   * the due time of a group's second job.
    */
   async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
     const seconds = new Map([...this.#secondJobs].map(([prefix, place]) => [tagOf(prefix), place]))

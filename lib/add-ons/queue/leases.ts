@@ -10,36 +10,35 @@ import { loadEndings, requeue } from './moves.ts'
 import type { Storage } from './storage.ts'
 import { STOPWATCH_MS, within } from './storage.ts'
 
-/** What a worker tells of itself in its lease. */
+/** The status that a worker publishes in its lease. */
 export interface LeaseNotes {
-  /** Other workers of its process may run jobs, which may cause a crash too. */
+  /** Whether other workers in the process may run jobs, and so cause a crash. */
   readonly hasNeighbours?: boolean
-  /** For how long it has been unable to end a job whose handler has settled. */
+  /** How long the worker has been unable to commit a settled job's outcome. */
   readonly stuckMs?: number
 }
 
 export interface Lease extends LeaseNotes {
   readonly leaseMs: number
-  /** By the wall clock of its worker. */
+  /** The renewal time, by the worker's wall clock. */
   readonly renewedAt: number
-  /** The same by the time of the log, if its worker knew that. */
+  /** The renewal time by the log's clock, if known. */
   readonly logTime?: number | undefined
   /** Makes the value of each renewal differ. */
   readonly renewals: number
-  /** How often other workers have found it unchanged since the last renewal. */
+  /** How many times other workers found the lease unchanged since its last renewal. */
   readonly misses: number
-  /** Some of its jobs have been returned, so the last one has not run alone. */
+  /** Whether revocation has already requeued some jobs, so the remaining one did not run alone. */
   readonly isPartial?: boolean
 }
 
-/** A worker renews so often within `leaseMs`. */
 export const RENEWALS_PER_LEASE = 4
-/** A lease with so many misses is revoked if it stays unchanged once more. */
+/** After this many misses, the next one revokes the lease. */
 const MISSES_MAX = 2
 export const RETURNED_MAX = 32
 export const WORKER_CHARS = 16
 
-/** A worker of 0.6.0 may delete the first key, having returned only the jobs under the first running prefix. */
+/** Returns a worker's lease keys. There are two, because 0.6.0 may delete the first after requeuing only plain jobs. */
 export function leaseKeys ({ controlPrefix }: Storage, worker: string): [plain: string, other: string] {
   return [`${controlPrefix}lease/${worker}`, `${controlPrefix}lease+/${worker}`]
 }
@@ -48,13 +47,13 @@ export function runningPrefixes ({ runningPrefix }: Storage, worker: string): [p
   return [`${runningPrefix}${worker}/`, `${runningPrefix}${worker}+/`]
 }
 
-/** Undefined unless the key is that of a lease. */
+/** Extracts the worker id from a lease key; otherwise undefined. */
 export function workerOf (storage: Storage, key: string): string | undefined {
   const prefix = leaseKeys(storage, '').find(prefix => key.startsWith(prefix))
   return prefix && key.slice(prefix.length)
 }
 
-/** For how long the jobs of this lease should have been elsewhere. One of its two times may be wrong. */
+/** Returns how long the lease has been expired or stuck. Tolerates one wrong timestamp. */
 export function overdueMsOf ({ leaseMs, renewedAt, logTime = renewedAt, stuckMs = 0 }: Lease, now: number): number {
   return Math.max(stuckMs, Math.min(Math.abs(now - renewedAt), Math.abs(now - logTime)) - leaseMs)
 }
@@ -65,9 +64,9 @@ export function challengeDelayOf ({ leaseMs, misses }: Lease): number {
 }
 
 /**
- * Counts a miss, or revokes the lease, unless its value is no longer `seen`. Each step is a commit, which proves that
- * the worker could have renewed: an outage of any length counts as one miss. Resolves with the lease's new value.
- * `onFailed` gets each job that has spent an attempt, and has more.
+ * Counts a missed renewal, or revokes the lease, if its value is still `seen`. Each step commits, proving that the
+ * worker could have renewed, so any outage counts as one miss. Resolves with the new value. `onFailed` gets each job
+ * that spent an attempt and has more left.
  */
 export async function challenge (
   storage: Storage, key: string, seen: string, policy: Policy, onFailed: (job: StoredJob) => void
@@ -86,7 +85,8 @@ export async function challenge (
       if (text !== seen && text !== partial) return text
       const hasAllJobs = text !== partial && draft.loaded(keys[0]) !== undefined
       const isComplete = await returnJobs(draft, worker, limit, (job, isOnly) => {
-        // Without `retrySharedCrashes`, neighbours never make way, so the lock for suspects has to suffice.
+        // Without `retrySharedCrashes`, colocated workers never pause, so an exclusive suspect lock counts as running
+        // alone.
         const wasApart = !policy.retrySharedCrashes && isExclusive(job, policy.attempts)
         const wasAlone = isOnly && hasAllJobs && (lease.hasNeighbours !== true || wasApart)
         const returned = afterCrash(job, wasAlone, policy)
@@ -102,7 +102,7 @@ export async function challenge (
   }
 }
 
-/** Replaces the value `seen`, with a TTL from which a worker that starts later learns how old the new value is. */
+/** Replaces the lease if it is still `seen`. The TTL lets workers that start later compute its age. */
 export async function stamp (storage: Storage, key: string, seen: string, lease: Lease): Promise<string | undefined> {
   const put = (ttlMs: number): Promise<string | undefined> =>
     storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
@@ -110,7 +110,7 @@ export async function stamp (storage: Storage, key: string, seen: string, lease:
       return draft.loaded(key)
     }))
   return await put(STOPWATCH_MS).catch((error: ReplicatorError) => {
-    // The cluster has members that know no TTLs.
+    // Some members do not support TTLs yet.
     if (error.code === codes.upgrade) return put(Infinity)
     throw error
   })
@@ -122,7 +122,7 @@ export async function ageOf (storage: Storage, key: string): Promise<number | nu
   return leftMs === null ? null : STOPWATCH_MS - leftMs
 }
 
-/** A crash while the job ran alone always counts against it, and then those that are still `excused` do too. */
+/** Updates a job after a crash. If it ran alone, this attempt and all `excused` ones count. */
 function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedCrashes }: Policy): StoredJob {
   const crashes = (job.crashes ?? 0) + 1
   if (job.onDeadFailures !== undefined) {
@@ -131,13 +131,13 @@ function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedC
   const lost = { ...job, crashes, error: LEASE_LOST, stack: undefined, excused: undefined }
   const isLast = job.attempts >= attempts
   if (wasAlone || !retrySharedCrashes) return isLast ? { ...lost, crashes: undefined, onDeadFailures: 0 } : lost
-  // In the plain band, a worker of 0.6.0 would make it dead after its last attempt.
+  // On its last attempt, the job must leave the plain band, where 0.6.0 would declare it dead.
   return { ...lost, excused: (job.excused ?? 0) + 1, crashes: Math.max(crashes, isLast ? SUSPECT_CRASHES : 0) }
 }
 
 /**
- * Makes some running jobs of a worker wait again, at their old turn, as `change` returns them. With the last of them it
- * deletes the lease, and resolves with true.
+ * Requeues up to `limit` of a worker's jobs at their old positions, applying `change`. Once none are left, deletes the
+ * lease and returns true.
  */
 export async function returnJobs (
   draft: QueueDraft, worker: string, limit: number, change: (job: StoredJob, isOnly: boolean) => StoredJob

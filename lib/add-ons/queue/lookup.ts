@@ -15,15 +15,15 @@ export interface LocatedJob {
   readonly job: StoredJob
 }
 
-/** Each search opens an iterator, and a client has room for so many in each of its transactions. */
+/** The most concurrent searches per transaction, because a client's iterators are limited. */
 const SEARCHES_MAX = 3
 
-/** So many running jobs are read at a time where their keys do not tell their ids. */
+/** The batch size for reading running jobs in search of an id. */
 const CANDIDATES_MAX = 64
 
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
-/** The waiting or running job that holds this id. The index does not lead to a running job of the plain band. */
+/** Finds the waiting or running job with this id. Misses running plain jobs, which the index does not locate. */
 export async function findHolder (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage } = draft
   await draft.load([storage.idKey(id), storage.successorKey(id)])
@@ -38,9 +38,8 @@ export async function findSuccessor (draft: QueueDraft, id: string): Promise<Loc
 }
 
 /**
- * Whether a job waits or runs under its generated id, which the index does not have. The running keys are listed
- * outside of the transaction, which would otherwise conflict with each claim. That misses no job: one that waits again
- * enters the index, and the transaction has read its key there.
+ * Whether a job waits or runs under this generated, unindexed id. Running keys are listed outside the transaction, to
+ * avoid conflicts with claims. No job is missed: requeuing writes an index key that the transaction has read.
  */
 export async function isHeldUnindexed (draft: QueueDraft, id: string): Promise<boolean> {
   if (!isDueKey(id)) return false
@@ -50,7 +49,7 @@ export async function isHeldUnindexed (draft: QueueDraft, id: string): Promise<b
   return await findAmongRunning(draft, id, keys) !== undefined
 }
 
-/** Runs a search when there is room for its iterator, so that a transaction can have any number of them at once. */
+/** Runs a search, limiting each transaction to `SEARCHES_MAX` concurrent ones. */
 export function queueSearch<Found> (draft: QueueDraft, find: () => Promise<Found>): Promise<Found> {
   const searches = lastSearches.get(draft.tx) ?? []
   const earlier = searches.length < SEARCHES_MAX ? undefined : searches.shift()
@@ -69,7 +68,7 @@ export async function getJob (storage: Storage, id: string): Promise<FoundJob | 
       return holder ?? await findEnded(draft, id) ?? (isDueKey(id) ? await findRunning(draft, id) : undefined)
     }
     const first = holder ?? await findRunning(draft, id)
-    // The handler of a job that has to die never runs again, so its successor is the id's future.
+    // A dying job never runs again, so prefer its successor.
     return first === undefined || isDying(first.job) ? await findSuccessor(draft, id) ?? first : first
   })
   return found && toFound(found)

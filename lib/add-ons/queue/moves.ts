@@ -1,9 +1,9 @@
 /**
- * Moves jobs between their states, for producers, workers and operators alike. Each move keeps these invariants:
+ * Moves jobs between states: waiting → running → done, dead, or waiting again. Each move keeps these invariants:
  *
- * - Of the jobs of a group, exactly the first is in a band or running. The group has a tail key while it has jobs.
- * - One job holds an id. Its *successor*, if it has one, is in no band until the holder has ended.
- * - A job that would wait again while it has a successor is replaced by that, as if it had been added a moment later.
+ * - Only a group's first job is in a band or running. A non-empty group has a tail key.
+ * - One job holds an id. Its *successor*, the next job with that id, enters no band until the holder ends.
+ * - A requeued job is replaced by its successor, if it has one.
  */
 import { putDeath, takeDeath } from './dead-letters.ts'
 import { QueueDraft } from './draft.ts'
@@ -20,15 +20,15 @@ import type { Storage } from './storage.ts'
 import { digitsOf, isPlain, timeOf, timingOf, within } from './storage.ts'
 import type { Added } from './types.ts'
 
-/** Where a running job goes. `'returned'`: it waits at its old turn. */
+/** A running job's next state. `'returned'` requeues it at its old position. */
 export type Destination = 'deleted' | 'done' | 'dead' | 'retry' | 'returned'
 
-/** Loads `keys`, and what making this job wait reads. Loading them together saves round trips. */
+/** Loads `keys` together with the keys that `enqueue()` reads, to save round trips. */
 export function loadToEnqueue (draft: QueueDraft, job: StoredJob, keys: string[] = []): Promise<void> {
   return loadWithGroup(draft, [...keys, draft.storage.bandKey(bandOf(job))], job.group)
 }
 
-/** The same for a job whose id may be taken. */
+/** Like `loadToEnqueue()`, for a job whose id may be taken. */
 export function loadToAdd (draft: QueueDraft, job: StoredJob): Promise<void> {
   return loadToEnqueue(draft, job, [draft.storage.idKey(job.id), draft.storage.successorKey(job.id)])
 }
@@ -41,7 +41,7 @@ export async function loadAddition (draft: QueueDraft, job: StoredJob): Promise<
   return hasDeaths === true
 }
 
-/** Loads `keys` and what these endings read, in at most two round trips, with as many of the `jobs` as fit. */
+/** Loads `keys`, the keys needed to end these jobs, and as many of `jobs` as fit, in at most two round trips. */
 export async function loadEndings (
   draft: QueueDraft, endings: ReadonlyArray<{ to: Destination, job: StoredJob }>, keys: string[],
   jobs: readonly string[] = []
@@ -59,12 +59,12 @@ export async function loadEndings (
     groups.set(job.group, storage.keyAt(groupPrefix(job.group) + digitsOf(job.sequence + 1)))
   }
   await draft.loadWithJobs([...keys, ...wanted], [...groups.values(), ...jobs])
-  // Each add to a group writes its tail, so an ending reads that only where it must.
+  // Read a group's tail only when necessary, since it conflicts with every add.
   const emptied = [...groups].filter(([, key]) => draft.isLoaded(key) && draft.loaded(key) === undefined)
   if (emptied.length > 0) await draft.load(emptied.map(([group]) => storage.tailKey(group)))
 }
 
-/** Adds a job whose id was not generated for it. */
+/** Adds a job with a caller-chosen id. */
 export async function addJob (draft: QueueDraft, given: StoredJob): Promise<Added> {
   const { id } = given
   const job: StoredJob = await loadAddition(draft, given) ? { ...given, hasDeaths: true } : given
@@ -75,7 +75,7 @@ export async function addJob (draft: QueueDraft, given: StoredJob): Promise<Adde
   return job.replace === true || await isOnlyDying(draft, id) ? await addToTaken(draft, job) : { id, added: false }
 }
 
-/** Adds the job of a death. False if another job with its id is waiting or running. */
+/** Adds a revived job. Returns false if its id is taken. */
 export async function addRevived (draft: QueueDraft, job: StoredJob): Promise<boolean> {
   await loadToAdd(draft, job)
   if (isIndexed(draft, job.id)) return false
@@ -83,12 +83,12 @@ export async function addRevived (draft: QueueDraft, job: StoredJob): Promise<bo
   return true
 }
 
-/** Both keys must be loaded. */
+/** The id key and successor key must already be loaded. */
 function isIndexed (draft: QueueDraft, id: string): boolean {
   return (draft.loaded(draft.storage.idKey(id)) ?? draft.loaded(draft.storage.successorKey(id))) !== undefined
 }
 
-/** Whether the only job with this id has to die. Its handler never runs again, so it must not keep a new job out. */
+/** Whether the id's only job is dying. That job never runs again, so must not block a new one. */
 export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   await draft.load([storage.idKey(id), storage.successorKey(id)])
@@ -98,7 +98,7 @@ export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boole
   return holder !== undefined && isDying(holder.job)
 }
 
-/** The job replaces the one that waits with its id, or else becomes the successor. */
+/** Replaces the waiting job with this id, or else queues the new job as its successor. */
 async function addToTaken (draft: QueueDraft, job: StoredJob): Promise<Added> {
   const { storage } = draft
   const { id } = job
@@ -113,7 +113,7 @@ async function addToTaken (draft: QueueDraft, job: StoredJob): Promise<Added> {
   let place = `/successor/${id}`
   let sequence: number | undefined
   if (job.group !== undefined && holder?.job.sequence !== undefined && holder.job.group === job.group) {
-    // The group keeps it behind the holder, so it can take its place in the order of commits now.
+    // The group already orders the successor after the id's holder, so assign its sequence number now.
     sequence = successor?.job.sequence ?? await extendGroup(draft, job.group)
     place = groupPrefix(job.group) + digitsOf(sequence)
   }
@@ -133,7 +133,7 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
   }
   const hasTurn = isDue(storage, dueKey)
   const isSamePlace = old.group === job.group && place === bandPrefix(bandOf(job)) + dueKey && old.attempts === 0
-  // Workers claim the keys that they have seen, so they would never catch a job whose key changes with each payload.
+  // Keep the key: workers claim keys they have seen, so a constantly changing key would starve the job.
   if (hasTurn && isSamePlace && job.dueAt === undefined) {
     return putHolder(draft, place, { ...job, sequence: old.sequence })
   }
@@ -142,8 +142,8 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 }
 
 /**
- * Puts a job where `old` would wait, which has left its band or has run. Within the same group, the job is the first.
- * If `old` has a turn, the job keeps that, so that frequent changes cannot postpone it for ever.
+ * Replaces `old`, which is no longer in its band. In the same group, `job` becomes the first. With `hasTurn`, it
+ * inherits the queue position, so frequent replacements cannot starve it.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {
@@ -152,17 +152,17 @@ async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasT
   }
   const { since, isFailing = false } = latenessAt(old.dueKey ?? '')
   const key = hasTurn && job.dueAt === undefined ? keyBeside(draft.storage, old) : undefined
-  // Each replacement has all its attempts, so an id that always fails may never have a dead job. It is late instead.
+  // Replacement resets the attempts, so an always-failing id may never die. Report it as late instead.
   const lateness = { since, isFailing: isFailing || old.attempts > 0 }
   return await putInBand(draft, { ...job, sequence: old.sequence }, key, lateness)
 }
 
-/** A due key at the turn that this job had in its band. */
+/** Returns a new due key at the job's previous queue position. */
 function keyBeside (storage: Storage, { dueKey = '' }: StoredJob): string {
   return storage.keyBeside(dueKeyOf(dueKey) || digitsOf(0))
 }
 
-/** A job as it waits behind another. It counts as added when the one was that it replaces. */
+/** Returns the stored form of a job waiting behind another. It inherits the time when `replaced` was added. */
 function asBlocked (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
   if (job.dueAt !== undefined) return { ...job, sequence, dueKey: undefined }
   return { ...job, sequence, dueKey: replaced?.dueKey ?? digitsOf(storage.clock.now()) }
@@ -172,7 +172,7 @@ function isDue ({ clock }: Storage, dueKey: string): boolean {
   return timingOf(dueKey) === 'immediate' || timeOf(dueKey) <= clock.now()
 }
 
-/** Makes a job whose id is free wait: at the end of its group, or in its band. */
+/** Enqueues a job whose id is free: at its group's end, or in its band. */
 export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void> {
   const { storage } = draft
   const sequence = job.group === undefined ? undefined : await extendGroup(draft, job.group)
@@ -180,7 +180,7 @@ export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void>
   else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), asBlocked(storage, job, sequence))
 }
 
-/** The first job of a group has gone. The next enters its band at the end, so groups take turns. */
+/** Moves a group's next job to the end of its band, so that groups take turns. */
 async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }: StoredJob): Promise<void> {
   if (group === undefined || sequence === undefined) return
   const { storage } = draft
@@ -189,7 +189,7 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
   let text = await draft.get(key)
   const tail = text === undefined ? Number(await draft.get(storage.tailKey(group)) ?? -1) : sequence
   if (tail !== sequence) {
-    // Cancelled jobs have left a gap. Or the tail was set back, and later jobs have got lower numbers.
+    // Either cancelled jobs left a gap, or the tail was set back and later jobs have lower numbers.
     await draft.flush()
     const gte = tail > sequence ? key : prefix
     const [entry] = await storage.entries(draft.tx, { ...within(prefix), gte, limit: 1 })
@@ -199,12 +199,12 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
   const place = key.slice(storage.waitingPrefix.length)
   storage.delWaiting(draft, place)
   const job = { ...parseJob(place, text), group, sequence: Number(key.slice(prefix.length)) }
-  // A job is due no earlier than the one before it. An older release has stored no time.
+  // A job counts as due no earlier than its predecessor in the group. Jobs from older releases have no time.
   const own = job.dueAt ?? (job.dueKey === undefined ? Infinity : timeOf(job.dueKey))
   await putInBand(draft, job, undefined, { since: Math.max(own, latenessAt(dueKey).since ?? 0) })
 }
 
-/** Resolves with the job's place. A delay that has not ended takes the place of `lateness`. */
+/** Stores a job in its band, and returns its job key. Delayed jobs ignore `lateness`. */
 async function putInBand (
   draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string, lateness: Lateness = {}
 ): Promise<string> {
@@ -228,7 +228,7 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
 /** Whether `release()` has anything to do. A plain job whose id is its due key has no other keys. */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
-/** A job has left its band, or has run, for the last time. Its id and its group pass on. */
+/** Releases the id and group of a finished or cancelled job to the next jobs. */
 export async function release (draft: QueueDraft, job: StoredJob): Promise<void> {
   if (!holdsId(job)) return
   draft.del(draft.storage.idKey(job.id))
@@ -259,8 +259,8 @@ async function passIdOn (draft: QueueDraft, id: string): Promise<void> {
 }
 
 /**
- * Makes a job that was running wait again: for `delayMs`, or else at its old turn. Resolves with its place, or with
- * that of the successor that has taken it.
+ * Requeues a running job: after `delayMs`, or else at its old position. Resolves with its job key, or that of the
+ * successor that replaced it.
  */
 export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: number): Promise<string | void> {
   const { storage } = draft
@@ -274,7 +274,6 @@ export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: numb
   return await putInBand(draft, job, key, latenessAt(job.dueKey ?? ''))
 }
 
-/** Deletes a successor. */
 function deleteSuccessor (draft: QueueDraft, { place, job }: LocatedJob): void {
   draft.storage.delWaiting(draft, place)
   draft.del(draft.storage.successorKey(job.id))
@@ -309,7 +308,7 @@ export async function revive (draft: QueueDraft, idOrCursor: string): Promise<bo
   return added
 }
 
-/** False unless a job with this id was waiting to run. */
+/** Deletes the waiting jobs with this id. Returns whether any was cancelled. */
 export async function cancel (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   const holder = await findHolder(draft, id)
@@ -331,8 +330,8 @@ export async function runNow (draft: QueueDraft, id: string): Promise<boolean> {
 }
 
 /**
- * Ends the delay or backoff of the job at this place, which is its `cursor`. It keeps its number in its group, and a
- * job that is due keeps its turn. False if no job waits there.
+ * Ends the delay or backoff of the job with this cursor. Group order is kept, as is a due job's position. Returns false
+ * if no job waits there.
  */
 export async function runNowAt (draft: QueueDraft, place: string): Promise<boolean> {
   const { storage } = draft

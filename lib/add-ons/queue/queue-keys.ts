@@ -1,6 +1,6 @@
 /**
- * Relates keys of the database to queues, for tools that write bytes. A queue's prefix is that of its sublevel. The
- * form of a key only tells which queues it could belong to: a sublevel is a queue if the registry has its name.
+ * Maps database keys to queues, for tools that write raw bytes. A key's form only yields candidate prefixes: a sublevel
+ * is a queue if the registry lists it.
  */
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { REGISTRY } from './storage.ts'

@@ -27,11 +27,11 @@ import type {
 } from './types.ts'
 import { Worker } from './worker/worker.ts'
 
-/** With its error, a job still fits into an observer's write. */
+/** Small enough that a job and its error fit into an observer's write. */
 const PAYLOAD_BYTES_MAX = 512 * 1024
 /** Each priority that is in use costs each worker a feed. */
 const PRIORITY_MAX = 10
-/** For so long, a producer relies on having found the queue registered. Another process may remove it. */
+/** How long a producer caches that the queue is registered. Another process may remove it. */
 const REGISTERED_MS = 1000
 const STATES: readonly JobState[] = ['waiting', 'running', 'dead', 'done']
 const NAME = 'a string of 1 to 512 characters, without a lone surrogate'
@@ -96,7 +96,7 @@ export class Queue<Payload = any, Input = Payload> {
   readonly #storage: Storage
   readonly #policy: Policy
   readonly #schema: Schema | undefined
-  /** By the monotonic clock. */
+  /** When the cached registration expires, by the monotonic clock. */
   #registeredUntil = -Infinity
   #isCheckingRegistry = false
 
@@ -143,7 +143,7 @@ export class Queue<Payload = any, Input = Payload> {
       if (!isTaken && (isHeld === true || hasDeaths === true || isDueKey(id))) {
         return await this.#addWith(tx, turn, describe(), false, text)
       }
-      // Jobs run in the order of their keys.
+      // Wait for earlier calls, because jobs run in key order.
       await turn?.earlier
       return isTaken ? { id, added: false } : await put(tx, text)
     })
@@ -197,8 +197,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * The job that runs with this id; or else the one that waits; or else the last that has ended, if it is kept. So
-   * after a success, it is never an earlier death.
+   * Finds the job with this id: running, else waiting, else the last finished one, if kept. Never returns a death from
+   * before a success.
    */
   async get (id: string): Promise<FoundJob<Payload> | undefined> {
     assertName(id, 'An id')
@@ -216,7 +216,7 @@ export class Queue<Payload = any, Input = Payload> {
     return await listJobs(this.#storage, state, after, limit)
   }
 
-  /** No worker claims a job until `resume()`. Those that are claimed go on, and jobs can still be added. */
+  /** Stops workers from claiming jobs until `resume()`. Claimed jobs continue, and jobs can still be added. */
   async pause (options: ChangeOptions = {}): Promise<void> {
     const operations: Operation[] = [{ type: 'put', key: this.#storage.pausedKey, value: '' }]
     this.#storage.register(operations)
@@ -239,8 +239,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Gives the latest death of this id, or the one with this cursor, all its attempts again. False if there is none, or
-   * another job has its id now.
+   * Requeues a dead job with fresh attempts: the id's latest, or the one with this cursor. Returns false if there is
+   * none, or its id is taken.
    */
   revive (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
@@ -281,7 +281,9 @@ export class Queue<Payload = any, Input = Payload> {
       this.#move(tx, turn, draft => findHolder(draft, id), draft => runNow(draft, id)))
   }
 
-  /** Calls on other ids change no death of this one, so `change` can search without waiting for them. */
+  /**
+   * Changes an id's dead letters. `change` may search without waiting for calls on other ids, which cannot affect them.
+   */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>
   ): Promise<boolean> {
@@ -293,7 +295,7 @@ export class Queue<Payload = any, Input = Payload> {
 
   /** Adds a job that does not go to the plain band. */
   async #addToBand (tx: Transaction | undefined, job: StoredJob, isNew: boolean, encoding: Encoded): Promise<Added> {
-    // In a group, a call keeps its turn while its schema runs. It gets the error when it has that turn.
+    // Grouped jobs keep their call order during asynchronous validation. Its error is thrown later, in order.
     const keepsTurn = tx !== undefined && job.group !== undefined
     if (encoding instanceof Promise) encoding.catch(() => {})
     return await this.#runOrdered(tx, job.id, keepsTurn ? undefined : encoding, (tx, _, turn) =>
@@ -318,8 +320,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Calls on different jobs may change the same group, so each reads and writes after the earlier ones. On a client,
-   * they first `prefetch` together. Each keeps what it has read, because the transaction's cache is limited.
+   * Runs `move` after the transaction's earlier calls, which may change the same group. On a client, calls first
+   * `prefetch` concurrently into their own drafts, because the transaction's cache is limited.
    */
   async #move<Result>(
     tx: Transaction,
@@ -352,12 +354,12 @@ export class Queue<Payload = any, Input = Payload> {
       })
     }
     declareWrite(tx, isEnsuring)
-    // The call gets the error when it has its turn.
+    // The rejection is handled below, once earlier calls have finished.
     if (encoding instanceof Promise) encoding.catch(() => {})
     return await orderByQueue.get(tx, this.name).write(name, async turn => fn(tx, await turn.suspend(encoding), turn))
   }
 
-  /** The write may never commit, so each one registers the queue until a read has found it. */
+  /** Adds the queue's registration to every write until a read confirms it, since writes may abort. */
   #register (operations: OperationSink): void {
     const { handle: { db }, env, registryKey } = this.#storage
     const now = env.now()
@@ -365,14 +367,14 @@ export class Queue<Payload = any, Input = Payload> {
     this.#storage.register(operations)
     if (this.#isCheckingRegistry) return
     this.#isCheckingRegistry = true
-    // An error of the database also reaches the caller of the write.
+    // Ignore read errors: the write reports database failures too.
     void Promise.allSettled([db.get(registryKey, TEXT)]).then(([read]) => {
       this.#isCheckingRegistry = false
       if (read.status === 'fulfilled' && read.value !== undefined) this.#registeredUntil = now + REGISTERED_MS
     })
   }
 
-  /** The JSON of the schema's output. */
+  /** Validates the payload, and returns JSON. */
   #encode (payload: unknown): Encoded {
     const result = this.#schema?.['~standard'].validate(payload) ?? { value: payload }
     return 'then' in result ? Promise.resolve(result).then(toJson) : toJson(result)

@@ -1,6 +1,5 @@
 /** Orders dead jobs for their revival. The data page shares this, so it imports nothing. */
 
-/** The latest death of an id. */
 export interface LatestDeath {
   readonly id: string
   readonly cursor: string
@@ -8,26 +7,26 @@ export interface LatestDeath {
   readonly diedAt?: number | undefined
 }
 
-/** So many characters of deaths are kept for one pass, and twice as many during its scan. */
+/** The memory budget of one pass, in characters. A scan may temporarily hold twice that. */
 const PASS_CHARS = 16 * 2 ** 20
-/** What a death takes beside its strings. */
+/** The memory cost of a dead letter, excluding its strings. */
 const OVERHEAD_CHARS = 64
 
 /**
- * Yields the jobs without a group as `scan()` finds them, and then the others in the order of their deaths, which is
- * that of each group. If they do not fit into memory, it scans again for the next ones. An array may be empty or long.
+ * Yields ungrouped jobs in scan order, then grouped jobs by time of death, which preserves each group's order. Rescans
+ * if they exceed the memory budget. Batches may be empty or large.
  */
 export async function * inRevivalOrder<Death extends LatestDeath> (
   scan: () => AsyncIterable<Death[]>, passChars = PASS_CHARS
 ): AsyncGenerator<Death[], void> {
-  /** The last that was yielded. */
+  /** The last grouped death yielded. */
   let after: Death | undefined
-  /** The last of the first scan. A later death is that of a job that has been revived here. */
+  /** The newest death of the first scan. Later ones are of jobs revived here. */
   let last: Death | undefined
   for (;;) {
     const kept: Death[] = []
     let chars = 0
-    /** The first that does not fit into this pass. */
+    /** The first death that does not fit into this pass. */
     let limit: Death | undefined
     for await (const page of scan()) {
       for (const death of page) {
@@ -54,7 +53,7 @@ function charsOf ({ id, cursor, group = '' }: LatestDeath): number {
   return OVERHEAD_CHARS + id.length + cursor.length + group.length
 }
 
-/** Within a millisecond, the suffix of the cursor decides. */
+/** Orders by time of death, then by cursor suffix. */
 function compare (a: LatestDeath, b: LatestDeath): number {
   const byText = (a: string, b: string): number => a < b ? -1 : a > b ? 1 : 0
   return (a.diedAt ?? 0) - (b.diedAt ?? 0) ||

@@ -17,8 +17,8 @@ export type Definition = Omit<Schedule, 'name' | 'next'>
 const TICKS_MAX = 100
 
 /**
- * A schedule with options that 0.6.0 lacks has no `next` for the workers of that version. Its `cron` ends with a space,
- * so that their `schedule()` takes it for another expression, and computes `next` again.
+ * Encodes a schedule. If it uses options that 0.6.0 lacks, `next` is hidden from that version's workers, and a space is
+ * appended to `cron`, so that its `schedule()` recomputes `next`.
  */
 function encodeSchedule (schedule: StoredSchedule): string {
   const { cron, next, replace, catchUpMs } = schedule
@@ -32,7 +32,7 @@ export function parseSchedule (text: string): StoredSchedule {
   return { ...stored as StoredSchedule, cron: String(stored.cron).slice(0, -1), next: nextTick }
 }
 
-/** Whether `next` leaves out ticks that are still to come, because a clock that was ahead has computed it. */
+/** Whether `next` skips future ticks, because a fast clock computed it. */
 export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: number): boolean {
   const { next, last = 0 } = schedule
   const after = Math.max(now + SKEW_MS_MAX, last)
@@ -49,7 +49,7 @@ export function ticksOf ({ cron, timeZone }: Pick<Definition, 'cron' | 'timeZone
   try {
     // By default, Croner would skip or repeat '30 2,14 * * *' when daylight saving time changes.
     const parsed = new Cron(cron, { timezone: timeZone, fixedTimeRule: 'no-wildcard' })
-    // Only this checks the time zone.
+    // Croner validates the time zone only on use.
     parsed.nextRun(new Date(0))
     return after => parsed.nextRun(new Date(after))?.getTime() ?? null
   } catch (cause) {
@@ -58,7 +58,7 @@ export function ticksOf ({ cron, timeZone }: Pick<Definition, 'cron' | 'timeZone
   }
 }
 
-/** Writes nothing if the schedule is stored like this, so each process may call it at its start. */
+/** Stores a schedule. Writes nothing if it is unchanged, so every process may call this at startup. */
 export async function putSchedule (
   storage: Storage, tx: Transaction, name: string, definition: Definition
 ): Promise<void> {
@@ -67,7 +67,7 @@ export async function putSchedule (
   const [text] = await storage.get(tx, [key])
   const old = text === undefined ? undefined : parseSchedule(text)
   const isSameTime = old?.cron === definition.cron && old.timeZone === definition.timeZone
-  // A tick that is due keeps its job, and a clock that is behind repeats none.
+  // Keep a tick that is already due, and never repeat one because of a slow clock.
   const keepsNext = old !== undefined && (isSameTime || (old.next ?? Infinity) <= now)
   const next = keepsNext ? old.next : ticksOf(definition)(Math.max(now, old?.last ?? 0))
   if (next === null && !keepsNext) throw new TypeError(`The schedule ${quoted(definition.cron)} has no future tick`)
@@ -90,7 +90,7 @@ export async function listSchedules (storage: Storage, after = '', limit = Infin
   })
 }
 
-/** The schedule's `next`, unless a clock that was behind has put that before the time when the schedule was stored. */
+/** Returns the next tick, recomputed if a slow clock put it before the schedule was stored. */
 async function checkedNext (
   draft: QueueDraft, name: string, schedule: StoredSchedule, now: number
 ): Promise<number | null> {
@@ -101,7 +101,7 @@ async function checkedNext (
   return leftMs !== Infinity && next < storedAt - SKEW_MS_MAX ? ticksOf(schedule)(storedAt) : next
 }
 
-/** Corrects a schedule that begins before it was stored, and deletes its stopwatch. */
+/** Corrects a first tick that predates the schedule, and deletes the key that measures the schedule's age. */
 export async function checkStart (storage: Storage, name: string, now: () => number): Promise<void> {
   const key = storage.scheduleKey(name)
   await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {

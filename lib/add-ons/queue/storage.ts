@@ -31,17 +31,17 @@ export interface OperationSink {
 export const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
 /** The prefix of the sublevel that lists the names of all queues. */
 export const REGISTRY = '!quorum-level.queues!'
-/** One in so many waiting and dead jobs has a sample key. */
+/** One in this many waiting or dead jobs gets a sample key, for estimating counts. */
 export const SAMPLE_RATE = 256
-/** A transaction takes no further job once it writes so many characters. An observer writes at most 1 MiB. */
+/** A transaction takes no more jobs after writing this many characters. An observer writes at most 1 MiB. */
 export const BATCH_CHARS = 128 * 1024
-/** A TTL that never ends. What is missing of it tells the age of its key, by the cluster's own clock. */
+/** A practically infinite TTL. Its elapsed part gives a key's age by the cluster's clock. */
 export const STOPWATCH_MS = 2 ** 46
 
 /** Frozen, so that a write does not copy it first. */
 const WRITE_TEXT = Object.freeze(cheapToSpread({ ...TEXT }))
 const TIME_DIGITS = 16
-/** A digit of a due key is an index into these. */
+/** Indexed by the digit at `TIMING_AT` of a due key. */
 const TIMINGS = ['wall', 'immediate', 'corrected'] as const
 const TIMING_AT = 33
 const COUNTER_DIGITS = 7
@@ -61,14 +61,13 @@ export function digitsOf (value: number): string {
   return String(Math.max(0, Math.floor(value))).padStart(TIME_DIGITS, '0')
 }
 
-/** When the job with this due key is due. */
 export function timeOf (dueKey: string): number {
   return Number(dueKey.slice(0, TIME_DIGITS)) || 0
 }
 
 /**
- * Which clock tells when a job is due: none for a job without a delay, the `QueueClock` for a retry, and else the wall
- * clock, which a worker often shares with the producer.
+ * Returns which clock decides when a job is due: none without a delay, `QueueClock` for a retry, otherwise the wall
+ * clock, which worker and producer often share.
  */
 export function timingOf (dueKey: string): typeof TIMINGS[number] {
   return dueKey[TIME_DIGITS] === '-' ? TIMINGS[Number(dueKey[TIMING_AT])] ?? 'wall' : 'wall'
@@ -76,7 +75,7 @@ export function timingOf (dueKey: string): typeof TIMINGS[number] {
 
 export const isDueKey = (text: string): boolean => /^\d{16}-[\da-f]{26}$/.test(text)
 
-/** Whether this place of a waiting job is in the sublevel `due`, and not in `waiting`. */
+/** Whether this job key belongs to the sublevel `due`, rather than `waiting`. */
 export const isPlain = (place: string): boolean => !place.startsWith('/')
 
 /** Null unless the text is a JSON object. */
@@ -100,10 +99,10 @@ export class Storage {
   readonly waitingPrefix: string
   readonly runningPrefix: string
   readonly deadPrefix: string
-  /** The deaths that a later one of their id has followed. */
+  /** Holds dead letters whose id died again later. */
   readonly earlierPrefix: string
   readonly donePrefix: string
-  /** All that workers follow, apart from the bands. */
+  /** Holds the leases, schedules and flags that every worker follows. */
   readonly controlPrefix: string
   readonly indexPrefix: string
   readonly registryKey: string
@@ -111,13 +110,13 @@ export class Storage {
   readonly rateKey: string
   /** The ids that have a `watchKey()`, as far as a worker's feed has shown them. */
   readonly watchedIds = new Set<string>()
-  /** The tails that this process has written last, by group. They only say which places to read ahead. */
+  /** The last sequence number this process wrote for each group. Only a read-ahead hint. */
   readonly lastTails = new Map<string, number>()
   readonly #revivedPrefix: string
   readonly #jobReader: ValueReader
   #origin = ''
   #count = 0
-  /** Which of the present `SAMPLE_RATE` keys is the sample. */
+  /** The counter value to sample in the current block of `SAMPLE_RATE` keys. */
   #sampled = 0
 
   /** `root`: the prefix of the sublevel that the queue's own programs see as their database. */
@@ -144,7 +143,7 @@ export class Storage {
     this.duePrefix = `${root}!${name}!!due!`
     this.runningPrefix = `${root}!${name}!!running!`
     this.deadPrefix = `${root}!${name}!!dead!`
-    // These two sort before the fence of `dead`.
+    // These two prefixes sort before `dead-end`: see `fences`.
     this.earlierPrefix = `${root}!${name}!!dead+earlier!`
     this.#revivedPrefix = `${root}!${name}!!dead+revived!`
     this.controlPrefix = `${root}!${name}!!control!`
@@ -154,37 +153,35 @@ export class Storage {
     this.rateKey = `${this.indexPrefix}rate`
   }
 
-  /** A key after each sublevel. Without it, an iterator of LevelDB steps over the deleted keys of the next ones too. */
+  /** A sentinel key after each sublevel, which stops LevelDB iterators from scanning the next sublevels' tombstones. */
   get fences (): string[] {
     const names = ['control', 'dead', 'done', 'due', 'index', 'running', 'waiting'] as const
     return names.map(name => `${this[`${name}Prefix`].slice(0, -1)}-end!`)
   }
 
-  /** From 0 to 1. */
   random (): number {
     const [high = 0, low = 0] = this.env.randomBytes(2)
     return (high * 256 + low) / 65536
   }
 
-  /** A due key that no job has had; by default, for now. Those of one millisecond sort in the order of the calls. */
+  /** Returns a unique due key, by default for now. Keys of one millisecond sort in call order. */
   newKey (dueAt?: number, timing: typeof TIMINGS[number] = dueAt === undefined ? 'immediate' : 'wall'): string {
     const count = this.#count++ % 16 ** COUNTER_DIGITS
     if (count === 0) this.#origin = toHex(this.env.randomBytes(8))
-    // A fixed choice would always hit the same kind of job, where a program adds several kinds in turn.
+    // Sample randomly: a fixed offset would be biased if a program alternates between kinds of job.
     if (count % SAMPLE_RATE === 0) this.#sampled = count + Math.floor(this.random() * SAMPLE_RATE)
     const counter = count.toString(16).padStart(COUNTER_DIGITS, '0') + (count === this.#sampled ? '00' : '01')
     return `${digitsOf(dueAt ?? this.clock.now())}-${this.#origin}${TIMINGS.indexOf(timing)}${counter}`
   }
 
-  /** A due key that no job has had, and that sorts where `dueKey` did. */
+  /** Returns a unique due key that sorts next to `dueKey`. */
   keyBeside (dueKey: string): string {
     return `${dueKey.slice(0, DUE_KEY_CHARS)}.${this.newKey().slice(TIME_DIGITS + 1)}`
   }
 
-  /** A key that nothing has read, so that no cache can answer for it. */
+  /** Returns a fresh key, so that reading it bypasses all caches. */
   newProbeKey (): string { return `${this.indexPrefix}probe/${this.newKey()}` }
 
-  /** The key of the job that waits at this place. */
   keyAt (place: string): string { return (isPlain(place) ? this.duePrefix : this.waitingPrefix) + place }
   idKey (id: string): string { return `${this.indexPrefix}id/${id}` }
   successorKey (id: string): string { return `${this.indexPrefix}successor/${id}` }
@@ -194,7 +191,7 @@ export class Storage {
   bandKey (band: string): string { return `${this.controlPrefix}lane/${band}` }
   scheduleKey (name: string): string { return `${this.controlPrefix}schedule/${name}` }
   stopwatchKey (name: string): string { return `${this.controlPrefix}stopwatch/${name}` }
-  /** Marks an id whose holder may end without a look at its successor. */
+  /** Marks an id whose current job may finish without checking for a successor. */
   watchKey (id: string): string { return `${this.controlPrefix}watch/${id}` }
 
   /** The reverse of `bandKey()`; undefined for any other key. */
@@ -214,7 +211,7 @@ export class Storage {
     if (sample !== undefined) operations.push({ type: 'del', key: sample })
   }
 
-  /** The sample of the death at this key, if it has one. */
+  /** Returns a dead letter's sample key, if it is sampled. */
   deathSample (key: string): string | undefined {
     const isEarlier = key.startsWith(this.earlierPrefix)
     const place = key.slice((isEarlier ? this.earlierPrefix : this.deadPrefix).length)
@@ -235,7 +232,7 @@ export class Storage {
     return this.owner.transaction(fn, options)
   }
 
-  /** A transaction for up to `limit` jobs. It takes fewer while the database finds it too large. */
+  /** Runs a transaction for up to `limit` jobs, retrying with fewer while it is too large. */
   async batch<Result>(limit: number, fn: (tx: Transaction, limit: number) => Promise<Result>): Promise<Result> {
     try {
       return await this.transaction(tx => fn(tx, limit))
@@ -245,7 +242,6 @@ export class Storage {
     }
   }
 
-  /** Without a transaction, it is a plain write. */
   write (tx: Transaction | undefined, operations: Operation[]): Promise<void> {
     const { db } = this.handle
     if (operations.length === 0) return Promise.resolve()
@@ -259,7 +255,7 @@ export class Storage {
     return keys.length === 0 ? [] : await tx.getMany<string, string>(keys, { db: this.handle.db, ...TEXT })
   }
 
-  /** The values of the first of these keys, within `READ_BYTES`. */
+  /** Reads as many leading keys as fit into `READ_BYTES`. */
   getFirst (tx: Transaction, keys: readonly string[]): Promise<Array<string | undefined>> {
     const { db } = this.handle
     return this.#jobReader.read(keys, (some, options) => tx.getMany<string, Uint8Array>(some, { db, ...options }))

@@ -6,9 +6,9 @@ import type { Serving } from '../../replicator/kernel/serving.ts'
 
 /** The coordinator's clock runs at most this much faster than that of this node. */
 const RATE_MAX = (1 + CLOCK_RATE_BOUND) / (1 - CLOCK_RATE_BOUND)
-/** An older sample is still safe, but too generous: a caller waits `PATIENCE_MS` for a new one. */
+/** A sample older than `FRESH_MS` gives a safe but loose bound, so callers wait `PROBE_WAIT_MS` for a new one. */
 const [FRESH_MS, PROBE_WAIT_MS] = [500, 250]
-/** A caller waits as long as it can for a sample that replaces one of this age. Also the timeout of a probe. */
+/** A sample older than this is not used, so callers wait until their deadline. Also a probe's timeout. */
 const USABLE_MS = 30_000
 
 /** When this node's clocks showed `at` and `wall`, the clock of `coordinator` had not passed `age`. */
@@ -20,8 +20,8 @@ interface Sample {
 }
 
 /**
- * An upper bound of the age of the log. The node's own estimate is behind by the delay of the coordinator's messages,
- * so a deadline that was counted from it would come too early. See `spec/client.md`, "Ephemeral keys".
+ * An upper bound on the log's age. The node's own estimate lags by the coordinator's message delay, so a deadline based
+ * on it would be too early. See `spec/client.md`, "Ephemeral keys".
  */
 export class AgeCeiling {
   readonly #env: Environment
@@ -29,7 +29,7 @@ export class AgeCeiling {
   readonly #probed: Conditions
   #sample: Sample | null = null
   #isProbing = false
-  /** Why the last probe has failed; null if it has not. */
+  /** The last probe's error; null if it succeeded. */
   #failure: Error | null = null
 
   constructor (env: Environment, serving: Serving) {
@@ -60,7 +60,7 @@ export class AgeCeiling {
     return newest === sample ? ceiling : this.#ceilingBy(newest)
   }
 
-  /** Runs a write, which is a sample like a probe. One that has outlasted a coordinator would be too generous. */
+  /** Runs a write, and uses it as a sample, unless the coordinator changed meanwhile, which would loosen the bound. */
   async sampling (write: () => Promise<void>): Promise<void> {
     const [at, wall, { coordinator }] = [this.#env.now(), this.#env.wall(), this.#serving]
     await write()

@@ -9,20 +9,20 @@ import type { Rights } from './rights.ts'
 import type { SizeEstimator } from './value-sizes.ts'
 import { SMALL_BYTES } from './value-sizes.ts'
 
-/** A piece ends with the entry that takes it beyond this. */
+/** A piece (one answer's entries) ends once it reaches this size. */
 export const PIECE_BYTES = 256 * 1024
 
-/** What an entry takes as objects, beside its bytes. */
+/** The heap overhead per entry. */
 export const ENTRY_BYTES = 512
 
-/** The first read of a piece has so many entries; a piece of up to twice as many small ones takes a single read. */
+/** The size of a piece's first read. A piece of up to twice as many small entries takes a single read. */
 const FIRST_ENTRIES = 16
 
 const EMPTY = new Uint8Array(0)
 
 /**
- * How many of a piece's `count` entries to read next, when it has so many with so many bytes. Not every store limits
- * the bytes of a read, so the reads grow only while the entries turn out to be small.
+ * Returns how many of a piece's `count` entries to read next, given the `entries` and `bytes` so far. Some stores do
+ * not limit a read's bytes, so reads grow only while entries are small.
  */
 export function nextReadSize (count: number, entries: number, bytes: number, sizes: SizeEstimator): number {
   if (entries > 0) return Math.min(count - entries, Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries)))
@@ -54,7 +54,7 @@ type StoreIterator = AbstractIterator<AnyLevel, Uint8Array, Uint8Array | undefin
 /** The range that a cursor reads. */
 export interface CursorSource {
   readonly hasValues: boolean
-  /** All iterators that `open()` returns read the same state. */
+  /** Whether all iterators from `open()` read the same snapshot. */
   readonly isRepeatable: boolean
   /** An iterator over the range, or over the part of it that follows the key `after`. */
   open (after: Uint8Array | undefined): StoreIterator
@@ -71,7 +71,7 @@ export class Cursor implements HeldResource {
   readonly #sizes: SizeEstimator
   /** Null while the cursor is suspended. */
   #iterator: StoreIterator | null
-  /** The store's iterator covers only the rest of the range, so it cannot seek. */
+  /** Whether the store's iterator covers only the rest of the range, and so cannot seek. */
   #isPartial = false
   /** The last key that was sent, or else the target of the last seek. */
   #position: { after?: Uint8Array, target?: Uint8Array } = {}
@@ -79,7 +79,7 @@ export class Cursor implements HeldResource {
   #isReading = false
   #isAtEnd = false
   #isClosed = false
-  /** What was read and has not fitted into a piece, the next entry last. */
+  /** Entries that were read but not yet sent, in reverse order. */
   #ahead: Array<[Uint8Array, Uint8Array | undefined]> = []
 
   constructor (source: CursorSource, rights: Rights, sizes: SizeEstimator) {
@@ -89,9 +89,9 @@ export class Cursor implements HeldResource {
     this.#iterator = source.open(undefined)
   }
 
-  /** The estimated bytes of the position, of the last read, which the store may keep, and of its rest here. */
+  /** Estimates the memory of the position, the unsent entries, and the last read, which the store may retain. */
   get heldBytes (): number {
-    // A running read counts in the budget of reads.
+    // A running read is charged to the read budget instead.
     if (this.#isReading) return 0
     const { after, target } = this.#position
     return this.#readBytes + ENTRY_BYTES * this.#ahead.length + ((after ?? target)?.length ?? 0)

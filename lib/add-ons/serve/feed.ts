@@ -20,11 +20,11 @@ import type { SizeEstimator } from './value-sizes.ts'
 
 type Item = LazilyChanged<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>
 
-/** An answer takes all that one read of the log has found, unless that is more than this. */
+/** An answer includes everything from one log read, up to this size. */
 const ANSWER_BYTES = 4 * 2 ** 20
-/** As objects, small entries and operations take about so many times their encoded size. */
+/** Decoded, small entries and operations take about this multiple of their encoded size. */
 const EXPANSION = 32
-/** Of a large write, so many changes are encoded in one turn of the event loop. */
+/** How many changes of a large write are encoded per event loop turn. */
 const TURN_CHANGES = 4096
 const NO_VALUE = new Uint8Array(0)
 
@@ -32,7 +32,7 @@ const NO_VALUE = new Uint8Array(0)
 export class Feed implements HeldResource, Pacer {
   isBusy = false
   buffered = 0
-  /** The estimated bytes of what it has read, and not given in the last pull. */
+  /** The estimated memory of items read but not yet sent. */
   heldBytes = 0
   readonly #env: Environment
   readonly #rights: Rights
@@ -43,9 +43,9 @@ export class Feed implements HeldResource, Pacer {
   readonly #items: AsyncIterator<Item>
   /** The bytes that this pull has reserved. */
   #reserved: number | null = null
-  /** A piece is read, and waits behind the writes that came before it. */
+  /** Whether a snapshot piece has been read, and is queued behind earlier writes. */
   #hasPiece = false
-  /** An error that follows the items of the last pull. */
+  /** An error deferred to the next pull, because items preceded it. */
   #failure: { readonly error: unknown } | null = null
   #isClosed = false
 
@@ -58,10 +58,10 @@ export class Feed implements HeldResource, Pacer {
     this.#account = account
     this.#sizes = sizes
     this.#hasValues = hasValues
-    // A range that begins in the reserved space and reaches further can only be that of a lock.
+    // A non-empty range in the reserved key space can only be a lock's.
     const isHidden = isReserved(range.gte) && compareBytes(range.gte, range.lt) < 0
     const [from, to] = isHidden ? rights.lockRange(range) : rights.feedRange(range)
-    // Views would keep the whole frame of the call.
+    // Copy the bounds, because views would retain the request's whole frame.
     const [gte, lt] = this.#range = [new Uint8Array(from), new Uint8Array(to)]
     const raw = { pacer: this, givesViews: true, isLazy: true } as const
     this.#items = isHidden
@@ -95,13 +95,13 @@ export class Feed implements HeldResource, Pacer {
       this.#release()
       this.isBusy = false
     }
-    // The client must not take this for the end of the feed.
+    // The client must not mistake a closed handle for the feed's end.
     if (this.#isClosed) throw lostError()
     return items
   }
 
   async beforeRead (logBytes?: () => number): Promise<void> {
-    // While a piece waits, the pull keeps its reservation. Any other read begins with nothing in hand.
+    // Keep the reservation while a piece is queued. Any other read starts with nothing buffered.
     if (!this.#hasPiece) this.#release()
     this.#reserved ??= await this.#account.reserve(() =>
       logBytes === undefined ? EXPANSION * PIECE_BYTES + this.#sizes.ofAny : EXPANSION * logBytes())
@@ -133,7 +133,7 @@ export class Feed implements HeldResource, Pacer {
     this.#reserved = null
   }
 
-  /** Takes several turns, because a client leaves a node that answers no ping, and would pull the same write again. */
+  /** Yields between slices, because a client leaves a node that misses pings, and would pull the same write again. */
   async #encode (changes: LazyList<Change<Uint8Array, Uint8Array>>): Promise<EncodedList> {
     const writer = new ByteWriter()
     for (let i = 0; i < changes.length; i++) {

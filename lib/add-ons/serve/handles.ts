@@ -2,14 +2,14 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { WireError } from '../../wire/bytes.ts'
 
-/** What a node holds for a client between two calls: a snapshot, an iterator, a feed or a transaction. */
+/** A snapshot, iterator, feed or transaction that a node holds for a client between calls. */
 export interface HeldResource {
-  /** A call waits on it, so it is not idle. */
+  /** Whether a call is waiting on the resource, which prevents its idle timeout. */
   readonly isBusy?: boolean
-  /** An iterator has sent its last entry, so only a seek still needs it. */
+  /** Whether an iterator has sent its last entry, so only a seek still needs it. */
   readonly isFinished?: boolean
   readonly heldBytes?: number
-  /** Frees the data that it can read again. `heldBytes` falls at once. */
+  /** Frees data that can be read again. `heldBytes` drops synchronously. */
   suspend? (): Promise<void>
   close (): Promise<unknown>
 }
@@ -40,7 +40,7 @@ export interface HandleOwner {
 interface Entry {
   readonly handle: HeldResource
   readonly pool: Pool
-  /** What it takes while it holds no data. */
+  /** The handle's memory without any buffered data. */
   readonly baseBytes: number
   readonly suspend: () => void
   bytes: number
@@ -52,7 +52,7 @@ export class Handles {
   readonly counts = { feeds: 0, states: 0 }
   readonly bytes = { feeds: 0, states: 0 }
   readonly #open = new Map<number, Entry>()
-  /** The iterators whose last read has reached their end, in that order. A further read may have begun. */
+  /** The iterators that have reached their end, oldest first. Another read may have begun since. */
   readonly #finished = new Set<number>()
   readonly #owner: HandleOwner
   readonly #now: () => number
@@ -67,7 +67,7 @@ export class Handles {
 
   get size (): number { return this.#open.size }
 
-  /** Calls `open` only if there is room. `argumentBytes`: what the handle keeps of its call. */
+  /** Calls `open` only if there is room. `argumentBytes` is the memory of the arguments that the handle retains. */
   add<Kind extends HeldResource> (id: number, open: () => Kind, pool: Pool = 'states', argumentBytes = 0): Kind {
     if (this.#isEnded) throw lostError()
     if (id === 0 || this.#open.has(id)) throw new WireError('a handle is in use')
@@ -97,7 +97,7 @@ export class Handles {
     return entry.handle as InstanceType<Kinds[number]>
   }
 
-  /** The handle now holds so many bytes of data, which may cost this client or another one a handle. */
+  /** Sets the handle's buffered bytes, which may evict a handle of any client. */
   hold (id: number, bytes: number): void {
     const entry = this.#open.get(id)
     if (entry === undefined) return
@@ -108,7 +108,7 @@ export class Handles {
     this.#owner.makeRoom(entry.pool, 0, null)
   }
 
-  /** The same for bytes that come on top of what it holds. */
+  /** Like `hold()`, but adds to the current amount. */
   holdMore (id: number, bytes: number): void {
     const entry = this.#open.get(id)
     if (entry !== undefined) this.hold(id, entry.bytes - entry.baseBytes + bytes)

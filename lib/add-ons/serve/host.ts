@@ -10,11 +10,11 @@ export interface Host {
   readonly kernel: Kernel
   readonly serving: Serving
   readonly ageCeiling: AgeCeiling
-  /** How many committed writes of clients have shared the position of another one in the log. */
+  /** Counts committed client writes that were merged into another write's log position. */
   mergedWrites: number
 }
 
-/** Only bytes travel: a client has its own encodings. */
+/** The node handles raw bytes, because clients apply their own encodings. */
 export const asBytes = { keyEncoding: 'view', valueEncoding: 'view' } as const
 /** For `lookup`, whose data are text: classic-level hands out a string several times faster than a buffer. */
 export const asText = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const

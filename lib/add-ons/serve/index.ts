@@ -1,4 +1,8 @@
-/** Serves a replicated database to processes that hold no copy of it. See `docs/client.md`. */
+/**
+ * Serves a replicated database to processes that hold no copy of it. `Server` admits clients, and each `ClientSession`
+ * decodes requests for `Calls`, which checks their `Rights`. `Writes` commits each write with a receipt. `ReadBudget`
+ * and `Handles` bound the memory. See `docs/client.md`.
+ */
 import type { Replicator } from '../../../index.ts'
 import { closedError, codes, ReplicatorError } from '../../base/errors.ts'
 import { checked, flag, integer, optional, optionsOf, unchecked } from '../../base/options.ts'
@@ -36,7 +40,7 @@ export interface ClientAccess {
   readOnly?: boolean | undefined
 }
 
-/** What `serve()` takes. */
+/** The options of `serve()`. */
 export interface ServeOptions {
   /** Who may connect: up to 64 entries of `{ secret, sublevel, readOnly }`. Give every member the same list. */
   clients: readonly ClientAccess[]
@@ -48,7 +52,7 @@ export interface ServeOptions {
   clientsMax?: number | undefined
 }
 
-/** What `serve()` returns. */
+/** The result of `serve()`. */
 export interface ClientServer {
   /** Replaces the option `clients`. Clients whose secret is gone, or has other rights now, are disconnected. */
   update (clients: readonly ClientAccess[]): void

@@ -4,11 +4,11 @@ import { fixedLimits } from '../../config/limits.ts'
 const BYTES_MAX = fixedLimits.clientsReadBytes.value
 /** One client reserves at most this much, so that others need not wait for it. */
 const CLIENT_BYTES_MAX = BYTES_MAX / 2
-/** So many reads of one client run at a time, whatever their size. */
+/** The maximum number of concurrent reads per client, whatever their size. */
 const READS_MAX = 32
-/** No read reserves more: that is the largest answer. */
+/** Caps one read's reservation at the largest possible answer. */
 const READ_BYTES_MAX = fixedLimits.clientBytes.value
-/** A turn of the event loop is slow if it goes on for so long after a read has ended. */
+/** An event loop turn is slow if it continues this long after a read has ended. */
 const SLOW_TURN_MS = 10
 const DELAY_MS_MAX = 500
 
@@ -23,23 +23,23 @@ interface Waiter {
 /** The clients of one secret. */
 interface Group {
   reserved: number
-  /** The accounts with waiting reads, the next in turn first. */
+  /** The accounts with waiting reads, in round-robin order. */
   readonly waiting: Set<ReadAccount>
 }
 
 /**
- * The memory for the running reads of all clients. The secret that has reserved least goes first, and its clients take
- * turns, one read each.
+ * Limits the memory of all clients' running reads. The secret that has reserved least goes first, and its clients are
+ * served round-robin.
  *
- * Reads also take CPU, and each step of another client's call needs a turn of the event loop. So a client with waiting
- * reads whose answers have made a turn slow starts no read for as long again.
+ * Reads also take CPU, and each step of another client's call needs an event loop turn. So a client with queued reads
+ * whose answers made a turn slow is throttled for that turn's duration.
  */
 export class ReadBudget {
   reserved = 0
   /** The groups with waiting reads. */
   readonly waiting = new Set<Group>()
   readonly #groups = new WeakMap<object, Group>()
-  /** The accounts with waiting reads of which another read has ended in this turn. */
+  /** The accounts that finished a read in this turn, and have more waiting. */
   readonly answered = new Set<ReadAccount>()
   readonly #env: Clock
   #isDue = false
@@ -55,7 +55,7 @@ export class ReadBudget {
     return group
   }
 
-  /** Starts waiting reads in the next turn: by then, the answers of those that have ended are sent. */
+  /** Starts waiting reads in the next turn, after the finished reads' answers are sent. */
   schedule (): void {
     if (this.#isDue || this.waiting.size === 0) return
     this.#isDue = true
@@ -71,7 +71,7 @@ export class ReadBudget {
         const group = [...this.waiting].reduce((a, b) => b.reserved < a.reserved ? b : a)
         const account = group.waiting.values().next().value as ReadAccount
         const bytes = account.nextBytes()
-        // Smaller reads do not overtake it, or it could wait for ever.
+        // Smaller reads must not overtake this one, or it could starve.
         if (bytes !== null && this.reserved + bytes > BYTES_MAX) return
         group.waiting.delete(account)
         this.waiting.delete(group)
@@ -118,7 +118,7 @@ export class ReadAccount {
     }
   }
 
-  /** Gives the bytes that the caller must release. */
+  /** Returns the reserved bytes, which the caller must release. */
   reserve (estimate: () => number): number | Promise<number> {
     if (this.#error !== null) throw this.#error
     const budget = this.#budget
@@ -138,7 +138,7 @@ export class ReadAccount {
     this.#enqueue()
   }
 
-  /** No read starts for so long. */
+  /** Starts no read for `ms`. */
   throttle (env: Clock, ms: number): void {
     this.#throttleTimer?.cancel()
     this.#throttleTimer = env.setTimer(() => {
@@ -159,7 +159,7 @@ export class ReadAccount {
     this.#budget.schedule()
   }
 
-  /** What the next waiting read needs; null if there is none, or this client may not start it yet. */
+  /** Returns the next waiting read's size; null if there is none, or it may not start yet. */
   nextBytes (): number | null {
     return this.#waiters[0] === undefined ? null : this.#admissible(this.#waiters[0].estimate)
   }

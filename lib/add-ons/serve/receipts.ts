@@ -11,12 +11,12 @@ import type { Operation } from '../../wire/operations.ts'
 import type { Host } from './host.ts'
 
 const RECEIPT_MS = fixedLimits.receiptMs.value
-/** A ticket is refused long before a receipt that voids it can have expired. */
+/** Older tickets are refused, long before a receipt that voids them can expire. */
 const TICKET_MS = RECEIPT_MS / 2
 /** Up to this age of a ticket, a missing receipt shows that its write has not committed. */
 const SETTLE_MS = 0.9 * RECEIPT_MS
 
-/** The last number of a slot, and what its write has yielded. Without that, the number is void. */
+/** A slot's last ticket number and its write's result. Without a result, that ticket is void. */
 const receipt = struct({ number: uint, yielded: optional(yielded) })
 
 /**
@@ -27,7 +27,7 @@ const receipt = struct({ number: uint, yielded: optional(yielded) })
 export class Receipts {
   readonly #host: Host
   readonly #owner: string
-  /** By slot. */
+  /** Cached receipt keys, by slot. */
   readonly #keys: Uint8Array[] = []
 
   constructor (host: Host, root: string, clientId: string) {
@@ -54,9 +54,9 @@ export class Receipts {
   }
 
   /**
-   * Adds the receipt to a transaction, which then commits only if the ticket is valid. `precedesTicket`: the run began
-   * before the client made the ticket. Its state then has a lower number in the receipt, which need not be read: it is
-   * enough that the coordinator finds the receipt unchanged.
+   * Adds the receipt to a transaction, which then commits only if the ticket is valid. `precedesTicket` means that the
+   * attempt began before the client made the ticket. The snapshot's receipt then has a lower number, and need not be
+   * read: the coordinator only checks that it is unchanged.
    */
   async sign (view: TransactionView, ticket: Ticket, yielded: WriteResult, precedesTicket = false): Promise<void> {
     // Either way, the receipt enters the read set.
@@ -65,7 +65,7 @@ export class Receipts {
     view.write([this.put(ticket, yielded)], 0, false)
   }
 
-  /** The function of a transaction that finds the outcome of a ticket. If it has none yet, it becomes void. */
+  /** Finds a ticket's outcome within a transaction, and voids the ticket if it has none yet. */
   async settle (view: TransactionView, ticket: Ticket): Promise<ResultOf<'settle'>> {
     const stored = await this.#read(view, ticket)
     const { number = 0, yielded } = stored === undefined ? {} : decode(receipt, stored)

@@ -15,8 +15,8 @@ import { checkOperations, TTL_MS_MAX } from '../../wire/operations.ts'
 const [LOCKS] = hiddenRange('locks')
 
 /**
- * What one secret allows. Every key and range of a client passes through here on its way to the store, and so cannot
- * leave the client's root. Of the hidden keys, a client that may write reaches the places of locks under its root.
+ * The permissions of one secret. All of a client's keys and ranges pass through here, which confines them to its root.
+ * The only reachable hidden keys are the lock tickets under that root, which need write access.
  */
 export class Rights {
   /** The prefix of the client's sublevel; empty for the whole database. */
@@ -38,13 +38,13 @@ export class Rights {
     if (this.isReadOnly) throw denied('The secret of this client allows only reading: use another one to write')
   }
 
-  /** The stored form of a key of the user. */
+  /** Maps a user key to its stored form, refusing reserved keys. */
   key (key: Uint8Array): Uint8Array {
     if (isReserved(key)) throw denied('A client cannot reach the keys that are reserved for the replicator')
     return this.bound(key)
   }
 
-  /** The stored form of a bound or the target of a seek, which may lie behind all keys. */
+  /** Maps a range bound or seek target, which may lie beyond all user keys. */
   bound (key: Uint8Array): Uint8Array {
     return this.#prefix.length === 0 ? key : concat(this.#prefix, key)
   }
@@ -53,7 +53,7 @@ export class Rights {
     return [this.bound(isReserved(gte) ? RESERVED : gte), this.bound(isReserved(lt) ? RESERVED : lt)]
   }
 
-  /** Like `range()`, but ends where the sublevel does on a node, so that the positions of their feeds are the same. */
+  /** Like `range()`, but with the sublevel's own upper bound, so feed positions match those on a node. */
   feedRange (range: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
     const [gte, lt] = this.range(range)
     return this.root === '' || !isReserved(range.lt) ? [gte, lt] : [gte, toBytes(`${this.root.slice(0, -1)}"`)]
@@ -63,7 +63,7 @@ export class Rights {
     return [this.#lockKey(gte), this.#lockKey(lt)]
   }
 
-  /** The stored form of a key that may be ephemeral: one of the user, or the place of a lock. */
+  /** Maps a user key or lock ticket to its stored form, and checks its size. */
   writableKey (key: Uint8Array): Uint8Array {
     const stored = isOwnedBy('locks', key) ? this.#lockKey(key) : this.key(key)
     const { keyBytesMax } = this.#limits
@@ -71,7 +71,7 @@ export class Rights {
     throw tooLarge(`A key of ${stored.length} bytes exceeds the limit of ${keyBytesMax}: raise the nodes' keyBytesMax`)
   }
 
-  /** A stored key within these rights, as the client names it. */
+  /** Maps a stored key back to the client's form. */
   toClient (key: Uint8Array): Uint8Array {
     if (this.root === '') return key
     return isReserved(key) ? concat(LOCKS, key.subarray(this.#lockPrefix.length)) : key.subarray(this.#prefix.length)
@@ -87,7 +87,7 @@ export class Rights {
     throw tooLarge(`A write of ${size} bytes exceeds the limit of ${writeBytesMax}: raise writeBytesMax on the nodes`)
   }
 
-  /** Checks one operation of such a write, and gives it its stored key. */
+  /** Validates an operation, and replaces its key with the stored form. */
   admit (operation: Operation): Operation {
     const { valueBytesMax } = this.#limits
     operation.key = this.writableKey(operation.key)
@@ -108,7 +108,7 @@ export class Rights {
     return scopedIdempotencyKey(this.root, key)
   }
 
-  /** The inverse, for feeds; empty for a key of another root. */
+  /** Reverses `idempotencyKey()` for feeds; empty for another root's key. */
   idempotencyKeyToClient (key: string): string {
     return key.startsWith(this.root) ? key.slice(this.root.length) : ''
   }

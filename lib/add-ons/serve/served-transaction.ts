@@ -9,13 +9,13 @@ import type { HeldResource } from './handles.ts'
 import type { Host } from './host.ts'
 import type { Writes } from './writes.ts'
 
-/** One run of the node's function, which waits for the client's. */
+/** One attempt of the node's transaction, which waits for the client's function. */
 interface ServedAttempt {
   readonly tx: Transaction
   readonly finish: (yielded: Promise<WriteResult> | WriteResult) => void
 }
 
-/** Stands for what the client's function has thrown, which stays with the client. */
+/** A placeholder for the error of the client's function, which is never sent. */
 const thrown = new Error("The client's function has thrown")
 
 /**
@@ -31,7 +31,7 @@ export class ServedTransaction implements HeldResource {
   readonly #ended: Promise<RunVerdict>
   #isEnding = false
   #isFirstRun = true
-  /** The current run, once the client has been told of it. */
+  /** The current attempt, once it has been announced to the client. */
   #announced: ServedAttempt | null = null
 
   constructor (
@@ -44,7 +44,7 @@ export class ServedTransaction implements HeldResource {
       signal: this.#controller.signal,
       idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey,
       [ONCE]: isOnce,
-      // The functions of a client's chain have each run once before it begins.
+      // Each function in a client's chain has already run once.
       [EARLIER_RUNS]: 1
     }
     const run = async (): Promise<RunVerdict> => {
@@ -74,7 +74,7 @@ export class ServedTransaction implements HeldResource {
     return { is: 'again', yielded: emptyWriteResult }
   }
 
-  /** The transaction of the current run, for the reads of the client. */
+  /** Returns the current attempt's transaction, for the client's reads. */
   async transaction (): Promise<Transaction> {
     const next = await this.#next
     if ('tx' in next) return next.tx
@@ -88,7 +88,9 @@ export class ServedTransaction implements HeldResource {
     })
   }
 
-  /** Ends the first run without a commit. The transaction queues as if that run had written `keys` in `runMs`. */
+  /**
+   * Ends the first attempt without a commit. The transaction queues as if that attempt had written `keys` in `runMs`.
+   */
   requeue (keys: readonly Uint8Array[], runMs: number): Promise<RunVerdict> {
     if (!this.#isFirstRun) throw new WireError('a further run is requeued')
     return this.#endRun(async view => {
@@ -98,7 +100,7 @@ export class ServedTransaction implements HeldResource {
   }
 
   async close (): Promise<void> {
-    // An abort costs more than all the rest of a transaction.
+    // Abort only if needed: that costs more than the whole rest of a transaction.
     if (this.#next !== this.#ended) this.#controller.abort()
   }
 
@@ -111,10 +113,11 @@ export class ServedTransaction implements HeldResource {
     const announced = this.#next === this.#ended ? null : this.#announced
     this.#announced = null
     try {
-      // A run that the client knows of ends without an await: the reads behind this call belong to the next run.
+      // An announced attempt must end synchronously, because the reads pipelined after this call belong to the next
+      // attempt.
       const next = announced ?? await this.#next
       if (!('tx' in next)) return next
-      // The transaction may have ended since, by its timeout.
+      // The transaction may have timed out meanwhile.
       if (this.#next !== this.#ended) this.#resetNext()
       next.finish(resultOf(Transaction.viewOf(next.tx), announced !== null))
       return await this.verdict()
@@ -125,7 +128,7 @@ export class ServedTransaction implements HeldResource {
 
   #resetNext (): void {
     this.#next = new Promise(resolve => { this.#announce = resolve })
-    // Whoever asks later gets the error.
+    // Avoids an unhandled rejection. Later callers still get the error.
     this.#next.catch(() => {})
   }
 }

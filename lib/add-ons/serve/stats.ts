@@ -1,4 +1,4 @@
-/** What `stats()` of a client server returns. The counts begin with `serve()`. */
+/** The result of a client server's `stats()`. The counts begin with `serve()`. */
 export interface ClientStats {
   /** The clients that are connected now. */
   clients: number
@@ -16,11 +16,11 @@ export interface ClientStats {
   secrets: Array<{ clients: number }>
 }
 
-/** By the database that is served. */
+/** The running servers, by database. */
 export const clientServers =
   new WeakMap<object, { stats (): ClientStats, host: { mergedWrites: number }, roots: string[] }>()
 
-/** The prefixes of the sublevels that its clients are confined to. */
+/** Lists the sublevel prefixes to which the replicator's clients are confined. */
 export function clientRootsOf (replicator: { readonly db: unknown }): string[] {
   return clientServers.get(replicator.db as object)?.roots ?? []
 }
@@ -30,7 +30,7 @@ export function clientStatsOf (replicator: { readonly db: unknown }): ClientStat
   return clientServers.get(replicator.db as object)?.stats() ?? null
 }
 
-/** How many writes of its clients have shared the position of another one in the log. */
+/** Counts the client writes that were merged into another write's log position. */
 export function mergedWritesOf (replicator: { readonly db: unknown }): number {
   return clientServers.get(replicator.db as object)?.host.mergedWrites ?? 0
 }

@@ -2,9 +2,9 @@ import { readHash } from '../../core/model/read-set.ts'
 import { toBytes } from '../../database/formats.ts'
 import type { Data } from '../../database/private-api.ts'
 
-/** Larger values are remembered. A read reserves this much for any other. */
+/** Only the sizes of larger values are tracked. A read reserves at least this much per value. */
 export const SMALL_BYTES = 128 * 1024
-/** What a new connection expects of a value that the node has not seen: the default of `writeBytesMax`. */
+/** The size that a new connection assumes for an unseen value: the default `writeBytesMax`. */
 const UNKNOWN_BYTES = 16 * 2 ** 20
 const BUCKETS = 2 ** 18
 
@@ -33,8 +33,8 @@ export class ValueSizes {
 }
 
 /**
- * The sizes that the reads of one client are expected to find. Values from before `serve()` are unknown, so it starts
- * slowly: it expects the largest size, less after each read without a surprise, and more after one with.
+ * Estimates the value sizes of one client's reads. Values from before `serve()` are unknown, so it uses a slow start:
+ * the estimate begins at the maximum, shrinks with each read, and grows after an unexpectedly large value.
  */
 export class SizeEstimator {
   readonly #sizes: ValueSizes
@@ -44,7 +44,7 @@ export class SizeEstimator {
     this.#sizes = sizes
   }
 
-  /** For a value in a range. */
+  /** The estimate for an unknown key, as in a range read. */
   get ofAny (): number { return Math.max(this.#sizes.largest, this.#unknown) }
 
   of (key: Uint8Array): number { return this.#sizes.of(key) || this.#unknown }
@@ -52,7 +52,7 @@ export class SizeEstimator {
   /** 0 unless the node has seen a large value for this key. */
   known (key: Uint8Array): number { return this.#sizes.of(key) }
 
-  /** One read of the store has found these values. */
+  /** Updates the estimates from one store read. */
   onRead (keys: readonly Data[], values: ReadonlyArray<Data | undefined>): void {
     let expected = Math.max(SMALL_BYTES, this.#unknown / 4)
     for (let i = 0; i < keys.length; i++) {

@@ -11,12 +11,12 @@ import type { SizeEstimator } from './value-sizes.ts'
 export type Value = Data | undefined
 export type GetMany<Item extends Value> = (keys: Uint8Array[]) => Promise<Item[]>
 
-/** One read of the store has one key, or values that are expected to fit into this. */
+/** Limits the estimated size of one store read, unless it has a single key. */
 const STEP_BYTES = 16 * 2 ** 20
 
 const keyList = list(bytes)
 
-/** Keeps the keys of a call that may wait. Many are kept encoded: as objects, they take up to 100 times as much. */
+/** Holds a waiting call's keys. Long lists are encoded, because objects take up to 100 times the memory. */
 export function packKeys (keys: Uint8Array[]): () => Uint8Array[] {
   return keys.length <= STEP_KEYS ? () => keys : unpacker(encode(keyList, keys))
 }
@@ -25,7 +25,7 @@ function unpacker (packed: Uint8Array): () => Uint8Array[] {
   return () => decode(keyList, packed) as Uint8Array[]
 }
 
-/** Where the step that begins at `start` ends. */
+/** Returns the exclusive end index of the step that begins at `start`. */
 export function stepEnd (keys: readonly Uint8Array[], start: number, sizes: SizeEstimator): number {
   const last = Math.min(keys.length, start + STEP_KEYS)
   let end = start + 1
@@ -53,13 +53,13 @@ export async function readInSteps<Item extends Value> (
   return values
 }
 
-/** One read of the store, in which a repeated key counts once. */
+/** Makes one store read, fetching duplicate keys only once. */
 export async function readAtOnce<Item extends Value> (
   getMany: GetMany<Item>, keys: Uint8Array[], sizes: SizeEstimator
 ): Promise<Item[]> {
   const [distinct, byHash] = [[] as Uint8Array[], new Map<number, number>()]
   const indexes = keys.map(key => {
-    // Keys with equal hashes take the next free ones. Below 2^30, a number is no object.
+    // Collisions use linear probing. Hashes below 2^30 avoid heap-allocated numbers.
     for (let hash = readHash(key) >>> 2; ; hash++) {
       const index = byHash.get(hash)
       if (index === undefined) byHash.set(hash, distinct.length)

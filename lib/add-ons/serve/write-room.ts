@@ -1,23 +1,23 @@
 /**
- * Refuses a client's write before it exhausts the heap. As objects, small operations take about 30 times their encoded
- * size, so the limit of bytes does not bound them. And a client whose node has ended sends the write to the next one.
+ * Refuses a client's write before it exhausts the heap. Decoded, small operations take about 30 times their encoded
+ * size, so the byte limit is not enough. After crashing one node, the client would send the write to the next.
  */
 import { Operations } from '../../core/model/operations.ts'
 import type { Host } from './host.ts'
 
-/** Smaller writes are not measured, and larger ones after each such number of operations. */
+/** The heap is checked once per this many operations, so never for smaller writes. */
 export const MEASURED_OPERATIONS = 8192
 
-/** The least heap of a decoded operation, of its value, and of the copy of a key with the client's prefix. */
+/** The minimum heap size of a decoded operation, its value, and its prefixed key copy. */
 const [OPERATION_BYTES, VALUE_BYTES, PREFIX_BYTES] = [140, 100, 85]
 
 /** The heap that each step of a write adds for one operation. */
 const stepBytes = {
-  /** What it takes beyond that is measured as the list grows. */
+  /** A minimum. Any excess is measured while decoding. */
   decode: OPERATION_BYTES,
   /** The deadline of an ephemeral key. */
   lease: 160,
-  /** The entry among the writes of a transaction, and its commit. */
+  /** The operation's entry in a transaction's write set, and its commit. */
   transaction: 150,
   /** The comparison with the first write that had the same idempotency key. */
   comparison: 800
@@ -28,7 +28,7 @@ export function assertRoom (host: Host, step: keyof typeof stepBytes, count: num
   if (count >= MEASURED_OPERATIONS) assertBytes(host, count, left * stepBytes[step])
 }
 
-/** Refuses at once what cannot fit. To fill the heap first would block the node for seconds. */
+/** Refuses an oversized write up front, because filling the heap first would block the node for seconds. */
 export function assertRoomToDecode (host: Host, bodies: readonly Uint8Array[], count: number, root: string): void {
   if (count < MEASURED_OPERATIONS) return
   let bytes = count * (OPERATION_BYTES + (root === '' ? 0 : PREFIX_BYTES))

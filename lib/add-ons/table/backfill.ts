@@ -1,4 +1,4 @@
-/** Gives rows the entries that they lack. Builds and checks share this step. */
+/** Adds the missing index entries of a range of rows. Index builds and checks share this step. */
 import type { Ttl } from '../../database/transaction-view.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { liveEntries } from './entries.ts'
@@ -17,26 +17,31 @@ export const LISTED_MAX = 100
 
 export interface Backfill {
   readonly indexes: readonly Index[]
-  /** All indexes of the table, which share the budget of a row. */
+  /** All stored indexes of the table. They share the byte budget for one row's index entries. */
   readonly stored: readonly Index[]
   /** The last key of the previous step. */
   readonly after: string | undefined
-  /** The last key of the table when the job began; undefined if it was empty. Later rows have their entries. */
+  /**
+   * The table's last key when the job began; undefined if it was empty. Rows beyond it were written later, and so are
+   * already indexed.
+   */
   readonly until: string | undefined
   readonly limit: number
-  /** `'build'` writes entries without reading them, unless they are exclusive. */
+  /**
+   * `'build'` writes index entries without reading them first, except those that enforce uniqueness. `'repair'` reads
+   * all of them first, and `'report'` writes nothing.
+   */
   readonly mode: 'build' | 'repair' | 'report'
 }
 
 export interface BackfillResult {
-  /** Undefined if this was the last step. */
+  /** The key after which the next step continues; undefined if this was the last step. */
   last: string | undefined
   rows: number
   size: number
   missing: number
   readonly duplicates: Duplicate[]
   readonly invalid: string[]
-  /** The other rows, with their keys. */
   readonly valid: Array<readonly [string, Row]>
   /** The error for the first row whose entries are too large. Such rows are `invalid`. */
   tooLarge?: TableError
@@ -102,7 +107,7 @@ export async function backfill (storage: TableStorage, tx: Transaction, job: Bac
   for (const [i, { entry, key, index, terms }] of wanted.entries()) {
     const owner = owners.get(entry)
     const ttl = ttlOfRow.get(key) ?? null
-    // A row whose time is up is about to be deleted.
+    // Skip an expired row, which is about to be deleted.
     if (ttl?.leftMs === 0 || (owner === key && (mode === 'build' || isSameTtl(entryTtls[i] ?? null, ttl)))) continue
     if (owner !== key && taken.has(entry)) {
       result.duplicates.push({ index: index.name, values: terms, keys: [owner as string, key] })

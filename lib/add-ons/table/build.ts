@@ -1,4 +1,7 @@
-/** Builds and drops indexes. Any process may continue what another has begun. See `spec/tables.md`. */
+/**
+ * Builds and drops indexes (`spec/tables.md`). A process is `watching` while another advances the build, and otherwise
+ * `building`, until the index is `ready` or a row makes the build `failed`.
+ */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { sleep } from '../../base/wait.ts'
@@ -16,20 +19,20 @@ import type { TableStorage } from './storage.ts'
 import { DEFINITIONS, entryAt, progressAt } from './storage.ts'
 import type { Duplicate, ReadyOptions } from './types.ts'
 
-/** How long a process leaves a build to another one before it looks at the progress again. */
+/** The interval for polling the progress of another process's build. */
 const POLL_MS = 250
-/** A process takes a build over when it has stood still for so many times the duration of a step, within bounds. */
+/** A stalled build is taken over after `minMs` plus `steps` step durations, at most `maxMs`. */
 const TAKEOVER = { steps: 12, minMs: 500, maxMs: 15_000 }
 
 interface StoredProgress {
   readonly after?: string | undefined
   readonly rows: number
-  /** The most rows of the builder's last step, and how long the step before it took. */
+  /** The row limit of the last step. `stepMs` is the duration of the step before it. */
   readonly limit?: number
   readonly stepMs?: number
   /** When a builder wrote this record, by its own clock. */
   readonly at?: number
-  /** Why the step after `after` has failed. It has keys but no values, which would outlast their rows here. */
+  /** Why the next step failed. It omits the rows' values, which would otherwise outlive a deleted row. */
   readonly failure?: { readonly cause: 'duplicates' | 'size', readonly keys: readonly string[] }
 }
 
@@ -38,7 +41,7 @@ export function parseProgress (text: string | undefined): StoredProgress {
 }
 
 interface BuildStepResult {
-  /** `'watching'`: another process has made the last step. */
+  /** The state is `'watching'` if another process made the last step, so this one only polls. */
   readonly state: 'ready' | 'building' | 'watching' | 'failed'
   readonly progress: StoredProgress
   readonly size: number
@@ -46,7 +49,7 @@ interface BuildStepResult {
   readonly tooLarge?: TableError | undefined
 }
 
-/** The caller has read the definition of `index`, so each write from now on maintains it. */
+/** Builds `index`. Its definition must already be stored, so that concurrent writes maintain it. */
 export async function build (storage: TableStorage, index: Index, { signal, onProgress }: ReadyOptions): Promise<void> {
   const steps = new TableSteps(storage, signal)
   const until = await lastKeyOf(storage)
@@ -54,7 +57,7 @@ export async function build (storage: TableStorage, index: Index, { signal, onPr
   let seen = parseProgress((await storage.read(undefined, [progressAt(index.id)]))[0])
   const takeoverMs = ({ stepMs = 0 }: StoredProgress): number =>
     Math.min(TAKEOVER.maxMs, TAKEOVER.minMs + TAKEOVER.steps * Math.max(stepMs, steps.lastStepMs))
-  // When this process last saw that another one had made a step.
+  // When this process last saw another one advance the build.
   let changedAt = seen.after === undefined ? -Infinity : env.now()
   steps.continueWith(seen.limit)
   for (;;) {
@@ -84,7 +87,7 @@ interface BuildStep {
   /** The progress after this process's previous step. */
   readonly seen: StoredProgress
   readonly stepMs: number
-  /** Another process has made a step lately. */
+  /** Whether another process has recently advanced the build. */
   readonly isWatching: boolean
 }
 
@@ -122,7 +125,7 @@ function failureOf ({ tooLarge, duplicates: [duplicate] }: BackfillResult): Stor
   return duplicate && { cause: 'duplicates', keys: duplicate.keys }
 }
 
-/** Goes on through the table to name more than the first duplicates. The stored progress stays before those. */
+/** Scans the remaining rows to report more duplicates, without advancing the stored progress. */
 async function findDuplicates (
   storage: TableStorage, steps: TableSteps, index: Index, after: string | undefined, until: string | undefined
 ): Promise<Duplicate[]> {
@@ -171,7 +174,6 @@ export function removeDefinition (
   }, { signal })
 }
 
-/** Deletes the entries of all dropped indexes. */
 export async function deleteDropped (storage: TableStorage, signal: AbortSignal | undefined): Promise<void> {
   const steps = new TableSteps(storage, signal)
   for (const id of (await storage.readDefinitions())?.dropped ?? []) {

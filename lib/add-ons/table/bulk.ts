@@ -1,4 +1,7 @@
-/** `putMany()` and `delMany()`. Without `tx`, they commit one piece after the other, so what is done is a prefix. */
+/**
+ * `putMany()` and `delMany()`. Without `tx`, they commit batches ("pieces") in order, so a failure leaves a committed
+ * prefix.
+ */
 import { abortError } from '../../base/abort-error.ts'
 import { READ_BYTES } from '../../base/bounded-reads.ts'
 import { assert, codes, ReplicatorError } from '../../base/errors.ts'
@@ -18,19 +21,19 @@ import type { RowWriter } from './writer.ts'
 
 const FIRST_ROWS = 64
 const PIECE_ROWS = 1024
-/** About how many characters of rows and entries a piece has. An observer writes at most 1 MiB. */
+/** The target size of one transaction, in characters of rows and index entries. An observer can write at most 1 MiB. */
 const PIECE_SIZE = 512 * 1024
-/** The most rows of a call with `tx`, whose writes are all in memory at once. */
+/** The row limit with `tx`, where all writes are held in memory. */
 const ATOMIC_ROWS_MAX = 100_000
 
-/** The errors that one row can cause. Halving the piece finds that row, or avoids the error. */
+/** The errors that a single row can cause. Retrying with half the rows isolates that row, or avoids the error. */
 const rowErrors = new Set<unknown>([
   codes.condition, codes.invalidRow, codes.tooLarge, codes.conflict, 'LEVEL_HOOK_ERROR'
 ])
 
 type RowSource<Input> = Iterable<Input> | AsyncIterable<Input>
 
-/** What `delMany()` keeps of a row's JSON. */
+/** The length and hash of a row's JSON, which `delMany()` keeps in place of the row. */
 interface FoundRow {
   readonly size: number
   readonly hash: number
@@ -43,9 +46,11 @@ export class BulkWrite {
   readonly #options: BulkOptions
   /** The number of rows that are committed. */
   #done = 0
-  /** After the first piece, an observer has all that was acknowledged before the call. */
+  /**
+   * Whether no piece has committed yet. Only the first one needs `declareWrite()`: afterwards, an observer has all
+   * writes acknowledged before the call.
+   */
   #isFirst = true
-  /** The number of rows in the next piece. */
   #limit = FIRST_ROWS
 
   constructor (storage: TableStorage, writer: RowWriter, options: BulkOptions) {
@@ -54,7 +59,7 @@ export class BulkWrite {
     this.#options = options
   }
 
-  /** Reads and validates the next rows while a piece commits. The rows of a slow source wait for no full piece. */
+  /** Reads and validates the next rows while a piece commits. With a slow source, it commits partial pieces. */
   async put<Input> (
     rows: RowSource<Input>, prepare: (given: Input) => Promise<RowWrite>, ttlMs: number | undefined
   ): Promise<number> {
@@ -100,8 +105,8 @@ export class BulkWrite {
   }
 
   /**
-   * Deletes each row that matches from the start of the call until its turn. Each piece tests its rows in its own
-   * transaction. A cursor could pass a row that an update moves within the range, so such a range is listed instead.
+   * Deletes the rows that keep matching until their piece's transaction tests them. If updates can move rows within the
+   * range, a cursor could miss them, so the keys are listed from one snapshot instead.
    */
   async del (selection: Selection, most: number): Promise<number> {
     try {
@@ -123,7 +128,7 @@ export class BulkWrite {
     }
   }
 
-  /** Leaves out the rows that the first piece has `rejected`: a filter that remembers rows would take them for new. */
+  /** Skips the rows that the first piece `rejected`, because a stateful filter must not see a row twice. */
   async #delListed (selection: Selection, most: number, rejected: ReadonlySet<string>): Promise<number> {
     for await (const listed of selection.rowKeys(PIECE_ROWS)) {
       const keys = listed.filter(key => !rejected.has(key))
@@ -139,7 +144,7 @@ export class BulkWrite {
     return this.#done
   }
 
-  /** The rows of a synchronous source take their places in the transaction before this returns. */
+  /** Puts rows within `tx`. Those of a synchronous source are queued before this returns. */
   async putIn<Input> (
     tx: Transaction, rows: RowSource<Input>, put: (given: Input) => Promise<unknown>
   ): Promise<number> {
@@ -150,7 +155,7 @@ export class BulkWrite {
     }
     const wasUsed = tx.attempt > 1 && usedSources.has(rows)
     const add = (given: Input): void => {
-      // The run may end at any row, so the first one marks the source.
+      // The attempt may end at any row, so mark the source at the first.
       if (puts.length === 0 && !Array.isArray(rows) && !(rows instanceof Set)) usedSources.add(rows)
       if (failure !== undefined) throw failure.error
       this.#assertNotAborted()
@@ -180,14 +185,14 @@ export class BulkWrite {
       }
       return rows
     }
-    // All deletions take their places at once, but each `READ_BYTES` of rows are read when the earlier ones are done.
+    // Queues all deletions immediately, but reads only `READ_BYTES` of rows at a time.
     const delAll = (rows: Map<string, FoundRow>): Promise<boolean[]> => {
       let after: Promise<unknown> | null = null
       let bytes = 0
       return Promise.all([...rows].map(([key, { size, hash }]) => {
         if (bytes >= READ_BYTES) [after, bytes] = [calls.earlier, 0]
         bytes += size
-        // An earlier call that awaited its function may change a row after it was found.
+        // Test again if the row has changed: an earlier, suspended call may have written it since.
         return this.#writer.del({ tx }, key, text => hashOf(text) === hash || selection.includes(tx, key, text), after)
       }))
     }
@@ -200,15 +205,15 @@ export class BulkWrite {
   }
 
   /**
-   * Commits the first `count` of the writes that `next` gives, and all if they are deletions. The signal does not
-   * interrupt a piece, so that `#done` stays exact.
+   * Commits one piece from `next`: all its deletions, or its first `count` puts. The signal does not interrupt a piece,
+   * so that `#done` stays exact.
    */
   async #commit<Piece extends { readonly writes: readonly RowWrite[] }> (
     next: (tx: Transaction, limit: number) => Promise<Piece>, ttlMs?: number
   ): Promise<Piece & { count: number }> {
     for (let toClean: Index[] = []; ;) {
       this.#assertNotAborted()
-      // The rows of the last run, which decide only how to go on after an error. All else is a run's own result.
+      // The row count of the last attempt, used only for error recovery. Attempts share no other result.
       let tried = this.#limit
       const committed = await this.#storage.transaction(async tx => {
         if (this.#isFirst) declareWrite(tx)
@@ -255,7 +260,7 @@ function deletionsOf (keys: readonly string[]): RowWrite[] {
 /** The sources of `putMany()` that have given rows to a transaction, other than arrays and sets. */
 const usedSources = new WeakSet<object>()
 
-/** A generator or a stream from outside the function is empty in a further run, which would commit no row. */
+/** The error for a retry whose iterator is exhausted, and which would otherwise commit no rows. */
 function usedUpError (): TableError {
   const message = 'The transaction runs again, and its earlier run has used up the rows of putMany(): ' +
     'pass an array, or make the iterator within the function'
@@ -267,7 +272,7 @@ function assertAtomic (rows: number): void {
   throw new TableError(codes.tooLarge, `A call with 'tx' takes at most ${ATOMIC_ROWS_MAX} rows: call it without`)
 }
 
-/** Adds `done` and `position` to an error. One of the database is copied, because other calls may have got it, too. */
+/** Adds `done` and `position` to an error. A `ReplicatorError` is copied, because other calls may share it. */
 function withProgress (error: unknown, done: number, position?: number): unknown {
   const progress = position === undefined ? { done } : { done, position }
   if (!(error instanceof ReplicatorError)) {

@@ -14,7 +14,6 @@ import { DEFINITIONS, DESCRIPTION, entryAt } from './storage.ts'
 import type { CheckReport } from './types.ts'
 import type { RowValidator } from './schema/validation.ts'
 
-/** Gets the number of keys that one step has checked. */
 type OnStep = (what: 'rows' | 'entries', count: number) => void
 
 export async function check (
@@ -38,7 +37,7 @@ export async function check (
   do {
     const done = await steps.run(async (tx, limit) => {
       const stored = (await storage.readDefinitions(tx))?.indexes ?? []
-      // An index that is being built lacks entries by right.
+      // An index that is still being built is expected to lack entries.
       const indexes = stored.filter(({ ready }) => ready)
       return await backfill(storage, tx, { indexes, stored, after, until, limit, mode: repair ? 'repair' : 'report' })
     })
@@ -62,8 +61,8 @@ export async function check (
 }
 
 /**
- * Whether an index had this id, and its drop has finished. That is not so for an id from `nextId` on, whose entries may
- * be those of a load that has not reached the definitions yet.
+ * Whether the drop of index `id` has finished. False from `nextId` on: such entries may belong to a running load that
+ * has not written the definitions yet.
  */
 function isFullyDropped (definitions: Definitions | undefined, id: number): boolean {
   if (definitions === undefined || id >= definitions.nextId) return false
@@ -93,7 +92,7 @@ async function checkDropped (
   return count
 }
 
-/** Returns the number of stale entries. Like a build, it ends at what was the last key when it began. */
+/** Counts stale entries, and deletes them with `repair`. Stops at the key that was last when it began. */
 export async function checkEntries (
   storage: TableStorage, steps: TableSteps, index: Index, repair: boolean, onStep?: OnStep
 ): Promise<number> {

@@ -1,4 +1,4 @@
-/** What a program declares about a table, and what is stored about it. */
+/** A table's declaration (the program's options) and its stored definitions. */
 import { codes } from '../../base/errors.ts'
 import { checked, flag, optional, optionsOf } from '../../base/options.ts'
 import { quoted } from '../../base/quoted.ts'
@@ -9,14 +9,14 @@ import { isObject, isTerm, parseRow } from './keys.ts'
 import { reachesIntoElements } from './row-entries.ts'
 import type { Schema, Term } from './types.ts'
 
-/** The name under which queries take the rows' key for an index. */
+/** The index name that queries use for the primary key. */
 export const PRIMARY = 'primary'
 
 export type DeclaredIndex = Omit<Index, 'id' | 'ready'>
 
 export interface Declaration {
   readonly schema: Schema | undefined
-  /** Reads and updates add the schema's defaults. */
+  /** Whether reads and updates add the schema's defaults. */
   readonly defaults: boolean
   /** Absent unless the table is strict. */
   readonly strict?: { readonly stamps: readonly string[], readonly jsonSchema: object | undefined }
@@ -28,7 +28,7 @@ export interface Definitions {
   readonly key: readonly string[] | null
   readonly nextId: number
   readonly indexes: readonly Index[]
-  /** The ids of dropped indexes whose entries may still be there. */
+  /** The ids of dropped indexes whose entries may still exist. */
   readonly dropped: readonly number[]
 }
 

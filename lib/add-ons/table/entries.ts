@@ -1,4 +1,3 @@
-/** What writes, builds and checks need to know about the entries that are stored. */
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Index, Row } from './keys.ts'
 import { parseRow } from './keys.ts'
@@ -9,8 +8,8 @@ import type { TableStorage } from './storage.ts'
 export type StoredEntry = readonly [entry: string, key: string]
 
 /**
- * The keys of those entries whose row is there and still has them. All others are stale, and count as absent. `onRow`
- * gets each row that was read, and the length of its JSON.
+ * Returns the index entries that still match their row. All others are stale, and count as absent. `onRow` receives
+ * each row read, and the length of its JSON.
  */
 export async function liveEntries (
   storage: TableStorage, tx: Transaction, indexes: readonly Index[], entries: readonly StoredEntry[],
@@ -23,7 +22,7 @@ export async function liveEntries (
   const live = new Set<string>()
   for (const keys = [...entriesByRow.keys()]; keys.length > 0;) {
     const [, ...texts] = await storage.readRows(tx, keys)
-    // A matcher keeps the terms of each row that it has seen.
+    // A matcher caches the indexed values of every row that it sees, so each batch gets new ones to bound the memory.
     const matchers = new Map(indexes.map(index => [index.id, new EntryMatcher(index)]))
     for (const [i, key] of keys.splice(0, texts.length).entries()) {
       const row = parseRow(texts[i])

@@ -1,4 +1,4 @@
-/** Works out which entries a change of rows writes and deletes, and whether an index refuses it. It writes nothing. */
+/** Computes the index entries that row writes add and delete, and checks the constraints. It writes nothing. */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { nameOf } from '../../database/conditions.ts'
@@ -19,32 +19,32 @@ export interface RowWrite {
   readonly row: Row | undefined
 }
 
-/** The values of exclusive entries: the key of a row, or undefined if the entry is absent. */
+/** Maps unique-index entries to their row's key, or to undefined if absent. */
 export type Owners = Map<string, string | undefined>
 
 export interface PlanRequest {
   readonly indexes: readonly Index[]
-  /** In their order. A key may occur more than once. */
+  /** Applied in order. A key may occur more than once. */
   readonly writes: readonly RowWrite[]
-  /** For each write, its row as it was before all of them. */
+  /** For each write, the row stored before this batch. */
   readonly stored: ReadonlyArray<Row | undefined>
-  /** The entries that were read already. Planning adds those that it reads. */
+  /** The unique-index entries read so far. Planning adds those that it reads. */
   readonly owners: Owners
-  /** The deadline may change, so entries that stay are written, too. */
+  /** Whether unchanged entries are rewritten too, because the TTL may change. */
   readonly rewritesAll: boolean
   /**
-   * The indexes whose stale entries the caller deletes after the commit, so a deletion need not. Planning adds those
-   * in which an old row is over its budget. Without this list, it refuses such a write.
+   * The indexes whose stale entries the caller deletes after the commit. Planning adds each index in which an old row
+   * exceeds its entry budget; without this list, it refuses such a write.
    */
   readonly toClean: Index[] | undefined
 }
 
 export interface EntryPlan {
-  /** In their order. An entry without a key is deleted. */
+  /** The entry writes, in order. An undefined `key` means a deletion. */
   readonly entries: Array<readonly [entry: string, key: string | undefined]>
-  /** The exclusive ones among `entries`. */
+  /** The new owner of each unique-index entry that the plan writes. */
   readonly owners: Owners
-  /** The exclusive entries on whose values the plan depends. */
+  /** The unique-index entries that the plan depends on. */
   readonly consulted: readonly string[]
   /** Set if a unique value is taken. */
   refusal?: TableError
@@ -90,7 +90,7 @@ export async function planEntries (storage: TableStorage, tx: Transaction, reque
     for (const [entry, { index, terms, isExclusive }] of added) {
       const isTaken = isOwnedByOther(entry, key) && (plan.owners.has(entry) || live?.has(entry) === true)
       if (!isTaken) write(entry, isExclusive, key)
-      // A duplicate that was there before the index keeps its value, and stays writable.
+      // A duplicate row that predates the index stays writable.
       if (!isTaken || before.has(entry)) continue
       const message = `Another row of the table ${storage.name} already has ${terms.map(nameOf).join(', ')} in the ` +
         `unique index ${quoted(index.name)}`
@@ -115,8 +115,8 @@ function differencesOf (table: Declaration, request: PlanRequest, budget: EntryB
 }
 
 /**
- * A stored row may be over its budget already. In an index that is ready, an update then writes only what differs, if
- * that fits. An index that is being built cannot get ready, and the row stays writable meanwhile.
+ * Computes the entries that one write removes and adds. If the old row already exceeds its budget, a ready index gets
+ * only the difference, provided that fits. An unfinished index cannot become ready, but the row stays writable.
  */
 function differenceOf (
   table: Declaration,
@@ -128,7 +128,7 @@ function differenceOf (
   const added: Array<[string, Entry]> = []
   const patched: Index[] = []
   for (const index of rewritesAll || row === undefined ? [] : wasOver.filter(({ ready }) => ready)) {
-    // Cleaning works however many entries the row loses.
+    // Prefer the cleanup after the commit, which has no size limit.
     if (toClean !== undefined && !isOver.includes(index)) continue
     const lost = entriesOnlyIn(index, key, old as Row, row as Row, budget)
     const gained = lost && entriesOnlyIn(index, key, row as Row, old as Row, budget)

@@ -8,11 +8,10 @@ import type { Duplicate, Issue } from './types.ts'
 type Details = Pick<TableError, 'index' | 'key' | 'issues' | 'duplicates'>
 
 interface KeyedTable {
-  /** The fields of its key. */
   readonly key: readonly string[] | null
 }
 
-/** An error that a table has found itself. The call has written nothing, but for the rows in `done`. */
+/** An error raised by a table. The call has written nothing, except the rows counted in `done`. */
 export class TableError extends ReplicatorError {
   /** The index that the error concerns. `LEVEL_CONDITION_FAILED` has none if the row's key is taken. */
   declare readonly index?: string
@@ -31,7 +30,6 @@ export class TableError extends ReplicatorError {
   }
 }
 
-/** The first few, for a message. */
 export function describeIssues (issues: readonly Issue[]): string {
   return issues.slice(0, 5).map(({ message, path = [] }) => {
     const field = path.map(step => String(typeof step === 'object' ? step.key : step)).join('.')
@@ -47,12 +45,12 @@ export function invalidField (field: string, message: string): TableError {
   return invalidRow([{ message, path: field.split('.') }])
 }
 
-/** A wrong key, or a wrong value in a query. It has the code that abstract-level gives a wrong key. */
+/** The error for an invalid key or query value, with abstract-level's code. */
 export function invalidKey (message: string): TypeError {
   return Object.assign(new TypeError(message), { code: 'LEVEL_INVALID_KEY' })
 }
 
-/** A stored key as the user writes it, for a message. */
+/** Formats a stored key for an error message. */
 export function describeKey (table: KeyedTable, key: string): string {
   const values = (decodeKey(table.key, key) ?? [key]).map(nameOf)
   return values.length === 1 ? values.join('') : `[${values.join(', ')}]`

@@ -1,6 +1,6 @@
 /**
- * Finds the times in a key or an index that have another form than that of `toISOString()`. The tools give that form to
- * each time of a description, and an index compares text, so it takes two forms of one time for different values.
+ * Finds indexed timestamps that are not in the format of `toISOString()`, which the tools write. An index compares
+ * text, so it treats two formats of one time as different values.
  */
 import { quoted } from '../../base/quoted.ts'
 import type { Description } from './schema/description.ts'
@@ -15,7 +15,7 @@ export function indexedFields (key: readonly string[] | null, indexes: readonly 
   return [...new Set([...key ?? [], ...indexes.flatMap(({ fields }) => fields)])]
 }
 
-/** Those of `fields` that are a time in any alternative of the description. */
+/** Returns the `fields` that any alternative of the description declares as `date-time`. */
 export function timeFields (description: Description | undefined, fields: readonly string[]): string[] {
   return description === undefined ? [] : fields.filter(field => hasTimeAt(description, field.split('.')))
 }
@@ -45,15 +45,15 @@ export function hasOtherTimeForm (row: Row, field: string): boolean {
 /** For each database, the prefixes of the tables that have warned. A program may declare one table many times. */
 const warned = new WeakMap<object, Set<string>>()
 
-/** Warns once if the program of a strict table stores an indexed time in another form. */
+/** Warns once if a strict table stores an indexed timestamp not formatted by `toISOString()`. */
 export class TimeFormWarning {
   readonly #storage: TableStorage
-  /** All indexed fields until the description is known, and then the times among them. */
+  /** The fields to inspect: all indexed fields until the description is known, and then only the timestamps. */
   #fields: readonly string[]
   /** Undefined once the description is known. */
   #describe: (() => string | undefined) | undefined
 
-  /** `describe` is called only if a write before `ready()` has what looks like such a time. */
+  /** `describe` is called only if a write before `ready()` contains a suspicious timestamp. */
   constructor (storage: TableStorage, describe: () => string | undefined) {
     const { strict, key, indexes } = storage.declared
     this.#storage = storage

@@ -1,4 +1,3 @@
-/** What JSON makes of a caller's values. */
 import { invalidRow } from './errors.ts'
 import type { Row } from './keys.ts'
 import { isObject } from './keys.ts'
@@ -33,7 +32,7 @@ export function isPlain (value: unknown): value is Row {
   return prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** Copies arrays and plain objects, and shares all other values. `outer` has those around `value`, to end a cycle. */
+/** Deep-copies arrays and plain objects, and shares other values. `outer` lists the ancestors, to detect cycles. */
 export function copyOf<Value> (value: Value, outer: unknown[] = []): Value {
   if ((!Array.isArray(value) && !isPlain(value)) || outer.includes(value)) return value
   const copy: any = Array.isArray(value) ? [...value] : { ...value }
@@ -73,7 +72,7 @@ export function valueAt (value: unknown, path: ValuePath): unknown {
   return path.reduce((outer, step) => (outer as Row | undefined)?.[step], value)
 }
 
-/** For each field of these objects, the values of those that have it. */
+/** Groups the values of these objects by field name. */
 export function valuesByName (objects: unknown[]): Map<string, unknown[]> {
   const values = new Map<string, unknown[]>()
   for (const [name, value] of objects.filter(isObject).flatMap(Object.entries)) {
@@ -82,14 +81,14 @@ export function valuesByName (objects: unknown[]): Map<string, unknown[]> {
   return values
 }
 
-/** The JSON of the values at `path`, in any element of its arrays: the caller may have moved an element. */
+/** Returns the JSON of all values at `path`, ignoring array positions, since elements may have moved. */
 export function textsAt (value: unknown, [step, ...rest]: ValuePath): string[] {
   if (step === undefined) return value === undefined ? [] : [JSON.stringify(value)]
   if (typeof step === 'string') return isPlain(value) ? textsAt(value[step], rest) : []
   return Array.isArray(value) ? value.flatMap(element => textsAt(element, rest)) : []
 }
 
-/** The innermost values within `value`, as JSON, each with its field's name. `skipped` names fields to leave out. */
+/** Yields the field name and JSON of each leaf value, except in `skipped` fields. */
 export function * leavesOf (value: unknown, field: string, skipped: readonly string[]): Generator<[string, string]> {
   if (value === undefined || skipped.includes(field)) return
   if (Array.isArray(value)) {
@@ -100,7 +99,7 @@ export function * leavesOf (value: unknown, field: string, skipped: readonly str
   } else yield [field, typeof value === 'bigint' ? String(value) : JSON.stringify(value) ?? '']
 }
 
-/** Calls `visit` for each object within `value` that is neither an array nor plain. `value` has no cycle in JSON. */
+/** Calls `visit` for each class instance within `value`, which must be serializable as JSON. */
 export function visitInstances (
   value: object, visit: (instance: object, path: ValuePath) => void, path: Array<string | number> = []
 ): void {

@@ -3,7 +3,7 @@ import type { Term } from './types.ts'
 
 export type Row = Record<string, unknown>
 
-/** All that decides which entries a row has in an index. */
+/** The parts of an index definition that determine a row's index entries. */
 export interface IndexShape {
   readonly fields: readonly string[]
   readonly unique: boolean
@@ -23,11 +23,13 @@ export interface Index extends IndexShape {
 export interface Entry {
   readonly index: Index
   readonly terms: readonly Term[]
-  /** The entry's key lacks the row's key, so only one row can have it. */
+  /** Whether the entry enforces uniqueness: its key omits the row's key, so only one row can own it. */
   readonly isExclusive: boolean
 }
 
-/** In UTF-16 code units. In UTF-8, such a key is still within the default `keyBytesMax`. */
+/**
+ * The maximum length of an index entry's key, in UTF-16 code units. In UTF-8, it still fits the default `keyBytesMax`.
+ */
 export const ENTRY_LENGTH_MAX = 16_000
 
 export function isObject (value: unknown): value is Row {
@@ -39,7 +41,7 @@ export function isTerm (value: unknown): value is Term {
     (typeof value === 'number' && !Number.isNaN(value))
 }
 
-/** Only own properties count: a row without the field `constructor` does not have that of `Object`. */
+/** Reads a dotted path, ignoring inherited properties such as `constructor`. */
 export function fieldOf (row: Row, path: string): unknown {
   if (!path.includes('.')) return Object.hasOwn(row, path) ? row[path] : undefined
   let value: unknown = row
@@ -50,14 +52,14 @@ export function fieldOf (row: Row, path: string): unknown {
 const float = new DataView(new ArrayBuffer(8))
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
 const HEX_DIGITS = '0123456789abcdef'
-/** The character codes of a number's term. A page encodes the terms of each row, and joining strings is slower. */
+/** A reusable buffer for encoding numbers. Queries encode every row's terms, and joining strings is slower. */
 const numberCodes = Array.from('n0000000000000000\0', character => character.charCodeAt(0))
 // eslint-disable-next-line no-control-regex
 const MAY_ESCAPE = /[\0\x01\uD7FF-\uDFFF]/
 // eslint-disable-next-line no-control-regex
 const ESCAPED = /[\0\x01\uD7FF-\uDFFF]/gu
 
-/** The UTF-8 of the results sorts like the terms. Each ends with a zero byte, and has no other. */
+/** Encodes an index value so that UTF-8 order is value order. Its only zero byte is the terminator. */
 export function encodeTerm (term: Term): string {
   if (typeof term === 'string') return `s${MAY_ESCAPE.test(term) ? term.replace(ESCAPED, escapeCharacter) : term}\0`
   if (typeof term !== 'number') return term === null ? 'a\0' : term ? 'c\0' : 'b\0'
@@ -75,7 +77,7 @@ export function rangeOfType (term: Exclude<Term, null>): { gte: string, lt: stri
   return typeof term === 'boolean' ? { gte: 'b', lt: 'd' } : rangeOf(typeof term === 'number' ? 'n' : 's')
 }
 
-/** UTF-8 cannot hold a lone surrogate, so that becomes the character before all surrogates, and its number. */
+/** UTF-8 cannot hold a lone surrogate, so it is escaped as U+D7FF plus its hex code. */
 function escapeCharacter (character: string): string {
   const code = character.charCodeAt(0)
   return code <= 1 ? `\x01${code}` : `\uD7FF${hex(code, 4)}`
@@ -92,7 +94,9 @@ export function rangeOf (prefix: string): { gte: string, lt: string } {
 
 export const KEY_VALUE = 'a safe integer, or a string without a lone surrogate or a leading byte order mark'
 
-/** Neither survives UTF-8: with some stores, the decoding of a key drops its byte order mark. */
+/**
+ * Rejects strings that may not round-trip: UTF-8 loses lone surrogates, and some stores drop a leading byte order mark.
+ */
 export function isKeyValue (value: unknown): value is string | number {
   return typeof value === 'string' ? !/^\uFEFF|\p{Surrogate}/u.test(value) : Number.isSafeInteger(value)
 }
@@ -107,7 +111,7 @@ export function encodeKey (values: ReadonlyArray<string | number>, count: number
   }).join('')
 }
 
-/** The reverse of `encodeKey()`; null for a key that no values give. */
+/** The inverse of `encodeKey()`; null for a malformed key. */
 export function decodeKey (fields: readonly string[] | null, key: string): Array<string | number> | null {
   if (fields === null) return [key]
   const parts = key.split('/')
@@ -127,18 +131,18 @@ function encodeInteger (value: number): string {
   return `#${String.fromCharCode(0x5b - digits.length)}${digits.replace(/\d/g, digit => String(9 - Number(digit)))}`
 }
 
-/** The key that a row's fields give it; undefined if one of them cannot be a part of a key. */
+/** Encodes a row's key; undefined if a key field is invalid. */
 export function keyOfRow (fields: readonly string[], row: Row): string | undefined {
   const values = fields.map(field => fieldOf(row, field))
   return values.every(isKeyValue) ? encodeKey(values, fields.length) : undefined
 }
 
-/** The other keys of the rows' sublevel belong to sublevels within it. */
+/** Keys that begin with `!` belong to nested sublevels. */
 export function isRowKey (key: string): boolean {
   return !key.startsWith('!')
 }
 
-/** Undefined for an absent value, and for one that is no JSON object: neither is in any index. */
+/** Parses a stored row. Returns undefined if the value is absent or not a JSON object; neither is indexed. */
 export function parseRow (text: string | undefined): Row | undefined {
   if (text === undefined) return undefined
   try {

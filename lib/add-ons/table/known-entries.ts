@@ -14,7 +14,7 @@ const BYTES_PER_ROW = 256
  */
 export class KnownEntries {
   readonly #index: Index
-  /** Sorted, by the key of their row. */
+  /** The sorted entry hashes of each row. */
   readonly #hashes = new Map<string, Float64Array>()
   #bytes = 0
 

@@ -2,12 +2,12 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Handle } from '../handle/handle.ts'
 
-/** Of 1,024 handles of a client, its transactions and their iterators may take half, and the program needs some. */
+/** A client has 1,024 handles. Its transactions and their iterators may use half, and the application needs some. */
 const LISTINGS_MAX = 128
 
 const semaphores = new WeakMap<object, Semaphore>()
 
-/** Runs `work`, which holds an iterator across its transactions. On a client, it first waits for its turn. */
+/** Runs `work`, which holds an iterator across transactions. A client runs at most `LISTINGS_MAX` concurrently. */
 export async function withListingSlot<Result> (
   { db, isClient }: Handle, signal: AbortSignal | undefined, work: () => Promise<Result>
 ): Promise<Result> {

@@ -1,11 +1,14 @@
-/** Warns a running program of an index that it has seen built, and that is no longer built. */
+/** Warns when an index that this program saw built is no longer built. */
 import { quoted } from '../../base/quoted.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Definitions } from './definitions.ts'
 import { indexNamed } from './definitions.ts'
 import type { TableStorage } from './storage.ts'
 
-/** By index name. An index that the program has dropped stays `'dropped'` until the program's `ready()` builds it. */
+/**
+ * The state of each index, by name. One that this program has dropped stays `'dropped'` until its `ready()` rebuilds
+ * it.
+ */
 type IndexStates = Map<string, 'built' | 'dropped'>
 
 /** For each database, the states by the prefix of their table. A program may declare one table many times. */
@@ -13,7 +16,6 @@ const known = new WeakMap<object, Map<string, IndexStates>>()
 
 export class LostIndexWarning {
   readonly #storage: TableStorage
-  /** The transactions whose commit is awaited. */
   readonly #awaited = new WeakSet<Transaction>()
 
   constructor (storage: TableStorage) {
@@ -29,8 +31,8 @@ export class LostIndexWarning {
   }
 
   /**
-   * Follows a write in `tx` under these definitions. They count only once `tx` commits: it may have read them before a
-   * build ended, or have written them itself.
+   * Checks the definitions that a write used, once `tx` commits. Until then they may predate the end of a build, or be
+   * its own uncommitted writes.
    */
   inspect (tx: Transaction, definitions: Definitions): void {
     const { indexes } = this.#storage.declared

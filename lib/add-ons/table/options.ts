@@ -1,4 +1,3 @@
-/** Checks the options of a table's methods. */
 import {
   boolean, bounds, callback, flag, integer, nullable, optional, optionsOf, signal, unchecked, withMethod
 } from '../../base/options.ts'

@@ -19,7 +19,6 @@ const encoder = new TextEncoder()
 
 export type RangeOptions = { reverse?: boolean } & { [Name in typeof BOUNDS[number] | 'eq' | 'after']?: unknown }
 
-/** A value of a query or a key, as it would be stored. */
 function asJson (value: unknown): unknown {
   return value instanceof Date ? value.toJSON() ?? undefined : value
 }
@@ -38,7 +37,7 @@ function successorOf (prefix: string): string | undefined {
   return characters.join('') + String.fromCodePoint(last === 0xd7ff ? 0xe000 : last + 1)
 }
 
-/** The key of a row, or with fewer values a prefix. A table without `key` has the strings of its caller. */
+/** Encodes a row key, or a prefix if values are missing. Without key fields, the string is used unchanged. */
 export function encodeGivenKey (fields: readonly string[] | null, given: readonly unknown[]): string {
   const values = [...given].map(asJson)
   if (!values.every(isKeyValue)) throw invalidKey(`Each value of a key must be ${KEY_VALUE}`)
@@ -62,9 +61,9 @@ export class QueryRange {
   gte = ''
   /** Undefined: to the end of the index. */
   lt: string | undefined
-  /** What all keys in the range begin with, and cursors leave out. */
+  /** The common prefix of the range's keys, which cursors omit. */
   readonly #prefix: string
-  /** The range before any cursor. */
+  /** The range before any cursor narrowed it. */
   readonly #whole: Pick<QueryRange, 'gte' | 'lt'>
 
   constructor ({ key, indexes }: Declaration, name: string, query: RangeOptions) {
@@ -99,7 +98,7 @@ export class QueryRange {
       if (bound === 'prefix') {
         if (typeof query.prefix !== 'string') throw invalidKey("'prefix' must be a string")
         const start = isPrimary ? encode(values) : encode(values).slice(0, -1)
-        // In a key, all strings follow the empty one, but they do not begin with its encoding.
+        // An empty prefix needs no end: all string keys sort after its encoding, without beginning with it.
         const end = isPrimary && term === '' ? undefined : successorOf(start)
         this.#raiseStart(start)
         if (end !== undefined) this.#lowerEnd(end)
@@ -122,7 +121,7 @@ export class QueryRange {
     return this.lt !== undefined && !isBefore(this.gte, this.lt)
   }
 
-  /** Whether the position meets the conditions of the query, on either side of its cursor. */
+  /** Whether `position` meets the query's conditions, ignoring the cursor. */
   includes (position: string): boolean {
     const { gte, lt } = this.#whole
     return !isBefore(position, gte) && (lt === undefined || isBefore(position, lt))
@@ -133,7 +132,10 @@ export class QueryRange {
     else this.#raiseStart(`${position}\0`)
   }
 
-  /** The checksum catches a damaged cursor, or one of another query. A forged one can only shrink the range. */
+  /**
+   * Encodes a position as a cursor. Its checksum catches a damaged cursor, or one from another query. A forged cursor
+   * can only shrink the range.
+   */
   cursorAt (position: string): string {
     const checksum = checksumOf(JSON.stringify([this.name, this.reverse, position]))
     const text = checksum.toString(16).padStart(8, '0') + position.slice(this.#prefix.length)
@@ -171,7 +173,7 @@ function appendByte (binary: string, byte: number): string {
   return binary + String.fromCharCode(byte)
 }
 
-/** In the order of the store, which is not that of JavaScript's strings. */
+/** Compares UTF-8 bytes, as the store does. JavaScript orders strings differently. */
 function isBefore (a: string, b: string): boolean {
   return compareBytes(toBytes(a), toBytes(b)) < 0
 }

@@ -2,19 +2,19 @@ import { ALONE, Batcher, joined, splitLike } from '../../base/batcher.ts'
 import type { BatchPolicy } from '../../base/batcher.ts'
 import type { Environment } from '../../base/env.ts'
 
-/** The range of the limit on a batch. */
+/** The bounds of the adaptive batch size. */
 const KEYS_MIN = 64
 const KEYS_MAX = 1024
-/** After a batch that takes longer, the limit halves: reads from the disk are quicker in several threads. */
+/** A slower batch halves the batch size, because disk reads are faster across several threads. */
 const SLOW_MS = 40
-/** A batch that takes longer may wait for a write to the key of one caller. */
+/** After this long, callers read separately: a pending write to one key may be blocking the batch. */
 const BATCH_TIMEOUT_MS = 500
 
 type Values<Value> = Array<Value | undefined>
 
 /**
- * Joins the reads of one turn of the event loop, each of which needs the same first key. If a batch fails or is slow,
- * each caller reads alone, and gets its own error there.
+ * Batches the reads of one event loop turn, which all need the key `first`. If a batch fails or is slow, each caller
+ * retries separately, and gets its own error.
  */
 export class ReadBatcher<Key, Value = string> implements BatchPolicy<readonly Key[], Values<Value>> {
   sizeMax = KEYS_MAX
@@ -29,7 +29,7 @@ export class ReadBatcher<Key, Value = string> implements BatchPolicy<readonly Ke
     this.#read = read
   }
 
-  /** The values of the first key and of `keys`, from one state. */
+  /** Reads `first` and `keys` from one snapshot. */
   read (keys: readonly Key[]): Promise<Values<Value>> {
     return keys.length > 0 && keys.length < this.sizeMax / 2 ? this.#batcher.add(keys) : this.alone(keys)
   }

@@ -31,7 +31,7 @@ export interface Refusal {
 }
 
 export interface RestoreStep {
-  /** How many of the given rows it has dealt with, from the first on. */
+  /** How many leading rows were processed. */
   done: number
   written: number
   size: number
@@ -39,8 +39,8 @@ export interface RestoreStep {
 }
 
 /**
- * One step, which is safe to repeat. A row that exists with another value stays, unless `overwrite` is set. A dry run
- * writes nothing, so it finds no duplicates among the given rows themselves.
+ * Runs one idempotent restore step. An existing, different row stays unless `overwrite` is set. A dry run writes
+ * nothing, so it misses duplicates among the given rows.
  */
 export async function restoreRows (
   storage: TableStorage, tx: Transaction, given: readonly BackupRow[], options: { overwrite: boolean, dryRun: boolean }
@@ -57,7 +57,7 @@ export async function restoreRows (
     const present = texts[i]
     step.done++
     step.size += key.length + text.length + (present?.length ?? 0)
-    // An equal row may be that of an earlier run of this step, whose outcome was unknown.
+    // An identical row may come from an earlier attempt whose outcome was unknown.
     if (present !== undefined && present !== text && !options.overwrite) continue
     const plan = await planRow(storage, tx, old, { indexes, owners, stored: [parseRow(present)] })
     if ('cause' in plan) {
@@ -76,7 +76,10 @@ export async function restoreRows (
   return step
 }
 
-/** Reads the rows' exclusive entries in one call. Those of arrays may be very many, and are left to each plan. */
+/**
+ * Prefetches the rows' unique-index entries in one call. Indexes on arrays may have very many, so each row's plan reads
+ * those itself.
+ */
 async function readOwners (
   storage: TableStorage, tx: Transaction, indexes: readonly Index[], rows: readonly BackupRow[]
 ): Promise<Owners> {
@@ -109,7 +112,7 @@ async function planRow (
   }
 }
 
-/** `owners` has the exclusive entries of the row, of which another row holds one. */
+/** Describes which other row holds one of this row's unique values. */
 async function duplicateOf (
   storage: TableStorage, tx: Transaction, index: Index, { key, row }: { key: string, row: Row }, owners: Owners
 ): Promise<Refusal> {

@@ -8,11 +8,10 @@ import type { Term } from './types.ts'
 /** How many bytes all entries of one row may take in a transaction. */
 export interface EntryBudget {
   readonly bytes: number
-  /** What an entry takes besides its key and value. */
+  /** The bytes per entry besides its key and value. */
   readonly overhead: number
 }
 
-/** A value of this field, as the index compares it. */
 export function foldCase<Value> ({ lower }: IndexShape, field: string, value: Value): Value | string {
   return lower !== undefined && typeof value === 'string' && lower.includes(field) ? lowerCase(value) : value
 }
@@ -48,8 +47,8 @@ function valuesOf (index: IndexShape, row: Row): unknown[] {
 }
 
 /**
- * The terms of each entry, with the encoding of those that come from its element. The other terms are shared, so the
- * cost follows the size of the row, and not that of its entries.
+ * Returns each entry's terms, keyed by the encoded terms from its array element. The other terms are shared, so the
+ * cost is proportional to the row's size, not its entries'.
  */
 function tuplesOf (index: IndexShape, row: Row): Iterable<readonly [element: string, terms: Term[]]> {
   if (!covers(index, row)) return []
@@ -90,7 +89,7 @@ function byteLength (text: string): number {
   return /[\u0080-\uFFFF]/.test(text) ? toBytes(text).length : text.length
 }
 
-/** The indexes in which the row's entries exceed what earlier indexes have left of the budget. It builds no entries. */
+/** Returns the indexes whose entries for this row exceed the remaining budget, without building the entries. */
 export function overBudget (
   indexes: readonly Index[], key: string, row: Row | undefined, budget: EntryBudget
 ): Index[] {
@@ -158,7 +157,9 @@ export function entriesOnlyIn (
   return entries
 }
 
-/** Tells whether rows of one state have given entries of one index. It goes through the array of each row once. */
+/**
+ * Tests whether index entries match their rows. It caches array terms by key, so the rows must come from one snapshot.
+ */
 export class EntryMatcher {
   readonly #index: Index
   readonly #tuplesByKey = new Map<string, Map<string, Term[]>>()
@@ -178,7 +179,7 @@ export class EntryMatcher {
     return terms !== undefined && encodeEntry(index, key, terms) === entry
   }
 
-  /** A query asks this for each row, so it builds no entry. A search is faster than comparing a slice. */
+  /** Compares without building the entry, since queries call this for every row. `indexOf()` is faster than slicing. */
   #isOnlyEntry (key: string, row: Row, entry: string): boolean {
     const index = this.#index
     let at = entry.indexOf('/') + 1
@@ -196,7 +197,7 @@ export class EntryMatcher {
   }
 }
 
-/** The first field of this index that is present in the row, and has no value that an index takes. */
+/** Returns the first indexed field whose value cannot be indexed. */
 export function unindexableField (index: IndexShape, row: Row): string | undefined {
   if (!covers(index, row)) return undefined
   const isWrong = (value: unknown): boolean => value !== undefined && !isTerm(value)

@@ -5,7 +5,7 @@ import type { QueryRange } from './query.ts'
 import type { Found, Match, RowReader } from './reader.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
-/** The least and the most rows that a query with a filter reads at once. The most still take one round trip. */
+/** The bounds of a filtered query's read size. The maximum still fits one round trip. */
 const SCAN_ROWS_MIN = 100
 const SCAN_ROWS_MAX = 1000
 
@@ -16,9 +16,8 @@ export interface Selected {
 }
 
 export interface SelectedPiece extends Selected {
-  /** The keys of the rows that the filter has rejected. */
   readonly rejected: string[]
-  /** The read has ended at `last` because of its size, without a look at the next row. */
+  /** Whether the byte limit ended the read, without checking for a next row. */
   readonly isCut: boolean
 }
 
@@ -62,8 +61,8 @@ export class Selection {
   }
 
   /**
-   * Reads until it has `limit` matches, or the filter has seen `scanLimit` rows. The rows that the first read asks for
-   * are of one state, whatever their size: if they do not fit into that read, the page is read from a snapshot.
+   * Reads until it has `limit` matches, or has scanned `scanLimit` rows. The first batch must be consistent, so if the
+   * byte limit cuts it short, the page is read from a snapshot.
    */
   async page (tx: SnapshotReads | undefined, limit: number, scanLimit: number): Promise<Selected> {
     if (this.#callbacks.filter === undefined) {
@@ -122,12 +121,12 @@ export class Selection {
     }
   }
 
-  /** The keys of the rows that the range has in one state, in arrays of up to `size`. A key may come twice. */
+  /** Yields the range's row keys from a snapshot, `size` at a time. Keys may repeat. */
   rowKeys (size: number): AsyncGenerator<string[], void> {
     return this.#reader.rowKeys(this.range, size)
   }
 
-  /** Of as many of these keys as it has `examined`, the first `limit` whose rows match now. */
+  /** Returns up to `limit` keys whose rows match now, and how many keys were read. */
   async matchKeys (
     tx: Transaction, keys: readonly string[], limit: number
   ): Promise<{ matching: string[], examined: number }> {
@@ -139,7 +138,7 @@ export class Selection {
     return { matching, examined }
   }
 
-  /** Whether the query matches the row with this JSON, wherever the range has advanced to. */
+  /** Whether the query matches this row, ignoring the cursor. */
   async includes (tx: Transaction, key: string, text: string): Promise<boolean> {
     const row = parseRow(text)
     if (row === undefined || !await this.#reader.includes(tx, this.range, key, row)) return false

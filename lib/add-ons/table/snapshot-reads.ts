@@ -1,7 +1,7 @@
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 
-/** Reads of one state of the database: those of a transaction, or of a snapshot. */
+/** The read methods of a transaction or snapshot. */
 export interface SnapshotReads {
   getMany<Key, Value> (keys: Key[], options: { db: AnyLevel }): Promise<Array<Value | undefined>>
   iterator<Key, Value> (options: { db: AnyLevel }): AbstractIterator<any, Key, Value>

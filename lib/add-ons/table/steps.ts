@@ -18,7 +18,6 @@ const transient = new Set<unknown>([
 
 /** Runs a job over a whole table as small transactions, with pauses that leave most of the time to other writers. */
 export class TableSteps {
-  /** How long the last step took. */
   lastStepMs = 0
   readonly #storage: TableStorage
   readonly #signal: AbortSignal | undefined
@@ -39,7 +38,7 @@ export class TableSteps {
     this.#pauseMs = 0
   }
 
-  /** `step` handles up to `limit` keys, and tells the size of what it has read. It must be safe to repeat. */
+  /** Runs one step, with retries. `step` must be idempotent, handle up to `limit` keys, and return the size read. */
   async run<Result extends { readonly size: number }>(
     step: (tx: Transaction, limit: number) => Promise<Result>
   ): Promise<Result> {

@@ -30,7 +30,7 @@ export interface TableOwner {
 export type Space = 'rows' | 'meta'
 export type Address = readonly [Space, string]
 
-/** It has at most one lower and one upper bound. */
+/** Set at most one lower and one upper bound. */
 export interface KeyRange {
   gt?: string
   gte?: string
@@ -40,7 +40,6 @@ export interface KeyRange {
   reverse?: boolean
 }
 
-/** The texts of the definitions, and of some rows. */
 export type RowTexts = [definitions: string | undefined, ...rows: Array<string | undefined>]
 
 export const DEFINITIONS: Address = ['meta', 'definitions']
@@ -51,11 +50,10 @@ const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
 export class TableStorage {
   readonly handle: Handle
   readonly declared: Declaration
-  /** For messages. */
   readonly name: string
   /** The prefix of the rows in the root database, which identifies the table. */
   readonly prefix: string
-  /** As last read, perhaps from a transaction that never committed: only a guess until a read confirms them. */
+  /** The last definitions seen. They may be uncommitted, so a read must confirm them. */
   lastDefinitions: Definitions | undefined
   /** The stored form of `lastDefinitions`. */
   #lastText: string | undefined
@@ -90,7 +88,7 @@ export class TableStorage {
     this.#entryOverhead = this.level('meta').prefix.length
   }
 
-  /** Looked up at each use, because sublevels close with their database, which may open again. */
+  /** Returns a sublevel. It is looked up at each use, because sublevels close with their database, which may reopen. */
   level (space: Space): OwnSublevel<any> {
     if (space === 'rows') return this.#given ?? ownSublevel(this.#parent, this.#path[0] as string, 'json')
     let level = this.#parent
@@ -102,7 +100,7 @@ export class TableStorage {
     return this.#owner.transaction(fn, options)
   }
 
-  /** One call of the database, and so one round trip of a client, whichever sublevels the keys are in. */
+  /** Reads keys from both sublevels in one call, which is one round trip on a client. */
   async read (tx: SnapshotReads | undefined, addresses: readonly Address[]): Promise<Array<string | undefined>> {
     return addresses.length === 0 ? [] : await this.getMany<string>(tx, addresses, TEXT)
   }
@@ -119,8 +117,8 @@ export class TableStorage {
   get fittingRows (): number { return this.#rowReader.fitting }
 
   /**
-   * The definitions and the first of these rows, within `READ_BYTES`, and at least one. `withDefinitions` replaces the
-   * call that gets the definitions and some rows from one state.
+   * Reads the definitions and as many rows as fit `READ_BYTES`, at least one. `withDefinitions` must read both from one
+   * snapshot.
    */
   async readRows (
     tx: SnapshotReads | undefined, keys: readonly string[],
@@ -145,7 +143,7 @@ export class TableStorage {
     return this.definitionsOf((await this.read(tx, [DEFINITIONS]))[0])
   }
 
-  /** Returns the same object as long as the text is the same. */
+  /** Parses the definitions, caching the last result. */
   definitionsOf (text: string | undefined): Definitions | undefined {
     if (text !== this.#lastText) {
       this.lastDefinitions = text === undefined ? undefined : parseDefinitions(text, this.declared, this.name)
@@ -161,13 +159,13 @@ export class TableStorage {
     return { entries: withoutPrefix(entries, prefix), isCut }
   }
 
-  /** All entries up to the range's limit, whatever their size: only for a page that the caller has asked for. */
+  /** Scans without a byte limit. Use it only for a page that the caller requested. */
   async scanPage (tx: SnapshotReads | undefined, space: Space, range: KeyRange): Promise<BoundedEntries> {
     const [iterator, prefix] = this.#iterator(tx, space, range)
     return { entries: withoutPrefix(await iterator.all(), prefix), isCut: false }
   }
 
-  /** Like `read()`, it asks the parent, because a sublevel would wrap the parent's iterator in a second one. */
+  /** Iterates the parent directly, because a sublevel would add a wrapping iterator. */
   #iterator (
     tx: SnapshotReads | undefined, space: Space, range: KeyRange, more?: object
   ): [AbstractIterator<AnyLevel, string, string>, prefix: string] {
@@ -207,7 +205,7 @@ export class TableStorage {
     if (tx instanceof Transaction) {
       return await transactedKeysOf(db).ttls(Transaction.viewOf(tx), addresses.map(address => this.#bytesOf(address)))
     }
-    // A bundler has loaded this package twice. The public API tells no deadline, so new entries expire a moment late.
+    // A bundler has loaded this package twice. The public API exposes no deadline, so new entries expire slightly late.
     return await Promise.all(addresses.map(async ([space, key]) => {
       const leftMs = await (tx as Transaction).timeLeft(key, { db: this.level(space) })
       return leftMs === null ? null : { leftMs }
@@ -219,7 +217,7 @@ export class TableStorage {
     const db = this.level(address[0])
     if (ttl === null) return tx.put(address[1], value, { db })
     const leftMs = Math.max(1, ttl.leftMs)
-    // A put with the time that the transaction was told is left gets exactly that deadline.
+    // Register the TTL with the transaction, so that the put gets exactly this deadline.
     if (ttl.deadline !== undefined) Transaction.viewOf(tx).tell(this.#bytesOf(address), { ...ttl, leftMs })
     return tx.put(address[1], value, { db, ttlMs: leftMs })
   }
@@ -228,7 +226,7 @@ export class TableStorage {
     return tx.del(key, { db: this.level(space) })
   }
 
-  /** Deletes the keys that have no value. */
+  /** Writes the pairs. An undefined value deletes its key. */
   batch (
     tx: Transaction, space: Space, pairs: ReadonlyArray<readonly [string, Row | string | undefined]>, ttlMs?: number
   ): Promise<void> {
@@ -238,7 +236,10 @@ export class TableStorage {
     return tx.batch(operations, { db: this.level(space) })
   }
 
-  /** One transaction must be able to delete or build all entries of a row. An observer leaves that to a member. */
+  /**
+   * Limits a row's entries to what one transaction can build or delete. Observers ignore their lower limit, leaving
+   * that work to members.
+   */
   entryBudget (tx: Transaction): EntryBudget {
     const limit = tx instanceof Transaction && !this.handle.isObserver ? Transaction.viewOf(tx).bytesMax : Infinity
     return { bytes: Math.floor(Math.min(limit, WRITE_BYTES_LIMIT) * 63 / 64), overhead: this.#entryOverhead }
@@ -246,7 +247,7 @@ export class TableStorage {
 
   /** Makes the transaction reject even if its function catches `error`, for a call that has written in part. */
   fail (tx: Transaction, error: unknown): unknown {
-    // A bundler may have loaded this package twice.
+    // Use the transaction's own class, because a bundler may have loaded this package twice.
     (tx.constructor as typeof Transaction).fail(tx, error)
     return error
   }

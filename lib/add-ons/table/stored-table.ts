@@ -19,10 +19,9 @@ import { metaPrefixOf } from './table-prefixes.ts'
 export interface StoredTable extends Declaration {
   /** The prefix of its rows in the database. */
   readonly prefix: string
-  /** For messages. */
   readonly name: string
   readonly indexes: readonly Index[]
-  /** Of its rows. Only a strict table has one. */
+  /** The rows' JSON Schema. Only strict tables have one. */
   readonly description: Description | undefined
 }
 
@@ -58,15 +57,15 @@ export function rowKeyOf (table: StoredTable, values: readonly unknown[]): strin
   throw invalidKey("No row has a key that begins with '!'")
 }
 
-/** By the sublevel of the rows. It is no field, because the constructor of `TableStorage` already calls `level()`. */
+/** Maps row sublevels to their meta sublevels. It cannot be a field, because the base constructor calls `level()`. */
 const metaLevels = new WeakMap<object, OwnSublevel<any>>()
 
 /**
- * Has sublevels of its own, so that nothing of it stays in memory after `close()`. It declares no index: its writes
- * maintain the stored ones, and never bring back a dropped one.
+ * A storage with its own sublevels, so that `close()` frees everything. It declares no indexes, so its writes maintain
+ * the stored ones and never recreate a dropped one.
  */
 export class TemporaryStorage extends TableStorage {
-  /** The characters that it has read by key, and those of the keys that it has put. */
+  /** The total length of values read by key, and of keys written. */
   size = 0
 
   constructor (owner: TableOwner, table: StoredTable) {

@@ -6,18 +6,18 @@ import type { Owners } from './entry-plan.ts'
 import type { TableStorage } from './storage.ts'
 
 /**
- * What the calls on one table within one transaction share. It adds the calls that do not know their rows in advance
- * to their `CallOrder`. A call may have read before an earlier one wrote.
+ * Orders the calls on one table within a transaction, extending `CallOrder` to queries. It also shares their writes,
+ * because a call may have read before an earlier one wrote.
  */
 export class TableCalls {
-  /** The exclusive entries that the calls have written. */
+  /** The unique-index entries written in this transaction. */
   readonly owners: Owners = new Map()
-  /** The definitions that a call has written. */
+  /** The definitions written in this transaction. */
   definitions: Definitions | undefined
   readonly #order = new CallOrder()
   /** The calls that were made during a `select()`; undefined if none is running. */
   #deferred: Array<() => void> | undefined
-  /** The place of the newest `lookUp()`, and what it waits for. */
+  /** The queue position of the latest `lookUp()`, and the calls that it awaits. */
   #lookup: { readonly place: unknown, readonly earlier: unknown } | undefined
   #lookups = 0
 
@@ -29,7 +29,7 @@ export class TableCalls {
     return this.#enter(() => this.#order.read(key, read))
   }
 
-  /** Null, or resolves when all calls so far have ended or are suspended. */
+  /** Resolves when all calls so far have finished or are suspended; null if there is nothing to wait for. */
   get earlier (): Promise<unknown> | null { return this.#order.last }
 
   /** Whether a read of this row has to wait. */
@@ -39,7 +39,7 @@ export class TableCalls {
 
   /** Reads after all earlier writes, and before all later ones. Consecutive look-ups read together. */
   lookUp<Result> (read: () => Promise<Result>): Promise<Result> {
-    // No row has a key that begins with '!'.
+    // Queue under a dummy key. It cannot collide, because no row's key begins with '!'.
     return this.write(`!${this.#lookups++}`, async turn => {
       const { earlier } = this.#lookup?.place === turn.earlier ? this.#lookup : turn
       this.#lookup = { place: this.#order.last, earlier }
@@ -49,8 +49,8 @@ export class TableCalls {
   }
 
   /**
-   * Calls `find` after all earlier writes. The calls that `write` makes at once come before all later ones, unless
-   * `find` has called `giveWay`, as it must before it waits for code of the user.
+   * Calls `find` after all earlier writes, and then `write`, whose synchronous calls precede all later ones. Before
+   * awaiting user code, `find` must call `giveWay`, which lets later calls run.
    */
   select<Found, Result> (
     find: (giveWay: () => void) => Promise<Found>, write: (found: Found) => Promise<Result>

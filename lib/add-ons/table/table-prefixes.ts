@@ -8,7 +8,7 @@ export const PREFIX_LENGTH_MAX = 4096
 const SUBLEVELS_MAX = 10_000
 const NAMED_MAX = 20
 
-/** For a token whose own sublevel is a table. It has no name, since a token does not learn where its sublevel is. */
+/** This warning names no table, because a token must not learn its sublevel's location. */
 export const OWN_TABLE_WARNING =
   `This token's sublevel is a table, and its indexes were not updated. ${repairHint(['TABLE'])}`
 export const UNKNOWN_TABLE_WARNING =
@@ -26,7 +26,7 @@ export function prefixOfKey (key: Uint8Array): string {
   return /^(?:![#-~]+!)+/.exec(start)?.[0] ?? ''
 }
 
-/** Finds the tables among the sublevels whose keys are written as bytes, which does not update indexes. */
+/** Finds the tables affected by raw writes, which bypass indexes. */
 export class WrittenTables {
   readonly #prefixes = new Set<string>()
 
@@ -36,7 +36,7 @@ export class WrittenTables {
     return this
   }
 
-  /** A line for each table, with its repair. It never rejects, because the writes have succeeded. */
+  /** Returns a repair hint for each table. It never rejects, because the writes have succeeded. */
   async warning (exist: (keys: string[]) => Promise<boolean[]>): Promise<string | undefined> {
     if (this.#prefixes.size === 0) return undefined
     const prefixes = [...this.#prefixes]

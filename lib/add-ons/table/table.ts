@@ -56,8 +56,8 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
   }
 
   /**
-   * Stores the declared indexes that are new, and the description of a strict table. Resolves when all declared indexes
-   * are built. Any number of processes may call it at once. It writes nothing if there is nothing to do.
+   * Stores new declared indexes and a strict table's description, and resolves when all declared indexes are built. Any
+   * number of processes may call it concurrently. It writes nothing if there is nothing to do.
    */
   async ready (options: ReadyOptions = {}): Promise<void> {
     const { signal, onProgress } = readReady(options)
@@ -77,7 +77,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     }
     if (dropped.length === 0) return
     await deleteDropped(storage, signal).catch((error: { code?: unknown }) => {
-      // A client that may only read leaves an interrupted drop to the others.
+      // A read-only client leaves an interrupted drop to other processes.
       if (error.code !== codes.unauthorized) throw error
     })
   }
@@ -244,7 +244,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     return { ...page, ...keys } as Page<Row, Fields>
   }
 
-  /** All rows of a query, read page by page. Without `tx`, each page is of a later state than the one before. */
+  /** Yields all rows of a query, page by page. Without `tx`, later pages may see later writes. */
   async * iterate<
     Name extends IndexName<Indexes>, const Eq = undefined, Names extends keyof Query = keyof Query,
     Given = never
@@ -320,8 +320,8 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
   }
 
   /**
-   * Finds and repairs what writes that bypassed the table have left in its indexes. Other calls go on meanwhile. In a
-   * strict table, it also lists the rows that the schema does not leave as they are.
+   * Finds and repairs index damage from writes that bypassed the table, without blocking other calls. In a strict
+   * table, it also lists the rows that the schema rejects or changes.
    */
   async check (options: CheckOptions = {}): Promise<CheckReport> {
     const { repair, signal } = readCheck(options)
@@ -342,7 +342,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
     return this.#writer.put(call, named ?? this.#keyFor(row instanceof Promise ? given : row), row, ttlMs, isInsert)
   }
 
-  /** The key in `rows`. It is empty if the row has none before its validation. */
+  /** Returns the row's encoded key; empty if an unvalidated row has none. */
   #keyFor (row: unknown, named?: unknown): string {
     const fields = this.#storage.declared.key
     if (fields === null) return this.keyOf(named as Key<Row, Fields>)

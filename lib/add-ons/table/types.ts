@@ -2,7 +2,7 @@
 import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 
-/** What a schema says about one mistake in a row. */
+/** One validation problem in a row. */
 export interface Issue {
   readonly message: string
   readonly path?: ReadonlyArray<PropertyKey | { readonly key: PropertyKey }> | undefined
@@ -62,7 +62,7 @@ type TermOf<Value> = unknown extends Value ? Term | Date
 type Terms<Row, Fields> = 0 extends 1 & Fields ? ReadonlyArray<Term | Date>
   : { readonly [At in keyof Fields]: TermOf<ValueAt<Row, Fields[At]>> }
 
-/** A tuple, and each of its beginnings. */
+/** A tuple and all its prefixes. */
 type Prefixes<Tuple> = Tuple extends readonly [...infer Head, unknown] ? Tuple | Prefixes<Readonly<Head>> : Tuple
 
 /** The fields of a plain index, alone or with its options. */
@@ -175,11 +175,11 @@ export interface GetOptions extends ReadOptions {
 }
 
 export interface BulkOptions extends ReadOptions {
-  /** Stops the call before its next piece. */
+  /** Stops the call before its next batch of rows. */
   signal?: AbortSignal | undefined
-  /** The timeout of each piece. */
+  /** The timeout of each batch of rows. */
   timeoutMs?: number | undefined
-  /** Called after each piece, with the number of rows that are done. */
+  /** Called after each batch, with the number of rows done. */
   onProgress?: ((progress: { readonly rows: number }) => void) | undefined
 }
 
@@ -214,7 +214,7 @@ type Widened<Value> = Value extends string ? string | Date
   : Value extends number ? number
     : Value extends boolean ? boolean : Value
 
-/** The bounds of the field after those of `Eq`; `unknown` if the types do not tell. */
+/** The type of the field after those in `Eq`; `unknown` if it cannot be inferred. */
 type NextTerm<Row, Fields, Eq> = 0 extends 1 & (Fields | Eq) ? unknown
   : Eq extends readonly unknown[]
     ? `${Eq['length']}` extends infer At extends keyof Fields ? Widened<TermOf<ValueAt<Row, Fields[At]>>> : unknown
@@ -231,8 +231,8 @@ type BoundsAfter<Row, Fields, Names, Eq> = Eq extends unknown
   : never
 
 /**
- * Bounds of a type that may be the right one, such as `Query['gte']` or a union. The compiler compares two arrays even
- * if `Row` is a type parameter, where it would defer the comparison of their elements.
+ * Accepts bounds whose type overlaps the field's, such as `Query['gte']` or a union. It compares array types, because
+ * the compiler would defer comparing their elements if `Row` is generic.
  */
 type WideBounds<Row, Fields, Eq, Given> = { [Name in 'gt' | 'gte' | 'lt' | 'lte']?: Given | undefined } & (
   Array<NonNullable<Bound<Row, Fields>>> extends Given[] ? unknown
@@ -289,7 +289,7 @@ export interface Query<Row = any, Fields = readonly string[]> extends CountQuery
 
 export interface PageQuery<Row = any, Fields = readonly string[]> extends Query<Row, Fields> {
   /**
-   * A page ends when `filter` has seen so many rows, even if it is short or empty. So go on until `cursor` is
+   * A page ends when `filter` has seen this many rows, even if it is short or empty. So continue until `cursor` is
    * `undefined`.
    * @defaultValue 10000
    */

@@ -11,24 +11,24 @@ import { deadlineBehind } from '../../replicator/transactions/deadline.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { TableStorage } from './storage.ts'
 
-/** With more callers, several batches are under way, and the work on one overlaps with the fsync of another. */
+/** Small enough that many callers form several batches, so one's work overlaps another's fsync. */
 const BATCH_ROWS = 32
 
 /**
- * Lets the writes of one turn of the event loop share a transaction. That has one attempt, so it never waits for a
- * contended key. Each write that it does not commit runs alone, and gets its own error there.
+ * Combines the writes of one event loop turn into a transaction with a single attempt, which never waits for a
+ * contended key. Uncommitted writes are retried separately, and get their own errors.
  */
 export class WriteBatcher {
   readonly #storage: TableStorage
-  /** What the calls wait for besides each other: the plain writes of a client, and a long loop that makes calls. */
+  /** Progress that extends the calls' deadlines: a client's plain writes, or a long loop still making calls. */
   readonly #ahead: Progress
   readonly #backlog: Backlog
   readonly #batcher: Batcher<Call, unknown>
-  /** The rows that are being written, each with its first write, and the number of those that have not ended. */
+  /** For each row being written, its first write and the number of unfinished writes. */
   readonly #rows = new Map<string, { readonly first: Promise<unknown>, count: number }>()
-  /** When the first call of this turn was made; null if there is none. */
+  /** When this event loop turn made its first call, if any. */
   #turnBeganAt: number | null = null
-  /** When a long turn has last made a call. */
+  /** The time of the last call from a long-running event loop turn. */
   #longTurnAt = -Infinity
 
   constructor (storage: TableStorage) {
@@ -62,7 +62,7 @@ export class WriteBatcher {
     }
   }
 
-  /** Runs a write that cannot share. For up to half of its time, it waits for a batched write of its row. */
+  /** Runs an unbatched write, after waiting up to half its timeout for a batched write of the same row. */
   runAlone<Result> (
     key: string, write: (tx: Transaction) => Promise<Result>, options: TransactionOptions
   ): Promise<Result> {
@@ -81,7 +81,7 @@ export class WriteBatcher {
         timer.cancel()
         stopListening?.()
         const leftMs = Math.max(1, Math.ceil(deadline - env.now()))
-        // A backlog extends only a default timeout.
+        // Keep the default timeout if little of it was spent, because a backlog never extends an explicit one.
         const keepsDefault = options.timeoutMs === undefined && leftMs > (1 - DEADLINE_SHARE) * timeoutMs
         resolve(storage.transaction(write, keepsDefault ? options : { ...options, timeoutMs: leftMs }))
       }
@@ -91,7 +91,9 @@ export class WriteBatcher {
     })
   }
 
-  /** Further writes of a row would make batches conflict and overtake each other. Alone, they queue oldest first. */
+  /**
+   * Batches only a row's first write, or batches would conflict and reorder. Later writes run separately, oldest first.
+   */
   async #start (key: string, call: Call): Promise<unknown> {
     const row = this.#rows.get(key) ?? { first: this.#batcher.add(call), count: 0 }
     this.#rows.set(key, row)
@@ -108,7 +110,7 @@ export class WriteBatcher {
     return this.#storage.transaction(async tx => await call.fn(tx), options)
   }
 
-  /** No call starts before its turn has ended, so a loop of very many calls must not use up the time of the first. */
+  /** Detects long event loop turns. Calls start only afterwards, so a long loop must not consume their timeouts. */
   #measureTurn (): void {
     const { env, writeTimeoutMs } = this.#storage.handle
     const now = env.now()
@@ -133,8 +135,8 @@ export class WriteBatcher {
   }
 
   /**
-   * The time that the calls have left. Behind a client's plain writes, it is undefined, because their progress extends
-   * only a default timeout. Calls that have spent half of their time without any progress get no new one.
+   * Returns the calls' remaining time, or undefined behind a client's plain writes, whose progress extends only the
+   * default timeout. Calls that spent half their time without progress get no fresh timeout.
    */
   #timeoutOf (calls: readonly Call[]): number | undefined {
     const { env, isClient, pipeline, writeTimeoutMs } = this.#storage.handle

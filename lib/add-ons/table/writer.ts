@@ -1,3 +1,8 @@
+/**
+ * Tables store JSON rows in one sublevel, and index entries and definitions in another (`storage.ts`). `table.ts` is
+ * the API. This file writes a row and its entries in one transaction, using `schema/` and `entry-plan.ts`. `reader.ts`
+ * runs queries, `build.ts` builds indexes, and `check.ts` repairs them.
+ */
 import { joined } from '../../base/batcher.ts'
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
@@ -35,7 +40,6 @@ export interface WriteCall extends TransactionOptions {
   readonly tx: Transaction | undefined
 }
 
-/** What a write has read. */
 interface ReadResult {
   readonly definitions: Definitions
   /** The JSON of each row. */
@@ -44,16 +48,18 @@ interface ReadResult {
   readonly owners: Owners
 }
 
-/** One call within its transaction. */
 interface CallContext extends Pick<PlanRequest, 'toClean'> {
   readonly tx: Transaction
   readonly turn: WriteSlot
   readonly shared: TableCalls
 }
 
-/** Changes a row and its entries. It follows the stored definitions, so it maintains indexes that it does not know. */
+/** Writes rows and their index entries. It follows the stored definitions, so it also maintains undeclared indexes. */
 export class RowWriter {
-  /** This program has seen its indexes stored. If one is absent after that, it was dropped, and no write adds it. */
+  /**
+   * Whether this program has seen its indexes stored. One that is missing later was dropped, and writes must not
+   * recreate it.
+   */
   isDefined = false
   readonly lostIndexes: LostIndexWarning
   readonly #storage: TableStorage
@@ -98,7 +104,7 @@ export class RowWriter {
     }
     const fields = this.#storage.declared.key
     const keyOf = (row: Row): string => fields === null ? key : keyOfRow(fields, row) as string
-    // The call gets the error when it has its turn.
+    // Avoids an unhandled rejection; `valid` is awaited later.
     valid.catch(() => {})
     const written = call.tx && await this.#run(call, key, false, async scope => {
       const row = await scope.turn.suspend(valid)
@@ -107,7 +113,7 @@ export class RowWriter {
     return written ?? await valid.then(row => this.put(call, keyOf(row), row, ttlMs, isInsert))
   }
 
-  /** `onlyIf` gets the JSON of the row, which is read only `after` that promise. */
+  /** Deletes a row if `onlyIf` accepts its JSON. The read waits for `after`. */
   del (
     call: WriteCall, key: string, onlyIf?: (text: string) => boolean | Promise<boolean>,
     after: Promise<unknown> | null = null
@@ -161,7 +167,7 @@ export class RowWriter {
       const { tx, turn } = scope
       const [state, [ttl = null]] =
         await Promise.all([this.#read(scope, [{ key, row: undefined }]), this.#storage.ttls(tx, [rowAt(key)])])
-      // The entries of a row whose time is up may be gone already.
+      // Treat an expired row as absent: its entries may be gone.
       const text = ttl?.leftMs === 0 ? undefined : state.texts[0]
       const isNew = text === undefined
       if (isNew && !isUpsert) return undefined
@@ -179,8 +185,8 @@ export class RowWriter {
   }
 
   /**
-   * Puts or deletes rows as the only write of `tx`, which must have read the rows that it deletes. Of puts, it takes
-   * the first `count`, whose old rows fit into one read. `size` is that of the old rows and of the entries.
+   * Puts or deletes rows as the only write of `tx`, which must have read the rows to delete. Only the first `count`
+   * puts are written, whose old rows fit one read. `size` covers old rows and entries.
    */
   writeAll (
     tx: Transaction, given: readonly RowWrite[], ttlMs: number | undefined, toClean: Index[]
@@ -204,7 +210,10 @@ export class RowWriter {
     })
   }
 
-  /** Follows each transaction that the table has begun itself. It never rejects, because the write is committed. */
+  /**
+   * Runs after each transaction that the table began itself, and removes the stale entries of `toClean`. It never
+   * rejects, because the write is committed.
+   */
   async afterCommit (toClean: readonly Index[]): Promise<void> {
     const storage = this.#storage
     this.isDefined ||= hasAll(storage.lastDefinitions, storage.declared)
@@ -227,7 +236,7 @@ export class RowWriter {
     return await this.#change(scope, state, write, ttlMs === undefined ? null : { leftMs: ttlMs }, true) as Row
   }
 
-  /** `mayShare`: the write calls no function of the user, so it cannot hold up others in a shared transaction. */
+  /** `mayShare`: the write runs no user code, so it cannot block a shared transaction. */
   async #run<Result>(
     call: WriteCall, key: string, mayShare: boolean, write: (scope: CallContext) => Promise<Result>,
     toClean: Index[] = []
@@ -246,8 +255,8 @@ export class RowWriter {
   }
 
   /**
-   * Reads the definitions, the rows, and the exclusive entries that the last known definitions give the new rows. Of
-   * several puts, it reads the rows only as far as `readRows()` does.
+   * Reads the definitions and old rows, and prefetches the new rows' unique-index entries. For several puts, it stops
+   * at the byte limit of `readRows()`.
    */
   async #read ({ tx, turn, shared }: CallContext, writes: readonly RowWrite[]): Promise<ReadResult> {
     const storage = this.#storage
@@ -285,7 +294,7 @@ export class RowWriter {
     if (turn.earlier !== null) await turn.earlier
     const definitions = shared.definitions ?? state.definitions
     const { indexes } = definitions
-    // An earlier call may have written such an entry or its row while this one read them.
+    // Replan if an earlier call changed the indexes or a consulted entry meanwhile.
     if (indexes !== request.indexes || plan.consulted.some(entry => shared.owners.has(entry))) {
       for (const entry of owners.keys()) if (shared.owners.has(entry)) owners.set(entry, shared.owners.get(entry))
       request.indexes = indexes
@@ -306,7 +315,7 @@ export class RowWriter {
       this.lostIndexes.inspect(tx, definitions)
       return row
     }
-    // A hook may change its argument, and the transaction may run again.
+    // Pass a copy, because a hook may change its argument, and the transaction may be retried.
     await storage.put(tx, rowAt(key), copyOf(row), ttl)
     const final = await this.#planAfterHooks(tx, request)
     await Promise.all(writeEntries(final))
@@ -315,7 +324,7 @@ export class RowWriter {
     return final.writes[0]?.row
   }
 
-  /** Plans again for the rows that prewrite hooks have let through. Those are written, so a refusal fails `tx`. */
+  /** Replans after prewrite hooks, which may change rows. The rows are already written, so a refusal fails `tx`. */
   async #planAfterHooks (tx: Transaction, request: PlanRequest): Promise<EntryPlan & Pick<PlanRequest, 'writes'>> {
     const storage = this.#storage
     const fields = storage.declared.key

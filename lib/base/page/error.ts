@@ -1,6 +1,6 @@
 import type { ErrorCode } from '../errors.ts'
 
-/** `status`: of the HTTP response, if that is the cause. */
+/** An error of the live client. `status` is set if an HTTP response caused it. */
 export type CopyError = Error & { readonly code?: string, readonly status?: number }
 
 /** Not a `ReplicatorError`: that class and its table of codes would be a tenth of the live client. */
@@ -9,8 +9,8 @@ export function errorOf (code: ErrorCode, message: string, cause?: unknown): Cop
 }
 
 /**
- * Replaces the number that is the `code` of a browser's error, and the message of a full store, which Chromium leaves
- * empty. The error keeps its class and its `name`.
+ * Replaces a DOMException's numeric `code`, and its quota message, which Chromium leaves empty. Keeps its class and
+ * `name`.
  */
 export function withStoreCode (error: unknown): unknown {
   if (!(error instanceof DOMException)) return error

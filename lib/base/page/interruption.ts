@@ -7,16 +7,19 @@ import { pageResumed, pageRunning } from './suspension.ts'
 
 type Method = (...args: any[]) => any
 
-/** The read that is being called. browser-level begins its transaction before it first waits. */
+/** The read on the current call stack. browser-level begins its transaction before its first await. */
 let reading: { isAborted: boolean } | undefined
 
-/** Returns a function that aborts the transaction at once. `onAborted` is called unless it is too late for that. */
+/**
+ * Aborts the transaction when the page is suspended, or the returned function is called. Calls `onAborted` if that
+ * succeeds.
+ */
 export function abortAtSuspension (transaction: IDBTransaction, onAborted?: () => void): () => void {
   const abort = (): void => {
     try {
       transaction.abort()
     } catch {
-      // It throws only if the transaction is committing or over, and so needs nothing more from this page.
+      // The transaction is already committing or over, and no longer needs this page.
       return
     }
     onAborted?.()
@@ -31,7 +34,7 @@ export function abortAtSuspension (transaction: IDBTransaction, onAborted?: () =
   return abort
 }
 
-/** A transaction that only reads has begun. */
+/** Called when a read-only transaction begins. */
 export function onTransaction (transaction: IDBTransaction): void {
   const read = reading
   if (read !== undefined && !pageResumed()) abortAtSuspension(transaction, () => { read.isAborted = true })
@@ -51,7 +54,7 @@ export function repeatAbortedReads (store: object, isGuarded: (key: unknown) => 
       reading = undefined
       try {
         const result = await calling
-        // `_getMany()` takes the keys of an aborted transaction for absent.
+        // After an abort, `_getMany()` wrongly reports keys as absent.
         if (!read.isAborted) return result
       } catch (error) {
         if (!read.isAborted) throw error

@@ -1,4 +1,8 @@
-/** An exclusive lock among the pages and workers of a site, for writes to IndexedDB. See `spec/pages.md`. */
+/**
+ * This folder lets a site's pages and workers share an IndexedDB store. This file has their exclusive lock, built on
+ * `web-lock.ts` or `indexeddb-lock.ts`. `shared-store.ts` fences writes with its token, and `suspension.ts` detects
+ * frozen pages. See `spec/pages.md`.
+ */
 import { abortable, onAbort } from '../wait.ts'
 import { errorOf, withStoreCode } from './error.ts'
 import type { Fence, KeyGuard } from './shared-store.ts'
@@ -14,8 +18,8 @@ const locks = new WeakMap<AbortSignal, PageLock>()
 export let lostWrites = 0
 
 /**
- * The only way to write to a shared store. What `write()` writes commits only while the lock with this signal is held.
- * It is not called unless that lock has claimed the store.
+ * The only way to write to a shared store. The writes commit only while the lock of `held` is held. Throws unless that
+ * lock has claimed the store.
  */
 export async function writeUnder (held: AbortSignal | undefined, write: () => Promise<void>): Promise<void> {
   const lock = held && locks.get(held)
@@ -38,19 +42,19 @@ export class PageLock {
   /** Aborts at the first suspension after its request. */
   readonly running = pageRunning()
   readonly released: Promise<void>
-  /** Resolves if the store has refused its token. */
+  /** Resolves if the store is too full for the fencing token. */
   readonly unfenced: Promise<void>
   readonly fences: Fence[]
-  /** The keys that it has claimed. */
+  /** The guard of the keys that this lock has claimed. */
   guard: KeyGuard | undefined
-  /** Whether it was taken away, or the page was suspended. */
+  /** Whether the lock was stolen, or the page was suspended. */
   isLost = false
   /** Whether an earlier request of the same call was lost. */
   followsLoss = false
   #resolve = (): void => {}
   #onUnfenced = (): void => {}
 
-  /** If `signal` is that of another lock, a write needs both. */
+  /** If `signal` belongs to another lock, writes need both locks. */
   constructor (signal: AbortSignal | undefined) {
     locks.set(this.held, this)
     this.fences = [...(signal && locks.get(signal)?.fences) ?? []]
@@ -87,7 +91,7 @@ export class PageLock {
     try {
       if (await isStored(fence.token)) this.fences.push(fence)
       else {
-        // A full store must still be read and emptied. The lock then rests on the browser's word alone.
+        // A full store must still be read and emptied, so continue without fencing.
         this.#onUnfenced()
         await isStored()
       }

@@ -13,7 +13,7 @@ import { pipelineBatches } from './pipeline.ts'
 export interface BrowserStore {
   readonly location: string
   readonly namePrefix: string
-  /** Null until it has opened. */
+  /** Null until the database has opened. */
   readonly db: IDBDatabase | null
 }
 
@@ -67,7 +67,7 @@ export class KeyGuard {
     this.#prefixes = prefixes.map(prefix => new TextEncoder().encode(prefix))
   }
 
-  /** `key` is in bytes, or a range of IndexedDB, which counts by its lower bound. */
+  /** Whether `key` is guarded. An IDBKeyRange counts by its lower bound. */
   has (key: unknown): boolean {
     const bytes = (key as IDBKeyRange | undefined)?.lower ?? key
     const first: Uint8Array = ArrayBuffer.isView(bytes) ? bytes as Uint8Array : new Uint8Array(bytes)
@@ -142,8 +142,8 @@ function fence (objects: IDBObjectStore, { held, fences }: WriteLock): void {
   const abort = abortAtSuspension(transaction)
   if (held.aborted) abort()
   held.throwIfAborted()
-  // After `commit()`, nothing could abort it, and WebKit would complete it without a put that a suspension has failed.
-  // Without that call, it commits when all its requests have succeeded.
+  // Rely on auto-commit. After an explicit `commit()`, the transaction could not be aborted, and WebKit would complete
+  // it without a put that failed at a suspension.
   transaction.commit = () => {}
   for (const { key, token, onLost } of fences) {
     const request = objects.get(key)

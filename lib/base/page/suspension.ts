@@ -71,7 +71,7 @@ function onSuspend (): void {
 function onFreeze (): void {
   const isCached = resumed !== undefined
   onSuspend()
-  // Without this lock, the others only wait longer.
+  // If this request fails, other pages only wait longer.
   if (!isCached) void Promise.allSettled([navigator.locks?.request(FROZEN_LOCK, { mode: 'shared' }, pageResumed)])
 }
 

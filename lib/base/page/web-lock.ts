@@ -3,16 +3,16 @@ import type { LockRequest } from './lock.ts'
 import { lostWrites } from './lock.ts'
 import { FROZEN_LOCK } from './suspension.ts'
 
-/** A page holds this lock in shared mode while it wants or has another. It answers pings, and checks its tokens. */
+/** A shared lock with which a page declares that it answers pings and checks fencing tokens. */
 const FENCED_LOCK = 'quorum-level fenced'
-/** A holder that could not store its token has this one too. */
+/** A shared lock with which a page declares that it could not store its token. */
 const UNFENCED_LOCK = 'quorum-level unfenced'
 /** How often a waiting page checks the holder. */
 const CHECK_MS = 1000
-/** A holder counts as stopped after so many pings in a row without an answer. */
+/** A holder counts as stopped after this many consecutive unanswered pings. */
 const PINGS_MAX = 5
 
-/** A holder that also has this lock keeps the lock `name` though it answers no pings. */
+/** Names the lock that protects a visible page from losing `name` for unanswered pings. */
 export const visibleLockOf = (name: string): string => `quorum-level/visible ${name}`
 
 export const requestWebLock: LockRequest = async (name, { held: signal, released, unfenced, onLost }) => {
@@ -48,7 +48,7 @@ export const requestWebLock: LockRequest = async (name, { held: signal, released
     // The next holder must store a token of its own, or that of the stopped one would stay valid.
     const isFenced = !has(holder, UNFENCED_LOCK) &&
       [holder, ...pending].every(each => each.name !== name || has(each, FENCED_LOCK))
-    // Two busy pages would otherwise take the lock from each other for ever, and neither would finish its write.
+    // Wait longer after each lost write, or two busy pages would steal the lock from each other forever.
     const isStopped = pings >= PINGS_MAX * (1 + lostWrites) && pinged === holder.clientId
     pinged = holder.clientId
     pings = isShown && isFenced && !has(holder, visibleLockOf(name)) ? pings + 1 : 0

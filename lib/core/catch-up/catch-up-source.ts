@@ -15,9 +15,9 @@ import { WINDOW_BYTES, CatchUpWindow } from './catch-up-window.ts'
 import type { Eligibility } from './eligibility.ts'
 
 export const FETCH_GROUPS = 10_000
-/** An answer grows beyond `PORTION_BYTES` only up to so many entries and operations: a frame may hold twice that. */
+/** The most entries and operations in a response larger than `WINDOW_BYTES`: half of a frame's limit. */
 const FETCH_ITEMS = 1_000_000
-/** An observer or learner that has all of the log waits this long for more. An empty answer shows that we are there. */
+/** How long a caught-up peer's FETCH is held open. The empty response then serves as a heartbeat. */
 const PARK_MS = 1000
 
 type SourceParts = Readonly<{
@@ -30,12 +30,12 @@ type SourceParts = Readonly<{
   eligibility: Eligibility
 }>
 
-/** A request that waits for the end of an apply, or for `#mayServe()`. One for each peer: it has no more under way. */
+/** A request that may wait for an apply, or for `#mayServe()`. At most one per peer. */
 type Request = Message & { type: 'fetch' | 'copy' | 'verify' }
 
 /**
- * Gives members that are not live what they lack: the committed log, or a copy of the data, chunk by chunk, each when
- * it is asked for. Only what is committed is given. See `spec/protocol.md`, "Catching up".
+ * Serves log entries and snapshot chunks to lagging peers, on request. Sends only committed data. See
+ * `spec/protocol.md`, "Catching up".
  */
 export class CatchUpSource {
   readonly #host: Host
@@ -46,24 +46,24 @@ export class CatchUpSource {
   readonly #applyScheduler: ApplyScheduler
   readonly #installer: SnapshotInstaller
   readonly #eligibility: Eligibility
-  /** The epoch that this node had promised when it started. No later view has committed the data on its disk then. */
+  /** An upper bound on the epoch that committed the data found on disk at startup. */
   readonly #promisedAtStart: number
   readonly #fetching = new Map<MemberId, { readonly from: number, readonly common: number, readonly bytes: number }>()
   readonly #logWindow = new CatchUpWindow()
   readonly #chunkWindow = new CatchUpWindow()
   readonly #waiting = new Map<MemberId, Request>()
-  /** Observers and learners that have all that was committed then, since when. */
+  /** The FETCH requests held open until more commits, oldest first. */
   readonly #parked = new Map<
     MemberId,
     { readonly request: Message & { type: 'fetch' }, readonly committed: number, readonly since: number }
   >()
 
-  /** What was committed when they were last looked at. */
+  /** The commit point at the last `#unpark()`. */
   #unparked = 0
 
-  /** Observers that say that they have caught up: others go on to something else when a fetch brings nothing. */
+  /** The caught-up observers. Other observers' requests are never held open, since they have more to do. */
   readonly #following = new Set<MemberId>()
-  /** The requests whose chunks are being read, one for each peer; false once its session is lost. */
+  /** The chunk read in progress for each peer. A disconnect clears `isWanted`. */
   readonly #reading = new Map<MemberId, { readonly applied: number, isWanted: boolean }>()
   #digesting: { readonly peers: Set<MemberId>, readonly position: number } | null = null
 
@@ -126,18 +126,17 @@ export class CatchUpSource {
     this.#fetching.delete(peer)
     // This node has stopped being a source meanwhile, so the peer will ask another.
     if (!this.#mayServe(peer)) return
-    // What follows may have been cut meanwhile.
+    // The requested groups may have left the log meanwhile.
     this.#sendFetched(peer, fetching.common, groups[0]?.first === from ? groups : [], fetching.bytes)
   }
 
   onRequest (peer: MemberId, request: Request): void {
-    // A founder that writes its data into the log has more in them than the log has.
+    // Until seeding ends, a founder's store has data that the log lacks.
     if (!this.#installer.complete || !this.#eligibility.settledData) return
     this.#waiting.set(peer, request)
     this.serve()
   }
 
-  /** A request waits for an apply. */
   get hasWaitingRequests (): boolean { return this.#waiting.size > 0 }
 
   /** Serves waiting peers, if it is possible now. Called before each apply. */
@@ -151,7 +150,7 @@ export class CatchUpSource {
         continue
       }
       if (!this.#installer.atRest || this.#applyScheduler.applied < request.applied || this.#reading.has(peer)) continue
-      // An outvoted node gives no data. It still gives digests: its repair may need the vote of the node that asks.
+      // A damaged node serves no data, but still serves digests: its repair may need the requester's vote.
       if (request.type === 'copy' && this.#host.isDamaged === true) continue
       this.#waiting.delete(peer)
       if (request.type === 'verify') {
@@ -186,9 +185,9 @@ export class CatchUpSource {
   }
 
   /**
-   * Data that this node got by catching up may be from any view up to its promise, also from one that it never knew or
-   * has forgotten in a restart. A peer that took them with a lower promise could still follow a deposed coordinator,
-   * and would stop because their logs differ. An observer follows no coordinator.
+   * Whether the peer's epoch is high enough for our data, which after catching up may stem from any view up to our
+   * promise. A peer with a lower promise could still follow a deposed coordinator, and would stop on finding that their
+   * logs differ. Observers follow no coordinator.
    */
   #mayServe (peer: MemberId): boolean {
     const { knownView, installedView, vow, isPromised } = this.#viewState
@@ -210,7 +209,7 @@ export class CatchUpSource {
     for (const [peer, parked] of this.#parked) {
       if (committed === parked.committed && now - parked.since < PARK_MS) {
         if (hasAdvanced) continue
-        // Those behind it came later.
+        // The remaining requests are newer, so not due either.
         return
       }
       this.#parked.delete(peer)
@@ -220,7 +219,7 @@ export class CatchUpSource {
 
   #verify (peer: MemberId): void {
     const position = this.#applyScheduler.applied
-    // One at a time: each reads all of the data.
+    // Compute one digest at a time: each reads all data.
     if (this.#digesting !== null && this.#digesting.position !== position) {
       this.#host.send(peer, { type: 'digest', position: 0, digest: '' })
       return
@@ -231,7 +230,7 @@ export class CatchUpSource {
     }
     this.#digesting.peers.add(peer)
     this.#host.send(peer, { type: 'verifying', position })
-    // Not before VERIFYING, where an earlier release would take it for a refusal.
+    // Must follow VERIFYING, or older releases would take the notice for a refusal.
     this.#notifyIfUnconfirmed(peer)
   }
 
@@ -241,7 +240,7 @@ export class CatchUpSource {
 
   #sendFetched (peer: MemberId, common: number, log: readonly Group[], bytesMax: number): void {
     const { base, committed, tail } = this.#log
-    // Maybe only since it was read.
+    // The log may also have been truncated during the read.
     if (common < base.position) {
       this.#logWindow.end(peer)
       this.#notifyIfUnconfirmed(peer)

@@ -2,11 +2,11 @@ import type { MemberId } from '../model/entry.ts'
 
 export const WINDOW_BYTES = 1024 * 1024
 export const WINDOW_BYTES_MAX = 8 * WINDOW_BYTES
-/** What all peers together get beyond their first `PORTION_BYTES`. */
+/** The budget that all peers share for growing beyond `WINDOW_BYTES`. */
 export const SHARED_EXTRA_BYTES = 32 * WINDOW_BYTES
-/** A round that takes so many times as long as the fastest is limited by the line or by a disk, not by latency. */
+/** A round trip this many times slower than the fastest is limited by bandwidth or disk, not latency. */
 const SLOWDOWN_FACTOR = 1.75
-/** The peer waits two seconds for an answer, at least. */
+/** Stays below the peer's request timeout of at least two seconds. */
 const ROUND_MS_MAX = 1500
 
 interface Transfer {
@@ -16,13 +16,13 @@ interface Transfer {
 }
 
 /**
- * Decides how much of the log, or of a copy, a peer that is behind gets in each round trip: twice as much as the last
- * time, as long as that hardly makes a round take longer. See `spec/protocol.md`, "Catching up".
+ * Sizes the batches sent to a lagging peer. The size doubles while round trips stay fast, and halves otherwise. See
+ * `spec/protocol.md`, "Catching up".
  */
 export class CatchUpWindow {
   readonly #transfers = new Map<MemberId, Transfer>()
 
-  /** The peer is ready for more: returns how many bytes it gets. */
+  /** Returns the size of the peer's next batch, in bytes. */
   next (peer: MemberId, now: number): number {
     const last = this.#transfers.get(peer)
     if (last === undefined) {
@@ -39,7 +39,6 @@ export class CatchUpWindow {
     return bytes
   }
 
-  /** It has all there is, or it is gone. */
   end (peer: MemberId): void {
     this.#transfers.delete(peer)
   }

@@ -21,7 +21,7 @@ import { isUnconfirmedNotice } from '../model/unconfirmed.ts'
 import type { View } from '../model/view.ts'
 import { holders } from '../model/view.ts'
 
-/** How far a member that catches up has come: positions of the log, or bytes of a copy (`total` 0: not known). */
+/** Catch-up progress, in log positions or snapshot bytes. `total` is 0 if unknown. */
 export interface Progress {
   readonly phase: 'log' | 'copy' | 'verify'
   readonly done: number
@@ -29,7 +29,7 @@ export interface Progress {
   readonly source: MemberId
 }
 
-/** The beginning of a copy, and why this node has asked for it. */
+/** The source and cause of a snapshot transfer. */
 export interface Transfer {
   readonly source: MemberId
   readonly cause: 'joins' | 'behind' | 'differs'
@@ -45,34 +45,33 @@ type CatchUpParts = Readonly<{
   installer: SnapshotInstaller
 }>
 
-/**
- * A digest reads all of the data. Another member gets this long for it, and at least this many times what ours takes.
- */
+/** The timeout for a peer's digest of all data. Raised to `DIGEST_FACTOR` times our own digest's duration. */
 const DIGEST_TIMEOUT_MS = 600_000
 const DIGEST_FACTOR = 4
-/** The patience for an answer doubles up to this many times the first. */
 const TIMEOUT_FACTOR_MAX = 64
 
 interface Verification {
-  /** The member whose data ours are compared with. Its role may change; its data at this position do not. */
+  /** The member to compare with. Its data at `position` stay valid even if its role changes. */
   readonly peer: MemberId
   readonly position: number
-  /** Our digest is under way, or done. */
+  /** Whether our digest has been started. */
   begun: boolean
   readonly at: number
-  /** Empty: this store cannot give one. */
+  /** Our digest; empty if the store cannot compute one. */
   ours: string | null
   theirs: string | null
 }
 
 /**
- * Brings a member that is not live up to date: fetches the committed log from one that is, or, where that log does not
- * reach back so far, a copy of the data, chunk by chunk, with pieces of the log in between; and has a copy verified by
- * a digest. One request is under way at a time, so the other side never sends more than is wanted. See
- * `spec/protocol.md`, "Catching up".
+ * Brings a node that is not live up to date. It fetches the committed log from a live member's `CatchUpSource`. If that
+ * log is truncated, it fetches a snapshot in chunks, interleaved with the log: `SnapshotInstaller` writes it, and
+ * `CopyCheck` chooses who verifies it. One request is in flight at a time, which provides flow control.
+ *
+ * `Learner` and `Observer` follow the log this way continuously. `Eligibility` decides when the node may serve reads.
+ * See `spec/protocol.md`, "Catching up".
  */
 export class CatchUp {
-  /** The last copy that has begun in this run; a new object for each. */
+  /** The latest snapshot transfer of this run. Each gets a new object. */
   transfer: Transfer | null = null
   readonly #host: Host
   readonly #viewState: ViewState
@@ -83,43 +82,37 @@ export class CatchUp {
   readonly #applyScheduler: ApplyScheduler
   readonly #installer: SnapshotInstaller
   readonly #announce: () => void
-  /** How long an answer may take before another member is asked; at least so long. */
+  /** The minimum wait for a response before trying another source. */
   readonly #timeoutMinMs: number
   #timeoutMs: number
   /** No more is fetched while this many bytes wait to be applied. */
   readonly #tailBytesMax: number
   readonly #isObserver: boolean
-  /** What a copy takes, in the order of the keys; null: all data. */
+  /** The key prefixes to transfer, sorted; null for all data. */
   readonly #copiedPrefixes: readonly ReplicatedPrefix[] | null
   readonly #compares: boolean
   readonly #takesImages: boolean
-  /** The last member that has given no image for this copy. */
+  /** The last source that failed to provide an image in this transfer. */
   #imageless: MemberId | null = null
-  /** The data of this copy are an image. */
   #isImage = false
-  /** Why this node last asked to replace its data, other than to join. */
   #cause: Transfer['cause'] = 'behind'
   #source: MemberId | null = null
   #waiting: 'fetch' | 'copy' | 'verify' | 'digest' | 'disk' | null = null
   #askedAt = 0
-  /** When the source was asked, or more of its answer came. */
+  /** When the request was sent, or part of its response last arrived. */
   #heardAt = 0
-  /** After a chunk, a piece of the log. */
+  /** Whether to fetch log entries before the next snapshot chunk. */
   #fetchNext = true
   #caughtUp = false
   #total = 0
   #copied = 0
-  /** How many bytes are still to be copied; 0 if that is not known. */
+  /** 0 if the snapshot's size is unknown. */
   #bytesLeft = 0
   #verifying: Verification | null = null
   readonly #check = new CopyCheck()
-  /** How long the other digest may take. */
   #peerDigestTimeoutMs = DIGEST_TIMEOUT_MS
 
-  /**
-   * `observer`: there is always more to come, and it may hold only a part of the data. `announce`: tells the others
-   * that the status of this node has changed.
-   */
+  /** `announce` broadcasts this node's STATUS. */
   constructor (
     host: Host,
     { viewState, peers, failureDetector, paceReports, log, applyScheduler, installer }: CatchUpParts,
@@ -145,17 +138,16 @@ export class CatchUp {
     this.#tailBytesMax = tailBytesMax
   }
 
-  /** A node that has to begin with a copy has not, whatever it had of the view before. */
+  /** False while a snapshot is required, even if the node had caught up earlier. */
   get caughtUp (): boolean {
     return this.#caughtUp && !this.#viewState.mustCopy
   }
 
-  /** It has not begun. */
   get idle (): boolean {
     return this.#source === null
   }
 
-  /** Nothing beyond this is applied, until a digest is begun there; null: no limit. */
+  /** The position at which applies pause until our digest starts; null if none. */
   get applyLimit (): number | null {
     return this.#verifying?.begun === false ? this.#verifying.position : null
   }
@@ -180,7 +172,7 @@ export class CatchUp {
     return { phase: 'log', done: Math.min(this.#log.end, this.#total), total: this.#total, source }
   }
 
-  /** This node is live, or in no cluster: there is nothing to catch up with. */
+  /** Stops catching up, because this node is live or in no cluster. */
   stop (): void {
     // A verification can go on without a source.
     this.#verifying = null
@@ -197,17 +189,17 @@ export class CatchUp {
     if (this.#source === peer) this.#switchSource()
   }
 
-  /** More of a message has come from these peers: an answer that is arriving is not late, however slow the line is. */
+  /** Restarts the timeout while a response is still arriving, however slow the connection. */
   onReceiving (peers: readonly MemberId[]): void {
     if (this.#source !== null && peers.includes(this.#source)) this.#heardAt = this.#host.now
   }
 
-  /** Called with each tick, and after everything that may be waited for. */
+  /** Handles timeouts, and sends the next request if none is in flight. */
   advance (): void {
     const { now } = this.#host
     const sources = this.#sources
     if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#heardAt > this.#timeoutMs) {
-      // The others may be as slow: without more patience, no answer would ever come in time.
+      // Back off: if all sources are slow, a fixed timeout would always expire.
       this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_FACTOR_MAX * this.#timeoutMinMs)
       this.#switchSource()
     }
@@ -236,7 +228,7 @@ export class CatchUp {
       common >= this.#log.base.position &&
       common <= tail.end.position &&
       !tail.has({ position: common, epoch: commonEpoch })
-    // An answer to an earlier request may tell of a log that was cut since, here or there.
+    // A stale response may describe entries that either side has since cut.
     if (differs && common > Math.min(committed, this.#log.committed)) return
     if (differs && this.#installer.complete) {
       this.#waiting = 'disk'
@@ -244,11 +236,11 @@ export class CatchUp {
       return
     }
     if (truncated || differs) {
-      // Keep the log: others may count on it since our promise.
+      // Keep the log: a proposer may rely on what our promise reported.
       if (this.#viewState.isCountedOn) return
       if (this.#avoidUnconfirmed(from)) return
       this.#cause = truncated ? 'behind' : 'differs'
-      // A copy that is under way fell too far behind, or is of other data: restart it, and drop the comparison.
+      // Any running transfer is too far behind, or from another history: restart it.
       this.#verifying = null
       this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#applyScheduler.applied })
       return
@@ -283,10 +275,9 @@ export class CatchUp {
     this.#log.commit(through, this.#viewThatCommitted(through, from))
     this.#setCaughtUp(tail.end.position >= committed && this.#installer.complete)
     this.#fetchNext = groups.length > 0 && tail.end.position < committed
-    // While the data are compared, or the source has nothing new, there is nothing else to do, and the next tick is
-    // soon enough.
+    // During verification, or if the source has nothing new, wait for the next tick.
     const { state: copy } = this.#installer
-    // An observer or learner asks again at once: the source answers when there is more.
+    // Observers and learners long-poll: the source responds once it has more.
     const isHeld = this.#isObserver || (this.#paceReports.isLearner && this.#peers.level(from) >= LEARNER_VERSION)
     if (isHeld && copy === null && groups.length === 0) this.advance()
     if (copy !== null && this.#verifying === null && (groups.length > 0 || this.#log.committed >= copy.high)) {
@@ -312,7 +303,7 @@ export class CatchUp {
   onChunk (from: MemberId, { after, through, applied, high, left, entries }: Message & { type: 'chunk' }): void {
     const { state: copy, atRest } = this.#installer
     if (!this.#acceptResponse(from, 'copy')) return
-    // The answer to an earlier request may be older than what has been applied since.
+    // Ignore a stale chunk, which may predate entries applied since.
     if (
       copy === null ||
       copy.after === null ||
@@ -341,7 +332,7 @@ export class CatchUp {
     this.#bytesLeft = total - done
   }
 
-  /** An image is like one chunk with all keys. */
+  /** Treats an installed image as a single chunk with all keys. */
   onImaged ({ from, image }: Input & { type: 'imaged' }): void {
     this.#installer.onImaged(image?.high ?? null)
     this.#isImage = image !== null
@@ -351,7 +342,7 @@ export class CatchUp {
     } else {
       if (image.isUnconfirmed) this.#check.onUnconfirmed(from)
       this.#check.onChunk(from, true)
-      // Only that member has kept the log for it, and a lost session may have made another the source.
+      // Return to the image's sender: only it has retained the log after the image.
       this.#source = from
       this.#fetchNext = true
     }
@@ -371,12 +362,11 @@ export class CatchUp {
     this.advance()
   }
 
-  /** The other member's digest. */
   onDigest (from: MemberId, message: Message & { type: 'digest' }): void {
     if (isUnconfirmedNotice(message)) return this.#check.onUnconfirmed(from)
     const { position, digest } = message
     if (this.#waiting === 'verify' && this.#acceptResponse(from, 'verify')) {
-      // It is busy with another one, maybe for long. Without the log of that time, this copy would begin anew.
+      // The peer is busy with another digest. Keep fetching the log meanwhile, or the transfer would have to restart.
       this.#fetchNext = true
       return
     }
@@ -385,7 +375,6 @@ export class CatchUp {
     this.#compare()
   }
 
-  /** Our own digest. */
   onOwnDigest (position: number, digest: string): void {
     if (this.#verifying?.position !== position) return
     this.#verifying.ours = digest
@@ -394,7 +383,7 @@ export class CatchUp {
     this.#compare()
   }
 
-  /** Called after each apply, before the next one. */
+  /** Starts our digest once the applied position reaches the one to verify. */
   onApplied (): void {
     const verifying = this.#verifying
     if (verifying?.begun === false && this.#installer.atRest && this.#applyScheduler.applied === verifying.position) {
@@ -405,8 +394,8 @@ export class CatchUp {
   }
 
   /**
-   * The log of an unconfirmed copy is short, and its data may be worse than ours. So this node does not give up its
-   * data for them while another live member can be asked. Returns whether there is one.
+   * Prefers another live member to an unconfirmed source, whose log is short and whose data may be worse than ours.
+   * Returns whether one exists.
    */
   #avoidUnconfirmed (source: MemberId): boolean {
     const check = this.#check
@@ -427,7 +416,7 @@ export class CatchUp {
     this.#waiting = null
   }
 
-  /** Null unless this node is a learner: other members settle their callers once they are admitted. */
+  /** The view that committed `position`. Only learners need it: other members settle their writes after readmission. */
   #viewThatCommitted (position: number, source: MemberId): View | null {
     const { tail } = this.#log
     const status = this.#paceReports.isLearner ? this.#peers.status(source) : null
@@ -435,7 +424,7 @@ export class CatchUp {
     return committingView(tail.nameAt(position).epoch, status)
   }
 
-  /** Our own digest has no limit: it ends, or this node fails. The other member's gets twice as long each time. */
+  /** Whether verification has timed out. Our own digest never does; the peer's timeout doubles on each expiry. */
   #isLate ({ begun, at, ours }: Verification): boolean {
     if (begun && ours === null) return false
     const isLate = this.#host.now - at > (begun ? this.#peerDigestTimeoutMs : this.#timeoutMs)
@@ -452,13 +441,13 @@ export class CatchUp {
       return
     }
     if (tail.bytes > this.#tailBytesMax && applied < committed) return
-    // Small entries fill the heap long before their bytes reach that limit.
+    // Small entries fill the heap long before they reach the byte limit.
     if (committed - applied > DECODED_ENTRIES_MAX) return
     if (copy === null || this.#fetchNext || committed < copy.high || this.#verifying !== null) {
       this.#ask(source, 'fetch', { type: 'fetch', outline: tail.outline(committed) })
       return
     }
-    // A chunk is newer than all that is applied here: so nothing is applied while it is on its way.
+    // Finish all applies first: a chunk must not be older than the applied state.
     if (!atRest || applied < committed) {
       this.#fetchNext = false
       return
@@ -469,13 +458,13 @@ export class CatchUp {
     } else if (copy.after !== null) {
       this.#ask(source, 'copy', { type: 'copy', after: this.#after(copy.after), applied })
     } else if (this.#prefixes !== null || !this.#compares) {
-      // No member has the digest of a part; and it would read all of its data for nothing.
+      // Skip verification: digests cover all data, and this node cannot compute a matching one.
       this.#waiting = 'disk'
       this.#finish()
     } else this.#conclude()
   }
 
-  /** All chunks are there: has the copy compared with one more member, or acts on what the comparisons have shown. */
+  /** After the last chunk, carries out the decision of `CopyCheck`. */
   #conclude (): void {
     const { applied } = this.#applyScheduler
     const available = this.#sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))
@@ -494,7 +483,7 @@ export class CatchUp {
     }
   }
 
-  /** Before its first stamp, a log has no expiry records, and a source of 0.1.0 would refuse a request for them. */
+  /** Omits the expiry records' prefix until the log has a timestamp: none exist, and a 0.1.0 source would refuse it. */
   get #prefixes (): readonly ReplicatedPrefix[] | null {
     const parts = this.#copiedPrefixes
     return parts !== null && this.#applyScheduler.lineage.stamp.time === 0 ? parts.slice(0, 1) : parts
@@ -509,7 +498,6 @@ export class CatchUp {
     const verifying = this.#verifying
     if (verifying === null || verifying.theirs === null || verifying.ours === null) return
     const { peer, ours, theirs, position } = verifying
-    // Compare only once.
     verifying.ours = verifying.theirs = null
     this.#check.onCompared(peer, position, ours === '' || theirs === '' ? null : ours === theirs)
     if (!this.#check.isAccepted) this.#verifying = null
@@ -523,7 +511,7 @@ export class CatchUp {
     }, this.#mark)
   }
 
-  /** An observer never votes, and is nobody's source. */
+  /** The snapshot's unconfirmed mark, if any. Observers need none: they neither vote nor serve peers. */
   get #mark (): Unconfirmed | null {
     const { knownView } = this.#viewState
     if (this.#isObserver || knownView === null || !allowsLocalRecords(knownView)) return null
@@ -560,7 +548,7 @@ export class CatchUp {
 
   get #sources (): MemberId[] { return this.#peers.sources(this.#viewState.knownView) }
 
-  /** The live members that the sources reach. A member needs sessions with them anyway; an observer may get none. */
+  /** The live members connected to our sources, which should connect to us soon. Empty on an observer. */
   get #expected (): MemberId[] {
     const reached = this.#isObserver ? [] : this.#sources.flatMap(id => this.#peers.status(id)?.connected ?? [])
     return this.#viewState.knownView?.live.map(({ id }) => id).filter(id => reached.includes(id)) ?? []
@@ -568,8 +556,8 @@ export class CatchUp {
 }
 
 /**
- * The view in which an entry that a source has sent was committed; null if that is not known. That was no earlier than
- * the entry's epoch, and no later than the source's promise, which its STATUS reports before any later answer.
+ * The view that committed a fetched entry; null if unknown. Its epoch lies between the entry's and the source's
+ * promised one, which STATUS reports before any later response.
  */
 export function committingView (entryEpoch: number, { view, promised }: StatusMessage): View | null {
   return view?.epoch === promised && entryEpoch === promised ? view : null

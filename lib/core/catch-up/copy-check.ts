@@ -2,7 +2,7 @@ import type { MemberId } from '../model/entry.ts'
 import type { Agreeing, Unconfirmed } from '../model/unconfirmed.ts'
 import { confirms, hasIndependent } from '../model/unconfirmed.ts'
 
-/** A copy that several members refute is taken again from one of them, this many times at most. */
+/** The most retries of a snapshot transfer that several members' digests contradict. */
 const RECOPIES_MAX = 2
 
 export type CopyDecision =
@@ -11,24 +11,24 @@ export type CopyDecision =
   | { readonly is: 'diverged', readonly peer: MemberId, readonly position: number }
 
 /**
- * Decides with whom a finished copy is compared. Each of its keys needs two members that hold the same, where there are
- * two: otherwise one damaged source could make its damage the majority. See `spec/protocol.md`, "By copy".
+ * Chooses the members that verify a received snapshot. Where possible, two members must agree on each key, or one
+ * damaged source could spread its damage to a majority. See `spec/protocol.md`, "By copy".
  */
 export class CopyCheck {
-  /** The members that gave chunks; null if the copy began before this process. */
+  /** The members that sent chunks; null if the transfer began before a restart. */
   #sources: Set<MemberId> | null = null
   readonly #agreeing = new Set<MemberId>()
-  /** Those of `#agreeing` with whom nothing was compared, since one of the two stores gives no digest. */
+  /** The members counted as agreeing only because a digest was unavailable. */
   readonly #unverified = new Set<MemberId>()
-  /** The members that have said that they are unconfirmed copies themselves. */
+  /** The members that reported their own data as unconfirmed. */
   readonly #unconfirmed = new Set<MemberId>()
-  /** With the position of their digest. */
+  /** The members whose digests differed, with the position compared. */
   readonly #differing = new Map<MemberId, number>()
   readonly #late = new Set<MemberId>()
   #waitingSince: number | null = null
   #recopies = 0
 
-  /** A copy begins, or catching up ends. Members that are still unconfirmed will say so again. */
+  /** Forgets which peers are unconfirmed. Peers that still are will report it again. */
   forgetNotices (): void { this.#unconfirmed.clear() }
 
   onUnconfirmed (peer: MemberId): void { this.#unconfirmed.add(peer) }
@@ -45,28 +45,27 @@ export class CopyCheck {
     this.#sources?.add(from)
   }
 
-  /** `isEqual` is null if there was no digest to compare. That lets the copy be used, but does not confirm it. */
+  /** `isEqual` is null if a digest was unavailable. The snapshot is then usable, but not confirmed. */
   onCompared (peer: MemberId, position: number, isEqual: boolean | null): void {
     if (isEqual === false) this.#differing.set(peer, position)
     else this.#agreeing.add(peer)
     if (isEqual === null) this.#unverified.add(peer)
   }
 
-  /** A member's digest has not come in time. */
   onDigestTimeout (peer: MemberId): void { this.#late.add(peer) }
 
-  /** Two confirmed members agree with the copy, or one from which no part of it stems. */
+  /** Whether the snapshot matches two confirmed members, or one that sent no chunk. */
   get isAccepted (): boolean { return hasIndependent(this.#mark, this.#split(this.#agreeing).confirmed) }
 
-  /** The mark that the copy gets if it is accepted now; null if the comparisons have confirmed it. */
+  /** The unconfirmed mark to store if the snapshot is accepted now; null if it is confirmed. */
   markAmong (otherHolders: readonly MemberId[]): Unconfirmed | null {
     const verified = [...this.#agreeing].filter(peer => !this.#unverified.has(peer))
     return confirms(this.#mark, this.#split(verified), otherHolders) ? null : this.#mark
   }
 
   /**
-   * `available`: the members that can be asked now, the preferred one first. `expected`: those that are about to be,
-   * and are waited for until `patienceMs` have passed.
+   * `available` lists the members that can be asked now, preferred first. `expected` members are awaited for up to
+   * `timeoutMs`.
    */
   decide (
     available: readonly MemberId[], expected: readonly MemberId[], now: number, timeoutMs: number
@@ -87,8 +86,8 @@ export class CopyCheck {
       this.#late.clear()
       return { is: 'wait' }
     }
-    // One against one, nobody knows which is right. Two that differ from the copy may agree with each other, which
-    // means something only if neither is an unconfirmed copy.
+    // One dissenting member is a tie. Retry only if two confirmed members differ from the snapshot, since they may
+    // agree with each other.
     const refuting = this.#split(this.#differing.keys()).confirmed
     if (refuting.length < 2 || this.#recopies >= RECOPIES_MAX) {
       return { is: 'diverged', peer: differing[0], position: differing[1] }
@@ -99,7 +98,7 @@ export class CopyCheck {
 
   #isIndependent (peer: MemberId): boolean { return this.#sources?.has(peer) === false }
 
-  /** An unconfirmed source passes on the data of a member that this node does not know. */
+  /** The snapshot's sources count as unknown if any of them is itself unconfirmed. */
   get #mark (): Unconfirmed {
     const { confirmed, unconfirmed } = this.#split(this.#sources ?? [])
     return { sources: this.#sources === null || unconfirmed.length > 0 ? null : confirmed }

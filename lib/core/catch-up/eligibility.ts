@@ -22,10 +22,7 @@ type EligibilityParts = Readonly<{
   stallDetector: StallDetector
 }>
 
-/**
- * Judges the state of this node at this moment: whether it can take part, whether its data may be
- * read, and what others may count on.
- */
+/** Decides whether this node may currently vote and serve reads. */
 export class Eligibility {
   stopped = false
   readonly #host: Host
@@ -38,25 +35,24 @@ export class Eligibility {
     this.#config = config
   }
 
-  /** False while this node can take no part: it stops, or its store does not get on. */
+  /** Whether this node can participate: not stopped, removed, or stalled on its store. */
   get fit (): boolean {
     const { viewState, stallDetector, durability } = this.#parts
     return !this.stopped && !viewState.removed && !stallDetector.isStoreStalled(durability.since)
   }
 
-  /** The data hold nothing that did not come by the log, or was there from the beginning on all members. */
+  /** Whether the founders' initial data are replicated, or needed no seeding. */
   get settledData (): boolean {
     const { knownView } = this.#parts.viewState
     return knownView === null || knownView.seeder === null || this.#parts.applyScheduler.seeded
   }
 
-  /** The data are the cluster's: neither half of a copy, nor what was there before. */
+  /** Whether the store holds a complete replica of the cluster's data. */
   get hasCopy (): boolean {
     const { viewState: { knownView, mustCopy }, installer: { complete } } = this.#parts
     return knownView !== null && complete && !mustCopy && this.settledData
   }
 
-  /** What it tells with a promise. */
   get promiseFields (): Omit<PromiseMessage, 'type' | 'epoch'> {
     const { viewState, log, installer: { complete }, catchUp, heartbeats } = this.#parts
     return {
@@ -73,7 +69,7 @@ export class Eligibility {
 
   get isCurrent (): boolean { return this.readable(this.#host.now, this.#host.wall) }
 
-  /** This node's data are the cluster's at this moment: a prefix of the one order, without gaps. */
+  /** Whether reads may be served: the data are a current, gapless prefix of the log. Observers may lag. */
   readable (now: number, wall: number): boolean {
     if (this.stopped) return false
     if (this.#config.observer) return this.hasCopy

@@ -25,7 +25,7 @@ type LearnerParts = Readonly<{
 
 /** A READ INDEX that has no answer after this long is also sent to another member. */
 const RETRY_MS = 500
-/** No further READ INDEX is sent while this many answers wait for the log. */
+/** The most READ INDEX responses that may wait for their position to be applied. */
 const ANSWERS_MAX = 2
 
 /**
@@ -40,7 +40,6 @@ export class Learner {
   #isActive = false
   /** The epoch in which this node submits; 0 if in none. */
   #epoch = 0
-  /** The number of the last read that was called, and of the last that may be answered. */
   #lastRead = 0
   #confirmed = 0
   #request: { readonly number: number, readonly to: MemberId, readonly at: number } | null = null
@@ -51,13 +50,13 @@ export class Learner {
     this.#parts = parts
   }
 
-  /** This member is a learner, and its data are a state of the database. */
+  /** Whether this node is a learner with complete data. */
   get isActive (): boolean { return this.#isActive && !this.#parts.eligibility.stopped }
 
   /** The number of the last read that may be answered now. */
   get confirmed (): number { return this.isActive ? this.#confirmed : 0 }
 
-  /** It follows the log, and its writes can commit. */
+  /** Whether this learner has caught up, and its writes can commit. */
   get ready (): boolean {
     const { viewState: { knownView, minConsensus }, catchUp, peers, eligibility } = this.#parts
     if (this.#epoch === 0 || knownView === null || !catchUp.caughtUp || !eligibility.fit) return false
@@ -68,13 +67,12 @@ export class Learner {
   onRead (number: number): void { this.#lastRead = Math.max(this.#lastRead, number) }
 
   onIndex ({ number, position }: Message & { type: 'index' }): void {
-    // An answer to an earlier question says nothing about the reads that were called since.
+    // A stale response does not cover the reads called since.
     if (number !== this.#request?.number) return
     this.#request = null
     this.#answers.push({ number, position })
   }
 
-  /** After each input. */
   refresh (): void {
     const { paceReports, eligibility } = this.#parts
     if (!paceReports.isLearner && !this.#isActive) return
@@ -107,14 +105,15 @@ export class Learner {
     if (request !== null && sources.includes(request.to) && now - request.at < RETRY_MS) return
     const to = sources.find(id => id !== request?.to) ?? sources[0]
     if (to === undefined) return
-    // The same number again, so that a late answer still counts.
+    // A retry reuses the number, so that a late response still counts.
     this.#request = { number: request?.number ?? this.#lastRead, to, at: now }
     this.#host.send(to, { type: 'readIndex', number: this.#request.number })
   }
 
   #connect (): void {
     const { viewState: { knownView: view, vow }, peers, log, submissions } = this.#parts
-    // Until the log ends in this epoch, writes in it may be cut. Those have to be submitted again before later ones.
+    // Wait until the log reaches this epoch. Earlier entries may still be cut, and must be resubmitted before later
+    // writes.
     const submits = this.#isActive && view !== null && vow.epoch === view.epoch && log.tail.end.epoch === view.epoch &&
       peers.isUp(view.coordinator, view.coordinatorStart)
     const epoch = submits ? view.epoch : 0

@@ -18,38 +18,36 @@ type ObserverParts = Readonly<{
   submissions: Submissions
 }>
 
-/** A question to a member that is not answered by then is asked again. */
 const RETRY_MS = 1000
-/** The members are told of a new position at most this often. */
 const REPORT_INTERVAL_MS = 500
 
 /**
- * An observer's part: it is no member, catches up all the time, submits its writes to the coordinator, and asks members
- * how far it has to follow the log for `sync()`. See `spec/protocol.md`, "Observers".
+ * Runs an observer: a non-member that follows the log, submits writes to the coordinator, and requests a read index for
+ * `sync()`. See `spec/protocol.md`, "Observers".
  */
 export class Observer {
   readonly #host: Host
   readonly #parts: ObserverParts
-  /** The epoch in which it submits; 0 while there is no way to the coordinator. */
+  /** The epoch for submitting writes; 0 without a route to the coordinator. */
   #epoch = 0
-  /** Where it submits: the coordinator, or a member that passes on; null: nowhere. */
+  /** The recipient of writes: the coordinator, or a relaying member. */
   #to: MemberId | null = null
-  /** It had once caught up since it last was without a source. */
+  /** Whether this observer has caught up since it last had no source. */
   #isFollowing = false
   /**
-   * Each `sync()` waits for a number: the highest that is waited for, the one asked for (0: none), and the highest
-   * reached. No caller waits for the first: it is asked for at the start, before anything is submitted.
+   * The highest read index request numbers that are wanted, sent and satisfied. Number 1 is requested at startup,
+   * before any write; later ones belong to `sync()` calls.
    */
   #wanted = 1
   #asked = 0
   #reached = 0
   #askedOf: MemberId | null = null
   #askedAt = 0
-  /** The answer: this is to be applied. */
+  /** The received read index, until it is applied. */
   #position: number | null = null
-  /** The cluster to whose log that belongs. */
+  /** The cluster whose log `#position` refers to. */
   #cluster = ''
-  /** The position that all connected members were told; null if one was not. */
+  /** The applied position last reported to the members; null after a new connection. */
   #reported: number | null = null
   #reportedAt = -Infinity
 
@@ -58,12 +56,12 @@ export class Observer {
     this.#parts = parts
   }
 
-  /** Everything that was acknowledged before this number was asked for is applied here. */
+  /** The number of the latest `sync()` call that may resolve. */
   get synced (): number {
     return Math.max(0, this.#reached - 1)
   }
 
-  /** It follows the log, and there is a way to the coordinator. */
+  /** Whether this observer follows the log, and can reach the coordinator. */
   get ready (): boolean {
     return this.#isFollowing && this.#epoch > 0 && this.#parts.eligibility.hasCopy
   }
@@ -90,11 +88,10 @@ export class Observer {
     if (this.#askedOf !== null && number === this.#asked) this.#position ??= position
   }
 
-  /** After each input. */
   refresh (): void {
     const { viewState, eligibility: { hasCopy }, catchUp: { caughtUp } } = this.#parts
     const { knownView, installedView: view } = viewState
-    // It has all that the log of this view began with. A restart without a connection is to know where it belongs.
+    // Persist the view once caught up, so that the observer knows its cluster after an offline restart.
     if (knownView !== null && hasCopy && caughtUp && view?.epoch !== knownView.epoch) {
       viewState.installedView = knownView
       this.#host.persist({ view: knownView })
@@ -108,7 +105,7 @@ export class Observer {
     this.#submitTo(knownView)
   }
 
-  /** The coordinator takes writes once it has opened its view. */
+  /** Updates the route for writes, which needs the coordinator's view to be open. */
   #submitTo (knownView: View | null): void {
     const { submissions } = this.#parts
     const to = knownView === null || this.#reached === 0 ? null : this.#routeTo(knownView)
@@ -120,7 +117,7 @@ export class Observer {
     if (to !== null) submissions.connect(to, epoch)
   }
 
-  /** The coordinator, if it is connected, or a member that is connected with it: the same one as long as it is. */
+  /** The coordinator if connected; otherwise a member that can relay to it, preferably the current one. */
   #routeTo ({ epoch, coordinator, coordinatorStart }: View): MemberId | null {
     const { peers } = this.#parts
     if (peers.isUp(coordinator, coordinatorStart)) {
@@ -131,15 +128,14 @@ export class Observer {
   }
 
   /**
-   * This process has not registered yet, and the log knows its start, or a later one: so its disk was put back to an
-   * old image. What was written under that start, another process wrote.
+   * Whether the log already has this incarnation, or a later one, before this process has registered. If so, its disk
+   * was restored from an old image.
    */
   #hasStaleDisk (): boolean {
     const { self, start } = this.#host
     return [...this.#parts.applyScheduler.table.entries()].some(([, row]) => row.node === self && row.start >= start)
   }
 
-  /** The members that it can ask. */
   get #sources (): MemberId[] { return this.#parts.peers.sources(this.#parts.viewState.knownView) }
 
   #askIndex (): void {
@@ -159,7 +155,7 @@ export class Observer {
       sources.includes(this.#askedOf) &&
       (this.#position !== null || now - this.#askedAt < RETRY_MS)
     if (this.#wanted === this.#reached || isUnderWay || sources.length === 0) return
-    // The same question, if it has no answer yet: one may be on its way.
+    // A retry reuses the number, because the response may be in flight.
     if (this.#askedOf === null) this.#asked = this.#wanted
     this.#askedOf = sources.find(id => id !== this.#askedOf) ?? sources[0] as MemberId
     this.#askedAt = now

@@ -9,16 +9,15 @@ type ReadIndexParts = Readonly<{ log: Log, eligibility: Eligibility, peers: Peer
 
 interface ReadIndexRequest {
   readonly number: number
-  /** The end of the log at a moment when this node was current, after the question came; null until then. */
+  /** The log's end, sampled once this node may serve reads; null until then. */
   position: number | null
-  /** The log that this position belongs to. */
+  /** `Log.cuts` when `position` was sampled. */
   cuts: number
 }
 
 /**
- * Tells observers how far they have to follow the log to have everything that was acknowledged anywhere before they
- * asked: the "read index" of Raft's literature, here by the leases of any live member. One question for each peer is
- * under way.
+ * Serves Raft's "read index" to observers and learners: a position that covers every write acknowledged before the
+ * request. Any live member can answer, under its lease. Each peer has one request in flight.
  */
 export class ReadIndexes {
   readonly #host: Host
@@ -37,7 +36,7 @@ export class ReadIndexes {
   }
 
   onReadIndex (peer: MemberId, number: number): void {
-    // A question that comes again goes on waiting for the same position: the end of the log may move on faster.
+    // A retry keeps its position, or it might chase the log's end forever.
     if (this.#requests.get(peer)?.number !== number) this.#requests.set(peer, { number, position: null, cuts: 0 })
     this.answer()
   }
@@ -46,7 +45,6 @@ export class ReadIndexes {
     this.#requests.delete(peer)
   }
 
-  /** Answers what can be answered by now. */
   answer (): void {
     if (this.#requests.size === 0) return
     const { committed, end, cuts } = this.#log
@@ -59,7 +57,7 @@ export class ReadIndexes {
       const { number, position } = request
       if (position === null || request.cuts !== cuts || position > committed) continue
       this.#requests.delete(peer)
-      // The log shows an observer only the age of the last write, which may be long ago.
+      // Send the clock too: the log only gives an observer the time of the last write.
       const clock = this.#peers.isObserver(peer) ? this.#clock.reading : null
       if (clock !== null) this.#host.send(peer, { type: 'heartbeat', epoch: 0, sent: 0, applied: 0, clock })
       this.#host.send(peer, { type: 'index', number, position })

@@ -14,7 +14,6 @@ import type { View } from '../model/view.ts'
 
 type Snapshot = NonNullable<Persist['reset']>
 
-/** Of a node that holds nothing. */
 const emptySnapshot: Snapshot = { base: emptyLog, seeded: false, rows: [], keys: [], lineage: noLineage }
 
 type Restore = Omit<Effect & { type: 'restore' }, 'type'>
@@ -27,9 +26,7 @@ type InstallerParts = Readonly<{
   stallDetector: StallDetector
 }>
 
-/**
- * The copy of the data that is under way here, if any: what it does to the log, the tables, and the writes called here.
- */
+/** Installs an incoming snapshot: resets the log and the applied state, and writes the chunks. */
 export class SnapshotInstaller {
   readonly #host: Host
   readonly #viewState: ViewState
@@ -59,25 +56,25 @@ export class SnapshotInstaller {
     this.#unconfirmed = unconfirmed ?? null
   }
 
-  /** As it is on disk; null if none is under way. */
+  /** The progress of the running transfer; null if none. */
   get state (): CopyState | null { return this.#state }
-  /** The data are a state of the database, not half of a copy. */
+  /** Whether the store holds a whole database, not a partial snapshot. */
   get complete (): boolean { return this.#state === null }
-  /** The mark of the complete copy that the data are; null if they are confirmed, or no such copy. */
+  /** Set while an installed snapshot awaits confirmation by an independent member. */
   get unconfirmed (): Unconfirmed | null { return this.complete ? this.#unconfirmed : null }
-  /** Neither an apply nor a chunk is being written. */
+  /** Whether no apply or chunk is being written. */
   get atRest (): boolean { return this.#applyScheduler.atRest && !this.#restoring }
 
   /**
-   * For a node that is no member: follows the survivors of its cluster to their new one, which may lack data that it
-   * has. `then` runs once that is durable, here and below.
+   * Moves a non-member to the cluster formed by `recover()`, which may lack this node's data. Calls `then` once
+   * durable.
    */
   followSuccessor (view: View, then: () => void): void {
     this.#submissions.abandonUnassured()
     this.begin(emptySnapshot, then, this.#viewState.follow(view))
   }
 
-  /** The log, the tables and all positions begin anew. `step`: what becomes durable with that. */
+  /** Resets the log and the applied state to the snapshot's base, atomically with `step`. */
   begin (snapshot: Snapshot, then: () => void, step: Partial<Persist> = {}): void {
     const { base, ...tables } = snapshot
     this.#viewState.mustCopy = false
@@ -92,7 +89,7 @@ export class SnapshotInstaller {
     this.#host.persist(this.#isWitness ? step : { ...step, reset: snapshot }, then)
   }
 
-  /** A chunk is written: see `onRestored`. */
+  /** Starts writing a chunk. `onRestored()` follows. */
   restore (effect: Restore): void {
     this.#restoring = true
     this.#stallDetector.onBusy(true)
@@ -100,7 +97,7 @@ export class SnapshotInstaller {
     this.#host.emit({ type: 'restore', ...effect })
   }
 
-  /** An image is fetched. That may take hours, so the store does not count as busy. */
+  /** Starts fetching an image. That may take hours, so it is exempt from stall detection. */
   takeImage (from: MemberId): void {
     this.#restoring = true
     this.#host.emit({ type: 'image', from, applied: this.#applyScheduler.applied })
@@ -117,13 +114,13 @@ export class SnapshotInstaller {
     this.#stallDetector.onBusy(false)
   }
 
-  /** The copy is complete: the data are a state of the database again. Its mark becomes durable in the same step. */
+  /** Persists the transfer's completion, atomically with its unconfirmed mark. */
   finish (then: () => void, unconfirmed: Unconfirmed | null): void {
     const state = this.#state
     const isChange = unconfirmed !== null || this.#unconfirmed !== null
     this.#unconfirmed = unconfirmed
     this.#host.persist(isChange ? { copied: true, unconfirmed } : { copied: true }, () => {
-      // Another one may have begun before this was on disk.
+      // Another transfer may have begun during the write.
       if (this.#state !== state) return
       this.#state = null
       this.#log.intact = true
@@ -131,7 +128,7 @@ export class SnapshotInstaller {
     })
   }
 
-  /** Ends the mark, unless another copy has begun since it was read. */
+  /** Clears the unconfirmed mark, unless a newer transfer has replaced it. */
   confirm (mark: Unconfirmed): void {
     if (mark !== this.unconfirmed) return
     this.#unconfirmed = null

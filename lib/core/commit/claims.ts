@@ -5,20 +5,19 @@ import { PLAIN_LINK, PROBE_POSITION } from '../model/read-set.ts'
 
 /** No claim lasts longer, whatever its origin asks for. */
 export const CLAIM_MS_MAX = 60_000
-/** Beyond this, transactions race. */
+/** Beyond this many claims, transactions compete without queueing. */
 const CLAIMS_MAX = 1024
 
 interface Claim {
   readonly origin: number
   readonly footprint: Footprint
-  /** The lowest is the oldest. */
+  /** The queue position; lower is older. */
   readonly rank: number
   readonly until: number
-  /** Nothing was ahead of it at its last decision: it has had its turn at the next. */
+  /** Whether no older claim overlapped this one. If so, the next attempt uses up its rank. */
   readonly isFirst: boolean
 }
 
-/** A transaction, as it was submitted. */
 export interface Claimant {
   readonly origin: number
   readonly body: Uint8Array
@@ -26,21 +25,21 @@ export interface Claimant {
 }
 
 /**
- * The queue of contended transactions across nodes: no transaction may write what an older claim covers. This only
- * causes conflicts, so nothing but progress rests on it. See `spec/protocol.md`, "Contention".
+ * Queues contending transactions across nodes: none may write keys that an older claim covers. Claims only add
+ * conflicts, so they affect progress, not safety. See `spec/protocol.md`, "Contention".
  */
 export class KeyClaims {
   #claims: Claim[] = []
   #ranks = 0
 
-  /** Its place in the queue: that of its origin's claim on these keys, or else behind all. */
+  /** The transaction's queue position: the rank of its origin's overlapping claim, or Infinity. */
   rankOf (claimant: Claimant, now: number): number {
     if (claimant.reads.favourMs === 0 || this.#claims.length === 0) return Infinity
     const [own] = this.#own(claimant.origin, footprintOf(claimant), now)
     return own === undefined || (own.isFirst && isProbe(claimant)) ? Infinity : own.rank
   }
 
-  /** Whether an older claim is in its way. */
+  /** Whether an older claim blocks the transaction. */
   forbids (claimant: Claimant, rank: number, now: number): boolean {
     if (this.#claims.length === 0 || claimant.reads.link?.number === PLAIN_LINK) return false
     const asked = isProbe(claimant) ? footprintOf(claimant) : null
@@ -51,7 +50,7 @@ export class KeyClaims {
     })
   }
 
-  /** The decision on a transaction has got its position. A probe, and one that conflicts, holds a claim afterwards. */
+  /** Updates the claims once a transaction is sequenced. Probes and conflicting transactions get a claim. */
   onDecided (claimant: Claimant, isConflict: boolean, now: number): void {
     const { origin, reads: { favourMs } } = claimant
     const claims = isConflict || isProbe(claimant)
@@ -66,7 +65,7 @@ export class KeyClaims {
     others.sort((a, b) => a.rank - b.rank)
   }
 
-  /** The oldest first. */
+  /** The origin's unexpired claims that overlap `footprint`, oldest first. */
   #own (origin: number, footprint: Footprint, now: number): Claim[] {
     return this.#claims.filter(own => own.origin === origin && own.until > now && own.footprint.overlaps(footprint))
   }

@@ -22,31 +22,30 @@ interface Follower {
   state: 'away' | 'asked' | 'loading' | 'waiting' | 'streaming'
   /** The position to send next. */
   next: number
-  /** Whether it has installed the view. Only then do its ACKs count as votes. */
+  /** Whether the participant has installed the view. Only then are its ACKs votes. */
   installed: boolean
-  /**
-   * Its vote: the position up to which it has fsynced the log, as acknowledged in this epoch with the view installed.
-   */
+  /** The position that the participant has acknowledged as fsynced, with this view installed. */
   vote: number
-  /** The commit point that was last sent to it. */
+  /** The commit point last sent to the participant. */
   sentCommit: number
-  /** The position of the last entry that it submitted. A caller there waits until that commits. */
+  /** The position of the participant's latest write, whose caller awaits the commit. */
   lastSubmitted: number
-  /** The highest position that it has acknowledged, with or without the view installed. */
+  /** The highest acknowledged position, even before the view was installed. */
   received: number
-  /** Whether it cannot follow in this epoch: it needs entries that are truncated here, or its disk is stale. */
+  /** Whether the participant cannot follow in this epoch: it needs truncated entries, or its disk is stale. */
   lost: boolean
 }
 
 /**
- * The coordinator of the two-phase commit, for one epoch. Every other live member runs a `Participant`.
+ * The coordinator of the two-phase commit, for one epoch. Its `Sequencer` orders the writes, and every other live
+ * member runs a `Participant`.
  *
  * - Phase 1, prepare: `#append()` writes a group to the local log and sends PREPARE. `onAck()` collects the votes.
  * - Phase 2, commit: `#countVotes()` commits what every live member has fsynced, and `flush()` sends COMMIT, unless the
  *   next PREPARE has carried the commit point.
  *
  * Before phase 1, `onFollow()` aligns each participant's log with this one. The decision needs no record of its own,
- * because every later view has the committed entries: so a coordinator that fails blocks nobody for good.
+ * because every later view has the committed entries: so a failed coordinator blocks nobody permanently.
  *
  * Created once the view is durably opened, by the one process that may lead it. See `spec/protocol.md`, "A write".
  */
@@ -54,7 +53,6 @@ export class Coordinator {
   readonly view: View
   /** The end of the log with which the view was opened. */
   readonly openEnd: number
-  /** Decides what enters the log. */
   readonly sequencer: Sequencer
 
   readonly #host: Host
@@ -74,8 +72,8 @@ export class Coordinator {
   #announcesCommit = false
 
   /**
-   * `atEnd` is the state at the end of this node's log, and `line` the random name of the log from here on. `owners` is
-   * what the previous view knew of the owners of ephemeral keys.
+   * `atEnd` is the state at the log's end, `line` this epoch's history id, and `owners` tracks the owners of ephemeral
+   * keys.
    */
   constructor (
     host: Host,
@@ -131,7 +129,7 @@ export class Coordinator {
     this.#countVotes()
   }
 
-  /** The end that this member acknowledged last; 0 if it has not in this epoch. */
+  /** The highest position that the member has acknowledged in this epoch; 0 if none. */
   receivedBy (member: MemberId): number {
     return this.#followers.get(member)?.received ?? 0
   }
@@ -202,7 +200,7 @@ export class Coordinator {
     }
 
     const common = this.#log.tail.common(outline)
-    // The logs part before this one's base, so the missing entries cannot be sent.
+    // The logs diverge within the truncated prefix, so the missing entries cannot be sent.
     follower.lost = common < this.#log.base.position
     if (follower.lost) return
     const { epoch: commonEpoch } = this.#log.tail.nameAt(common)
@@ -230,7 +228,7 @@ export class Coordinator {
       if (this.#log.tail.holds(group)) this.#sendPrepare(peer, follower, group)
       else break
     }
-    // The next chunk goes out when this one has arrived.
+    // Send the next batch only once this one is acknowledged.
     follower.state = 'waiting'
   }
 
@@ -257,8 +255,8 @@ export class Coordinator {
   }
 
   /**
-   * Takes writes that were sent before the view changed, and appends them at once. A large write can take so long to
-   * send that its origin is excluded each time, and the origin's return changes the view again.
+   * Accepts writes sent in an earlier epoch, and appends them immediately. Otherwise a large write might never commit:
+   * its origin can be excluded during each slow upload, and readmission changes the view again.
    */
   onLateSubmit (node: MemberId, message: Message & { type: 'submit' }): void {
     this.sequencer.onLateSubmit(node, message)
@@ -290,7 +288,6 @@ export class Coordinator {
     this.#announcesCommit = false
   }
 
-  /** Whether `flush()` has anything to do. */
   get needsFlush (): boolean {
     if (this.#announcesCommit || !this.sequencer.isEmpty) return true
     for (const follower of this.#followers.values()) if (this.#needsCommit(follower, false)) return true

@@ -3,35 +3,33 @@ import type { Silence } from '../model/messages.ts'
 import type { OriginTable } from '../model/origins.ts'
 import { owns } from '../model/origins.ts'
 
-/** An owner is silent after this part of its session: it has missed a renewal. */
+/** The fraction of its session timeout after which an owner counts as silent. */
 const SILENT_AFTER = 0.2
 
 /**
- * The starts of nodes that own keys, as the coordinator has heard of them. One that has just begun to lead counts anew,
- * except for those that the coordinator before it has reported as silent.
+ * The coordinator's session timers for owners of ephemeral keys. A new coordinator restarts them, except for owners
+ * that its predecessor reported as silent.
  */
 export class Owners {
   readonly #heard = new Map<number, number>()
   readonly #since: number
-  /** When the silence began of those that were reported. */
+  /** When each owner reported by the previous coordinator fell silent. */
   readonly #reported: Map<number, number>
-  /** When the view ended in which these were heard; null as long as it goes on. */
   #pausedAt: number | null = null
-  /** Those whose end is on its way into the log. */
+  /** The owners whose `end` entry is queued. */
   readonly #ending = new Set<number>()
 
-  /** `now`: by `awake`, as everywhere here. */
+  /** All times in this class are `Host.awake` values. */
   constructor (now: number, reported: Iterable<readonly [origin: number, since: number]> = []) {
     this.#since = now
     this.#reported = new Map(reported)
   }
 
-  /** This process leads no more. */
   pause (now: number): void {
     this.#pausedAt ??= now
   }
 
-  /** It leads again, and nobody has in between. That time does not count. */
+  /** Continues the timers, excluding the pause. Requires that no other node coordinated meanwhile. */
   resume (now: number): Owners {
     const away = now - (this.#pausedAt ?? now)
     const next = new Owners(this.#since + away, [...this.#reported].map(([origin, at]) => [origin, at + away]))
@@ -51,7 +49,6 @@ export class Owners {
     this.#ending.add(origin)
   }
 
-  /** Those that were silent for too long. */
   expired (table: OriginTable, now: number): number[] {
     const lost: number[] = []
     for (const origin of this.#ending) {
@@ -68,7 +65,7 @@ export class Owners {
     return lost
   }
 
-  /** Those that have missed a renewal, or that this coordinator has never heard of. */
+  /** The owners that missed a renewal, or never contacted this coordinator. */
   silent (table: OriginTable, now: number): Silence[] {
     const silent: Silence[] = []
     for (const [origin, row] of table.entries()) {

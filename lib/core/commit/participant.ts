@@ -23,7 +23,7 @@ export class Participant {
   readonly #tailBytesMax: number
   readonly #onInstalled: (participant: Participant) => void
   #state: 'asked' | 'syncing' | 'installed' = 'asked'
-  /** Whether the view is on this node's disk, or queued for it. That outlasts a session. */
+  /** Whether the view is persisted or being persisted, possibly from an earlier session. */
   #hasView: boolean
   /** The end of the log with which the view was opened. The view is installed once this log reaches it. */
   #openEnd = 0

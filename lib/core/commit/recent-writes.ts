@@ -10,9 +10,9 @@ interface Write {
 }
 
 /**
- * The writes that were logged last, by which a coordinator tells whether what a transaction has read still holds. What
- * is older is unknown, and counts as changed. Ranges need the writes themselves; keys only their hashes, which go back
- * much further: a transaction may have to wait behind a long queue of its node.
+ * The latest writes, for the coordinator's conflict checks. Reads older than this history count as conflicts. Range
+ * checks need whole writes. Key checks need only hashes, which are kept much longer, because a transaction may queue
+ * for long at its node.
  */
 export class RecentWrites {
   readonly #bytesMax: number
@@ -20,17 +20,17 @@ export class RecentWrites {
   #writes: Array<Write | null> = []
   #head = 0
   #bytes = 0
-  /** Every write after this position is here. */
+  /** `#writes` holds every write after this position. */
   #base: number
-  /** How many bytes were gone through for ranges, since this began. */
+  /** The total bytes scanned by range checks. */
   scannedBytes = 0
   /**
-   * The last position that touches a key: of the last `keysMax` keys or so, and of as many before. By its hash with a
-   * sign, which V8 need not box.
+   * The last position that wrote each key, in two generations of about `keysMax` keys. Keyed by signed hash, which V8
+   * need not box.
    */
   #last = new Map<number, number>()
   #lastBefore = new Map<number, number>()
-  /** Each of the two has every key after this position. */
+  /** The positions after which `#last` and `#lastBefore` begin. */
   #keysBase: number
   #keysBaseBefore: number
 
@@ -42,7 +42,6 @@ export class RecentWrites {
     for (const { first, entries } of groups) entries.forEach((entry, i) => { this.add(first + i, entry) })
   }
 
-  /** The next entry has got its position. */
   add (position: number, entry: Entry): void {
     if (entry.kind !== 'write') return
     const { body } = entry
@@ -63,7 +62,7 @@ export class RecentWrites {
     this.#keysBase = position
   }
 
-  /** Whether a write after that state has touched what was read of it. */
+  /** Whether a write after `position` may have touched the keys or ranges read. */
   hasChanged ({ position, keys, ranges }: ReadSet): boolean {
     if (keys.length > 0 && position < this.#keysBaseBefore) return true
     if (keys.some(key => (this.#last.get(key | 0) ?? this.#lastBefore.get(key | 0) ?? 0) > position)) return true
@@ -79,7 +78,6 @@ export class RecentWrites {
     return false
   }
 
-  /** Nothing up to here is known, nor gone through: it is too much. */
   #resetWrites (position: number): void {
     this.#base = position
     this.#writes = []
@@ -94,11 +92,11 @@ export class RecentWrites {
 
   #evictOldest (): void {
     const { position, bytes } = this.#writes[this.#head] as Write
-    // Its body may have megabytes, and its slot stays for a while.
+    // Release the body now: it may be large, and compaction comes later.
     this.#writes[this.#head++] = null
     this.#base = position
     this.#bytes -= bytes
-    // Shifting an array once per write would cost its length each time.
+    // Compact in batches, because shifting the array takes linear time.
     if (this.#head < 1024 && this.#head < this.#writes.length) return
     this.#writes = this.#writes.slice(this.#head)
     this.#head = 0

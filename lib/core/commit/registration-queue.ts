@@ -3,28 +3,27 @@ import type { OriginTable } from '../model/origins.ts'
 
 type Registration = Entry & { readonly kind: 'register' }
 
-/** How long an observer keeps an id under which nothing has come yet, in milliseconds: its line may be slow. */
+/** How long an unused origin id is safe from eviction. The observer's connection may be slow. */
 const GRACE_PERIOD_MS = 5000
 
 /**
- * Only moves things along. Observers that want an id, in the order in which they came. There may be more of them than
- * the table of origins has rows: then one that has written something makes room for the next. Otherwise each would take
- * the row of another that has not written yet.
+ * Queues observers that wait for an origin id. If the origin table is full, only ids that were used or whose grace
+ * period is over are evicted; otherwise observers would evict each other before writing. Affects only progress.
  */
 export class RegistrationQueue {
   readonly #waiting = new Map<MemberId, { readonly registration: Registration, readonly isRelayed: boolean }>()
-  /** Until when ids stay under which nothing has come yet. */
+  /** When the grace period of each new id ends. */
   readonly #graceDeadlines = new Map<number, number>()
   readonly #since: number
 
-  /** `now`: by `awake`. */
+  /** `now` is a `Host.awake` value. */
   constructor (now: number) {
     this.#since = now
   }
 
   get isEmpty (): boolean { return this.#waiting.size === 0 }
 
-  /** It waits for an id. One for each node: an earlier start of it has ended. */
+  /** Queues a registration, replacing that of an earlier incarnation. */
   add (registration: Registration, isRelayed: boolean): void {
     if (registration.start >= (this.#waiting.get(registration.node)?.registration.start ?? 0)) {
       this.#waiting.set(registration.node, { registration, isRelayed })
@@ -32,8 +31,8 @@ export class RegistrationQueue {
   }
 
   /**
-   * The observers whose turn it is, each with the id that makes room for it, if one has to. `isUp`: whether there is a
-   * session with that start of a node.
+   * Dequeues the registrations that fit into the table, each with the id to evict, if any. Drops disconnected
+   * observers.
    */
   next (table: OriginTable, now: number, isUp: (node: MemberId, start: number) => boolean): Registration[] {
     const { free, leaving } = table.roomForObservers(
@@ -50,7 +49,7 @@ export class RegistrationQueue {
     return registrations
   }
 
-  /** It has got this id. */
+  /** Starts a new id's grace period, and forgets expired ones. */
   onRegistered (id: number, now: number): void {
     this.#graceDeadlines.set(id, now + GRACE_PERIOD_MS)
     for (const [other, until] of this.#graceDeadlines) if (until <= now) this.#graceDeadlines.delete(other); else break

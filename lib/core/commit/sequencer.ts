@@ -85,7 +85,7 @@ export class Sequencer {
   readonly reports: SilenceReports
   readonly #registrations: RegistrationQueue
 
-  /** `line`: the random name of the log from here on. */
+  /** `line` is this epoch's history id. */
   constructor (
     host: Host,
     parts: SequencerParts,
@@ -107,11 +107,10 @@ export class Sequencer {
     this.reports = new SilenceReports(host, parts.peers, view, () => owners.silent(table, host.awake))
     const first = parts.log.end + 1
     this.#lineage = view.level > 1 ? { ...lineage, lines: [...lineage.lines, [first, line]] } : noLineage
-    // The line's entry comes first, so that every position of this epoch has a name.
+    // Log the history id first, so that it covers every position of this epoch.
     if (view.level > 1) this.#incoming.push({ kind: 'line', name: line })
   }
 
-  /** Whether nothing waits for a position. */
   get isEmpty (): boolean {
     return this.#incoming.length === 0 && this.#registrations.isEmpty
   }
@@ -123,12 +122,12 @@ export class Sequencer {
     this.reports.update()
   }
 
-  /** Queues the entry that gives this start of a node its origin id. */
+  /** Queues the entry that gives this incarnation its origin id. */
   onRegister (node: MemberId, start: number, observer: boolean, isRelayed = false): void {
     if (this.#table.find(node, start) !== undefined) return
-    // A REGISTER that was delayed in a relay must not end a later start of its node.
+    // A REGISTER delayed in a relay must not end a later incarnation.
     if (this.#table.hasLater(node, start)) return
-    // Queue one REGISTER for each node: a later start replaces an earlier one.
+    // Queue one REGISTER per node, for its latest incarnation.
     const other = this.#incoming.findIndex(entry => entry.kind === 'register' && entry.node === node)
     const { start: newest = 0 } = (this.#incoming[other] ?? {}) as Partial<Entry & { kind: 'register' }>
     if (start < newest) return
@@ -153,12 +152,12 @@ export class Sequencer {
     if (message.type === 'register') return this.onRegister(node, start, true, true)
     const row = this.#table.get(message.origin)
     if (message.type === 'renew') {
-      // The origin repeats it: losing one does no harm.
+      // RENEW is periodic, so losing one is harmless.
     } else if (row?.node === node && row.start === start) {
       const number = message.type === 'submit' ? message.first : message.number
       if (number > this.#highest(message.origin) + 1) return this.#refuse(node, via, 'leaves out a number')
     } else if (message.type === 'submit') {
-      // Of an earlier start's messages, only WITHDRAW counts: it asks for an outcome.
+      // Drop an earlier incarnation's writes. Its WITHDRAW still counts, as a query for an outcome.
       return
     }
     if (message.type === 'renew') this.onRenew(node, message, via)
@@ -218,9 +217,9 @@ export class Sequencer {
     const row = this.#table.get(origin)
     if (row === undefined) return
     const isTooFarAhead = number > this.#highest(origin) + NUMBERS_AHEAD_MAX
-    // A caller that asks about another origin's write may have misspelt its id.
+    // Ignore, rather than refuse, a bad query about another node's write: the caller may have misspelt the id.
     if (row.node !== node && (isTooFarAhead || !this.#isOver(row))) return
-    // The same goes for the id of an earlier start of the caller's own node.
+    // An id from an earlier incarnation of the caller's node may be misspelt too.
     if (isTooFarAhead && this.#isOver(row)) return
     if (this.#isFull(via !== node) || isTooFarAhead) return this.#refuse(node, via, 'withdraws what no origin would')
 
@@ -249,7 +248,7 @@ export class Sequencer {
     else this.#host.send(via, { type: 'unrelayed', node })
   }
 
-  /** Whether this start of a node has stopped taking part, so that other nodes may withdraw its writes. */
+  /** Whether this incarnation has stopped participating, so that other nodes may withdraw its writes. */
   #isOver ({ node, start }: OriginRow): boolean {
     const { peers, failureDetector } = this.#parts
     if (node === this.#host.self) return start !== this.#host.start
@@ -321,7 +320,7 @@ export class Sequencer {
       return { kind: 'skip', origin, number, reason: 'withdrawn' }
     }
     const row = this.#table.get(origin)
-    // A later start of its node has registered meanwhile, and `outcome()` already reports the write as aborted.
+    // The origin has ended meanwhile, and `outcome()` already reports the write as aborted.
     if (row?.ended === true) return null
     const first = key === '' ? undefined : this.#keys.get(key)
     // A transaction that runs again may write something else, so its body is not compared.
@@ -340,12 +339,12 @@ export class Sequencer {
       return { kind: 'skip', origin, number, reason: 'crowded' }
     }
     if (reads?.deadlines === undefined) return entry
-    // A TTL counts from the age of its group, which only this node knows.
+    // Convert deadlines to TTLs, which count from the group's timestamp. Only the coordinator knows that.
     const now = this.#parts.clock.age
     return { ...entry, body: withTtls(body, new Map(reads.deadlines.map(({ index, age }) => [index, age - now]))) }
   }
 
-  /** Whether a transaction's reads are still current. Equal lines prove that its position refers to this log. */
+  /** Whether a transaction's reads are still current. Equal history ids prove that its position refers to this log. */
   #readsAreCurrent (claimant: Claimant): boolean {
     const { origin, reads } = claimant
     const isFresh = reads.link?.follows === true
@@ -422,7 +421,7 @@ export class Sequencer {
             : entry.kind === 'register'
               ? entry.node
               : this.#table.get(entry.origin)?.node
-        // An id may have left the table since its number was taken.
+        // The origin may have been evicted while its write was queued.
         if (node === undefined) continue
         onPlaced(node, first + entries.length)
         this.#table.take(first + entries.length, entry, undefined, level)

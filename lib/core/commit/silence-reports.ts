@@ -7,24 +7,25 @@ import type { View } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 
 /**
- * Tells the live members which owners are silent, so that the next coordinator goes on counting.
- * A report is a promise not to answer these owners. So one that comes back is answered only when every member that may
- * have heard of its silence has noted a report without it. See `spec/protocol.md`, "Silent owners".
+ * Reports silent owners of ephemeral keys to the live members, so that the next coordinator continues their timeouts. A
+ * report promises not to renew these owners. A returning owner is therefore renewed only after every recipient has
+ * acknowledged a report without it. See `spec/protocol.md`, "Silent owners".
  */
 export class SilenceReports {
   readonly #host: Host
   readonly #peers: Peers
   readonly #view: View
   readonly #silent: () => readonly Silence[]
-  /** Of the newest report; 0: none was needed yet. */
+  /** The latest report's number; 0 if none. */
   #number = 0
   #listed: ReadonlySet<number> = new Set()
-  /** The members that were sent a report, with the newest that they have noted. */
+  /** The latest report that each recipient has acknowledged. */
   readonly #noted = new Map<MemberId, number>()
-  /** Owners that are listed no more: the first report without them, and the answer that waits for it to be noted. */
+  /**
+   * For each returned owner, the first report without it, and the response that awaits that report's acknowledgement.
+   */
   readonly #returned = new Map<number, { readonly number: number, answer: (() => void) | null }>()
 
-  /** `silent`: who is, at this moment. */
   constructor (host: Host, peers: Peers, view: View, silent: () => readonly Silence[]) {
     this.#host = host
     this.#peers = peers
@@ -32,17 +33,17 @@ export class SilenceReports {
     this.#silent = silent
   }
 
-  /** Sends a report if other owners are silent than in the last one. */
+  /** Sends a report if the set of silent owners has changed. */
   update (): void {
     const owners = this.#silent()
     if (owners.length === this.#listed.size && owners.every(({ origin }) => this.#listed.has(origin))) return
     this.#report(owners)
   }
 
-  /** A new session: the peer may have missed a report, or restarted. */
+  /** Reports again, because a reconnected peer may have missed a report, or restarted. */
   onUp (peer: MemberId): void {
     if (this.#number === 0 || !isLive(this.#view, peer)) return this.update()
-    // It runs an older program now, so it has restarted and forgotten all reports.
+    // A downgraded peer has restarted, and so forgotten all reports.
     if (this.#peers.level(peer) < SILENT_VERSION) this.#noted.delete(peer)
     this.#report(this.#silent())
   }
@@ -86,7 +87,10 @@ export class SilenceReports {
   }
 }
 
-/** The newest report that a live member has got. It is in memory only: without one, a coordinator counts anew. */
+/**
+ * The coordinator's latest report of silent owners. Not persisted: without it, a new coordinator restarts their
+ * timeouts.
+ */
 export class ReceivedSilenceReport {
   readonly #host: Host
   #last: { readonly report: Message & { type: 'silent' }, readonly at: number } | null = null
@@ -95,13 +99,15 @@ export class ReceivedSilenceReport {
     this.#host = host
   }
 
-  /** Only in the epoch that this node has promised last: in a later one, it may have acted on the report before. */
+  /**
+   * Stores and acknowledges a report. Call only for the promised epoch: a later one may have used the previous report.
+   */
   take (from: MemberId, report: Message & { type: 'silent' }): void {
     this.#last = { report, at: this.#host.awake }
     this.#host.send(from, { type: 'noted', epoch: report.epoch, number: report.number })
   }
 
-  /** Since when, by `awake`, the coordinator of that epoch has not answered these owners. */
+  /** The owners reported in `epoch`, and when each fell silent, by `Host.awake`. */
   of (epoch: number): Array<[origin: number, since: number]> {
     if (this.#last?.report.epoch !== epoch) return []
     const { report, at } = this.#last

@@ -10,7 +10,7 @@ import type { LogTail } from './log-tail.ts'
 import type { OriginRow } from '../model/origins.ts'
 import { OriginTable } from '../model/origins.ts'
 
-/** The state at the end of the log that decides what may enter it. */
+/** The state after the log's last entry, against which the `Sequencer` checks new writes. */
 export interface EndOfLog {
   readonly table: OriginTable
   readonly keys: IdempotencyTable
@@ -63,7 +63,7 @@ export class ApplyScheduler {
   /** The size of the last apply as a multiple of an ordinary one: above 1 if it has a large write. */
   get size (): number { return this.#size }
   get table (): OriginTable { return this.#table }
-  /** The lineage at `at`, so with the apply under way. */
+  /** The lineage, including the apply in progress. */
   get lineage (): Lineage { return this.#lineage }
   /** The time of the log at `applied`. */
   get timeApplied (): number { return this.#timeApplied }

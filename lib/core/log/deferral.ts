@@ -3,7 +3,7 @@ import type { Group } from '../model/entry.ts'
 import { lastPosition } from '../model/entry.ts'
 import type { Log } from './log.ts'
 
-/** Entries may become visible until the log in memory is this many times `bytesMax`: an apply may be under way. */
+/** Deferral stops when the in-memory log reaches this multiple of `bytesMax`. The margin covers a running apply. */
 const VISIBLE_FACTOR = 4
 
 const noGroups: readonly Group[] = []
@@ -32,7 +32,7 @@ export class Deferral {
     return this.demanded <= this.#applyScheduler.applied && this.#log.tail.bytes < VISIBLE_FACTOR * this.#bytesMax
   }
 
-  /** The groups that, on top of the store, make up the visible state, whether or not a running apply has landed. */
+  /** The groups that reads must overlay on the store. Correct whether or not a running apply has finished. */
   get unapplied (): readonly Group[] {
     const { visible, applied, at } = this.#applyScheduler
     if (visible === applied) return noGroups
@@ -41,7 +41,10 @@ export class Deferral {
 
   onTick (): void { this.#due = this.#applyScheduler.visible }
 
-  /** Makes groups visible up to `through`, and passes them to `take`. Stops at one that changes more than the data. */
+  /**
+   * Makes groups visible up to `through`, and passes them to `take`. Stops at a group with entries other than writes
+   * and skips.
+   */
   reveal (through: number, take: (group: Group) => void): void {
     this.#log.tail.visit(this.#applyScheduler.visible, group => {
       const isPlain = group.entries.every(({ kind }) => kind === 'write' || kind === 'skip')

@@ -4,9 +4,7 @@ import type { Entry, Group, EntryId } from '../model/entry.ts'
 import { emptyLog, groupBytes, lastPosition } from '../model/entry.ts'
 import type { LogOutline } from '../model/messages.ts'
 
-/**
- * What the core knows of this node's log: the groups after *applied* themselves, and the outline of all of it.
- */
+/** The in-memory log: the unapplied groups, and the epoch boundaries of the whole log. */
 export class LogTail {
   /** Groups with entries after `base`, in order. */
   #groups: Group[] = []
@@ -17,7 +15,7 @@ export class LogTail {
   #base: number
   #bytes = 0
 
-  /** `runs` outlines the whole log up to `base`; its last run must end there. */
+  /** `runs` lists the last entry of each epoch, and must end at `base`. */
   constructor (base: number, runs: readonly EntryId[]) {
     this.#base = base
     this.#runs = [...runs]
@@ -33,12 +31,11 @@ export class LogTail {
     return this.#runs[this.#runs.length - 1] ?? emptyLog
   }
 
-  /** Of the groups in memory. */
   get bytes (): number {
     return this.#bytes
   }
 
-  /** True if a group in memory ends there, or nothing after it is in memory. */
+  /** Whether `position` is the base, or the end of a group in memory. */
   isBoundary (position: number): boolean {
     if (position === this.#base) return true
     const group = this.#groups[this.#indexAfter(position - 1)]
@@ -65,7 +62,6 @@ export class LogTail {
     }
   }
 
-  /** The same, as an array. */
   after (position: number): Group[] {
     return this.#groups.slice(this.#indexAfter(position))
   }
@@ -86,15 +82,15 @@ export class LogTail {
     }
     this.#base = Math.max(this.#base, position)
 
-    // Shifting an array once per group would cost its length each time. But until it is compacted, it keeps the memory
-    // of the dropped groups, and under steady load it is never empty.
+    // Compact once half of the array is dropped. Shifting per group would take linear time, and waiting for an empty
+    // array would leak under steady load.
     if (2 * this.#head >= this.#groups.length) {
       this.#groups = this.#groups.slice(this.#head)
       this.#head = 0
     }
   }
 
-  /** The log begins anew, after this name. */
+  /** Empties the log, which continues after the given entry. */
   reset (name: EntryId): void {
     this.#groups = []
     this.#head = 0
@@ -122,19 +118,19 @@ export class LogTail {
     return removed
   }
 
-  /** All of it: one that was cut short would make its owner cut more than it may. */
+  /** The epoch boundaries after `committed`. Omitting any would make this node cut too much when aligning. */
   outline (committed: number): LogOutline {
     return { base: committed, runs: this.#runs.filter(run => run.position > committed) }
   }
 
-  /** The name of the log up to a position, not before where it was truncated: what is before has lost its epoch. */
+  /** The id of the entry at `position`, which must not precede the truncation point. */
   nameAt (position: number): EntryId {
     // The empty log has no epoch, whatever follows it.
     if (position === 0) return emptyLog
     return { position, epoch: this.#runs.find(run => run.position >= position)?.epoch ?? 0 }
   }
 
-  /** Whether a log of this name is the beginning of this one. The same limit. */
+  /** Whether the log contains this entry. Not valid before the truncation point. */
   has ({ position, epoch }: EntryId): boolean {
     return position <= this.end.position && this.nameAt(position).epoch === epoch
   }
@@ -144,14 +140,14 @@ export class LogTail {
     return this.has({ position: lastPosition(group), epoch: group.epoch })
   }
 
-  /** The log does not reach back beyond this position any more. */
+  /** Forgets the epochs that end before `position`. */
   truncate (position: number): void {
     this.#runs = this.#runs.filter(run => run.position >= position)
   }
 
   /**
-   * The last position up to which another log is the same as this one. Names that both have are common. So is what is
-   * committed, unless something was lost: the other side compares the names there.
+   * The last position that both logs share. Committed entries are assumed to match; the peer verifies that by comparing
+   * the epoch there.
    */
   common (other: LogOutline): number {
     for (let i = other.runs.length - 1; i >= 0; i--) {

@@ -13,8 +13,9 @@ import type { Submissions } from '../origin/submissions.ts'
 import type { View } from '../model/view.ts'
 
 /**
- * This node's copy of the log. `append()` is phase 1 of the two-phase commit on this node, and `commit()` phase 2.
- * Between them, and until it is applied, a write's keys are *pending*.
+ * This node's log. `append()` is phase 1 of the two-phase commit, and `commit()` phase 2. Until a write is applied, it
+ * stays in `LogTail`, and its keys in `PendingKeys`. `ApplyScheduler` and `Deferral` decide when to apply, and
+ * `Retention` when to truncate.
  */
 export class Log {
   readonly tail: LogTail
@@ -60,7 +61,6 @@ export class Log {
   /** The position and epoch up to which the log is truncated. */
   get base (): EntryId { return this.#base }
   get end (): number { return this.tail.end.position }
-  /** The position up to which the log is durable. */
   get durableEnd (): number { return this.#durableEnd }
   /** The position up to which the log is known to be committed. */
   get committed (): number { return this.#committed }
@@ -106,7 +106,6 @@ export class Log {
     this.#submissions.onCommitted(position, view)
   }
 
-  /** Called when these groups have been applied to the store. */
   onApplied (groups: readonly Group[]): void {
     for (const group of groups) this.pending.release(group)
     const last = groups[groups.length - 1]
@@ -131,7 +130,7 @@ export class Log {
     this.#retention.reset(base.position)
   }
 
-  /** Drops the prefix that is no longer needed: see `Retention`. An erasure gives the position that it wants. */
+  /** Drops the prefix that `Retention` no longer needs. An erasure passes `wanted` to force truncation there. */
   truncate (byAll: number, byLive: number, wanted?: number): void {
     const position = wanted !== undefined && wanted <= byLive ? wanted : this.#retention.truncation(byAll, byLive)
     if (position === null || position <= this.#base.position || position > this.tail.base) return

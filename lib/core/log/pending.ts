@@ -4,11 +4,11 @@ import { HashTable } from '../model/hash-table.ts'
 import { hashKey, Operations, touches } from '../model/operations.ts'
 
 /**
- * The keys of a write with more operations are gathered only when a caller reads. Then one key in 32 that it does not
- * touch has to wait for it, and so does every range.
+ * A write with more operations gets a lazily built Bloom filter. One unrelated key in 32 then waits for it, as does
+ * every range.
  */
 const LARGE_WRITE_OPS = 100_000
-/** No read has to index more than this. */
+/** Bounds the indexing work that one read can trigger. */
 const UNINDEXED_BYTES_MAX = 4 * 1024 * 1024
 
 /**
@@ -37,7 +37,7 @@ export class PendingKeys {
     return last
   }
 
-  /** The same for all of these keys. */
+  /** The position that a read of these keys must wait for. */
   positionOf (keys: readonly Uint8Array[]): number {
     return keys.reduce((position, key) => Math.max(position, this.position(key)), 0)
   }
@@ -49,7 +49,7 @@ export class PendingKeys {
     if (this.#unindexedBytes > UNINDEXED_BYTES_MAX) this.#index()
   }
 
-  /** The group is applied. */
+  /** Removes the keys of an applied group. */
   release (group: Group): void {
     if (this.#unindexed.delete(group.first)) {
       this.#unindexedBytes -= groupBytes(group)
@@ -83,15 +83,14 @@ export class PendingKeys {
   }
 }
 
-/** A write with operations: its body begins with their number. */
+/** Whether the entry is a non-empty write. A body begins with its operation count. */
 function isChange (entry: Entry): boolean {
   return entry.kind === 'write' && entry.body[0] !== 0
 }
 
-/** The keys of a large write. */
 class LargeWriteFilter {
   readonly #operations: Operations
-  /** One for each hash, as far as there is room: 32 for a key. */
+  /** A Bloom filter with one hash, and 32 bits per key. */
   #bits: Int32Array | null = null
 
   constructor (operations: Operations) {
@@ -115,22 +114,19 @@ class LargeWriteFilter {
   }
 }
 
-/** So many operations are looked through for ranges in this time, in milliseconds. */
+/** The most operations that range reads scan per `SCAN_WINDOW_MS`. */
 const SCAN_OPS_MAX = 100_000
 const SCAN_WINDOW_MS = 50
 
 /**
- * Finds what the read of a range has to wait for. Each time, it goes through all that is pending: so where that is
- * much, and read often, the rest waits for all of it, which is sooner.
+ * Finds the position that a range read must wait for, by scanning pending writes. Once the scan budget is spent, reads
+ * wait for all pending writes, which is faster.
  */
 export class PendingRanges {
   #scanned = 0
   #since = 0
 
-  /**
-   * The last position in these groups, which are pending, that touches a key for which `inRange` holds; 0 if none. It
-   * may be a later one.
-   */
+  /** The last position in `groups` that writes a key in the range; 0 if none. May overestimate. */
   lastTouching (groups: readonly Group[], inRange: (key: Uint8Array) => boolean, awake: number): number {
     if (awake - this.#since >= SCAN_WINDOW_MS) {
       this.#since = awake

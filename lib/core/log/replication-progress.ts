@@ -2,14 +2,14 @@ import type { MemberId } from '../model/entry.ts'
 import type { View } from '../model/view.ts'
 import { isLive } from '../model/view.ts'
 
-/** Up to where each member is known to have the log, or its effects on the data. Only shown to people. */
+/** The log position that each member is known to hold. For display only. */
 export class ReplicationProgress {
-  /** Of those that were live in an earlier view. */
+  /** The members' positions when the current view began. */
   #held = new Map<MemberId, number>()
   #view: View | null = null
   #committed = 0
 
-  /** All live members of this view have everything up to here. */
+  /** Records that all live members of `view` hold `position`. */
   onCommit (position: number, view: View): void {
     if (view !== this.#view) this.#held = new Map(view.members.map(id => [id, this.heldBy(id)]))
     this.#view = view

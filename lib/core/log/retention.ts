@@ -1,9 +1,8 @@
 import type { LogMark } from '../model/config.ts'
 
-/** So many, evenly over a log, are enough. */
 const MARKS_MAX = 128
 
-/** Marks of a log of any size, while it is read. */
+/** Samples evenly spaced byte offsets while a log of unknown size is read. */
 export class LogMarks {
   #marks: LogMark[] = []
   #end: LogMark | null = null
@@ -18,21 +17,21 @@ export class LogMarks {
     this.#step = 2 * this.#end.bytes / MARKS_MAX
   }
 
-  /** The last is the end of the log. */
+  /** The marks, including one for the log's end. */
   get all (): LogMark[] {
     const last = this.#marks[this.#marks.length - 1]
     return this.#end === null || last === this.#end ? this.#marks : [...this.#marks, this.#end]
   }
 }
 
-/** Which part of the log may be dropped, by how many bytes it takes and by who has applied it. */
+/** Decides where to truncate the log, from its size and the members' applied positions. */
 export class Retention {
   readonly #bytesMax: number
-  /** Ends of groups, with the bytes of the log up to there since this start; the first is where the log begins. */
+  /** Sampled group ends, with cumulative byte offsets. The first is the log's base. */
   #marks: LogMark[]
   #end: LogMark
 
-  /** `marks`: of the log behind `base`; the last is its end. */
+  /** `marks` covers the log from `base` through its end. */
   constructor (bytesMax: number, base: number, marks: readonly LogMark[]) {
     this.#bytesMax = bytesMax
     this.#marks = [{ position: base, bytes: 0 }, ...marks]
@@ -55,7 +54,6 @@ export class Retention {
     this.#end = { position, bytes: Math.max(this.#marks[this.#marks.length - 1]?.bytes ?? 0, 0) }
   }
 
-  /** The log begins anew, empty. */
   reset (base: number): void {
     this.#marks = [{ position: base, bytes: 0 }]
     this.#end = { position: base, bytes: 0 }
@@ -67,8 +65,8 @@ export class Retention {
   }
 
   /**
-   * Where to truncate: at most at `byAll`, what all members have applied; if the log takes more than its limit, at most
-   * at `byLive`. A quarter of the limit is always kept. Null if it is not worth it.
+   * The position to truncate at, or null. It is at most `byAll` (applied by all members), or `byLive` (by the live
+   * ones) if the log is over its limit. A quarter of the limit is always kept.
    */
   truncation (byAll: number, byLive: number): number | null {
     const { bytes } = this

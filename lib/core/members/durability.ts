@@ -1,25 +1,24 @@
 import type { Effect, Persist } from '../model/effects.ts'
 
-/** Tracks the steps on their way to the disk, and runs what waits for them. */
+/** Tracks `persist` effects in flight, and runs their callbacks. */
 export class Durability {
   readonly #emit: (effect: Effect) => void
   #lastId = 0
-  /** In the order of their ids. */
   #waiting: Array<{ readonly id: number, readonly since: number, readonly then: () => void }> = []
   #applied = 0
-  /** The step with which the last copy began. */
+  /** The id of the write that began the latest snapshot transfer. */
   #copyId = 0
 
   constructor (emit: (effect: Effect) => void) {
     this.#emit = emit
   }
 
-  /** All up to here is applied on stable storage. */
+  /** The position up to which applies are durable. */
   get applied (): number {
     return this.#applied
   }
 
-  /** Since when the oldest step is under way, by the clock of `persist`; null if none is. */
+  /** When the oldest write in flight began, by `Host.awake`; null if none. */
   get since (): number | null {
     return this.#waiting[0]?.since ?? null
   }
@@ -42,13 +41,13 @@ export class Durability {
     this.#emit({ type: 'persist', id, persist: unconfirmed === undefined ? persist : { ...persist, unconfirmed } })
     this.#waiting.push({ id, since: awake, then })
     if (reset === null) return
-    // A copy begins: none of it is applied yet.
+    // A snapshot transfer begins, so nothing is applied yet.
     this.#applied = 0
     this.#copyId = id
   }
 
   onPersisted (id: number, applied: number): void {
-    // An earlier step tells of the data before. Their positions may be higher, and those of another log.
+    // Writes from before the snapshot transfer report positions of the old log, which may be higher.
     if (id >= this.#copyId) this.#applied = Math.max(this.#applied, applied)
     while (this.#waiting.length > 0 && (this.#waiting[0] as { id: number }).id <= id) this.#waiting.shift()?.then()
   }

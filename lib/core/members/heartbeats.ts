@@ -10,19 +10,16 @@ import type { PaceReports } from './pace-reports.ts'
 import type { Peers } from './peers.ts'
 import { isLive, majority } from '../model/view.ts'
 
-/**
- * How often a lease is asked for, in milliseconds: several times while one lasts, and the answer to one may take as
- * long.
- */
+/** The heartbeat interval. Several fit into one lease, because a grant may be deferred by one interval. */
 export const HEARTBEAT_MS = 150
-/** Ticks are not exact: one that comes this much too soon still counts. */
+/** Tolerates timer jitter: a heartbeat may be sent this much early. */
 const SLACK_MS = 25
 /**
- * A grant is sent at once if none has been for this long. So each live member keeps measuring its round trips to all
- * others, and the shortest is their distance, however slow the first ones were.
+ * One grant per this interval is sent immediately, so that live members keep measuring their true round-trip times,
+ * however slow the first ones were.
  */
 const MEASURE_MS = 1000
-/** This many grants span more than `MEASURE_MS`, so one of them was sent at once. */
+/** This many grants span more than `MEASURE_MS`, so they include an undeferred one. */
 const LATE_GRANTS_MAX = 10
 
 type HeartbeatParts = Readonly<{
@@ -36,9 +33,7 @@ type HeartbeatParts = Readonly<{
 
 export type LeaseState = 'free' | 'valid' | 'expired' | 'none'
 
-/**
- * Exchanges heartbeats with the other members: they tell that a member is there, what it has applied, and grant leases.
- */
+/** Exchanges heartbeats, which show liveness, report applied positions, and request read leases. */
 export class Heartbeats {
   readonly leases: Leases
   /**
@@ -81,25 +76,24 @@ export class Heartbeats {
     if (this.#host.now - this.#sentAt >= this.#intervalMs - SLACK_MS) this.#beat()
   }
 
-  /** Another view is installed: leases of the last one are void. */
+  /** Replaces the previous view's leases by requesting new ones. */
   onEntered (): void {
     this.leases.drop()
     this.lateGrants.clear()
     this.#beat()
   }
 
-  /** This node answers no more reads: no member need wait for its lease. */
+  /** Releases this node's lease, so that no member waits for its expiry. */
   onStop (): void {
     this.#beat(0)
   }
 
-  /** Drops the grant that is owed to this peer. Its next start has another clock, and could mistake it for its own. */
+  /** Drops the peer's deferred grant, which its next incarnation, with another clock, could mistake for its own. */
   onDown (peer: MemberId): void {
     this.#deferredGrants.delete(peer)
     this.lateGrants.delete(peer)
   }
 
-  /** It is no member. */
   forget (peer: MemberId): void {
     this.#applied.delete(peer)
     this.#granted.delete(peer)
@@ -154,11 +148,11 @@ export class Heartbeats {
     else this.#answers.set(from, { sent, ms: this.#host.now - sent })
   }
 
-  /** Whether consistent reads may be answered at this moment, as far as others are concerned. */
+  /** The state of this node's read lease. 'free': the view needs no leases. */
   lease (now: number, wall: number): LeaseState {
     const { self } = this.#host
     const { installedView: view, vow } = this.#viewState
-    // A witness needs none.
+    // Only live members hold leases, so never a witness.
     if (view === null || vow.epoch !== view.epoch || !isLive(view, self)) return 'none'
     if (view.leaseFree) return 'free'
     return this.leases.valid(now, wall, majority(view.members) - 1) ? 'valid' : 'expired'
@@ -198,7 +192,7 @@ export class Heartbeats {
   get #epoch (): number {
     const { self } = this.#host
     const { installedView: view, vow } = this.#viewState
-    // A witness needs no lease, and the others would have to wait for it.
+    // Non-live nodes, such as witnesses, request no lease: view changes would have to wait for its expiry.
     return view === null || view.leaseFree || vow.epoch !== view.epoch || !isLive(view, self) ? 0 : view.epoch
   }
 }

@@ -1,12 +1,12 @@
 import type { MemberId } from '../model/entry.ts'
 
-/** A vote or a tick adds to a score if it is later than this, and than this many ordinary rounds. */
+/** A delay counts as lag if it exceeds both this and `LAG_ROUNDS` average commit rounds. */
 const LAG_MS = 20
 const LAG_ROUNDS = 3
 /** Fewer than `LAG_ROUNDS`, so that a member near the threshold is not promoted and demoted in turn. */
 const TOLERATED_ROUNDS = 2
 const HALF_LIFE_MS = 5000
-/** A delay that is over adds at most this much to a score, so that a single one demotes nobody. */
+/** The most that one finished delay adds to a score, so that a single delay demotes nobody. */
 const DELAY_MAX_MS = 200
 /** A round counts as at most this long in the average. */
 const ROUND_MAX_MS = 400
@@ -14,10 +14,10 @@ const ROUND_MAX_MS = 400
 const WRITES_MS = 2000
 /** A member gets this much longer if it may be fetching the rest of the log, or sending a large message. */
 const GRACE_MS = 400
-/** A tick that is this late has missed its turn: the process was paused. */
+/** A tick this late means that the process was paused. */
 const PAUSE_MS = 50
 
-/** The wait for the votes of all live members up to a position. Times are those of `Pace.running`. */
+/** The wait for all live members' votes up to `end`. Times are `StallDetector.running` values. */
 interface Wait {
   readonly end: number
   readonly began: number
@@ -27,7 +27,7 @@ interface Wait {
   enoughAt: number | null
 }
 
-/** One group on its way to the live members. */
+/** The timing of the one group that is being sampled. */
 interface Round extends Wait {
   /** For how long this process was paused just before. */
   readonly pausedMs: number
@@ -43,14 +43,14 @@ export class LagMeter {
   readonly #roundTripOf: (id: MemberId) => number
   readonly #scores = new Map<MemberId, number>()
   #live: readonly MemberId[] = []
-  /** A vote lags if it comes after this many others. */
+  /** The number of votes after which the remaining ones count as lagging. */
   #enough = 0
   /** How many members have to stay live. A promoted learner's vote would lag if it came after theirs. */
   #needed = 0
   #round: Round | null = null
   /**
-   * The wait for the whole log, as the ticks see it. No round shows a member that has yet to follow the view, or lacks
-   * groups that were appended while another was timed.
+   * The wait for the log's end, sampled at ticks. It catches members that `#round` misses: those not yet following, or
+   * lacking untimed groups.
    */
   #wait: Wait | null = null
   #roundMs = 0
@@ -105,7 +105,8 @@ export class LagMeter {
     }
     if (round.missing.length > 0) return
     this.#round = null
-    // If the others are slow after a pause of this process, all of them may share a starved machine.
+    // Blame this process for its pause only if the round was fast. Otherwise all members may share an overloaded
+    // machine.
     if (round.pausedMs > 0 && tookMs <= LAG_MS + 2 * Math.max(...this.#live.map(this.#roundTripOf))) {
       this.#add(this.#self, round.pausedMs)
     }
@@ -127,7 +128,7 @@ export class LagMeter {
     this.#pauses = { ms: 0, longestMs: 0 }
   }
 
-  /** Called while this node coordinates. `enough`: fewer than are live. `lateMs`: of this tick. */
+  /** Decays the scores, on the coordinator. `enough` must be less than `live.length`. */
   onTick (live: readonly MemberId[], needed: number, enough: number, lateMs: number): void {
     const { running } = this.#clock
     const decay = 0.5 ** ((running - this.#tickedAt) / HALF_LIFE_MS)
@@ -142,14 +143,14 @@ export class LagMeter {
   }
 
   /**
-   * For how long this process has kept pausing while others write. It has no quick round then, after which a pause
-   * would add to its score. The longest pause is left out, so that a single one demotes nobody.
+   * The total of this process's recent pauses while others write. It detects constant pausing, which `onVote()` never
+   * scores. The longest pause is excluded, so that a single one demotes nobody.
    */
   get starvedMs (): number {
     return this.#delaysOthers(this.#self, this.#wait?.began) ? this.#pauses.ms - this.#pauses.longestMs : 0
   }
 
-  /** Includes the delay of a vote that is still missing. Of a member that `isSending`, only that delay counts. */
+  /** The member's lag in milliseconds, including any outstanding vote. With `isSending`, only that vote counts. */
   scoreOf (id: MemberId, isSending = false): number {
     const inRound = this.#lagIn(this.#round, id)
     const overdue = Math.max(0, inRound - GRACE_MS, this.#lagIn(this.#wait, id) - GRACE_MS)
@@ -162,7 +163,7 @@ export class LagMeter {
     if (ms > 0) this.#scores.set(id, (this.#scores.get(id) ?? 0) + Math.min(DELAY_MAX_MS, ms))
   }
 
-  /** For how long this member has been waited for beyond the others. Its distance does not count. */
+  /** How much longer this member's vote has taken than the others', minus its round-trip time. */
   #lagIn (wait: Wait | null, id: MemberId): number {
     if (wait === null || wait.enoughAt === null || !wait.missing.includes(id)) return 0
     const ms = this.#clock.running - wait.enoughAt - this.#roundTripOf(id)

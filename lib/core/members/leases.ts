@@ -2,7 +2,7 @@ import { CLOCK_RATE_BOUND, LEASE_MS } from '../model/constants.ts'
 import type { MemberId } from '../model/entry.ts'
 import type { LeaseLeft } from '../model/messages.ts'
 
-/** How long to wait, by this clock, for a lease that is `ms` long by another's. */
+/** Extends a duration measured on another node by the worst-case clock drift. */
 export function withDrift (ms: number): number {
   return ms * (1 + CLOCK_RATE_BOUND)
 }
@@ -10,7 +10,7 @@ export function withDrift (ms: number): number {
 /** No lease can have more than this left. */
 export const LEASE_LEFT_MAX_MS = Math.ceil(withDrift(LEASE_MS))
 
-/** How long its holder uses a lease, from the moment at which it asked. */
+/** How long a holder uses a lease, counted from its request. */
 export const LEASE_HELD_MS = LEASE_MS * (1 - CLOCK_RATE_BOUND)
 
 interface Instant {
@@ -29,35 +29,34 @@ const BEATS_MAX = 32
 export class Leases {
   /** Until when, by this node's clock, each member may hold a lease of ours. */
   readonly #granted = new Map<MemberId, number>()
-  /** Until then, a lease that an earlier start of this node has granted may still be valid. */
+  /** Until this time, leases granted by this node's previous incarnation may be valid. */
   readonly #unknownUntil: number
   #beats: Instant[] = []
   /** When each member's newest grant was asked for. */
   readonly #held = new Map<MemberId, Instant>()
-  /** The lease is valid while the clocks are between these: from that of the asking on. */
+  /**
+   * When the grants that form the current lease were requested: the oldest monotonic time, and the wall-clock range.
+   */
   #asked: { readonly now: number, readonly earliest: number, readonly latest: number } | null = null
 
   constructor (now: number) {
     this.#unknownUntil = now + withDrift(LEASE_MS)
   }
 
-  /** This node grants a lease now. */
   grant (holder: MemberId, now: number): void {
     for (const [other, until] of this.#granted) if (until <= now) this.#granted.delete(other)
     this.#granted.set(holder, now + withDrift(LEASE_MS))
   }
 
-  /** Whether it holds a lease of ours, and half of that is left. */
   hasHalfLeft (holder: MemberId, now: number): boolean {
     return (this.#granted.get(holder) ?? 0) - now > LEASE_MS / 2
   }
 
-  /** The holder answers no more reads under its lease. */
   release (holder: MemberId): void {
     this.#granted.delete(holder)
   }
 
-  /** What may be left of leases that this node has granted. Those of an earlier start may be held by any member. */
+  /** The remaining time of each granted lease. The holder '' stands for unknown grants of an earlier incarnation. */
   outstanding (now: number): LeaseLeft[] {
     const left: LeaseLeft[] = []
     const add = (holder: MemberId, until: number): void => {
@@ -69,7 +68,7 @@ export class Leases {
     return left
   }
 
-  /** Leases are asked for; returns how the heartbeat names this moment. */
+  /** Records a lease request, and returns the heartbeat's `sent` timestamp. */
   ask (now: number, wall: number): number {
     const sent = Math.floor(now)
     if (this.#beats[this.#beats.length - 1]?.now !== sent) this.#beats.push({ now: sent, wall })
@@ -77,7 +76,7 @@ export class Leases {
     return sent
   }
 
-  /** A lease is granted that was asked for at `sent`. `others`: how many grants beside our own make a majority. */
+  /** Records a grant for the heartbeat `sent`. A majority needs grants from `others` peers. */
   onGrant (from: MemberId, sent: number, others: number): void {
     const beat = this.#beats.find(({ now }) => now === sent)
     if (beat === undefined || (this.#held.get(from)?.now ?? -1) >= sent) return
@@ -90,19 +89,19 @@ export class Leases {
       last === undefined ? null : { now: last.now, earliest: Math.min(...walls), latest: Math.max(...walls) }
   }
 
-  /** Another view: leases of the last one are void. */
+  /** Discards the held leases after a view change. */
   drop (): void {
     this.#held.clear()
     this.#beats = []
     this.#asked = null
   }
 
-  /** Whether enough leases are held at this moment. `others`: how many grants beside our own make a majority. */
+  /** Whether a majority, this node and `others` peers, currently grants a lease. */
   valid (now: number, wall: number, others: number): boolean {
     if (others === 0) return true
     if (this.#asked === null) return false
     const length = LEASE_HELD_MS
-    // A wall clock that was put back would let a lease live on while the other clock stands still.
+    // Reject a wall clock that was set back: it could hide a suspend, which stops the monotonic clock.
     return now < this.#asked.now + length && wall >= this.#asked.latest && wall < this.#asked.earliest + length
   }
 }

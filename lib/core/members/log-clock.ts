@@ -4,33 +4,33 @@ import type { ClockReading } from '../model/messages.ts'
 import type { ViewState } from './view-state.ts'
 import type { View } from '../model/view.ts'
 
-/** Where the log is ahead of the wall clocks, its time runs so much slower than they do, until they have caught up. */
+/** The rate at which log time advances while it is ahead of the wall clocks. */
 const SLEW_RATE = 0.9
 
 /** Rounds a reading for the wire. It saturates, because a peer may have sent the largest value that can be encoded. */
 const encodable = (ms: number): number => Math.min(Math.floor(ms), Number.MAX_SAFE_INTEGER)
 
 /**
- * The two clocks of the log. Its *time* is the median of what the live members have on the wall, so that one wrong
- * clock changes nothing. Its *age* is driven by the coordinator's monotonic clock, which cannot be set: keys expire by
- * that. Neither ever goes back. See `spec/protocol.md`, "Time".
+ * The log's two clocks, which never go back. *Time* is the median of the live members' wall clocks, so one wrong clock
+ * is harmless. *Age* follows the coordinator's monotonic clock, and decides when keys expire. See `spec/protocol.md`,
+ * "Time".
  */
 export class LogClock {
   readonly #host: Host
   readonly #viewState: ViewState
   /** The newest stamp that is known, here or elsewhere. */
   #stamp: Stamp
-  /** When it was made, by this node's clock; null: before this node started. */
+  /** The local monotonic time of `#stamp`; null if it predates this process. */
   #at: number | null = null
-  /** This node is an observer. It gets no regular heartbeats, so it takes each group to be new. */
+  /** Observers get no regular heartbeats, so they treat each group's stamp as current. */
   readonly #isObserver: boolean
-  /** The newest age that this node was told, or has given to a group. */
+  /** The latest age received from a peer, or assigned to a group. */
   #reportedAge: number
   /** The highest age in this node's log. */
   #logged: number
-  /** The age was told by a member that does not lead: the log may be behind that. */
+  /** Whether the age came from a non-coordinator, and so may be ahead of the log. */
   #isGuess = false
-  /** How far the walls of others are from this node's clock. */
+  /** Each peer's wall clock minus this node's monotonic clock. */
   readonly #wallOffsets = new Map<MemberId, number>()
 
   constructor (host: Host, viewState: ViewState, stamp: Stamp, follows = false) {
@@ -41,7 +41,7 @@ export class LogClock {
     this.#reportedAge = this.#logged = stamp.age
   }
 
-  /** What this node tells the others; null at level 1, where some may not know this. */
+  /** The clock values for heartbeats; null at protocol level 1, which lacks them. */
   get reading (): ClockReading | null {
     const { wall } = this.#host
     const { knownView } = this.#viewState
@@ -49,10 +49,10 @@ export class LogClock {
     return { wall: Math.floor(wall), age: this.#at === null ? 0 : this.age }
   }
 
-  /** As far as it is known here. */
+  /** This node's estimate of the log's current age. */
   get age (): number { return encodable(this.#stamp.age + this.#elapsedMs) }
 
-  /** How far the time of the log is ahead of what the live members have on the wall, in milliseconds. */
+  /** How far log time is ahead of the live members' median wall clock. */
   get aheadMs (): number {
     const { knownView } = this.#viewState
     return knownView === null || knownView.level === 1
@@ -60,10 +60,7 @@ export class LogClock {
       : Math.max(0, Math.round(this.#stamp.time + this.#elapsedMs - this.#median(knownView)))
   }
 
-  /**
-   * A group is in the log. It may be an old one: as long as this node knows of no clock that runs, it cannot tell how
-   * old.
-   */
+  /** Records an appended group's stamp. The group may be old, so on a member this does not start the clock. */
   take (stamp: Stamp): void {
     this.#logged = Math.max(this.#logged, stamp.age)
     if (this.#at !== null || this.#isObserver) return this.#advance(stamp)
@@ -71,7 +68,7 @@ export class LogClock {
     this.#reportedAge = this.#stamp.age
   }
 
-  /** A copy begins at this stamp. Members of earlier releases tell an observer no other age until the next write. */
+  /** Starts an observer's clock from a snapshot's stamp. Older releases send no other age until the next write. */
   onCopy (stamp: Stamp): void {
     if (this.#isObserver && stamp.time > 0 && stamp.age >= this.age) this.take(stamp)
   }
@@ -80,8 +77,7 @@ export class LogClock {
     // An observer hears only from a member that answers its read index, and may never reach the coordinator.
     if (this.#isObserver) return this.#advance({ time: 0, age })
     this.#wallOffsets.set(from, wall - this.#host.now)
-    // Where a machine was suspended, the clocks of others are ahead of the log: if it followed them, keys would go too
-    // early.
+    // Prefer the coordinator's age: after it was suspended, other clocks are ahead, and would expire keys early.
     const leads = from === this.#viewState.knownView?.coordinator
     // A node that has just started, and knows no age, sends 0.
     if (!(this.#at === null || leads) || age === 0) return
@@ -98,7 +94,7 @@ export class LogClock {
 
   forget (member: MemberId): void { this.#wallOffsets.delete(member) }
 
-  /** For the next group; called by the coordinator of this view. */
+  /** Returns the stamp for the coordinator's next group. */
   next (view: View): Stamp {
     const median = this.#median(view)
     // After a stop of all nodes, only wall clocks tell how much time has passed.
@@ -110,14 +106,14 @@ export class LogClock {
     return { time: encodable(this.#stamp.time), age: encodable(this.#stamp.age) }
   }
 
-  /** Of the walls of the live members; of an even number, the lower middle one. */
+  /** The lower median of the live members' wall clocks. */
   #median ({ live }: View): number {
     const { self, now, wall } = this.#host
     const sorted = [wall]
     for (const { id } of live) {
       const offset = id === self ? undefined : this.#wallOffsets.get(id)
       if (offset === undefined) continue
-      // By insertion: there are few, and sort() allocates more than the rest of a write.
+      // Insertion sort, because `sort()` allocates more than the rest of a write.
       let at = sorted.length
       for (; at > 0 && (sorted[at - 1] as number) > offset + now; at--) sorted[at] = sorted[at - 1] as number
       sorted[at] = offset + now
@@ -131,7 +127,7 @@ export class LogClock {
     const passed = this.#elapsedMs
     this.#stamp = {
       time: Math.max(time, this.#stamp.time + passed * SLEW_RATE),
-      // News counts even where this node has reckoned more: the coordinator's machine may have been suspended.
+      // A newer report overrides even a higher local estimate: the coordinator may have been suspended.
       age: age > this.#reportedAge ? age : this.#stamp.age + passed
     }
     this.#reportedAge = Math.max(age, this.#reportedAge)

@@ -14,7 +14,7 @@ type PaceReportParts = Readonly<{
   stallDetector: StallDetector
 }>
 
-/** Tells the other members, and this node's failure detector, how this member keeps up and whether it is a learner. */
+/** Reports this member's pauses, disk speed and learner status to peers and the local failure detector. */
 export class PaceReports {
   readonly #host: Host
   readonly #parts: PaceReportParts
@@ -32,8 +32,8 @@ export class PaceReports {
   }
 
   /**
-   * This member was excluded while it kept its session with the coordinator. One that has restarted or reconnected
-   * since is merely catching up.
+   * Whether this member was excluded while connected to the coordinator. After a restart or reconnect, it is merely
+   * catching up.
    */
   get isLearner (): boolean { return this.#report.isLearner }
 

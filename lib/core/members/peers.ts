@@ -8,22 +8,22 @@ interface Peer {
   start: number
   up: boolean
   readonly observer: boolean
-  /** The newest level that both sides know. */
+  /** The highest protocol level that both sides support. */
   readonly level: number
-  /** The level that it has asked for in this session; 0: none. */
+  /** The protocol level that the peer requests; 0 if none. */
   wanted: number
   schema: Schema
   status: StatusMessage | null
-  /** The members that its status marks as silent. */
+  /** The members that the peer reports as silent. */
   silent: readonly MemberId[]
-  /** Of an observer: the position that it has reported as applied, and the committed one of its last FETCH. */
+  /** An observer's reported applied position. `fetched` is the commit point in its last FETCH. */
   applied: number | null
   fetched: number
 }
 
 /**
- * An id with all bits inverted. Among the sessions in STATUS, the mark of a listed member says that it is silent, and
- * the coordinator's own mark that it allows a takeover. Releases up to 0.5.0 take a mark for a node that is no member.
+ * Inverts an id's bits, for use as a flag in `StatusMessage.connected`. A member's mark means that it is silent; the
+ * coordinator's own mark allows a takeover. Releases up to 0.5.0 treat marks as non-members.
  */
 export function markOf (id: MemberId): MemberId {
   return Array.from(id, inverted).join('')
@@ -33,21 +33,21 @@ function inverted (digit: string): string {
   return 'fedcba9876543210'['0123456789abcdef'.indexOf(digit)] ?? digit
 }
 
-/** Each STATUS asks this of each id, and nearly always the first digit decides. */
+/** Compares the first digit first, because this runs for every id of every STATUS. */
 function hasMarkOf (ids: readonly MemberId[], id: MemberId): boolean {
   const first = inverted(id.charAt(0))
   return ids.some(other => other.startsWith(first) && other === markOf(id))
 }
 
-/** What this node knows of the others: who is connected, and what they said last. */
+/** Tracks each peer's session and latest STATUS. */
 export class Peers {
   readonly #peers = new Map<MemberId, Peer>()
-  /** Null after a change. Most steps of the core ask for it. */
+  /** Caches `connected`, which most steps read. */
   #connected: readonly MemberId[] | null = null
-  /** The members that have a session with this node, and are silent in it. */
+  /** The members that are connected but silent. */
   silent: readonly MemberId[] = []
 
-  /** Without observers: there may be many, and nothing depends on them. */
+  /** The connected peers, sorted. Excludes observers, which may be many and affect no decision. */
   get connected (): MemberId[] {
     this.#connected ??= [...this.#peers].filter(([, { up, observer }]) => up && !observer).map(([id]) => id).sort()
     return this.#connected.slice()
@@ -61,7 +61,6 @@ export class Peers {
     return this.#peers.get(id)?.observer === true
   }
 
-  /** `level`: the newest that both sides know. */
   onUp (id: MemberId, start: number, observer = false, level = 1): void {
     const defaults = { wanted: 0, schema: firstSchema, status: null, silent: [], applied: null, fetched: 0 }
     this.#peers.set(id, { start, up: true, observer, level, ...defaults })
@@ -79,7 +78,6 @@ export class Peers {
     if (this.silent.length > 0) this.silent = this.silent.filter(other => other !== id)
   }
 
-  /** Nothing is expected of this peer any more. */
   forget (id: MemberId): void {
     this.#peers.delete(id)
     this.#connected = null
@@ -107,19 +105,19 @@ export class Peers {
     if (peer !== undefined) peer[kind] = position
   }
 
-  /** How far an observer has followed the log; 0 if unknown. Up to release 0.4.0, only its FETCH tells. */
+  /** An observer's log position; 0 if unknown. Releases up to 0.4.0 report it only in FETCH. */
   observerPosition (id: MemberId): number {
     const peer = this.#peers.get(id)
     return peer?.applied ?? peer?.fetched ?? 0
   }
 
-  /** The level that it asks for; 0 if none, or while it is away. */
+  /** The protocol level that a peer requests; 0 if none, or disconnected. */
   wanted (id: MemberId): number {
     const peer = this.#peers.get(id)
     return peer?.up === true ? peer.wanted : 0
   }
 
-  /** The newest level that both sides know; 0 while it is away. */
+  /** The highest protocol level shared with a peer; 0 if disconnected. */
   level (id: MemberId): number {
     const peer = this.#peers.get(id)
     return peer?.up === true ? peer.level : 0
@@ -132,7 +130,7 @@ export class Peers {
     return peer?.up === true && (start === undefined || peer.start === start)
   }
 
-  /** What all that are connected have said last, in the order of their ids. */
+  /** The latest STATUS of each connected peer, sorted by id. */
   get statuses (): Array<[MemberId, StatusMessage]> {
     const statuses: Array<[MemberId, StatusMessage]> = []
     for (const id of this.connected) {
@@ -142,7 +140,7 @@ export class Peers {
     return statuses
   }
 
-  /** Those of them that ask to become members of the cluster of this view; not of the one whose place it took. */
+  /** The peers that ask to join this view's cluster, rather than its predecessor. */
   joiners (knownView: View | null): Array<[MemberId, StatusMessage & { readonly joining: Joining }]> {
     return this.statuses.flatMap(([id, status]) => {
       const { joining, view } = status
@@ -152,50 +150,48 @@ export class Peers {
     })
   }
 
-  /** Those of them that will hold the data. */
+  /** The joining peers that are not witnesses. */
   newHolders (knownView: View | null): MemberId[] {
     return this.joiners(knownView).filter(([, { joining }]) => !joining.witness).map(([id]) => id)
   }
 
-  /** Live members that have installed this view, the newest known, and can be asked; not the coordinator first. */
+  /** The connected live members that have installed this view, with the coordinator last. */
   sources (knownView: View | null): MemberId[] {
     if (knownView === null) return []
     const sources = knownView.live.map(({ id }) => id).filter(id => this.status(id)?.installed === knownView.epoch)
     return sources.sort((a, b) => Number(a === knownView.coordinator) - Number(b === knownView.coordinator))
   }
 
-  /** The last status of a connected peer. */
   status (id: MemberId): StatusMessage | null {
     const peer = this.#peers.get(id)
     return peer?.up === true ? peer.status : null
   }
 
-  /** The start of its session; null without one. */
+  /** The peer's incarnation; null if disconnected. */
   start (id: MemberId): number | null {
     const peer = this.#peers.get(id)
     return peer?.up === true ? peer.start : null
   }
 
-  /** Whether a connected peer says that this member is silent. */
   reportsSilent (id: MemberId, member: MemberId): boolean {
     const peer = this.#peers.get(id)
     return peer?.up === true && peer.silent.includes(member)
   }
 
-  /** Whether that coordinator lets another member take over while it could go on itself. */
+  /** Whether this coordinator allows a takeover even while it can still commit. */
   allowsTakeover (id: MemberId): boolean { return hasMarkOf(this.status(id)?.connected ?? [], id) }
 
-  /** Both say that they are connected. */
+  /** Whether `a` and `b` both report their session. */
   haveSession (a: MemberId, b: MemberId, self: MemberId): boolean {
     return this.#lists(a, b, self) && this.#lists(b, a, self)
   }
 
-  /** Both say that they are connected, and neither says that the other is silent. */
+  /** Whether `a` and `b` have a session, and neither reports the other as silent. */
   areConnected (a: MemberId, b: MemberId, self: MemberId): boolean {
     return this.#reaches(a, b, self) && this.#reaches(b, a, self)
   }
 
-  /** How many of these it reaches, itself included. */
+  /** How many of `members` the node `id` reaches, itself included. */
   reach (id: MemberId, members: readonly MemberId[], self: MemberId): number {
     return members.filter(member => member === id || this.#reaches(id, member, self)).length
   }

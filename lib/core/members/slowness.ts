@@ -5,29 +5,31 @@ import type { PaceReport } from '../model/messages.ts'
 import { defaultPace } from '../model/messages.ts'
 import type { StallDetector } from './stall-detector.ts'
 
-/** A member is silent after this long. A voter agrees a little sooner. */
+/** The silence after which a demotion is proposed. Voters agree from `QUIET_MS` on. */
 const SILENT_MS = 400
 const QUIET_MS = 300
-/** A member does not hear this node if it has said so for this long. After a pause of this node, it says so briefly. */
+/** How long a member must report this node as silent to count as cut off. Local pauses cause shorter reports. */
 const UNHEARD_MS = 150
-/** A member lags from this score on, if that is this many times the score of each member that would stay. */
+/** A member lags once its score reaches this, and `SCORE_FACTOR` times that of each remaining member. */
 const SCORE_MS = 300
 const SCORE_FACTOR = 3
-/** A coordinator also lags from this `starvedMs` on. Long rounds do not raise that, since its pauses cause them. */
+/**
+ * The `starvedMs` at which a coordinator lags. Long rounds do not raise this threshold, since its pauses cause them.
+ */
 const STARVED_MS = 600
 /** A view change stops writes for about this many rounds, so a member is waited for that much longer. */
 const CHANGE_ROUNDS = 5
 /** A round takes about this many turns of an event loop. */
 const ROUND_TURNS = 4
-/** A member is also waited for this many times as long as the members that would stay are paused themselves. */
+/** The silence threshold grows by this multiple of the remaining members' own pauses. */
 const PAUSE_FACTOR = 2
-/** A live member is named as slow for a pause of this length, if that is `SCORE_TIMES` longer than those of others. */
+/** A pause this long shows a member as slow, if it exceeds `SCORE_FACTOR` times the others' pauses. */
 const PAUSE_SHOWN_MS = 300
-/** A learner stays out for the first time, multiplied by the second on each repeat, and at most for the third. */
+/** How long a first demotion lasts. Each repeat multiplies that by `HOLD_FACTOR`. */
 const HOLD_MS = 3000
 const HOLD_FACTOR = 4
 const HOLD_MAX_MS = 64_000
-/** A member is sending if a part of a large message has come within this time. Demoted, it would send that again. */
+/** How long a member counts as sending after part of a large message arrives. Demotion would force a resend. */
 const BUSY_MS = 1000
 /** A demotion is remembered for this long. */
 const MEMORY_MS = 60_000
@@ -43,15 +45,15 @@ export type SlowCause = 'silent' | 'process' | 'disk' | 'network'
 
 class SlownessRecord {
   heard = 0
-  /** Since when it has marked this node as silent. */
+  /** Since when the member has reported this node as silent. */
   unheardSince: number | null = null
-  /** When a part of a large message last came from it. */
+  /** When part of a large message last arrived. */
   busyAt = -Infinity
-  /** What it has reported in its session; null without a session, or if it runs a release without learners. */
+  /** The member's latest report; null if it is disconnected, or its release has no learners. */
   report: PaceReport | null = null
-  /** The last symptom that it has reported as a learner. */
+  /** The member's last reported symptom as a learner. */
   symptom: SlowCause | null = null
-  /** Its last round trips as a learner, in milliseconds. A learner of release 0.4.0 gives none. */
+  /** A learner's latest round-trip times, in milliseconds. Empty for release 0.4.0. */
   probes: number[] = []
   lags = false
   demotions = 0
@@ -59,7 +61,6 @@ class SlownessRecord {
   holdMs = 0
 }
 
-/** The view that a tick finds. */
 export interface Quorum {
   readonly live: readonly MemberId[]
   /** How many members have to stay live. */
@@ -68,9 +69,8 @@ export interface Quorum {
 }
 
 /**
- * The part of the failure detector that finds members which delay writes long before they fail, and says how long a
- * demoted one stays out. It has a record of this node, too. Times are those of `Pace.running`. See `spec/protocol.md`,
- * "Slow members".
+ * Finds members, this node included, that delay writes without failing, and decides how long a demotion lasts. Times
+ * are `StallDetector.running` values. See `spec/protocol.md`, "Slow members".
  */
 export class Slowness {
   readonly meter: LagMeter
@@ -81,7 +81,7 @@ export class Slowness {
   #quorum: Quorum = { live: [], needed: 0, leads: false }
   #recent: Array<{ readonly id: MemberId, readonly at: number }> = []
 
-  /** `roundTripOf`: the shortest that was measured; null if none was. */
+  /** `roundTripOf` returns a member's shortest measured round trip, or null. */
   constructor (
     self: MemberId,
     stallDetector: Pick<StallDetector, 'running' | 'lateMs'>,
@@ -95,7 +95,7 @@ export class Slowness {
 
   // Observations.
 
-  /** `reports`: the peer sends PACE whenever its report is not the ordinary one. */
+  /** `reports`: whether the peer supports the PACE message. */
   onUp (id: MemberId, reports: boolean): void {
     Object.assign(
       this.#of(id), { report: reports ? defaultPace : null, symptom: null, heard: this.#stallDetector.running }
@@ -115,11 +115,11 @@ export class Slowness {
     record.heard = this.#stallDetector.running
     if (!isBusy) return
     record.busyAt = record.heard
-    // A large write is delayed before it has arrived, too.
+    // A large write counts as waiting while it is still arriving.
     if (this.#quorum.leads) this.meter.onWrites(id)
   }
 
-  /** `isUnheard`: its STATUS marks this node as silent. */
+  /** `isUnheard`: whether the member reports this node as silent. */
   onStatus (id: MemberId, isUnheard: boolean): void {
     const record = this.#of(id)
     record.unheardSince = isUnheard ? record.unheardSince ?? this.#stallDetector.running : null
@@ -133,13 +133,13 @@ export class Slowness {
     if (!report.isLearner) record.probes = []
   }
 
-  /** A learner has answered a heartbeat without waiting, and the answer came after `ms`. */
+  /** Records a round-trip time to a learner. */
   onProbe (id: MemberId, ms: number): void {
     const { probes } = this.#of(id)
     if (probes.push(ms) > PROBES) probes.shift()
   }
 
-  /** The coordinator has proposed a view without itself. If it is too slow to finish that, another member does. */
+  /** Marks a coordinator that proposed its own demotion as lagging, so that another member can finish the change. */
   onStepDown (id: MemberId): void { this.#of(id).lags = true }
 
   /** `demoted`: the members that the view excludes although they can be reached. */
@@ -157,7 +157,6 @@ export class Slowness {
     }
   }
 
-  /** `lateMs`: of this tick. */
   onTick (quorum: Quorum, lateMs: number): void {
     const { running } = this.#stallDetector
     const { live, needed, leads } = quorum
@@ -165,14 +164,14 @@ export class Slowness {
     if (this.#recent.length > 0) this.#recent = this.#recent.filter(({ at }) => running - at < MEMORY_MS)
     // A coordinator that has promised its successor keeps its verdicts until that view is known.
     if (!leads) return
-    // Where nobody can be spared, the slowest member is still named to the operator.
+    // Even if no member can be demoted, identify the slowest for the operator.
     const enough = Math.min(needed, live.length - 1)
     this.meter.onTick(live, needed, enough, lateMs)
     const ranked = live.map(id => ({ id, score: this.meter.scoreOf(id) })).sort((a, b) => a.score - b.score)
     const least = SCORE_FACTOR * (ranked[enough - 1]?.score ?? 0)
     for (const [rank, { id }] of ranked.entries()) {
       const record = this.#of(id)
-      // A verdict that flickered at its threshold would restart the proposal that acts on it.
+      // Hysteresis: a flapping verdict would keep restarting the proposal that acts on it.
       const share = record.lags ? 0.5 : 1
       const score = this.meter.scoreOf(id, running - record.busyAt <= BUSY_MS)
       const isLate = rank >= enough && score >= share * Math.max(least, this.#thresholdMs(id, SCORE_MS))
@@ -183,10 +182,10 @@ export class Slowness {
 
   // Verdicts.
 
-  /** Its votes keep coming late. Only the coordinator can tell. */
+  /** Whether the member's votes are persistently late, as measured by the coordinator. */
   lags (id: MemberId): boolean { return this.#records.get(id)?.lags === true }
 
-  /** It has a session, and has been silent for long enough that a voter agrees to demote it. */
+  /** Whether a connected member has been silent long enough to vote for its demotion. */
   isQuiet (id: MemberId): boolean { return this.#silentMs(id) >= QUIET_MS }
 
   isSilent (id: MemberId): boolean {
@@ -194,26 +193,26 @@ export class Slowness {
     return this.isQuiet(id) && this.#silentMs(id) >= patienceMs()
   }
 
-  /** It is silent, or does not hear this node. */
+  /** Whether the member is silent, or does not hear this node. */
   isCutOff (id: MemberId): boolean {
     const since = this.#records.get(id)?.unheardSince ?? null
     return this.isSilent(id) ||
       (since !== null && this.#stallDetector.running - since >= this.#thresholdMs(id, UNHEARD_MS))
   }
 
-  /** It runs a release that has learners, and has a session. */
+  /** Whether the member is connected, and its release supports learners. */
   knowsLearners (id: MemberId): boolean { return this.#reportOf(id) !== null }
 
   isDemotable (id: MemberId): boolean { return this.#reportOf(id)?.isDemotable === true }
 
-  /** It reports pauses, or a slow disk. */
+  /** Whether the member reports pauses or a slow disk. */
   hasSymptom (id: MemberId): boolean { return symptomOf(this.#reportOf(id) ?? defaultPace) !== null }
 
   isLearner (id: MemberId): boolean { return this.#reportOf(id)?.isLearner === true }
 
   /**
-   * A learner that is not to be promoted yet. A symptom that this node does not share prolongs that up to a limit, and
-   * a slow link for as long as it is slow.
+   * Whether a learner must stay demoted. A symptom that this node lacks extends the demotion up to `HOLD_MAX_MS`; a
+   * slow link, indefinitely.
    */
   isHeldOut (id: MemberId): boolean {
     const { report, demotedAt, holdMs } = this.#of(id)
@@ -237,18 +236,20 @@ export class Slowness {
     return lags ? symptomOf(report) ?? (this.#roundTripOf(id) === null ? null : 'network') : null
   }
 
-  /** How often this node has seen it demoted. */
   demotionsOf (id: MemberId): number { return this.#records.get(id)?.demotions ?? 0 }
 
   #reportOf (id: MemberId): PaceReport | null { return this.#records.get(id)?.report ?? null }
 
-  /** The delay that is excused, so that the member keeps its local reads. Too far away for a lease, it has none. */
+  /**
+   * The round-trip time that is not counted as lag, so that distant members keep local reads. 0 if too long for a
+   * lease.
+   */
   #distanceOf (id: MemberId): number {
     const ms = this.#roundTripOf(id) ?? 0
     return ms < LEASE_HELD_MS ? ms : 0
   }
 
-  /** Its votes would lag. As for those, its distance does not count, nor does the load on this node. */
+  /** Whether a learner's votes would lag, allowing for its distance and this node's load. */
   #hasSlowLink (id: MemberId): boolean {
     const limitMs = this.#distanceOf(id) + Math.max(this.meter.toleratedMs, ROUND_TURNS * this.#stallDetector.lateMs)
     return this.#of(id).probes.filter(ms => ms > limitMs).length >= LATE_PROBES
@@ -259,7 +260,7 @@ export class Slowness {
     return id === this.#self || record?.report == null ? 0 : this.#stallDetector.running - record.heard
   }
 
-  /** Too few of the other members are free of symptoms. Their slow disks do not excuse pauses of this one. */
+  /** Whether too few other members are healthy to demote this one. Their slow disks do not excuse its pauses. */
   #areOthersSlow (id: MemberId): boolean {
     const { live, needed } = this.#quorum
     const isPausing = (this.#reportOf(id)?.pauseMs ?? 0) > 0
@@ -275,13 +276,13 @@ export class Slowness {
     return pauses.sort((a, b) => a - b)[Math.min(needed, pauses.length) - 1] ?? 0
   }
 
-  /** `ms`, plus what a view change would cost, which is much on loaded machines or far apart. */
+  /** Adds the estimated duration of a view change to `ms`, and applies `#doubled()`. */
   #thresholdMs (id: MemberId, ms: number): number {
     const transitMs = id === this.#self ? 0 : Math.max(ROUND_TURNS * this.#stallDetector.lateMs, this.#distanceOf(id))
     return this.#doubled(id, ms + CHANGE_ROUNDS * Math.max(this.meter.roundMs, transitMs))
   }
 
-  /** Where one member after the other is slow, the load is to blame: each recent demotion of another doubles `ms`. */
+  /** Doubles `ms` for each recent demotion of another member, since those suggest general overload. */
   #doubled (id: MemberId, ms: number): number {
     return ms * 2 ** this.#recent.filter(demotion => demotion.id !== id).length
   }
@@ -293,7 +294,7 @@ export class Slowness {
   }
 }
 
-/** Pauses come first: they also delay the results of the disk. */
+/** Pauses take precedence, because they also make the disk look slow. */
 function symptomOf ({ pauseMs, hasSlowDisk }: PaceReport): SlowCause | null {
   return pauseMs > 0 ? 'process' : hasSlowDisk ? 'disk' : null
 }

@@ -1,11 +1,7 @@
-/**
- * Ticks come several times a second: if nothing came for longer than this, or a fifth of the failure time-out, this
- * process stood still.
- */
+/** A gap between inputs longer than this, or a fifth of the failure timeout, means that the process was paused. */
 const PAUSE_MS = 1000
-/** So short a pause is none. */
 const PAUSE_MIN_MS = 100
-/** A store that needs longer than this, and than the failure time-out, for one step has stalled. */
+/** The minimum of `stallMs`. */
 const STALL_MS = 1000
 /** In `running`, a longer gap between two steps counts as one tick. */
 const GAP_MS = 175
@@ -17,26 +13,26 @@ const LATE_MS = 100
  * pause of `LATE_MS`: a CPU limit stops a process often, but for less than its period, which is usually 100 ms.
  */
 const THROTTLED_MS = 20
-/** A disk is reported as slow while its appends take this long on average. One counts as five times that at most. */
+/** A disk is reported as slow from this average append time on. Samples are capped at five times this. */
 const SLOW_APPEND_MS = 25
 /** A symptom is reported for this long after it was last seen. */
 const SYMPTOM_MS = 3000
 
-/** Detects stalls: of this process and of its store. `Health` judges the other members. */
+/** Detects stalls of this process and its store. `FailureDetector` judges the other members. */
 export class StallDetector {
-  /** What takes longer, in milliseconds, has stalled. */
+  /** An operation that takes longer than this has stalled. */
   readonly stallMs: number
   readonly #pauseMs: number
   #awake = 0
   #running = 0
   #lateMs = 0
-  /** By `awake`: the last tick, and the last one that was `THROTTLED_MS` late. */
+  /** The `awake` times of the last tick, and the last throttled one. */
   #tickedAt = 0
   #throttledAt = -Infinity
   #appendMs = 0
   #pauses: Array<{ readonly ms: number, readonly until: number }> = []
   #slowDiskUntil = 0
-  /** When an apply, or a piece of a copy, will have been under way for too long; null if none is. */
+  /** When the running apply or chunk write counts as stalled; null if none is running. */
   #busyUntil: number | null = null
 
   constructor (failureTimeoutMs: number) {
@@ -45,16 +41,16 @@ export class StallDetector {
   }
 
   /**
-   * How long this process has run, in milliseconds. All patience with others, and with the store, goes by this clock:
-   * no peer is to blame for what did not come while this process stood still.
+   * This process's uptime in milliseconds, excluding long pauses. Timeouts use this clock, so that no peer or store is
+   * blamed for a local pause.
    */
   get awake (): number {
     return this.#awake
   }
 
   /**
-   * Like `awake`, but it nearly stands still during any pause of this process. A process that wakes up runs its timers
-   * before it reads what has come meanwhile, so short silences are measured by this clock.
+   * Like `awake`, but also excluding short pauses. Used for short timeouts, because a resumed process runs its timers
+   * before it reads waiting messages.
    */
   get running (): number { return this.#running }
 
@@ -66,7 +62,7 @@ export class StallDetector {
 
   get hasSlowDisk (): boolean { return this.#running < this.#slowDiskUntil }
 
-  /** `persisting`: as for `hangs`. */
+  /** `persisting` is when the oldest log write in flight began. */
   onTick (lateMs: number, persisting: number | null): void {
     const until = this.#running + SYMPTOM_MS
     this.#lateMs += (Math.min(Math.max(0, lateMs), TICK_MS) - this.#lateMs) / 16
@@ -79,7 +75,7 @@ export class StallDetector {
     if (persisting !== null && this.#diskMs(persisting) >= GAP_MS) this.#slowDiskUntil = until
   }
 
-  /** A step to the log has become durable; it began at `since`, by `awake`. */
+  /** Samples the duration of a finished log write, begun at `awake` time `since`. */
   onPersisted (since: number): void {
     const isTickOverdue = this.#awake - Math.max(since, this.#tickedAt) >= TICK_MS + THROTTLED_MS
     if (isTickOverdue) return
@@ -88,27 +84,21 @@ export class StallDetector {
     if (Math.min(ms, this.#appendMs) >= SLOW_APPEND_MS) this.#slowDiskUntil = this.#running + SYMPTOM_MS
   }
 
-  /** How much of a step's time is due to the disk. Up to a late tick, its result may have waited for this process. */
+  /** A write's duration since the last late tick. Earlier delay may be this process's fault, not the disk's. */
   #diskMs (since: number): number { return this.#awake - Math.max(since, this.#throttledAt) }
 
-  /**
-   * Nothing was handled for this long. A part of each pause counts: a peer that stays silent over many is missed in the
-   * end.
-   */
+  /** Advances the clocks by `ms`. Part of each pause counts, so that a silent peer eventually times out. */
   onTime (ms: number): void {
     this.#awake += Math.min(ms, this.#pauseMs)
     this.#running += ms > GAP_MS ? TICK_MS : ms
   }
 
-  /**
-   * Whether an apply, or a piece of a copy, is being written, and for how many ordinary ones it counts; see also
-   * `Durability.since`.
-   */
+  /** Starts or stops the stall timer for an apply or chunk write. `size` scales the timeout. */
   onBusy (isBusy: boolean, size = 1): void {
     this.#busyUntil = isBusy ? this.#awake + this.stallMs * Math.max(1, size) : null
   }
 
-  /** Whether the store hangs; `persisting` is since when the oldest step to the log is under way. */
+  /** `persisting` is when the oldest log write in flight began. */
   isStoreStalled (persisting: number | null): boolean {
     return (
       (this.#busyUntil !== null && this.#awake >= this.#busyUntil) ||

@@ -9,41 +9,41 @@ import type { View, EpochPromise } from '../model/view.ts'
 import { holders, isLive, nameOf, sameMembers } from '../model/view.ts'
 
 /**
- * Where a node belongs: its promise, the views that it knows, whether it founds, joins, is a member, or is none any
- * more.
+ * This node's promise, views and membership: founding or joining, then member, then removed.
+ *
+ * The rest of this folder tracks the other nodes: `Peers` holds their sessions, `Heartbeats` exchanges leases and
+ * clocks, and `FailureDetector` judges them.
  */
 export class ViewState {
   vow: EpochPromise
-  /** When it gave that promise, its data were complete. */
+  /** Whether this node's data were complete at its latest promise. */
   promisedComplete = true
-  /** The newest view accepted. */
   acceptedView: View | null
-  /** The newest view installed. */
   installedView: View | null
   /** The newest view known to be chosen. */
   knownView: View | null
-  /** Whose removal was asked for here. */
+  /** The member removals requested on this node. */
   removing: readonly Removal[] = []
-  /** On the word of a person, this node would go on with these alone. */
+  /** The survivors that the operator passed to `recover()`. */
   recovering: readonly MemberId[] = []
-  /** The id of that cluster. */
+  /** The id for the recovered cluster. */
   recoveryCluster = ''
-  /** This node has joined a cluster, and its own data, if any, do not count there: it begins with a copy. */
+  /** Whether this joining node must replace its data with a snapshot. */
   mustCopy = false
-  /** The cluster goes on without this node for good. */
+  /** Whether this node was permanently removed. */
   removed = false
-  /** Where the survivors of its cluster go on: a node that is no member is to `follow()` them. */
+  /** The view of a recovered cluster that this non-member must `follow()`. */
   successor: View | null = null
   #hasEmittedRemoved = false
   readonly #host: Host
   readonly #config: CoreConfig
   readonly #isEmpty: () => boolean
-  /** A digest of what it holds as long as it belongs to no cluster. */
+  /** A digest of this node's data from before it joined a cluster. */
   readonly #data: string
   #required: readonly MemberId[] = []
   #unresolved: number
 
-  /** `isEmpty`: it holds nothing of any log. */
+  /** `isEmpty` returns whether the node holds no replicated data. */
   constructor (
     host: Host, config: CoreConfig, recovered: Recovered, unresolved: number, isEmpty: () => boolean
   ) {
@@ -68,10 +68,10 @@ export class ViewState {
     return this.vow.epoch > (this.knownView?.epoch ?? 0)
   }
 
-  /** Others may count on its log, in a view beyond the newest known. */
+  /** Whether a view still being decided may rely on this node's log. */
   get isCountedOn (): boolean { return this.isPromised && this.promisedComplete }
 
-  /** The newest view goes on without this node, which shall be live again. */
+  /** Whether this node is not live, and should catch up. */
   get isBehind (): boolean {
     return this.knownView !== null && !isLive(this.knownView, this.#host.self) && !this.#config.witness && !this.removed
   }
@@ -84,7 +84,7 @@ export class ViewState {
     )
   }
 
-  /** The same, as the others are told. */
+  /** `minConsensus` as reported to peers. */
   get statedMinConsensus (): number {
     if (this.knownView === null) return this.minConsensus
     return this.#config.witness ? ALL_OTHERS : this.#config.minConsensus ?? ALL_OTHERS
@@ -98,7 +98,6 @@ export class ViewState {
     return views.reduce((a, b) => (b?.epoch ?? 0) > (a?.epoch ?? 0) ? b : a)
   }
 
-  /** What its promises say of that. */
   get promiseFields (): Pick<PromiseMessage, 'accepted' | 'known' | 'installed' | 'minConsensus'> {
     return {
       accepted: this.newestAccepted,
@@ -126,8 +125,8 @@ export class ViewState {
       if (knownView.leaseFree) return { name, witness, replaces: '' }
       return { name, witness, replaces: holders(knownView).find(id => nameOf(knownView, id) === name) ?? '' }
     }
-    // A node that has followed survivors has a view without itself, and they may have left the member that it replaces.
-    // So has a former observer; but then that member may have come later.
+    // Drop `replaces` if that member is gone, as after a recovery. Check both views: a former observer's installed view
+    // may predate that member.
     const isIn = ({ members, names }: View): boolean => members.includes(replaces) || names.includes(replaces)
     const isGone = installedView !== null && !isIn(installedView) && !isIn(knownView)
     return { name, witness, replaces: isGone ? '' : replaces }
@@ -138,7 +137,7 @@ export class ViewState {
     this.#unresolved = unresolved
   }
 
-  /** Returns whether it was asked for before. */
+  /** Adds or cancels a removal request. Returns whether one existed. */
   onRemove (id: MemberId, force: boolean, wanted: boolean): boolean {
     const wasAsked = this.removing.some(removal => removal.id === id)
     // A second call without `force` does not take back the first one's.
@@ -147,13 +146,12 @@ export class ViewState {
     return wasAsked
   }
 
-  /** `cluster`: the id of the new cluster of these members. */
   onRecover (members: readonly MemberId[], cluster: string): void {
     this.recovering = [...members].sort()
     this.recoveryCluster = cluster
   }
 
-  /** Returns whether something that was asked for is done. */
+  /** Drops completed removal requests. Returns whether there were any. */
   pruneRemovals (): boolean {
     const { knownView, removing } = this
     if (knownView === null) return false
@@ -161,16 +159,14 @@ export class ViewState {
     return this.removing.length < removing.length
   }
 
-  /**
-   * Called when enough of the others go on without it. Before, they might need this node to learn that it is removed.
-   */
+  /** Call only once a majority has installed the removal: until then, they may need this node. */
   emitRemoved (): void {
     if (this.#hasEmittedRemoved) return
     this.#hasEmittedRemoved = true
     this.#host.emit({ type: 'removed' })
   }
 
-  /** A view was chosen. Returns false if it is none for this node. */
+  /** Adopts a chosen view, if it is new and applies to this node. Returns whether it did. */
   learn (view: View): boolean {
     const before = this.knownView
     const isNext = this.#isOutsider && isSuccessorCluster(view.cluster, this.cluster)
@@ -191,8 +187,8 @@ export class ViewState {
   }
 
   /**
-   * It belongs to the survivors' cluster from now on. What it holds, has promised and accepted belongs to the one
-   * before, and does not count there. Returns what has to be durable, in one step with the beginning of a copy.
+   * Switches to the recovered cluster, discarding old promises and views. Returns the state to persist atomically with
+   * the start of a snapshot transfer.
    */
   follow (view: View): Partial<Persist> {
     this.successor = null
@@ -201,22 +197,23 @@ export class ViewState {
     return { vow: this.vow, accepted: view, view }
   }
 
-  /** No member relies on it: it is none, and never was. */
+  /** Whether this node has never been a member. */
   get #isOutsider (): boolean {
     const views = [this.knownView, this.installedView]
     return !this.removed && !views.some(view => view?.members.includes(this.#host.self) === true)
   }
 
-  /** Whether a node that knows no view yet may belong to the cluster of this one. */
+  /** Whether this node, which knows no view yet, may join the cluster of `view`. */
   #mayBelong (view: View): boolean {
     const { cluster, members } = this.vow
     if (cluster !== '') return view.cluster === cluster
     const wanted = this.#config.cluster
     if (wanted !== '' && view.cluster !== wanted && !isSuccessorCluster(view.cluster, wanted)) return false
     if (view.members.includes(this.#host.self)) return true
-    // Bound to others by a vow; until one of them belongs to this cluster: then that vow can come to nothing any more.
+    // A promise to other founders binds this node, until one of them turns up in this cluster.
     if (members.length > 0 && !members.some(id => view.members.includes(id))) return false
-    // Where some may have founded without the others, it may be this node that has the data that count.
+    // Never overwrite with `beginsWithout`: the others may have bootstrapped without this node, whose data are the real
+    // ones.
     const { witness, overwrite, beginsWithout } = this.#config
     const brings = this.#data !== '' && (witness || !overwrite || beginsWithout)
     if (brings) this.#host.emit({ type: 'refused', why: 'hasData' })
@@ -225,7 +222,7 @@ export class ViewState {
 
   #follows (before: View, view: View): boolean {
     if (before.epoch >= view.epoch) return false
-    // Of two recoveries that were given up, the next view may go on from the first.
+    // After two abandoned recoveries, the next view may continue the first.
     const clusters = [before.cluster, this.vow.cluster, this.acceptedView?.cluster]
     return clusters.includes(view.cluster) ||
       (this.recovering.length > 0 && sameMembers(this.recovering, view.members))
@@ -243,7 +240,7 @@ export class ViewState {
       this.#isEmpty() &&
       !(this.vow.to !== '' && this.vow.cluster === view.cluster)
     ) {
-      // A node that has promised to join has its copy already, even an empty one.
+      // Not after a promise to join: such a node already has its snapshot, even if empty.
       this.mustCopy = true
     }
   }

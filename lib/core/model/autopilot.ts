@@ -1,23 +1,23 @@
 import type { MemberId } from './entry.ts'
 
-/** Nodes tell one another of autopilot in sessions of this version or later, whatever the level of the cluster. */
+/** The first session version with the AUTOPILOT message, regardless of the cluster's level. */
 export const AUTOPILOT_VERSION = 4
 
-/** So many removals by a person are remembered: the newest. */
+/** How many of the latest operator removals are remembered. */
 export const EXPULSIONS_MAX = 64
 
 /** A member that a person has removed. Autopilot does not bring it back. */
 export interface Expulsion {
   readonly id: MemberId
-  /** Of the first view without it, as far as is known. */
+  /** The first known epoch without the member. */
   readonly epoch: number
 }
 
 export interface AutopilotConfig {
-  /** How many members that hold the data the cluster should have. */
+  /** The target number of members, excluding witnesses. */
   readonly members: number
   readonly deadAfterMs: number
-  /** What this node knew when it started. */
+  /** The expulsions known at startup. */
   readonly expulsions: readonly Expulsion[]
 }
 

@@ -12,9 +12,9 @@ import type { View, EpochPromise } from './view.ts'
 export interface ApplyLimits {
   /** How many origins the table keeps. */
   readonly originsMax: number
-  /** How many keys of writes the table keeps at least. */
+  /** The minimum number of idempotency keys retained. */
   readonly keysMax: number
-  /** Which others it keeps. */
+  /** The limits for retaining idempotency keys beyond `keysMax`. */
   readonly recentKeys: RecentKeys
   /** An apply takes groups up to this many bytes. */
   readonly applyBytesMax: number
@@ -28,11 +28,11 @@ export interface SequencerLimits {
   /** How many entries may wait for a position. More come only from a peer that ignores its window. */
   readonly incomingMax: number
   readonly incomingBytesMax: number
-  /** No body is larger: it would not fit into a frame. */
+  /** The largest write body that fits into a frame. */
   readonly bodyBytesMax: number
-  /** How much is kept of the newest writes, to tell whether what a transaction has read still holds. */
+  /** The bytes of recent writes retained for conflict checks. */
   readonly recentBytesMax: number
-  /** For so many keys, the last write that touches them is known in any case. */
+  /** The number of recently written keys tracked for conflict checks. */
   readonly changedKeysMax: number
 }
 
@@ -44,7 +44,7 @@ export interface SubmissionLimits {
   readonly submitBytesMax: number
   /** How long before its deadline a submitted write is withdrawn, in milliseconds. */
   readonly withdrawMs: number
-  /** It asks for an id when there is a write to submit, not before. */
+  /** Whether to request an origin id only at the first write. */
   readonly registersLate: boolean
 }
 
@@ -52,51 +52,47 @@ export interface CoreConfig extends ApplyLimits, SequencerLimits, SubmissionLimi
   readonly self: MemberId
   /** Deferred entries are applied at the next tick, or once they take this many bytes. 0: at once. */
   readonly deferredBytesMax: number
-  /** Counts the starts of this node; durable. */
+  /** The incarnation: a durable count of this node's starts. */
   readonly start: number
   /** The cluster id to use if this node founds one. */
   readonly freshCluster: string
-  /** Null: as many as there are configured peers. */
+  /** How many peers must hold a write; null for all. */
   readonly minConsensus: number | null
-  /** What people call this node. */
   readonly name: string
-  /** It only votes. */
   readonly witness: boolean
-  /** It follows the log, and is never a member. */
   readonly observer: boolean
-  /** The newest level that this node may use. */
+  /** The highest protocol level that this node may use. */
   readonly level: number
-  /** The level that it asks an existing cluster for, from its start. Default: `AUTOMATIC_LEVEL`. */
+  /** The protocol level to request from an existing cluster. Default: `AUTOMATIC_LEVEL`. */
   readonly wantedLevel?: number
   /** The versions of the application's data that this node can read and write. */
   readonly schema: Schema
-  /** What an observer of a sublevel copies: its keys, and then their expiry records. Null: all data. */
+  /** The prefixes that a sublevel's observer replicates: its keys, then their expiry records. Null for all data. */
   readonly copiedParts: readonly ReplicatedPrefix[] | null
-  /** Its store can give a digest of one moment, to compare with that of another node. */
+  /** Whether the store can compute a point-in-time digest for verification. */
   readonly compares: boolean
-  /** It tries to get an image before it asks for chunks. */
+  /** Whether a snapshot transfer tries an image before chunks. */
   readonly takesImages?: boolean
-  /** This founder has restored records beside its data, so it seeds even if no other founder lacks the data. */
+  /** Whether this founder must seed even if all founders have the data, because it also holds restored records. */
   readonly seeds?: boolean
-  /** It may found a cluster, with at least so many nodes. */
+  /** Whether this node may found a cluster, of at least `founders` nodes. */
   readonly mayFound: boolean
   readonly founders: number
   /**
-   * It may do so without some of its configured peers: a person says that there is no cluster yet, and that all of
-   * these list one another.
+   * Whether founding may proceed without some configured peers. The operator asserts that no cluster exists, and that
+   * all peers list one another.
    */
   readonly beginsWithout: boolean
-  /** The only cluster that it joins; empty: any. */
+  /** The only cluster id to join; empty for any. */
   readonly cluster: string
-  /** Where it joins a cluster, its own data are overwritten. */
+  /** Whether joining a cluster may overwrite this node's data. */
   readonly overwrite: boolean
-  /** The name or id of a member whose place it takes when it joins; empty if none. */
+  /** The name or id of the member that this node replaces; empty if none. */
   readonly replaces: string
-  /** Null or absent: a person looks after the members. */
+  /** Null or absent if membership is managed manually. */
   readonly autopilot?: AutopilotConfig | null
-  /** It hands the coordination over to where most writes come from, or to a member that reaches more members. */
+  /** Whether this node, as coordinator, yields to a member that writes more or is better connected. */
   readonly handsOver: boolean
-  /** The others may demote it when it is slow. */
   readonly isDemotable: boolean
   /** A member that is silent for this long, in milliseconds, is excluded. */
   readonly failureTimeoutMs: number
@@ -106,40 +102,43 @@ export interface CoreConfig extends ApplyLimits, SequencerLimits, SubmissionLimi
   readonly logBytesMax: number
 }
 
-/** The end of a group, with the bytes of the log up to there. */
+/** A group's last position, with the log's cumulative size there. */
 export interface LogMark {
   readonly position: number
   readonly bytes: number
 }
 
-/** What was found on this node's disk. */
+/** The state loaded from disk at startup. */
 export interface Recovered {
   readonly vow: EpochPromise
   /** The newest view installed. */
   readonly view: View | null
   /** The newest view accepted. */
   readonly accepted: View | null
-  /** False: a crash of the machine may have taken the end of the log. */
+  /** False if a machine crash may have lost the log's end. */
   readonly intact: boolean
-  /** The name of the log where it was truncated; (0, 0) if it never was. */
+  /** The last truncated entry; (0, 0) if none. */
   readonly base: EntryId
-  /** How the bytes of the log are spread; the last is its end. */
+  /** Sampled byte offsets of the log, through its end. */
   readonly logMarks: readonly LogMark[]
-  /** Null unless a copy is under way. */
+  /** The progress of an unfinished snapshot transfer, or null. */
   readonly copy: CopyState | null
-  /** Absent unless the data are an unconfirmed copy. */
+  /** Set while an installed snapshot awaits confirmation by an independent member. */
   readonly unconfirmed?: Unconfirmed
   readonly applied: number
-  /** The outline of the log up to *applied*, `base` first if it was truncated. */
+  /** The last entry of each epoch up to `applied`, starting with `base` if truncated. */
   readonly runs: readonly EntryId[]
   /** The log after *applied*. */
   readonly groups: readonly Group[]
   /** The table of origins at *applied*. */
   readonly rows: Iterable<[number, OriginRow]>
-  /** The table of keys there, in order. */
+  /** The idempotency keys at `applied`, in log order. */
   readonly keys: Iterable<[number, KeyRow]>
   readonly lineage: Lineage
   readonly seeded: boolean
-  /** Empty without user data, or with a view; else a digest of them for a founder, and anything for other nodes. */
+  /**
+   * A founder's digest of its existing user data; on other nodes, any non-empty string. Empty without data, or with a
+   * view.
+   */
   readonly data: string
 }

@@ -15,23 +15,23 @@ export const CLOCK_RATE_BOUND = 0.05
 
 /** No cluster should need more members: a bound for views and their messages. */
 export const MEMBERS_MAX = 64
-/** As a `minConsensus`: all others. No real one is as high. */
+/** The `minConsensus` value that means "all other members". Real values are lower. */
 export const ALL_OTHERS = 64
 
-/** The table of origins has so many rows of members, and as many of observers. */
+/** The origin table's capacity for members, and separately for observers. */
 export const ORIGINS_MAX = 256
 /**
- * More runs of rejected numbers than this are not kept; the oldest go. From level 2 on, only those go that are older
- * than these numbers.
+ * The most ranges of rejected write numbers kept per origin. From level 2 on, ranges within the last `REJECTED_NUMBERS`
+ * numbers always stay.
  */
 export const REJECTED_RUNS_MAX = 64
 export const REJECTED_NUMBERS = 4096
 /** The idempotency keys of this many writes are kept, however old they are. */
 export const KEYS_MAX = 16_384
-/** This many names of the log are kept. Older positions have no name. */
+/** How many history ids are kept. Older positions have none. */
 export const LINES_MAX = 256
 
-/** How far a number may be above the highest one taken of its origin: more than any origin's window. */
+/** How far a write number may exceed its origin's highest accepted one. Larger than any window. */
 export const NUMBERS_AHEAD_MAX = 65_536
-/** No peer gets further ahead of a node that is there: so none can use up the numbers of epochs. */
+/** How far a peer's epoch may exceed an up-to-date node's, so that no peer can exhaust the epochs. */
 export const EPOCHS_AHEAD_MAX = 1_000_000

@@ -1,3 +1,7 @@
+/**
+ * The core's interface: `Input` lists the events that it consumes, and `Effect` the actions that it requests. The rest
+ * of this folder defines the shared data: entries, views, messages, and the tables derived from the log.
+ */
 import type { AutopilotEffect } from './autopilot.ts'
 import type { Entry, Group, EntryId, MemberId } from './entry.ts'
 import type { Denial, Message, SubmittedWrite } from './messages.ts'
@@ -13,14 +17,14 @@ import type { View, EpochPromise } from './view.ts'
  */
 export interface Persist {
   readonly groups: readonly Group[]
-  /** The log up to this name is kept, and the rest is deleted, before `groups` are appended. */
+  /** Deletes the log after this entry, before `groups` are appended. */
   readonly cut: EntryId | null
   readonly vow: EpochPromise | null
   readonly accepted: View | null
   readonly view: View | null
-  /** The log up to this name is not needed any more; the name is kept. */
+  /** Deletes the log through this entry, keeping the entry's id. */
   readonly truncate: EntryId | null
-  /** A copy begins: the whole log is deleted, and the state of the replicator is this. The data follow in chunks. */
+  /** Starts a snapshot transfer: deletes the log, and stores this metadata. The data follow in chunks. */
   readonly reset: {
     readonly base: EntryId
     readonly seeded: boolean
@@ -28,13 +32,13 @@ export interface Persist {
     readonly keys: ReadonlyArray<readonly [number, KeyRow]>
     readonly lineage: Lineage
   } | null
-  /** The copy is complete. */
+  /** Marks the snapshot transfer as complete. */
   readonly copied: boolean
-  /** The mark of an unconfirmed copy is stored, or deleted (null). Absent: it stays as it is. */
+  /** Stores the snapshot's unconfirmed mark. Null deletes it; absent leaves it unchanged. */
   readonly unconfirmed?: Unconfirmed | null
 }
 
-/** How far a copy of the data has come. */
+/** The progress of a snapshot transfer. */
 export interface CopyState {
   /** All keys up to this one are copied; empty at the beginning; null at the end. */
   readonly after: Uint8Array | null
@@ -42,7 +46,6 @@ export interface CopyState {
   readonly high: number
 }
 
-/** Why a write was rejected. */
 export type Rejection =
   | 'timeout'
   | 'withdrawn'
@@ -57,12 +60,12 @@ export type Rejection =
   | 'failed'
 
 export type Settlement =
-  /** `repeated`: it had committed before, under the same key. */
+  /** `repeated`: the write had already committed under the same idempotency key. */
   | { readonly outcome: 'committed', readonly repeated?: true }
   | { readonly outcome: 'aborted' | 'unknown', readonly why: Rejection, readonly transaction: string | null }
 
 export interface WriteCall {
-  /** Comes back in its settlement. */
+  /** Identifies the caller in the `settle` effect. */
   readonly ticket: number
   readonly write: SubmittedWrite
   readonly seed: boolean
@@ -75,9 +78,9 @@ export type Effect =
   | { readonly type: 'persist', readonly id: number, readonly persist: Persist }
   | { readonly type: 'send', readonly to: MemberId, readonly message: Message }
   /**
-   * Apply these entries, in order, in one atomic batch with `rows` (those of the table of origins that changed, null
-   * where one left), the rows of the keys of these entries, without those of the positions `gone`, `through` and
-   * `seeded`. The next apply comes only after the `applied` input.
+   * Apply these groups in order, in one atomic batch with their idempotency keys and this metadata. `rows` has the
+   * changed origins (null if evicted), and `gone` the positions of evicted idempotency keys. The next apply waits for
+   * the `applied` input.
    */
   | {
     readonly type: 'apply'
@@ -90,8 +93,8 @@ export type Effect =
     readonly seeded: boolean
   }
   /**
-   * Write a chunk of a copy: the keys after `after` up to `through` become exactly `entries`; `copy` is stored with
-   * them. Like an apply, and never beside one; `restored` follows.
+   * Write a snapshot chunk: replace the keys in (`after`, `through`] by `entries`, and store `copy` with them. Never
+   * concurrent with an apply. The `restored` input follows.
    */
   | {
     readonly type: 'restore'
@@ -117,17 +120,15 @@ export type Effect =
   /** This node's request to join, or to have a member removed, is refused; or it may not take part. */
   | { readonly type: 'denied', readonly id: MemberId, readonly why: Denial }
   | AutopilotEffect
-  /** The cluster goes on without this node, for good. */
+  /** This node was permanently removed. */
   | { readonly type: 'removed' }
-  /**
-   * This node cannot belong to the cluster that it has reached: it holds data of its own, or it has another role there.
-   */
+  /** This node cannot join: it holds its own data, or its role or schema does not match. */
   | { readonly type: 'refused', readonly why: 'hasData' | 'role' | 'schema' }
-  /** Founders hold different data, or have one name: no cluster is formed until a person decides. */
+  /** Founders have different data or duplicate names. An operator must resolve that. */
   | { readonly type: 'conflict', readonly of: 'names' | 'data', readonly why: string }
 
 export type Input =
-  /** A session is up. Its peer's messages follow in order, until `down`. `observer`: the peer is only that. */
+  /** A session is up. The peer's messages follow in order, until `down`. */
   | {
     readonly type: 'up'
     readonly peer: MemberId
@@ -138,22 +139,19 @@ export type Input =
   /** `byPeer`: the other side has closed or reset the connection, as it does when its process ends. */
   | { readonly type: 'down', readonly peer: MemberId, readonly byPeer?: boolean }
   | { readonly type: 'message', readonly from: MemberId, readonly message: Message }
-  /**
-   * All persists up to this id are durable. `applied`: what had been applied when the last synced write began is on
-   * stable storage, too.
-   */
+  /** All persists up to `id` are durable, as are the applies up to position `applied`. */
   | { readonly type: 'persisted', readonly id: number, readonly applied: number }
   | { readonly type: 'applied', readonly through: number }
   | { readonly type: 'restored' }
-  /** So many bytes of an image have arrived. */
+  /** The progress of an image transfer, in bytes. */
   | { readonly type: 'imaging', readonly done: number, readonly total: number }
-  /** The data are those of the image, which is of position `high`. Null: they are as before. */
+  /** An image at position `high` was installed. If `image` is null, the data are unchanged. */
   | {
     readonly type: 'imaged'
     readonly from: MemberId
     readonly image: { readonly high: number, readonly isUnconfirmed: boolean } | null
   }
-  /** The receiver of an image needs the log after this position. Infinity: none does. */
+  /** Retain the log after this position, for an image's receiver. Infinity releases it. */
   | { readonly type: 'pin', readonly position: number }
   | {
     readonly type: 'chunk'
@@ -163,12 +161,12 @@ export type Input =
     readonly left: number
     readonly entries: ReadonlyArray<readonly [Uint8Array, Uint8Array]>
   }
-  /** Empty: this store cannot give one. */
+  /** `digest` is empty if the store cannot compute one. */
   | { readonly type: 'digested', readonly position: number, readonly digest: string }
   | { readonly type: 'loaded', readonly to: MemberId, readonly from: number, readonly groups: readonly Group[] }
-  /** These writes were called here, in this order. */
+  /** New writes from local callers, in call order. */
   | { readonly type: 'writes', readonly calls: readonly WriteCall[] }
-  /** No apply up to this position is deferred. Infinity: none at all. */
+  /** Stops deferring applies up to this position. Infinity disables deferral. */
   | { readonly type: 'demand', readonly through: number }
   /** This node's reads up to this number have reached the store: see `WriteCall.afterRead`. */
   | { readonly type: 'issued', readonly number: number }
@@ -176,7 +174,7 @@ export type Input =
   | { readonly type: 'damaged', readonly isOn: boolean }
   /** Truncates the log at this end of a group, if all live members have durably applied it by now. */
   | { readonly type: 'truncate', readonly position: number }
-  /** A comparison of all data has confirmed the copy that had this mark when it began. */
+  /** A full comparison has confirmed the snapshot that carried this mark. */
   | { readonly type: 'confirmed', readonly mark: Unconfirmed }
   /** A call of `sync()` on an observer waits until `synced` reaches this number. Numbers rise. */
   | { readonly type: 'sync', readonly number: number }
@@ -184,28 +182,25 @@ export type Input =
   | { readonly type: 'read', readonly number: number }
   /** A caller asks what became of this write: if its origin cannot submit it any more, it is withdrawn. */
   | { readonly type: 'question', readonly origin: number, readonly number: number }
-  /** These keys were due when everything up to `position` was applied. */
+  /** These keys had expired in the state at `position`. */
   | { readonly type: 'due', readonly position: number, readonly keys: readonly Uint8Array[] }
-  /** A feature needs this level: the cluster is to rise once all members can. */
+  /** Requests an upgrade to this protocol level, once all members support it. */
   | { readonly type: 'rise', readonly level: number }
-  /** This node is about to stop: its own keys can go. */
+  /** Releases this node's ephemeral keys before it stops. */
   | { readonly type: 'resign' }
   /** This node is about to stop: autopilot removes it if the cluster can spare it. */
   | { readonly type: 'closing' }
-  /** What is known of the configured peers. */
+  /** The ids of the configured peers, and the number still unidentified. */
   | { readonly type: 'peers', readonly required: readonly MemberId[], readonly unresolved: number }
-  /** A member is to be removed, or (not wanted) need not be any more. */
+  /** Requests a member's removal, or cancels that if `wanted` is false. */
   | { readonly type: 'remove', readonly id: MemberId, readonly force: boolean, readonly wanted: boolean }
-  /**
-   * On the word of a person: these members, this node included, go on as a new cluster, with this id if this node
-   * proposes it.
-   */
+  /** The operator called `recover()`: these members form a new cluster, with id `cluster` if this node proposes it. */
   | { readonly type: 'recover', readonly members: readonly MemberId[], readonly cluster: string }
   /** Peers without which nothing commits have failed for good: waiting writes reject. */
   | { readonly type: 'unreachable' }
   /**
-   * Several times a second. `receiving`: peers from which more of a message has come since the last, but not yet all of
-   * it. `lateMs`: how long after it was due.
+   * Fires several times a second. `receiving`: the peers whose incomplete message has grown since the last tick.
+   * `lateMs`: the timer's delay.
    */
   | { readonly type: 'tick', readonly receiving?: readonly MemberId[], readonly lateMs?: number }
   /** The end of a turn of the event loop. With `last`, no new entries are made: the node is about to stop. */

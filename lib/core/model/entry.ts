@@ -10,22 +10,24 @@ export interface Stamp {
 }
 
 /**
- * Why the coordinator logged a skip in place of a write: it was withdrawn; or it is of a founder's data, and those are
- * in the log already; or the log has the same write (`repeated`), or another one (`differs`), under its key; or what a
- * transaction had read was written since (`conflict`); or too many nodes own keys already (`crowded`; both from level 2
- * on). The numbers are those of the wire and the log.
+ * Why the coordinator logged a skip instead of a write. The numbers are sent and stored.
+ *
+ * - `withdrawn`: the write was cancelled.
+ * - `seeded`: the founder's data are already logged.
+ * - `repeated`, `differs`: the same write, or a different one, has used the idempotency key.
+ * - `conflict` (level 2): the transaction's reads are stale.
+ * - `crowded` (level 2): too many nodes own ephemeral keys.
  */
 export const skipReasons = { withdrawn: 1, seeded: 2, repeated: 3, differs: 4, conflict: 5, crowded: 6 } as const
 export type SkipReason = keyof typeof skipReasons
 
-/** The origin of the coordinator's own writes: they delete keys that go by themselves. */
+/** The origin of the coordinator's deletions of expired keys. */
 export const SYSTEM_ORIGIN = 0
 
 /**
- * A position of the log. Entries hold results only: nothing is evaluated again when they are applied. `origin` is the
- * position of the REGISTER entry of the process that called the write, `number` counts its writes; `body`: its
- * `Operations`; `key`: under which its caller may repeat it, empty if none; `sessionMs`, where keys of it belong to the
- * origin: for how long that may be silent.
+ * A log entry. It holds results only, so applying it evaluates nothing. `origin` is the position of the writing
+ * process's REGISTER entry, and `number` counts that process's writes. `body` encodes the `Operations`, `key` is the
+ * idempotency key (empty if none), and `sessionMs` the session timeout of ephemeral keys.
  */
 export type Entry =
   | {
@@ -37,9 +39,7 @@ export type Entry =
     readonly sessionMs?: number
   }
   | { readonly kind: 'skip', readonly origin: number, readonly number: number, readonly reason: SkipReason }
-  /**
-   * `instead`: the id that leaves the table of origins for this one, if it is full. Observers only, from level 2 on.
-   */
+  /** Assigns an origin id. `instead` is the id to evict from a full table (observers only, from level 2 on). */
   | {
     readonly kind: 'register'
     readonly node: MemberId
@@ -47,11 +47,11 @@ export type Entry =
     readonly observer?: true
     readonly instead?: number
   }
-  /** The data that the seeding founder brought along are in the log up to here. */
+  /** Marks the end of a founder's initial data. */
   | { readonly kind: 'seeded', readonly origin: number, readonly number: number }
-  /** This start of a node owns no keys any more, and cannot write from here on. From level 2 on. */
+  /** Ends an origin: it loses its ephemeral keys, and cannot write again. From level 2 on. */
   | { readonly kind: 'end', readonly origin: number }
-  /** The first entry of an epoch, from level 2 on: gives the log a random name from here on, 16 hex digits. */
+  /** An epoch's first entry, from level 2 on. Sets a random history id of 16 hex digits. */
   | { readonly kind: 'line', readonly name: string }
 
 /**
@@ -63,12 +63,11 @@ export interface Group {
   /** Position of the first entry. */
   readonly first: number
   readonly entries: readonly Entry[]
-  /** When it was made; absent at level 1. */
+  /** The group's creation time; absent at level 1. */
   readonly stamp?: Stamp
   record?: Uint8Array
 }
 
-/** The level at which it was made. */
 export function levelOfGroup ({ stamp }: Group): number {
   return stamp === undefined ? 1 : 2
 }
@@ -77,7 +76,7 @@ export function lastPosition (group: Group): number {
   return group.first + group.entries.length - 1
 }
 
-/** About what an entry takes in memory and on the wire, in bytes. */
+/** An entry's approximate size in memory and on the wire. */
 export function entryBytes (entry: Entry): number {
   return entry.kind === 'write' ? entry.body.length + 32 : 32
 }
@@ -89,8 +88,8 @@ export function groupBytes (group: Group): number {
 }
 
 /**
- * The name of an entry, and of the log up to it: one process makes all entries of an epoch, on the log with which
- * it opened it, so logs that share a name are equal up to it. The empty log is named (0, 0).
+ * Identifies an entry. Each epoch has one writer, so logs that share an id are equal up to it, as in Raft. The empty
+ * log has (0, 0).
  */
 export interface EntryId {
   readonly position: number
@@ -99,7 +98,6 @@ export interface EntryId {
 
 export const emptyLog: EntryId = { position: 0, epoch: 0 }
 
-/** Which of two logs goes on in a new view: the later epoch, then the longer one. */
 export function compareEntryIds (a: EntryId, b: EntryId): number {
   return a.epoch - b.epoch || a.position - b.position
 }

@@ -7,17 +7,17 @@ import { joinRanges, rangeFinder, readHash } from './read-set.ts'
 const WRITES_MAX = 1000
 
 /**
- * What transactions read and write, to tell which of them contend: one writes what the other reads or writes. It
- * decides only who waits for whom, so it may err either way.
+ * The keys that transactions read and write. Two footprints contend if one writes a key that the other uses. This only
+ * decides queueing, so errors in either direction are safe.
  */
 export class Footprint {
   /** The hashes of the keys that are looked up. */
   readonly hashes: Set<number>
-  /** The ranges that are read: rising, and apart from one another. */
+  /** The ranges read, sorted and disjoint. */
   readonly ranges: KeyRange[]
-  /** The same for what is written: see `rangesOf`. */
+  /** The ranges written, sorted and disjoint: see `rangesOf()`. */
   readonly writes: KeyRange[]
-  /** The hash of the first key of each of those. */
+  /** The hash of each written range's first key. */
   readonly #written: Set<number>
 
   constructor (hashes: Iterable<number> = [], ranges: readonly KeyRange[] = [], writes: readonly KeyRange[] = []) {
@@ -27,12 +27,12 @@ export class Footprint {
     this.#written = new Set(writes.map(([from]) => readHash(from)))
   }
 
-  /** Whether a write of this key concerns it. */
+  /** Whether a write of this key contends with this footprint. */
   covers (key: Uint8Array): boolean {
     return this.hashes.has(readHash(key)) || rangeFinder(this.ranges)(key) || rangeFinder(this.writes)(key)
   }
 
-  /** Takes time by the size of the smaller one. */
+  /** Whether the footprints contend. The cost depends on the smaller one. */
   overlaps (other: Footprint): boolean {
     return this.#writesReadsOf(other) || other.#writesReadsOf(this) || rangesOverlap(this.writes, other.writes)
   }
@@ -44,7 +44,6 @@ export class Footprint {
     for (const range of other.writes) insert(this.writes, range)
   }
 
-  /** It writes what the other reads. */
   #writesReadsOf (other: Footprint): boolean {
     return intersect(this.#written, other.hashes) || rangesOverlap(this.writes, other.ranges)
   }

@@ -1,35 +1,34 @@
 import type { Entry } from './entry.ts'
 
-/** A write that was called under a key. */
+/** The record of a write with an idempotency key. */
 export interface KeyRow {
   readonly key: string
-  /** Tells a repetition from another write under the same key. */
+  /** Distinguishes a retry from a different write with the same key. */
   readonly digest: number
 }
 
-/** Which keys are remembered beside the last ones: those of the last `ms` milliseconds, up to `max` keys altogether. */
+/** Retains the idempotency keys of the last `ms` milliseconds, up to `max` in total. */
 export interface RecentKeys {
   readonly max: number
   readonly ms: number
 }
 
-/** A copy of the data includes this many keys, the last ones. */
+/** How many of the latest idempotency keys a snapshot includes. */
 export const COPIED_KEYS_MAX = 65_536
 
-/** Each new key removes at most this many old ones: after a rush, no write has to delete all of them. */
+/** The most evictions per new key, which spreads the cleanup after a burst. */
 const EVICTIONS_MAX = 8
 
 interface Row {
   readonly position: number
   readonly digest: number
-  /** When it came; absent: before this process, or with a copy. */
+  /** When the key was added; absent if loaded from disk or a snapshot. */
   readonly at?: number
 }
 
 /**
- * The keys under which writes have entered the log: so a write that is called again under its key is not made again.
- * The last `size` of them are a pure function of the log up to some position, the same on every node. For how long
- * others are remembered is up to each node.
+ * The idempotency keys of logged writes, for deduplicating retries. The last `size` keys depend only on the log, so all
+ * nodes agree on them. Each node decides how long to keep older ones.
  */
 export class IdempotencyTable {
   readonly #size: number
@@ -38,17 +37,17 @@ export class IdempotencyTable {
   /** By key, in the order of the log. */
   readonly #rows = new Map<string, Row>()
   /**
-   * Goes through them once: another iterator would first pass over all that have left, each time. Null before the first
-   * has to leave: a map keeps all that have left behind an iterator that does not go on.
+   * Reused, because a new iterator would rescan all deleted slots. Created lazily, because an idle iterator keeps
+   * deleted rows in memory.
    */
   #evictionCursor: MapIterator<[string, Row]> | null = null
   #next: [string, Row] | null = null
-  /** When this process took its first key: keys from before count as equally old. */
+  /** When this process added its first key. Loaded keys count as added then. */
   #since: number | null = null
-  /** Positions of rows that were given, and had left before: a power cut may have taken their deletions. */
+  /** The positions of loaded rows to delete again. A power cut may have lost their deletion. */
   readonly excess: number[] = []
 
-  /** `rows`: in the order of their positions. `before`: has the keys of the log before those of this one. */
+  /** `rows` must be in log order. Lookups fall back to `before`, which holds earlier keys. */
   constructor (
     size: number,
     rows: Iterable<readonly [number, KeyRow]> = [],
@@ -68,13 +67,12 @@ export class IdempotencyTable {
     return this.#rows.get(key) ?? this.#parent?.get(key)
   }
 
-  /** The last `count` of them. */
   * entries (count = Infinity): IterableIterator<[number, KeyRow]> {
     let before = this.#rows.size - count
     for (const [key, { position, digest }] of this.#rows) if (before-- <= 0) yield [position, { key, digest }]
   }
 
-  /** Takes in the next entry, at this time. The positions of rows that leave are added to `gone`. */
+  /** Records the entry's idempotency key, and appends the positions of evicted rows to `gone`. */
   take (position: number, entry: Entry, gone?: number[], now = 0): void {
     const row = keyRowOf(entry)
     if (row === null) return
@@ -88,7 +86,7 @@ export class IdempotencyTable {
     }
   }
 
-  /** Those up to here leave: `before` has them now. */
+  /** Drops the rows through position `last`, which the parent table now holds. */
   drop (last: number): void {
     for (const [key, { position }] of this.#rows) {
       if (position > last) return
@@ -97,14 +95,13 @@ export class IdempotencyTable {
   }
 
   #add (key: string, row: Row, gone: number[]): void {
-    // A key that has left may come again, and its first row be left over: a row keeps its place in a map, so that one
-    // goes before.
+    // Evict any leftover row of a reused key first, because `Map.set()` would keep its old order.
     const before = this.#rows.get(key)
     if (before !== undefined) this.#evict([key, before], gone)
     this.#rows.set(key, row)
   }
 
-  /** There has to be one. */
+  /** The table must not be empty. */
   get #oldest (): [string, Row] {
     this.#evictionCursor ??= this.#rows.entries()
     while (this.#next === null || this.#rows.get(this.#next[0]) !== this.#next[1]) {
@@ -119,7 +116,6 @@ export class IdempotencyTable {
   }
 }
 
-/** What the table holds of this entry; null if nothing. */
 export function keyRowOf (entry: Entry): KeyRow | null {
   return entry.kind === 'write' && entry.key !== undefined && entry.key !== ''
     ? { key: entry.key, digest: digestOf(entry.body) }

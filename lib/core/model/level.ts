@@ -13,7 +13,7 @@ export const HIDDEN_LEVEL = 3
 /** From this level on, members compare their data. */
 export const SCRUB_LEVEL = 4
 
-/** From this level on, the records of an exchange may hold interrupted deltas, in segments. */
+/** From this level on, an exchange may store partly received deltas, in segments. */
 export const PARKING_LEVEL = 4
 
 /** Whether a node may store records of its own, such as a scrub's progress. 0.1.0 refuses a store that has one. */
@@ -27,5 +27,5 @@ export interface Schema {
   readonly oldest: number
 }
 
-/** A node that says nothing of it has always had one version. */
+/** The default for a node that reports no schema. */
 export const firstSchema: Schema = { newest: 1, oldest: 1 }

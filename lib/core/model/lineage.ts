@@ -4,11 +4,11 @@ import type { Group, Stamp } from './entry.ts'
 export const noStamp: Stamp = { time: 0, age: 0 }
 
 /**
- * The log has this random name from `first` on: equal positions mean the same entry only if their names are equal, too.
+ * A random history id, valid from position `first`. Equal positions mean the same entry only under equal history ids.
  */
 export type Line = readonly [first: number, name: string]
 
-/** What the log says of itself up to some position: a function of the log, the same on every node. */
+/** The log's latest timestamp and history ids at some position. Identical on every node. */
 export interface Lineage {
   readonly stamp: Stamp
   /** In the order of their positions. */
@@ -17,7 +17,7 @@ export interface Lineage {
 
 export const noLineage: Lineage = { stamp: noStamp, lines: [] }
 
-/** The lineage after these groups as well. Groups that it covers already may come again. */
+/** Returns the lineage after these groups, which may overlap those already covered. */
 export function extendLineage ({ stamp, lines }: Lineage, groups: Iterable<Group>): Lineage {
   for (const group of groups) {
     stamp = group.stamp ?? stamp
@@ -29,14 +29,14 @@ export function extendLineage ({ stamp, lines }: Lineage, groups: Iterable<Group
   return { stamp, lines }
 }
 
-/** The name that the log has at this position; null if that is not known. */
+/** The history id at this position; null if unknown. */
 export function lineAt ({ lines }: Lineage, position: number): string | null {
   let name: string | null = null
   for (const [first, line] of lines) if (first <= position) name = line
   return name
 }
 
-/** Random, and another one for each view that any process opens. `seed`: random hex digits of this process. */
+/** Derives a unique history id from the epoch and this process's random hex `seed`. */
 export function lineName (seed: string, epoch: number): string {
   const high = parseInt(seed.slice(0, 8), 16) ^ Math.floor(epoch / 2 ** 32)
   const low = parseInt(seed.slice(8, 16), 16) ^ (epoch % 2 ** 32)

@@ -7,35 +7,33 @@ import type { OriginRow } from './origins.ts'
 import type { ReadSet } from './read-set.ts'
 import type { View } from './view.ts'
 
-/** What a founder brings along, before a cluster has formed. */
+/** A founder's configuration and state, before a cluster has formed. */
 export interface Founding {
   readonly name: string
-  /** It would only vote. */
   readonly witness: boolean
-  /** So many nodes have to found a cluster together, at least; 0: not said. */
+  /** The minimum number of founders; 0 if unspecified. */
   readonly founders: number
-  /** The members behind its configured addresses. */
+  /** The ids of the founder's configured peers. */
   readonly required: readonly MemberId[]
-  /** How many of its configured addresses have not answered yet. */
+  /** How many configured addresses have not answered yet. */
   readonly unresolved: number
-  /** A digest of the user data that it holds; empty without data. */
+  /** A digest of the founder's user data; empty without data. */
   readonly data: string
-  /** The founders to whom it is bound by a vow; empty if it is not. */
+  /** The founders that a promise binds this node to; empty if none. */
   readonly vowed: readonly MemberId[]
 }
 
-/** What a node says of itself that asks to become a member. */
+/** A node's request to become a member. */
 export interface Joining {
   readonly name: string
   readonly witness: boolean
-  /** The name or id of a member that is gone for good, whose place it takes; empty if none. */
+  /** The name or id of the dead member to replace; empty if none. */
   readonly replaces: string
 }
 
-/** A member to be removed. */
 export interface Removal {
   readonly id: MemberId
-  /** A person says that it is down for good. */
+  /** Whether the operator declares the member permanently down. */
   readonly force: boolean
 }
 
@@ -43,9 +41,9 @@ export interface Removal {
 export const denials = {
   /** Another member has the name of the node that would join. */
   name: 0,
-  /** The member whose place it would take is alive. */
+  /** The member to replace is alive. */
   alive: 1,
-  /** There is no member whose place it could take. */
+  /** The member to replace does not exist. */
   unknown: 2,
   /** No more members are possible. */
   full: 3,
@@ -53,14 +51,14 @@ export const denials = {
   last: 4,
   /** Fewer members would be left than a minConsensus asks for. */
   consensus: 5,
-  /** It does not answer, and this view excludes no member without its promise. */
+  /** The member is unreachable, and a lease-free view needs its promise. */
   down: 6,
-  /** It has forgotten what it has acknowledged: an old copy of its disk was put back. */
+  /** The node has lost acknowledged entries: its disk was restored from an old copy. */
   stale: 7
 } as const
 export type Denial = keyof typeof denials
 
-/** Where a member stands: the first message of each session, and sent again when it changes. */
+/** A node's state, sent when a session begins and on each change. */
 export interface StatusMessage {
   readonly type: 'status'
   /** The highest epoch promised. */
@@ -69,33 +67,33 @@ export interface StatusMessage {
   readonly view: View | null
   /** The epoch of the newest view installed (or opened, as coordinator); 0 if none. */
   readonly installed: number
-  /** With whom it has sessions, sorted; at most 64. */
+  /** The sender's connected peers, plus flags (see `markOf()`). Sorted; at most 64. */
   readonly connected: readonly MemberId[]
-  /** How many peers must hold a write beside one node; `ALL_OTHERS`: all others that hold the data. */
+  /** How many peers must hold the sender's writes, or `ALL_OTHERS`. */
   readonly minConsensus: number
-  /** It is not live in the newest view that it knows, and has all of the log that was committed a moment ago. */
+  /** Whether the sender, while not live, has fetched all of the recently committed log. */
   readonly caughtUp: boolean
-  /** False while it can take no part in a view: its store does not get on, or it is about to stop. */
+  /** False while the sender cannot participate: its store has stalled, or it is stopping. */
   readonly fit: boolean
-  /** Null once it belongs to a cluster, or if it founds none. */
+  /** Null unless the sender is trying to found a cluster. */
   readonly founding: Founding | null
-  /** Null unless it belongs to a cluster of which it is no member yet. */
+  /** Null unless the sender is waiting to become a member. */
   readonly joining: Joining | null
-  /** Whose removal it asks for; its own id: it wants to leave. */
+  /** The removals that the sender requests, possibly including its own. */
   readonly removing: readonly Removal[]
-  /** With these members alone, it would go on as a new cluster; empty if not. Sorted. */
+  /** The survivors passed to `recover()` on the sender, sorted; otherwise empty. */
   readonly recovering: readonly MemberId[]
 }
 
-/** What an acceptor knows of a lease that it has granted. */
+/** The remaining time of a lease that an acceptor has granted. */
 export interface LeaseLeft {
-  /** Empty: any member. */
+  /** Empty if any member may hold the lease. */
   readonly holder: MemberId
-  /** What is left of it, in milliseconds, rounded up. */
+  /** The remaining time, rounded up. */
   readonly ms: number
 }
 
-/** Tells the state of a member at its promise, see `lib/core/views/next-view.ts`. */
+/** A Paxos promise, with the state that `lib/core/views/next-view.ts` needs. */
 export interface PromiseMessage {
   readonly type: 'promise'
   readonly epoch: number
@@ -105,17 +103,17 @@ export interface PromiseMessage {
   readonly known: number
   /** The epoch of the newest view installed; 0 if none. */
   readonly installed: number
-  /** False if a crash may have taken what this log held when that view was installed. */
+  /** False if a crash may have lost acknowledged entries. */
   readonly intact: boolean
-  /** False while a copy is under way: the data and the log cannot be used. */
+  /** False during a snapshot transfer, when the data and log are unusable. */
   readonly complete: boolean
   readonly caughtUp: boolean
   readonly minConsensus: number
-  /** The end of its log, durable. */
+  /** The sender's last durable entry. */
   readonly end: EntryId
-  /** Where its log begins: the last position that was truncated. */
+  /** The sender's last truncated position. */
   readonly base: number
-  /** Everything up to here is committed, and in its log or its data. */
+  /** The sender's commit point. */
   readonly committed: number
   readonly leases: readonly LeaseLeft[]
 }
@@ -127,16 +125,16 @@ export interface LogOutline {
   readonly runs: readonly EntryId[]
 }
 
-/** An owner of keys that the coordinator has not answered for so long. */
+/** An owner of ephemeral keys whose session has not been renewed for `ms`. */
 export interface Silence {
   readonly origin: number
   readonly ms: number
 }
 
-/** From this version of a session on, there are SILENT, NOTED, and the predecessor in LEAD. */
+/** The first session version with SILENT, NOTED, and LEAD's `predecessor`. */
 export const SILENT_VERSION = 3
 
-/** Goes before the first STATUS of a session, and before each STATUS that follows a change of it. */
+/** The sender's autopilot state. Precedes a session's first STATUS, and the first after each change. */
 export interface AutopilotMessage {
   readonly type: 'autopilot'
   readonly members: number
@@ -145,21 +143,21 @@ export interface AutopilotMessage {
   readonly expulsions: readonly Expulsion[]
 }
 
-/** From this version of a session on, there are PACE and learners. */
+/** The first session version with PACE and learners. */
 export const LEARNER_VERSION = 4
 
-/** What a member reports of how it keeps up. */
+/** A member's report on its own slowness. */
 export interface PaceReport {
-  /** Its options allow the others to demote it. */
+  /** Whether the member's options allow its demotion. */
   readonly isDemotable: boolean
-  /** It was demoted, and serves its callers through the live members. */
+  /** Whether the member is currently demoted. */
   readonly isLearner: boolean
-  /** The longest recent pause of its process, in milliseconds; 0 if there was none. */
+  /** The member's longest recent process pause; 0 if none. */
   readonly pauseMs: number
   readonly hasSlowDisk: boolean
 }
 
-/** What holds for a member that has sent no PACE in its session. */
+/** The report assumed until a member sends PACE. */
 export const defaultPace: PaceReport = { isDemotable: true, isLearner: false, pauseMs: 0, hasSlowDisk: false }
 
 export type Message =
@@ -174,9 +172,8 @@ export type Message =
   | { readonly type: 'rise', readonly level: number }
   | PromiseMessage
   /**
-   * Asks for the promise of epoch `epoch`. `known`: the epoch of the newest view that the proposer knows to be chosen,
-   * 0 if none. `without`: live members that the proposer means to exclude. `recover`: on the word of a person, a new
-   * cluster of these members alone.
+   * Requests a promise for `epoch`. `known`: the proposer's newest chosen epoch, or 0. `without`: the live members to
+   * exclude. `recover`: whether these members form a new cluster by `recover()`.
    */
   | {
     readonly type: 'propose'
@@ -187,30 +184,28 @@ export type Message =
     readonly without: readonly MemberId[]
     readonly recover: boolean
   }
-  /** Not given. The status that goes before it says why. */
+  /** Refuses a promise. The preceding STATUS shows why. */
   | { readonly type: 'refuse', readonly epoch: number }
-  /** Asks those that have promised to accept the view. */
+  /** Paxos phase 2: asks the nodes that promised to accept the view. */
   | { readonly type: 'accept', readonly view: View }
-  /** Accepted, durably. */
+  /** Confirms that the view is durably accepted. */
   | { readonly type: 'accepted', readonly epoch: number }
   /**
-   * The view is chosen: from the proposer to the member whose log it goes on with. Nothing commits in it before
-   * `waitMs` have passed: so long a lease of an excluded member may last. `predecessor`: the epoch of the view
-   * that it goes on from, if that is not the epoch right before.
+   * Asks the coordinator of a chosen view to open it. Nothing commits for `waitMs`, while excluded members may hold
+   * leases. `predecessor` is the previous view's epoch, unless that is `epoch - 1`.
    */
   | { readonly type: 'lead', readonly view: View, readonly waitMs: number, readonly predecessor?: number }
-  /**
-   * The joining of the node that this goes to (`id` is its own), or a removal that it asked for, is not possible; or it
-   * may not take part.
-   */
+  /** Denies the recipient's request to join or follow (`id` is its own), or to remove member `id`. */
   | { readonly type: 'deny', readonly id: MemberId, readonly why: Denial }
-  /** From the coordinator that has opened the view. */
+  /** The coordinator announces that it has opened the view. */
   | { readonly type: 'view', readonly view: View }
-  /** Asks the coordinator for what this log lacks. `intact`: all that it ever acknowledged is in it. */
+  /**
+   * Asks the coordinator for missing entries. `intact`: whether the sender still has every entry that it acknowledged.
+   */
   | { readonly type: 'follow', readonly epoch: number, readonly outline: LogOutline, readonly intact: boolean }
   /**
-   * The answer: keep the log up to `common`; the view is installed once the log reaches `openEnd`, and holds everything
-   * that was ever acknowledged once it reaches `end`. PREPAREs from `common` + 1 follow.
+   * Answers FOLLOW: keep the log up to `common`. The view is installed once the log reaches `openEnd`, and nothing
+   * acknowledged is missing once it reaches `end`. PREPAREs from `common` + 1 follow.
    */
   | {
     readonly type: 'align'
@@ -220,15 +215,15 @@ export type Message =
     readonly openEnd: number
     readonly end: number
   }
-  /** Phase one. `committed` is the point reached in this epoch, 0 before that; so is that of COMMIT. */
+  /** Phase 1. As in COMMIT, `committed` is this epoch's commit point, initially 0. */
   | { readonly type: 'prepare', readonly epoch: number, readonly committed: number, readonly group: Group }
   /** A yes vote for everything up to `end`, if `installed`; else only a receipt. */
   | { readonly type: 'ack', readonly epoch: number, readonly end: number, readonly installed: boolean }
-  /** Phase two, where no PREPARE carries it. */
+  /** Phase 2, unless a PREPARE carries the commit point. */
   | { readonly type: 'commit', readonly epoch: number, readonly committed: number }
-  /** An origin starts: asks for an id. */
+  /** Requests an origin id for this incarnation. */
   | { readonly type: 'register', readonly epoch: number, readonly start: number }
-  /** Consecutive numbers from `first` under one id. */
+  /** Submits an origin's writes, numbered consecutively from `first`. */
   | {
     readonly type: 'submit'
     readonly epoch: number
@@ -236,10 +231,7 @@ export type Message =
     readonly first: number
     readonly writes: readonly SubmittedWrite[]
   }
-  /**
-   * A number that shall become a skip if it has no position yet. From another member than its origin: if that one
-   * cannot submit it any more.
-   */
+  /** Cancels a write that has no position yet. Other nodes may do so only once its origin cannot submit it. */
   | { readonly type: 'withdraw', readonly epoch: number, readonly origin: number, readonly number: number }
 
   /**
@@ -255,11 +247,10 @@ export type Message =
   }
   /** Grants the lease that was asked for at `sent`, counted from there. */
   | { readonly type: 'grant', readonly epoch: number, readonly sent: number }
-  /** Sent when it changes. */
   | ({ readonly type: 'pace' } & PaceReport)
-  /** A member that is not live asks any that is for the committed log after the common prefix. */
+  /** Asks a live member for the committed log after the common prefix. */
   | { readonly type: 'fetch', readonly outline: LogOutline }
-  /** The answer. Everything beyond `common` is to be cut; `truncated`: the log does not reach back so far, copy. */
+  /** Answers FETCH: `groups` replace the log after `common`. If `truncated`, a snapshot is needed. */
   | {
     readonly type: 'fetched'
     readonly common: number
@@ -268,11 +259,9 @@ export type Message =
     readonly truncated: boolean
     readonly groups: readonly Group[]
   }
-  /**
-   * Asks for a copy of the data: for its beginning (null), or the chunk after a key, at a state of `applied` or later.
-   */
+  /** Requests a snapshot's header (`after` is null) or next chunk, at position `applied` or later. */
   | { readonly type: 'copy', readonly after: Uint8Array | null, readonly applied: number }
-  /** The beginning of a copy: the log name, and the tables of origins and keys with which it starts. */
+  /** A snapshot's header: its base entry, origins and idempotency keys. */
   | {
     readonly type: 'snapshot'
     readonly base: EntryId
@@ -282,9 +271,8 @@ export type Message =
     readonly lineage: Lineage
   }
   /**
-   * All entries after key `after` up to `through` (null: to the end of the data), each as it was at some position
-   * between `applied`, what the asker had applied when it asked, and `high`. `left`: about how many bytes of data
-   * follow; 0 if that is not known.
+   * A snapshot chunk: the keys in (`after`, `through`], or to the end if `through` is null. Each value dates from a
+   * position between the requested `applied` and `high`. `left` estimates the remaining bytes; 0 if unknown.
    */
   | {
     readonly type: 'chunk'
@@ -299,13 +287,13 @@ export type Message =
   | { readonly type: 'verify', readonly applied: number }
   /** The digest will be of this position: apply exactly that far. */
   | { readonly type: 'verifying', readonly position: number }
-  /** Empty: this store cannot give one. */
+  /** `digest` is empty if the store cannot compute one. */
   | { readonly type: 'digest', readonly position: number, readonly digest: string }
   /** An observer or a learner asks for a position that covers everything acknowledged before, on any node. */
   | { readonly type: 'readIndex', readonly number: number }
-  /** The answer: that position is committed. */
+  /** Answers READ INDEX with a committed position. */
   | { readonly type: 'index', readonly number: number, readonly position: number }
-  /** From an origin that owns keys: it is there at `sent`, by its clock; or, with `ends`, it stops. */
+  /** Renews the session of an origin's ephemeral keys, or `ends` it. `sent` is the sender's clock. */
   | {
     readonly type: 'renew'
     readonly epoch: number
@@ -313,30 +301,25 @@ export type Message =
     readonly sent: number
     readonly ends: boolean
   }
-  /** The answer, to that start of this node: at that time, it owned its keys. */
+  /** Answers RENEW: the origin still owned its keys at `sent`. */
   | { readonly type: 'renewed', readonly node: MemberId, readonly origin: number, readonly sent: number }
   /** From the coordinator to the live members: all owners that are silent. Reports are numbered in each epoch. */
   | { readonly type: 'silent', readonly epoch: number, readonly number: number, readonly owners: readonly Silence[] }
-  /** The answer: this report has replaced those before. */
+  /** Acknowledges a SILENT report, which replaces earlier ones. */
   | { readonly type: 'noted', readonly epoch: number, readonly number: number }
-  /**
-   * From a member to the coordinator: what an observer has sent that reaches only the member, with the start of its
-   * session there.
-   */
+  /** Forwards an observer's message to the coordinator. `start` is the observer's incarnation. */
   | { readonly type: 'relay', readonly node: MemberId, readonly start: number, readonly message: RelayedMessage }
-  /** The answer: a message of this observer was not taken. */
+  /** The coordinator refused a message relayed for this observer. */
   | { readonly type: 'unrelayed', readonly node: MemberId }
 
-/** What may be relayed. */
 export type RelayedMessage = Extract<Message, { readonly type: 'register' | 'submit' | 'withdraw' | 'renew' }>
 
-/** The epoch of the view that it belongs to; null: none. */
 export function epochOf (message: Message): number | null {
   if (message.type === 'relay') return message.message.epoch
   return 'epoch' in message ? message.epoch : null
 }
 
-/** Which level a node has to know to read this message. */
+/** The protocol level needed to decode this message. */
 export function levelOf (message: Message): number {
   if (message.type === 'relay') return levelOf(message.message)
   if (message.type === 'submit') {
@@ -376,8 +359,8 @@ export const allowedFromObservers: ReadonlySet<Message['type']> = new Set([
 ])
 
 /**
- * A user's write; one of the data that a founder brought along; the mark that ends those. The numbers are those of the
- * wire.
+ * `write` is a user's write, `seed` carries a founder's initial data, and `seeded` ends those. The numbers are wire
+ * codes.
  */
 export const submissionKinds = { write: 0, seeded: 1, seed: 2 } as const
 export type SubmissionKind = keyof typeof submissionKinds
@@ -385,17 +368,17 @@ export type SubmissionKind = keyof typeof submissionKinds
 export interface SubmittedWrite {
   readonly body: Uint8Array
   readonly kind: SubmissionKind
-  /** Under which its caller may repeat it; empty if none. */
+  /** The idempotency key; empty if none. */
   readonly key?: string
-  /** Of a transaction, from level 2 on: it enters the log only as long as this holds. */
+  /** A transaction's reads, which must be unchanged for it to commit. From level 2 on. */
   readonly reads?: ReadSet
-  /** Some of its keys belong to its origin, which may be silent for so long, in milliseconds. From level 2 on. */
+  /** The origin's session timeout, if the write has ephemeral keys. From level 2 on. */
   readonly sessionMs?: number
 }
 
-/** What a member tells of its clocks, with its heartbeats. */
+/** A member's clocks, as sent in heartbeats. */
 export interface ClockReading {
   readonly wall: number
-  /** The age of the log, as it reckons. */
+  /** The sender's estimate of the log's age. */
   readonly age: number
 }

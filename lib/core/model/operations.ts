@@ -1,29 +1,29 @@
-/** FNV-1a, of these bytes. */
+/** 32-bit FNV-1a. */
 function hashBytes (bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193)
   return hash
 }
 
-/** Two keys with one hash only make a read wait for a write that does not concern it, or a conflict that is none. */
+/** Collisions are safe: they only cause a needless wait or a false conflict. */
 export function hashKey (key: Uint8Array): number {
-  // Not byteLength, here or elsewhere: V8 makes a call of that, each time.
+  // Use `length` everywhere: V8 does not inline `byteLength`.
   return hashBytes(key, 0, key.length)
 }
 
 /**
- * Goes through the operations of a write as they are encoded (see `spec/wire.md`, "Operations"). Nothing is made of
- * them, so a write takes as much memory as its bytes. What comes from outside is checked before: `checkOperations`.
+ * A cursor over a write's encoded operations (see `spec/wire.md`, "Operations"). It allocates nothing per operation.
+ * Untrusted input must pass `checkOperations` first.
  */
 export class Operations {
   readonly body: Uint8Array
   readonly count: number
   isPut = false
-  /** Of a put whose key shall go by itself: after how many milliseconds; 0: it stays. From level 2 on. */
+  /** The current put's TTL; 0 if none. From level 2 on. */
   ttlMs = 0
-  /** Of a put whose key belongs to the start of the node that writes it, and goes with it. From level 2 on. */
+  /** Whether the current put is ephemeral: its key ends with the writer's incarnation. From level 2 on. */
   isOwned = false
-  /** Where in the body the key of this operation is, and its value; both are empty if it is at the end. */
+  /** The offsets of the current key and value in `body`. */
   keyStart = 0
   keyEnd = 0
   valueStart = 0
@@ -37,7 +37,7 @@ export class Operations {
     this.count = this.#length()
   }
 
-  /** Goes on to the next one. False if there is none. */
+  /** Advances to the next operation. Returns false at the end. */
   next (): boolean {
     if (this.end >= this.body.length) return false
     const type = this.body[this.end++] as number
@@ -55,17 +55,17 @@ export class Operations {
     return true
   }
 
-  /** A view on the body, as `value` is. */
+  /** Shares memory with `body`, as does `value`. */
   get key (): Uint8Array {
     return this.#view(this.keyStart, this.keyEnd)
   }
 
-  /** As `hashKey` gives it, and without a view. */
+  /** Equals `hashKey(this.key)`, without allocating. */
   get keyHash (): number {
     return hashBytes(this.body, this.keyStart, this.keyEnd)
   }
 
-  /** Whether this operation has that key; without a view. */
+  /** Compares the current key with `key`, without allocating. */
   hasKey (key: Uint8Array): boolean {
     const { body, keyStart } = this
     if (this.keyEnd - keyStart !== key.length) return false
@@ -78,10 +78,10 @@ export class Operations {
     return this.#view(this.valueStart, this.valueEnd)
   }
 
-  /** Faster than `subarray`, above all that of a Buffer. */
+  /** Faster than `subarray()`, especially on a Buffer. */
   #view (start: number, end: number): Uint8Array {
     if (this.#buffer === null) {
-      // Each of these getters is a call into V8.
+      // Cache both, because these getters are slow in V8.
       this.#buffer = this.body.buffer
       this.#offset = this.body.byteOffset
     }
@@ -97,7 +97,7 @@ export class Operations {
     }
   }
 
-  /** A varint of less than 2^28, as lengths in one write are. */
+  /** Reads a varint below 2^28, which bounds all lengths in a write. */
   #length (): number {
     let byte = this.body[this.end++] as number
     let length = byte & 0x7f
@@ -109,7 +109,6 @@ export class Operations {
   }
 }
 
-/** Whether a write touches a key for which `isSuch` holds. */
 export function touches (body: Uint8Array, matches: (key: Uint8Array) => boolean): boolean {
   const operations = new Operations(body)
   while (operations.next()) if (matches(operations.key)) return true
@@ -123,10 +122,7 @@ export function deletionOf (keys: readonly Uint8Array[]): Uint8Array {
   return body.bytes
 }
 
-/**
- * The same write, in which some puts with a TTL get another one: `ttlOf` tells it by the index of the operation. One
- * whose time is up becomes a deletion.
- */
+/** Copies a write with new TTLs, given by operation index. An expired put becomes a deletion. */
 export function withTtls (original: Uint8Array, ttlOf: ReadonlyMap<number, number>): Uint8Array {
   const operations = new Operations(original)
   const body = new BodyWriter(original.length + 8 * ttlOf.size, operations.count)

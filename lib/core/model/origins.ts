@@ -1,44 +1,40 @@
 import { REJECTED_NUMBERS, REJECTED_RUNS_MAX } from './constants.ts'
 import type { Entry, MemberId } from './entry.ts'
 
-/** What the log says of one origin. */
+/** The logged state of an origin: one incarnation of a writing node. */
 export interface OriginRow {
   readonly node: MemberId
   readonly start: number
-  /** It was no member when it registered. */
+  /** Whether the node registered as an observer. */
   readonly observer?: true
-  /** The highest number that has an entry. */
+  /** The origin's highest write number in the log. */
   readonly highest: number
-  /** The position of its last entry, the REGISTER one included. */
+  /** The position of the origin's last entry, including its REGISTER. */
   readonly last: number
-  /** Which numbers up to the highest have not taken effect; absent if all have. */
+  /** The write numbers up to `highest` that were aborted; absent if none. */
   readonly rejected?: Rejected
-  /** It owns keys: for so long, in milliseconds, it may be silent. */
+  /** The session timeout, if the origin owns ephemeral keys. */
   readonly sessionMs?: number
-  /** It owns nothing any more, and nothing of it enters the log. */
+  /** Whether the origin has lost its ephemeral keys, and can no longer write. */
   readonly ended?: true
 }
 
 type Writable<Shape> = { -readonly [Name in keyof Shape]: Shape[Name] }
 
 export interface Rejected {
-  /** The first and the last number of each run of them, rising. */
+  /** Inclusive ranges of write numbers, as ascending pairs of first and last. */
   readonly runs: readonly number[]
-  /** The outcomes of the numbers up to here are forgotten; 0 if none are. */
+  /** The highest write number whose outcome is no longer stored; 0 if none. */
   readonly forgotten: number
 }
 
-/**
- * What became of a write. `pending`: it has not entered the log, and may yet; `forgotten`: the table says nothing of it
- * (any more).
- */
+/** A write's outcome. `pending`: it may still enter the log. `forgotten`: the table has no record. */
 export type LoggedOutcome = 'committed' | 'aborted' | 'pending' | 'forgotten'
 
 /**
- * The table of origins: which numbers have entered the log, so that a write enters it once. A pure function of the log
- * up to some position, the same on every node. Holds at most `size` origins of members, and as many of observers, so
- * that tabs that come and go do not make members forget; the one of its kind with the oldest last entry leaves, or the
- * one that is named.
+ * Tracks each origin's logged write numbers, so that no write is logged twice. It depends only on the log, so all nodes
+ * agree. Members and observers get `size` rows each, so that short-lived tabs cannot evict members. The least recently
+ * used row is evicted, unless REGISTER names another.
  */
 export class OriginTable {
   readonly #rows: Map<number, OriginRow>
@@ -53,13 +49,13 @@ export class OriginTable {
     return this.#rows.get(id)
   }
 
-  /** The id under which this start of this node writes. */
+  /** The active origin id of this incarnation. */
   find (node: MemberId, start: number): number | undefined {
     for (const [id, row] of this.#rows) if (row.node === node && row.start === start && row.ended !== true) return id
     return undefined
   }
 
-  /** A later start of that node has an id, or had one not long ago. */
+  /** Whether the table has a later incarnation of the node. */
   hasLater (node: MemberId, start: number): boolean {
     for (const row of this.#rows.values()) if (row.node === node && row.start > start) return true
     return false
@@ -76,7 +72,7 @@ export class OriginTable {
       : 'committed'
   }
 
-  /** One more of its kind may own keys. */
+  /** Owners of ephemeral keys may fill half of the members' or observers' rows. */
   hasRoomForOwner ({ observer }: OriginRow): boolean {
     let owners = 0
     for (const row of this.#rows.values()) if (row.observer === observer && owns(row)) owners++
@@ -84,8 +80,7 @@ export class OriginTable {
   }
 
   /**
-   * How many rows for observers are free, and which others may make room, those first that have not written for
-   * longest. Owners stay.
+   * Counts the free observer rows, and lists evictable ones, least recently used first. Owners of ephemeral keys stay.
    */
   roomForObservers (mayLeave: (id: number, last: number) => boolean): { free: number, leaving: number[] } {
     const rows = [...this.#rows].filter(([, { observer }]) => observer === true)
@@ -103,13 +98,11 @@ export class OriginTable {
     return new OriginTable(this.#size, this.#rows)
   }
 
-  /**
-   * Takes in the next entry, of a log at this level. Rows that it changes are set in `changed`, null for one that left.
-   */
+  /** Applies the next entry. Records changed rows in `changed`, with null for an eviction. */
   take (position: number, entry: Entry, changed?: Map<number, OriginRow | null>, level = 1): void {
     if (entry.kind === 'register') {
       const { node, start, observer, instead } = entry
-      // The keys of its earlier starts go.
+      // A new registration ends the node's earlier ephemeral keys.
       for (const [id, row] of this.#rows) {
         if (row.node === node && owns(row)) this.#set(id, { ...row, ended: true }, changed)
       }
@@ -132,7 +125,7 @@ export class OriginTable {
 
     if (entry.kind === 'line') return
     const row = this.#rows.get(entry.origin)
-    // Its id left the table between its submission and this position: nothing to keep.
+    // The origin was evicted after it submitted this entry.
     if (row === undefined) return
     if (entry.kind === 'end') return this.#set(entry.origin, { ...row, ended: true }, changed)
     const { highest } = row
@@ -140,8 +133,7 @@ export class OriginTable {
     let { rejected } = row
     // A number that was passed over can never enter the log.
     if (number > highest + 1) rejected = reject(rejected, highest + 1, number - 1, level)
-    // No coordinator makes one that is not above all before it; if one did, the runs would not rise, and could not be
-    // read.
+    // `number > highest` is defensive: ranges out of order could not be decoded.
     if (entry.kind === 'skip' && entry.reason !== 'repeated' && number > highest) {
       rejected = reject(rejected, number, number, level)
     }
@@ -163,12 +155,12 @@ export class OriginTable {
   }
 }
 
-/** Some keys may be its. */
+/** Whether the origin may currently own ephemeral keys. */
 export function owns ({ sessionMs, ended }: Pick<OriginRow, 'sessionMs' | 'ended'>): boolean {
   return sessionMs !== undefined && ended !== true
 }
 
-/** With one more run, after all others. */
+/** Appends a range of rejected write numbers. */
 function reject (
   { runs, forgotten }: Rejected = { runs: [], forgotten: 0 },
   first: number,
@@ -178,7 +170,7 @@ function reject (
   const end = runs[runs.length - 1]
   if (end === first - 1) return { runs: [...runs.slice(0, -1), last], forgotten }
   const all = [...runs, first, last]
-  // Conflicting transactions are rejected one after the other, and each caller may still ask for its outcome.
+  // Keep recent ranges beyond the limit: conflicts produce many, and their callers may still ask for outcomes.
   if (all.length <= 2 * REJECTED_RUNS_MAX || (level > 1 && (all[1] as number) > last - REJECTED_NUMBERS)) {
     return { runs: all, forgotten }
   }

@@ -2,27 +2,27 @@ import { countWhile } from '../../base/binary-search.ts'
 import { compareBytes } from './compare-bytes.ts'
 import { hashKey } from './operations.ts'
 
-/** From the first key, which belongs to it, to the second, which does not. */
+/** `from` is inclusive, and `to` exclusive. */
 export type KeyRange = readonly [from: Uint8Array, to: Uint8Array]
 
-/** What a transaction has read, and of which state: a position of the log, with the name that the log has there. */
+/** A transaction's reads, with the position and history id (`line`) of the snapshot that it read. */
 export interface ReadSet {
   readonly line: string
   readonly position: number
   /** The hashes of keys that were looked up: see `readHash`. */
   readonly keys: readonly number[]
-  /** Rising, and apart from one another. */
+  /** Sorted and disjoint. */
   readonly ranges: readonly KeyRange[]
-  /** If it conflicts, or is a probe: for how many milliseconds it claims these keys. 0: it does not. */
+  /** How long the transaction claims its keys after a conflict or probe; 0 for no claim. */
   readonly favourMs: number
   /**
-   * Of a chain: transactions that have run one on the result of the other. One that `follows` has no reads of its own,
-   * and holds only right behind the link whose number is one less.
+   * Set in a chain, where each transaction ran on its predecessor's result. A link that `follows` has no reads, and
+   * commits only directly after link `number - 1`.
    */
   readonly link?: { readonly number: number, readonly follows: boolean }
-  /** Of puts that keep the TTL of their key, in the order of the operations. */
+  /** The expiries of puts that keep their key's TTL, in operation order. */
   readonly deadlines?: readonly Deadline[]
-  /** Of a probe: what its transactions are going to write. */
+  /** In a probe, the ranges that its transactions will write. */
   readonly writes?: readonly KeyRange[]
 }
 
@@ -32,24 +32,24 @@ export interface Deadline {
   readonly age: number
 }
 
-/** No log has this name, so what was read there conflicts. */
+/** A history id that matches no log, and so forces a conflict. */
 export const NO_LINE = '0'.repeat(16)
 
-/** A probe only asks for its turn. It writes nothing, and has read this position, after which nothing is written. */
+/** The read position that marks a probe: an empty transaction that only queues for a claim. No log reaches it. */
 export const PROBE_POSITION = 2 ** 52
 
 /**
- * The number of the link that marks a plain write, whose read set only keeps it from being applied twice. No claim
- * holds it up. The links of chains are numbered from 1.
+ * The link number of a plain write, whose read set only prevents a double apply. Claims never block it. Chains number
+ * their links from 1.
  */
 export const PLAIN_LINK = 0
 
-/** Two keys with one hash only make a conflict that is none. */
+/** A key's unsigned hash. Collisions only cause false conflicts. */
 export function readHash (key: Uint8Array): number {
   return hashKey(key) >>> 0
 }
 
-/** Whether a key is in one of these ranges. */
+/** Returns a membership test for sorted, disjoint ranges. */
 export function rangeFinder (ranges: readonly KeyRange[]): (key: Uint8Array) => boolean {
   return (key) => {
     const range = ranges[countWhile(ranges, range => compareBytes(range[1], key) <= 0)]
@@ -57,7 +57,7 @@ export function rangeFinder (ranges: readonly KeyRange[]): (key: Uint8Array) => 
   }
 }
 
-/** The same ranges, rising and apart from one another. */
+/** Sorts the ranges, and merges those that touch. */
 export function joinRanges (ranges: readonly KeyRange[]): KeyRange[] {
   const joined: KeyRange[] = []
   for (const range of [...ranges].sort((a, b) => compareBytes(a[0], b[0]))) {
@@ -68,7 +68,7 @@ export function joinRanges (ranges: readonly KeyRange[]): KeyRange[] {
   return joined
 }
 
-/** About what it takes in memory and on the wire. */
+/** A read set's approximate size in memory and on the wire. */
 export function readBytes (reads: ReadSet | undefined): number {
   if (reads === undefined) return 0
   const { keys, ranges, deadlines, writes } = reads
@@ -76,7 +76,7 @@ export function readBytes (reads: ReadSet | undefined): number {
   return 32 + 4 * keys.length + rangeBytes(ranges) + extras
 }
 
-/** It has something that nodes of 0.2.0 do not know. */
+/** Whether the read set has fields unknown to release 0.2.0. */
 export function hasExtras ({ link, deadlines, writes }: ReadSet): boolean {
   return link !== undefined || deadlines !== undefined || writes !== undefined
 }

@@ -2,26 +2,28 @@ import type { MemberId } from './entry.ts'
 import type { Message } from './messages.ts'
 
 /**
- * The mark of a copy that no independent member has agreed with yet. Its node serves and commits like any other, but
- * may share the damage of its source, so its data are no evidence. See `spec/scrub.md`, "Unconfirmed copies".
+ * Marks an installed snapshot that no independent member has verified yet. The node works normally, but may share its
+ * source's damage, so its data do not count in comparisons. See `spec/scrub.md`, "Unconfirmed copies".
  */
 export interface Unconfirmed {
-  /** The members whose data it holds. Null if it may be any: a source was unconfirmed itself, or is not known. */
+  /** The members that sent the snapshot; null if any source is unknown or itself unconfirmed. */
   readonly sources: readonly MemberId[] | null
 }
 
-/** The members whose data were found equal to those of a copy. */
+/** The members whose digests matched the snapshot's. */
 export interface Agreeing {
   readonly confirmed: readonly MemberId[]
   readonly unconfirmed: readonly MemberId[]
 }
 
-/** Of two confirmed members, at least one is independent of each key's source, whichever that was. */
+/** Whether each key was verified by a member other than its source. Two confirmed members always suffice. */
 export function hasIndependent ({ sources }: Unconfirmed, confirmed: readonly MemberId[]): boolean {
   return confirmed.length > 1 || confirmed.some(id => sources?.includes(id) === false)
 }
 
-/** Whether this agreement ends the mark. If all `otherHolders` agree, there is nobody whom the copy could outvote. */
+/**
+ * Whether these matching members confirm the snapshot. If all `otherHolders` match, there is nobody it could outvote.
+ */
 export function confirms (mark: Unconfirmed, agreeing: Agreeing, otherHolders: readonly MemberId[]): boolean {
   const { confirmed, unconfirmed } = agreeing
   return hasIndependent(mark, confirmed) || otherHolders.every(id => confirmed.includes(id) || unconfirmed.includes(id))

@@ -2,7 +2,7 @@ import type { MemberId } from './entry.ts'
 
 export interface LiveMember {
   readonly id: MemberId
-  /** The first epoch since which every view has this member live. */
+  /** The epoch since which this member has been continuously live. */
   readonly since: number
 }
 
@@ -14,30 +14,30 @@ export interface View {
   /** All voters, sorted. */
   readonly members: readonly MemberId[]
   /**
-   * The members of the last view before that was known to be chosen when this one was proposed. A view is chosen by a
-   * majority of these and a majority of its own.
+   * The members of the last view known to be chosen when this one was proposed. Choosing this view needs majorities of
+   * both `before` and `members`.
    */
   readonly before: readonly MemberId[]
   /** The members that only vote: they hold no data and are never live. Sorted. */
   readonly witnesses: readonly MemberId[]
-  /** What people call the members, one for each, in their order; empty where a member has no name. */
+  /** The human-readable names, parallel to `members`; empty strings for unnamed members. */
   readonly names: readonly string[]
-  /** Those that have to hold an entry before it is committed, sorted by id. */
+  /** The members that must hold an entry before it commits, sorted by id. */
   readonly live: readonly LiveMember[]
   readonly coordinator: MemberId
-  /** The start of the coordinator's process. Another start of it never leads in this epoch. */
+  /** The coordinator's incarnation. No other incarnation may lead this epoch. */
   readonly coordinatorStart: number
   /** The founder whose data are written into the log before anything else, if founders' data differed. */
   readonly seeder: MemberId | null
-  /** All members are live, and none of them will go on without any other: so none needs a lease. */
+  /** Whether reads need no leases, because all members are live and none may be excluded. */
   readonly leaseFree: boolean
-  /** What all members know, so that it may be used: see `level.ts`. Never lower than in the view before. */
+  /** The cluster's protocol level: see `level.ts`. Never decreases. */
   readonly level: number
-  /** The version of the application's data that may be written. Never lower, either. */
+  /** The version of the application's data that may be written. Never decreases. */
   readonly schema: number
 }
 
-/** A durable promise: nothing is done in epochs below `epoch` any more. */
+/** A durable Paxos promise to take no further part in epochs below `epoch`. */
 export interface EpochPromise {
   readonly epoch: number
   /** The proposer; empty if the epoch was learned from others. */
@@ -61,10 +61,7 @@ export function majority (members: readonly MemberId[]): number {
   return Math.floor(members.length / 2) + 1
 }
 
-/**
- * Whether these are a majority of the voters of a view; and, as long as it is not known to be chosen, of those before
- * it.
- */
+/** Whether `ids` include a majority of the view's members and, unless `isChosen`, of its previous members. */
 export function isQuorum (ids: readonly MemberId[], view: View, isChosen: boolean): boolean {
   const isMajority = (voters: readonly MemberId[]): boolean =>
     voters.filter(id => ids.includes(id)).length >= majority(voters)
@@ -76,7 +73,7 @@ export function holders ({ members, witnesses }: Pick<View, 'members' | 'witness
   return members.filter(id => !witnesses.includes(id))
 }
 
-/** What people call a member; empty if it has no name, or is no member. */
+/** A member's name; empty if unnamed or unknown. */
 export function nameOf ({ members, names }: View, id: MemberId): string {
   return names[members.indexOf(id)] ?? ''
 }
@@ -104,7 +101,7 @@ export function commitPoint (acknowledged: Iterable<number>): number {
   return some ? lowest : 0
 }
 
-/** The same members do the same in both. */
+/** Whether two views have the same members, roles, lease mode and versions. */
 export function sameRoles (a: View, b: View): boolean {
   return (
     a.leaseFree === b.leaseFree &&
@@ -120,7 +117,7 @@ export function sameRoles (a: View, b: View): boolean {
   )
 }
 
-/** Of the members of this view, all are there, or down for good. */
+/** Whether every member is reachable, or declared permanently down. */
 export function areAllAccountedFor (
   { members }: View, reachable: readonly MemberId[], forced: readonly MemberId[]
 ): boolean {

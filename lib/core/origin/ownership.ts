@@ -4,9 +4,8 @@ import type { MemberId } from '../model/entry.ts'
 import type { Message } from '../model/messages.ts'
 import type { View } from '../model/view.ts'
 
-/** An owner renews its session this many times before that could end. */
 const RENEWALS_PER_TIMEOUT = 10
-/** Questions that can still be answered in time. */
+/** Enough to cover all renewals that can still be answered in time. */
 const SENT_RENEWALS_MAX = 32
 
 interface Instant {
@@ -15,13 +14,12 @@ interface Instant {
 }
 
 /**
- * What this start of the node knows of the keys that belong to it: they do as long as the coordinator has heard of it.
- * It counts from when it asked, by both of its clocks, and less than the coordinator does; so it knows that they are
- * gone before any other node can.
+ * Renews the session that keeps this incarnation's ephemeral keys alive. It times the session from each request, on
+ * both clocks and with a safety margin, so this node sees the expiry before any other can.
  */
 export class Ownership {
   readonly #host: Host
-  /** For how long this node may be silent; 0: it owns nothing. */
+  /** The session timeout; 0 without ephemeral keys. */
   #sessionMs = 0
   #origin = 0
   #sent: Instant[] = []
@@ -40,23 +38,23 @@ export class Ownership {
 
   get sessionMs (): number { return this.#sessionMs }
 
-  /** A write is called whose keys belong to this node. */
+  /** Starts the session, at the first ephemeral write. */
   begin (sessionMs: number): void {
     if (this.#sessionMs > 0) return
     this.#sessionMs = sessionMs
     this.#sendRenew()
   }
 
-  /** For how long, in milliseconds, no other node can own this node's keys; 0: that may be over. */
+  /** How long this node is still guaranteed to own its ephemeral keys. */
   remainingMs (now: number, wall: number): number {
     if (this.#answered === null || this.#resigns) return 0
     const slack = this.#sessionMs * CLOCK_RATE_BOUND
     const passed = Math.max(now - this.#answered.now, wall - this.#answered.wall)
-    // A wall clock is put right now and then; one that was put back by more may hide that the other has stood still.
+    // Tolerate small wall-clock corrections. A larger step back could hide a suspend, which stops the monotonic clock.
     return wall < this.#answered.wall - slack ? 0 : Math.max(0, this.#sessionMs - 2 * slack - passed)
   }
 
-  /** This node has this id now, 0 for none: what it owned under another is gone. */
+  /** Sets the origin id (0 for none). Keys owned under the previous id are lost. */
   onOrigin (origin: number): void {
     if (origin === this.#origin) return
     this.#origin = origin
@@ -65,7 +63,6 @@ export class Ownership {
     this.#sendRenew()
   }
 
-  /** All of it is gone. */
   end (): void {
     this.#sessionMs = 0
     this.#resigns = false
@@ -80,11 +77,11 @@ export class Ownership {
   }
 
   onTick (): void {
-    // Somebody may wait until it has given them up, and the coordinator may not have opened its view before.
+    // Repeat a resignation at each tick: a caller may be waiting, and the view may have only just opened.
     if (this.#isDue || this.#resigns) this.#sendRenew()
   }
 
-  /** Browsers let a page that nobody looks at tick once a minute; but messages get through. */
+  /** Renews on any input, because background tabs tick only once a minute but still receive messages. */
   onInput (): void {
     if (this.#isDue && !this.#resigns) this.#sendRenew()
   }
@@ -94,7 +91,7 @@ export class Ownership {
     return last === undefined || this.#host.now - last.now >= this.#sessionMs / RENEWALS_PER_TIMEOUT
   }
 
-  /** The answer may be for an observer to which only this member has a way. */
+  /** Records a renewal, or forwards it to the observer that it addresses. */
   onRenewed (message: Message & { type: 'renewed' }): void {
     const { node, origin, sent } = message
     if (node !== this.#host.self) return this.#host.send(node, message)
@@ -102,14 +99,14 @@ export class Ownership {
     if (instant !== undefined && instant.now > (this.#answered?.now ?? -1)) this.#answered = instant
   }
 
-  /** The cluster goes on without this node, in this view: its keys go with it. */
+  /** Releases the ephemeral keys after this node's removal. */
   onRemoved ({ coordinator, epoch }: View): void {
     if (!this.isActive || epoch === this.#epoch) return
     this.#resigns = true
     this.connect(coordinator, epoch)
   }
 
-  /** This node gives up its keys: no other has to wait until it is missed. */
+  /** Releases the ephemeral keys, so that nobody waits for the session timeout. */
   resign (): void {
     this.#resigns = true
     this.#sendRenew()

@@ -5,14 +5,14 @@ import type { ViewState } from '../members/view-state.ts'
 import type { Peers } from '../members/peers.ts'
 
 /**
- * Passes on the messages of observers that do not reach the coordinator. If one may have been lost on the way, it ends
- * the observer's session, for then that submits again: so this way is as reliable as a session with the coordinator.
+ * Forwards the messages of observers that cannot reach the coordinator. If a message may be lost, it disconnects the
+ * observer, which then resubmits. That makes relaying as reliable as a direct session.
  */
 export class Relay {
   readonly #host: Host
   readonly #viewState: ViewState
   readonly #peers: Peers
-  /** The observers whose messages were passed on, and to whom; also if that one had no session. */
+  /** The coordinator that each observer's messages were addressed to, even if disconnected. */
   readonly #relayed = new Map<MemberId, MemberId>()
 
   constructor (host: Host, { viewState, peers }: { viewState: ViewState, peers: Peers }) {
@@ -32,7 +32,6 @@ export class Relay {
     this.#host.send(knownView.coordinator, { type: 'relay', node: from, start, message })
   }
 
-  /** The coordinator has not taken something. */
   onUnrelayed (from: MemberId, node: MemberId): void {
     if (this.#relayed.get(node) === from) this.#disconnect(node, 'has to submit again what was not taken')
   }
@@ -42,8 +41,8 @@ export class Relay {
   }
 
   /**
-   * In another session: an observer may not have noticed that the one before has ended. If that stays so, there will be
-   * another view.
+   * When the coordinator reconnects, makes observers resubmit, since they may have missed the outage. A lasting outage
+   * changes the view instead.
    */
   onUp (peer: MemberId): void {
     for (const [node, to] of this.#relayed) {

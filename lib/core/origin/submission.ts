@@ -3,7 +3,7 @@ import type { SkipReason } from '../model/entry.ts'
 import type { SubmittedWrite } from '../model/messages.ts'
 import { readBytes } from '../model/read-set.ts'
 
-/** What nobody waits for, and is not to happen. */
+/** An empty, withdrawn submission that only uses up a write number. */
 export const gapFiller = {
   ticket: null,
   write: { body: new Uint8Array(), kind: 'write' },
@@ -15,27 +15,27 @@ export const gapFiller = {
   logged: false
 } as const
 
-/** A write called here. */
+/** A write of a local caller. */
 export interface Submission {
-  /** Null once the caller has been told that the outcome is unknown. */
+  /** Identifies the waiting caller; null once it has been settled, even with an unknown outcome. */
   ticket: number | null
   write: SubmittedWrite
   readonly deadline: number
-  /** If it is not in the log by then, its caller shall know in time that it never will be. */
+  /** When to withdraw the write if still unlogged, so that its caller gets a definite outcome before the deadline. */
   readonly withdrawAt: number
   /** See `WriteCall`. */
   readonly afterRead: number
-  /** By which id it was submitted, and under which number; 0 until then. */
+  /** The origin id used for submitting; 0 until then, like `number`. */
   origin: number
   number: number
   withdrawn: boolean
-  /** Of a founder's own data. */
+  /** Whether the write carries a founder's initial data. */
   readonly seed: boolean
-  /** It has an entry in this node's log. */
+  /** Whether the write is in the local log. */
   logged: boolean
 }
 
-/** By which its outcome can be asked for: the id may have changed since. */
+/** The id for querying a write's outcome, even after the origin id changes. */
 export function writeIdOf ({ origin, number }: Submission): string {
   return `${origin}:${number}`
 }

@@ -10,9 +10,11 @@ import { writeIdOf, gapFiller, sizeOf, whySkipped } from './submission.ts'
 import type { View } from '../model/view.ts'
 
 /**
- * The client side of the two-phase commit, called the *origin*. It numbers this process's writes, and submits them to
- * the coordinator in order, within a window. After each change of session or view it submits the undecided ones again.
- * Each caller is settled by what the log says.
+ * The client side of the two-phase commit, called the *origin*. It numbers this process's writes, submits them in order
+ * within a window, and resubmits after each change of session or view. A write is *queued*, then *undecided*
+ * (submitted), then *unassured* (visible), and resolves once `minConsensus` peers hold it.
+ *
+ * In this folder, `Ownership` keeps ephemeral keys alive, and `Relay` forwards observers' writes.
  */
 export class Submissions {
   readonly #host: Host
@@ -143,7 +145,7 @@ export class Submissions {
   onVisible (position: number, entry: Entry): void {
     if (entry.kind === 'register') {
       if (entry.node === this.#host.self && entry.start === this.#host.start) {
-        // The previous id has left the table, although `onForgotten()` has not been called yet.
+        // The previous id was evicted, but `onEvicted()` has not run yet.
         if (this.#id !== 0) this.onEvicted()
         this.#open(position)
       }
@@ -161,7 +163,7 @@ export class Submissions {
       const { number } = submission
       if (number > entry.number) break
       if (number < entry.number) {
-        // A higher number of ours came first: the log never takes this one any more.
+        // A later write of this origin was logged first, so this one can never be.
         this.#settle(submission, { outcome: 'aborted', why: 'withdrawn', transaction: writeIdOf(submission) })
       } else if (entry.kind === 'skip' && entry.reason !== 'repeated') {
         this.#settle(submission, {
@@ -184,7 +186,7 @@ export class Submissions {
     }
   }
 
-  /** Resolves the writes that are both visible and assured. */
+  /** Resolves the writes that are visible, and held by enough members. */
   resolveAssured (visible: number): void {
     const position = Math.min(this.#assured, visible)
     let resolved = 0
@@ -208,7 +210,7 @@ export class Submissions {
    * null if its id is not in the table. `ended`: the snapshot covers the entry that ended this origin.
    */
   onCopied (id: number, highest: number | null, ended = false): void {
-    // The positions may be those of another log.
+    // The snapshot may come from another history, where the old position means nothing.
     this.#assured = 0
     // Writes under an id that has left the table may be hidden in the snapshot.
     if (this.#id !== 0 && this.#id !== id) {
@@ -225,7 +227,7 @@ export class Submissions {
         this.#onUnlogged(submission)
         continue
       }
-      // Its entry, if it has one, is not in this log.
+      // The snapshot may include this write, so its outcome is unknown.
       this.#settle(submission, { outcome: 'unknown', why: 'copied', transaction: writeIdOf(submission) })
     }
     if (ended) return this.#onEnded()
@@ -234,7 +236,7 @@ export class Submissions {
     if (this.#id === 0) this.#registerIfNeeded()
   }
 
-  /** The log has ended this origin and its ephemeral keys. Writes of further such keys abort; the others start over. */
+  /** Handles this origin's `end` entry. Undecided ephemeral writes abort; the others are resubmitted under a new id. */
   #onEnded (): void {
     for (const submission of this.#undecided.values()) {
       if (submission.write.sessionMs !== undefined) {
@@ -309,7 +311,7 @@ export class Submissions {
     }
   }
 
-  /** Asks for the outcome of a write of another process, or of an earlier start: see `Intake.onWithdraw()`. */
+  /** Asks for the outcome of another node's or incarnation's write: see `Sequencer.onWithdraw()`. */
   ask (origin: number, number: number): void {
     if (this.#coordinator !== null) {
       this.#host.send(this.#coordinator, { type: 'withdraw', epoch: this.#epoch, origin, number })

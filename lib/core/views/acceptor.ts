@@ -21,13 +21,11 @@ type AcceptorParts = Readonly<{
 
 interface StatusSource {
   readonly status: StatusMessage
-  /** This node's status has changed. */
   announce (): void
 }
 
 /**
- * Answers proposals, this node's own included: it promises, and accepts, once per epoch. See `spec/protocol.md`,
- * "Views".
+ * The Paxos acceptor: promises and accepts once per epoch, also for local proposals. See `spec/protocol.md`, "Views".
  */
 export class Acceptor {
   readonly #host: Host
@@ -70,7 +68,8 @@ export class Acceptor {
 
     const { epoch, without } = message
     if (from === knownView?.coordinator && without.includes(from)) this.#failureDetector.slowness.onStepDown(from)
-    // Bound to a cluster of survivors, it stays so until a view is chosen: that may go on from one that they accepted.
+    // A node promised to a recovered cluster stays bound until a view is chosen, which may continue one that the
+    // survivors accepted.
     const isBound = knownView === null || this.#viewState.cluster === ''
     const cluster = isBound && !message.recover ? vow.cluster : message.cluster
     this.#role.promise(
@@ -87,7 +86,7 @@ export class Acceptor {
   onAccept (from: MemberId, { view }: Message & { type: 'accept' }): void {
     const { vow } = this.#viewState
     if (vow.epoch !== view.epoch || vow.to !== from) return
-    // A founder is bound to those that it has promised to.
+    // A founder accepts only the member set that it promised.
     if (vow.cluster === '' && !sameMembers(vow.members, view.members)) return
     this.#role.accept(view, () => {
       if (this.#viewState.vow.epoch === view.epoch) this.#host.send(from, { type: 'accepted', epoch: view.epoch })
@@ -97,7 +96,7 @@ export class Acceptor {
   onLead (from: MemberId, { view, waitMs, predecessor = view.epoch - 1 }: Message & { type: 'lead' }): void {
     const { self, start } = this.#host
     const { vow, knownView } = this.#viewState
-    // Only the process that promised, and only once.
+    // Only the incarnation that promised may open the view, and only once.
     if (vow.epoch !== view.epoch || vow.to !== from) return
     if (view.coordinator !== self || view.coordinatorStart !== start) return
     if (knownView !== null && knownView.epoch >= view.epoch) return
@@ -109,9 +108,9 @@ export class Acceptor {
     { known: epoch, cluster, members, without, recover }: Message & { type: 'propose' }
   ): boolean {
     const { knownView, recovering, mustCopy } = this.#viewState
-    // `recover()` has to be called on each of them.
+    // `recover()` must have been called on every survivor.
     if (recover) return knownView !== null && members.includes(from) && sameMembers(members, recovering)
-    // Only the first founder proposes: so it knows whether their vows can lead to a view.
+    // Only the founder with the lowest id proposes, so it knows whether the promises can still yield a view.
     if (knownView === null) {
       return (
         epoch === 0 &&
@@ -128,10 +127,9 @@ export class Acceptor {
     )
   }
 
-  /** Whether this member, too, would exclude the accused one. */
   #agreesToExclude (knownView: View, from: MemberId, accused: MemberId): boolean {
     const { self } = this.#host
-    // The coordinator knows who keeps up.
+    // Trust the coordinator's judgement: it sees who keeps up.
     if (accused === self || from === self || from === knownView.coordinator) return true
     if (!this.#failureDetector.isReachable(accused) || this.#failureDetector.verdict(accused) === 'stalled') return true
     const { slowness } = this.#failureDetector

@@ -11,13 +11,13 @@ export interface MemberState {
   readonly id: MemberId
   readonly isWitness: boolean
   readonly isLive: boolean
-  /** It is demoted, and is admitted again as soon as the cluster needs it. */
+  /** Whether the member is demoted. It is readmitted as soon as needed. */
   readonly isLearner: boolean
   readonly isReachable: boolean
   readonly isClosing: boolean
-  /** Its option `members`; 0 if it has no autopilot, or is not connected. */
+  /** The member's `members` option; 0 without autopilot or a connection. */
   readonly wanted: number
-  /** For how long no member has had a connection with it, while the cluster worked. */
+  /** How long the member has been disconnected from all others, excluding cluster outages. */
   readonly absentMs: number
 }
 
@@ -46,10 +46,10 @@ export function leavingMembers (members: readonly MemberState[]): MemberId[] {
   const target = targetOf(members)
   const running = members
     .filter(({ isLive, isLearner, isReachable, isClosing }) => (isLive || isLearner) && isReachable && !isClosing)
-  // In a full shutdown, the members stay what they are.
+  // A shutdown of the whole cluster removes nobody.
   if (target === 0 || running.length <= target / 2) return []
   const holders = members.filter(member => !member.isWitness)
-  // One that wants more members, and leaves a surplus running, is the last to restart with the lower number.
+  // Keep a closing member with a higher target while a surplus runs: it is the last to restart in a scale-down.
   const isSurplus = holders.filter(member => member.isReachable && !member.isClosing).length > target
   const closing = holders
     .filter(member => member.isClosing && member.isReachable && !(isSurplus && member.wanted > target))
@@ -61,14 +61,14 @@ export function namesakeOf (view: View, name: string, self: MemberId): MemberId 
   return view.members.find(id => id !== self && nameOf(view, id) === name && !view.witnesses.includes(id)) ?? null
 }
 
-/** Whether data with this id, on a node with this name, are those of another member. */
+/** Whether `id` belongs to a member with a different name. */
 export function isOtherMember (view: View, id: MemberId, name: string): boolean {
   return view.members.includes(id) && nameOf(view, id) !== name
 }
 
 /**
- * The view in which a majority of a cluster works without the data of `self`; null if these statuses show none.
- * `isOwn` tells the cluster of those data, and its heirs. `name` is that of the node that has them.
+ * The view in which a majority works without the data of `self`; null if none. `isOwn` matches that data's cluster and
+ * its successors. `name` is this node's name.
  */
 export function workingView (
   statuses: ReadonlyMap<MemberId, StatusMessage>, self: MemberId, name: string, isOwn: (cluster: string) => boolean
@@ -91,7 +91,7 @@ export function workingView (
     : null
 }
 
-/** The newest of all these, in an order that all nodes arrive at. */
+/** Merges the lists in a deterministic order, keeping the newest expulsions. */
 export function mergeExpulsions (...lists: ReadonlyArray<readonly Expulsion[]>): Expulsion[] {
   const all = lists.flat().sort((a, b) => b.epoch - a.epoch || Number(a.id > b.id) - Number(a.id < b.id))
   return all.filter(({ id }, i) => all.findIndex(other => other.id === id) === i).slice(0, EXPULSIONS_MAX)

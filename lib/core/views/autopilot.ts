@@ -14,14 +14,16 @@ import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
 import { isLive, majority, nameOf } from '../model/view.ts'
 
-/** No closing member is removed sooner: the signals of a full shutdown reach the nodes at slightly different times. */
+/**
+ * The delay before removing a closing member, because a full shutdown reaches the nodes at slightly different times.
+ */
 const CLOSING_MS = 300
 
 type AutopilotParts = Readonly<{ viewState: ViewState, peers: Peers, failureDetector: FailureDetector }>
 
 /**
- * The part of autopilot that is in the core. It gathers what `autopilot-rules.ts` needs, and tells `Membership` which
- * members should go; that applies the same conditions as to a removal by a person. See `spec/autopilot.md`.
+ * Autopilot's component in the core. It feeds `autopilot-rules.ts`, and suggests removals to `Membership`, which checks
+ * them like an operator's. See `spec/autopilot.md`.
  */
 export class CoreAutopilot {
   readonly #host: Host
@@ -29,11 +31,11 @@ export class CoreAutopilot {
   readonly #config: AutopilotConfig
   readonly #name: string
   readonly #urgentMs: number
-  /** Of the connected peers that have autopilot: their option `members`. */
+  /** The `members` option of each connected peer with autopilot. */
   readonly #wanted = new Map<MemberId, number>()
   /** The expulsions of connected peers. They count once the peer is known to be a member. */
   readonly #reported = new Map<MemberId, readonly Expulsion[]>()
-  /** Since when each node is known to close, this one included. */
+  /** When each node, this one included, announced its shutdown. */
   readonly #closing = new Map<MemberId, number>()
   readonly #absentMs = new Map<MemberId, number>()
   #expulsions: readonly Expulsion[]
@@ -58,7 +60,9 @@ export class CoreAutopilot {
 
   get isClosing (): boolean { return this.#closing.has(this.#host.self) }
 
-  /** Closing members are about to be removed. That takes the promise of each live one, so none should end yet. */
+  /**
+   * Whether closing members are about to be removed. That needs every live member's promise, so none should exit yet.
+   */
   get awaitsLeaving (): boolean {
     const { knownView } = this.#parts.viewState
     const { self } = this.#host
@@ -68,7 +72,7 @@ export class CoreAutopilot {
     return isDecided && leavingMembers(this.#statesOf(knownView)).length > 0
   }
 
-  /** What only a person or another node can change, for people; empty if there is nothing of that kind. */
+  /** Describes a blocker that only an operator or another node can resolve; empty if none. */
   get waitingFor (): string {
     const { viewState: { knownView, joining }, peers } = this.#parts
     if (knownView === null) return ''
@@ -96,7 +100,7 @@ export class CoreAutopilot {
 
   /** The members that the coordinator should remove now. */
   removals (view: View): readonly MemberId[] {
-    // Asked after most inputs.
+    // A fast path, since this runs after most inputs.
     if (this.#closing.size + this.#absentMs.size === 0) return []
     const states = this.#statesOf(view)
     this.#dead = deadMembers(states, this.#config.deadAfterMs, this.#urgentMs)
@@ -122,13 +126,12 @@ export class CoreAutopilot {
     this.#merge([])
   }
 
-  /** This node shuts down. */
   onClosing (): void {
     this.#closing.set(this.#host.self, this.#host.awake)
     this.#sendState(this.#parts.peers.connected)
   }
 
-  /** An outage counts against nobody: absences grow only while this node `isReady`. */
+  /** Counts absences only while this node `isReady`, so that an outage gets nobody removed. */
   onTick (isReady: boolean): void {
     const { knownView } = this.#parts.viewState
     const { awake } = this.#host
@@ -144,7 +147,7 @@ export class CoreAutopilot {
     this.#lastWait = waitingFor
   }
 
-  /** This node has learned of a newer view, and has not told the others yet. */
+  /** Records and reports a new view's membership changes, before the view is announced. */
   onLearned (before: View | null, view: View): void {
     const { viewState, peers } = this.#parts
     const { self } = this.#host
@@ -165,7 +168,7 @@ export class CoreAutopilot {
     else this.#report('replace', replaced)
   }
 
-  /** This node, or a member that it hears, has a session with that one. */
+  /** Whether this node, or a connected member, has a session with `id`. */
   #isSeen (view: View, id: MemberId): boolean {
     const { peers } = this.#parts
     return id === this.#host.self || peers.isUp(id) ||

@@ -15,7 +15,7 @@ type DemotionParts = Readonly<{
   eligibility: Eligibility
 }>
 
-/** How many members stay live, unless they fail: each majority then has one of them, and each write has its disks. */
+/** How many members a demotion must leave live: a majority, and enough for every member's `minConsensus`. */
 export function liveNeeded (self: MemberId, { viewState, peers }: Pick<DemotionParts, 'viewState' | 'peers'>): number {
   const view = viewState.knownView as View
   const minConsensusOf = (id: MemberId): number =>
@@ -24,8 +24,8 @@ export function liveNeeded (self: MemberId, { viewState, peers }: Pick<DemotionP
 }
 
 /**
- * **For progress only: nothing goes wrong if it is mistaken.** Turns the failure detector's verdicts into the members
- * that the next view demotes, and the learners that it leaves out. See `spec/protocol.md`, "Slow members".
+ * Chooses the members to demote, and the learners to keep out, from the failure detector's verdicts. Affects only
+ * progress. See `spec/protocol.md`, "Slow members".
  */
 export class Demotion {
   readonly #host: Host
@@ -56,7 +56,7 @@ export class Demotion {
     return this.#areSufficient(view, rest) ? slow : []
   }
 
-  /** The members that are not live, and are not to be admitted yet. None while the cluster needs one of them. */
+  /** The non-live members whose admission must wait. If the cluster needs them, only those that are cut off. */
   heldOut (view: View): MemberId[] {
     const { failureDetector: { slowness }, viewState, peers } = this.#parts
     const held = holders(view).filter(id => id !== this.#host.self && !isLive(view, id) &&
@@ -68,7 +68,10 @@ export class Demotion {
     return staying.length < this.liveNeeded || isRemoving ? held.filter(id => slowness.isCutOff(id)) : held
   }
 
-  /** These are enough, and can all follow one survivor among them. An older release would undo a demotion. */
+  /**
+   * Whether `rest` has enough members, all connected to one up-to-date member. All must support learners: older
+   * releases would undo a demotion.
+   */
   #areSufficient (view: View, rest: readonly MemberId[]): boolean {
     const { failureDetector: { slowness }, peers } = this.#parts
     const { self } = this.#host

@@ -3,16 +3,12 @@ import type { MemberId } from '../model/entry.ts'
 import type { View, EpochPromise } from '../model/view.ts'
 import { isQuorum } from '../model/view.ts'
 
-/**
- * A member that was away raises its bound by one step each time that it hears of a higher epoch, but not more often
- * than this.
- */
+/** The minimum interval at which a member that was absent raises its bound on plausible epochs. */
 const STEP_MS = 1000
 
-/** What a node knows of where it is. */
 interface EpochState {
   readonly self: MemberId
-  /** How long this process has run, in milliseconds: see `Pace`. */
+  /** See `Host.awake`. */
   readonly awake: number
   readonly vow: EpochPromise
   /** The newest view known to be chosen. */
@@ -24,24 +20,27 @@ export class EpochBound {
   #steps = 1
   #steppedAt = -Infinity
 
-  /** A peer that was not believed may be right. */
+  /** Whether a rejected epoch may be real, because this node may have missed views. */
   get isInDoubt (): boolean {
     return this.#steps > 1
   }
 
-  /** The highest epoch to promise: beyond any that was believed of another node. */
+  /** The highest epoch to promise. It exceeds any that `allows()` lets a member believe. */
   proposalMax (vow: EpochPromise): number {
     return vow.epoch + (this.#steps + 1) * EPOCHS_AHEAD_MAX
   }
 
-  /** `others`: connected nodes that have reported no such epoch. `isFounder`: the reporting peer is a founder. */
+  /**
+   * Whether a reported epoch is plausible. `others`: the peers with plausible epochs. `isFounder` describes the
+   * reporter.
+   */
   allows (
     epoch: number,
     { self, awake, vow, knownView }: EpochState,
     others: readonly MemberId[],
     isFounder: boolean
   ): boolean {
-    // A node that is no member, as far as it knows, was not there; and no view needs it.
+    // A non-member may have missed any number of epochs, and no view depends on it.
     if (knownView === null ? !isFounder : !knownView.members.includes(self)) return true
     const isUpToDate = knownView?.epoch === vow.epoch && isQuorum([self, ...others], knownView, true)
     if (isUpToDate) this.#steps = 1

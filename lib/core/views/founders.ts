@@ -10,27 +10,25 @@ import type { Peers } from '../members/peers.ts'
 import type { Role } from './role.ts'
 import { sameMembers } from '../model/view.ts'
 
-/**
- * A founder begins without the missing nodes when no other has come for this long, or three times the failure time-out.
- */
+/** The minimum wait after the last founder connects, before bootstrapping without the missing ones. */
 const BOOTSTRAP_WAIT_MS = 10_000
 
 export type FoundersConfig = Pick<CoreConfig, 'beginsWithout' | 'failureTimeoutMs' | 'seeds'>
 
-/** Whether the listed nodes that are there, this one included, will begin without the others. */
+/** The state of the wait for missing founders. `there` counts the connected ones, including this node. */
 export interface BootstrapStatus {
   readonly there: number
   readonly listed: number
-  /** So many have to be there. */
+  /** How many founders must be connected. */
   readonly needed: number
-  /** One of them has data: then they wait for all. */
+  /** Whether a connected founder has data, in which case all are required. */
   readonly hasData: boolean
-  /** Milliseconds until they begin, if no other comes. */
+  /** The time until bootstrap, unless another founder connects. */
   readonly leftMs: number
 }
 
 /**
- * Decides with which nodes this one founds a cluster, and how long a vow binds it to them. See `spec/protocol.md`,
+ * Decides with which nodes this one founds a cluster, and how long a promise binds it. See `spec/protocol.md`,
  * "Founding".
  */
 export class Founders {
@@ -42,13 +40,11 @@ export class Founders {
   readonly #beginsWithout: boolean
   readonly #seeds: boolean
   readonly #waitMs: number
-  /** The listed nodes that are connected, and since when it is these. */
+  /** The configured peers that are connected, unchanged since `#since`. */
   #connected: readonly MemberId[] = []
   #since = 0
-  /** This node founds without those that are missing. */
   #skipsMissing = false
 
-  /** `announce`: tells the others that the status of this node has changed. */
   constructor (
     host: Host,
     { viewState, peers, role }: { viewState: ViewState, peers: Peers, role: Role },
@@ -65,7 +61,7 @@ export class Founders {
     this.#announce = announce
   }
 
-  /** What this node states: it does not require nodes that it gives up. */
+  /** The `founding` field of STATUS, without the peers no longer awaited. */
   get statement (): Founding | null {
     const { founding } = this.#viewState
     if (founding === null) return null
@@ -82,14 +78,14 @@ export class Founders {
     const there = this.#connected.length + 1
     const listed = 1 + founding.required.length + founding.unresolved
     if (there === listed) return null
-    // Those that are missing here may be together elsewhere: more than half of all are in one place only.
+    // Require a majority, so that the missing nodes cannot found a second cluster.
     const needed = Math.max(founding.founders, minConsensus + 1, Math.floor(listed / 2) + 1)
     const hasData =
       founding.data !== '' || this.#connected.some(id => (this.#peers.status(id)?.founding?.data ?? '') !== '')
     return { there, listed, needed, hasData, leftMs: Math.max(0, this.#since + this.#waitMs - this.#host.awake) }
   }
 
-  /** Checks which nodes are there. Returns whether this node's statement has changed. */
+  /** Updates the connected founders. Returns whether `statement` has changed. */
   refresh (): boolean {
     const there = this.#viewState.founding?.required.filter(id => this.#peers.isUp(id)) ?? []
     // A peer that is no founder may know of a cluster.
@@ -117,8 +113,8 @@ export class Founders {
   }
 
   /**
-   * Ends a vow that can lead to nothing. A proposer binds itself last, and for good: if it has promised that epoch, and
-   * is not bound to these founders, it never was, and the view that it proposed will never be.
+   * Releases this founder from an abandoned proposal. A proposer binds itself last and permanently, so if it has
+   * promised the epoch without binding to these founders, its view can never be chosen.
    */
   onStatus (from: MemberId, { promised, founding }: StatusMessage): void {
     const { vow, knownView } = this.#viewState
@@ -133,7 +129,7 @@ export class Founders {
     this.#promiseNobody(promised + 1)
   }
 
-  /** Abandons this node's proposal. As long as this node is not bound to it, it frees the founders that are. */
+  /** Abandons this node's proposal and releases the other founders, unless this node is already bound. */
   giveUp (): void {
     const { self } = this.#host
     const { vow } = this.#viewState

@@ -2,16 +2,16 @@ import type { MemberId } from '../model/entry.ts'
 import type { Founding, StatusMessage } from '../model/messages.ts'
 import { sameMembers } from '../model/view.ts'
 
-/** What a founder says of itself in its status. */
+/** The fields of a founder's STATUS that decide on founding. */
 export interface FounderStatement extends Founding {
   readonly connected: readonly MemberId[]
   readonly minConsensus: number
 }
 
 export type FoundingDecision =
-  /** Not yet; `why` is for people. */
+  /** Founding must wait; `why` is human-readable. */
   | { readonly found: false, readonly why: string }
-  /** These founders hold different data, or have one name: a person has to decide. */
+  /** Founders have different data or duplicate names. An operator must resolve that. */
   | { readonly found: false, readonly why: string, readonly conflict: 'names' | 'data' }
   | {
     readonly found: true
@@ -29,7 +29,7 @@ export type FoundingDecision =
 export function decideFounding (self: MemberId, statements: ReadonlyMap<MemberId, FounderStatement>): FoundingDecision {
   const set = new Map(statements)
 
-  // Vows bind: a node that has given one founds with these, or not at all.
+  // A node that has promised may found only with the promised members.
   const vows = [...statements.values()].map(({ vowed }) => vowed).filter(({ length }) => length > 0)
   const bound =
     statements.get(self)?.vowed.length !== 0 ? statements.get(self)?.vowed : vows.find(vowed => vowed.includes(self))
@@ -38,7 +38,7 @@ export function decideFounding (self: MemberId, statements: ReadonlyMap<MemberId
     else if (vowed.length > 0 && (bound === undefined || !sameMembers(vowed, bound))) set.delete(id)
   }
 
-  // A node that lacks something cannot be a founder yet, and neither can nodes that require it.
+  // Repeatedly drop nodes with unmet conditions, and the nodes that require them.
   for (let changed = true; changed;) {
     changed = false
     for (const [id, statement] of set) {
@@ -80,7 +80,7 @@ export function decideFounding (self: MemberId, statements: ReadonlyMap<MemberId
     return { found: false, conflict: 'data', why: `${withData.length} founding nodes hold different data` }
   }
 
-  // A founder that requires itself has restored records, which only a seeder can bring along.
+  // A founder requires itself to signal that it has restored records, which only seeding replicates.
   const restored = (withData.length > 0 ? withData : members)
     .find(id => set.get(id)?.required.includes(id) === true && !witnesses.includes(id))
   // Data that all founders hold need not be copied. Else one founder that has them writes them into the log.
@@ -88,7 +88,7 @@ export function decideFounding (self: MemberId, statements: ReadonlyMap<MemberId
   return { found: true, members, witnesses, names, seeder }
 }
 
-/** Whether a node that states this of itself agrees to be one of exactly these founders. */
+/** Whether a node with this status agrees to found with exactly `members`. */
 export function mayFound (
   members: readonly MemberId[],
   self: MemberId,
@@ -96,7 +96,7 @@ export function mayFound (
   isUp: (id: MemberId) => boolean
 ): boolean {
   if (founding === null) return false
-  // Bound is bound: what a founder lacks later, after a restart for example, does not matter any more.
+  // A promise stays binding even if its conditions no longer hold, as after a restart.
   if (founding.vowed.length > 0) return sameMembers(founding.vowed, members)
   return (
     members.includes(self) &&
@@ -108,7 +108,7 @@ export function mayFound (
   )
 }
 
-/** Why this node is no founder yet, for people. */
+/** A human-readable reason why this node cannot found yet. */
 function whatIsMissing (self: MemberId, statements: ReadonlyMap<MemberId, FounderStatement>): string {
   const own = statements.get(self)
   if (own === undefined || own.unresolved > 0 || own.required.some(id => !statements.has(id))) {
@@ -123,7 +123,7 @@ function whatIsMissing (self: MemberId, statements: ReadonlyMap<MemberId, Founde
   return 'waiting for other founders, which lack peers'
 }
 
-/** No other founder requires it, and it does not reach all of them: they go on without it. */
+/** Whether to leave a node out: no founder requires it, and it does not reach all. */
 function isStranger (id: MemberId, statement: FounderStatement, set: ReadonlyMap<MemberId, FounderStatement>): boolean {
   for (const [other, { required, vowed }] of set) {
     if (other !== id && (required.includes(id) || vowed.includes(id))) return false

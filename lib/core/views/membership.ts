@@ -11,9 +11,8 @@ import type { View } from '../model/view.ts'
 import { holders, isLive, majority, nameOf, liveSince } from '../model/view.ts'
 
 /**
- * How the members of a cluster are to change, from what the nodes that are connected ask for: to join, to leave, to
- * remove one. The coordinator decides; only where it is the one that is gone for good, and nobody can be excluded, any
- * member does. See `spec/protocol.md`, "Changing members".
+ * Turns requests to join, leave and remove into a membership change. The coordinator decides, unless a lease-free view
+ * has lost it; then any member may. See `spec/protocol.md`, "Changing members".
  */
 export class Membership {
   readonly #host: Host
@@ -21,11 +20,10 @@ export class Membership {
   readonly #peers: Peers
   readonly #role: Role
   readonly #autopilot: CoreAutopilot | null
-  /** A member to be replaced has this long to be missed. */
+  /** How long a member may stay connected before its replacement is denied. */
   readonly #replaceTimeoutMs: number
-  /** Since when each node asks. */
   readonly #connectedAt = new Map<MemberId, number>()
-  /** What was denied to each node since it asked: each is sent once. */
+  /** The denials sent to each node since its last STATUS, to avoid repeats. */
   readonly #denied = new Map<MemberId, Set<string>>()
   /** The peers with autopilot. Their `replaces` says that they have a member's name, not that the member is dead. */
   readonly #automatic = new Set<MemberId>()
@@ -56,28 +54,27 @@ export class Membership {
     this.#automatic.delete(peer)
   }
 
-  /** The peer has autopilot. It says so before its first status. */
+  /** Records that a peer has autopilot, before its first STATUS. */
   onAutopilot (peer: MemberId): void {
     this.#automatic.add(peer)
   }
 
-  /** It may ask for something else now. */
+  /** Forgets the peer's denials, since its requests may have changed. */
   onStatus (peer: MemberId): void {
     this.#denied.delete(peer)
   }
 
-  /** Null if nothing is asked for that is possible now. `isLeft`: the view is not led any more. */
+  /** The requested change that is possible now; null if none. */
   change (knownView: View, isLeaderless: boolean, isReachable: (id: MemberId) => boolean): Change | null {
     const { self } = this.#host
     const { leads, stable } = this.#role
     if (leads ? !stable : !(knownView.leaseFree && isLive(knownView, self))) return null
     const removals = this.#removals(knownView, isReachable)
-    // Without a coordinator, the only change is to remove members that keep the others from having one, and to replace
-    // them.
+    // Without a coordinator, only unreachable members, which block electing one, may be removed or replaced.
     if (!leads) for (const id of removals.keys()) if (isReachable(id)) removals.delete(id)
     const add = this.#deferRemovals(knownView, removals, this.#additions(knownView, removals, isReachable), isReachable)
     if (removals.size === 0 && add.length === 0) return null
-    // A connected member is not down, whatever a person says: it may read, so wait for its promise.
+    // Ignore `force` for a connected member: it may serve reads, so its promise is needed.
     const forced = [...removals]
       .filter(([id, force]) => force && isLive(knownView, id) && !this.#isUp(id))
       .map(([id]) => id)
@@ -87,7 +84,7 @@ export class Membership {
     return { of: knownView.epoch, add, remove: [...removals.keys()].sort(), forced }
   }
 
-  /** The same members, without live ones that are away and, as a person says, gone for good; null if there are none. */
+  /** A change that excludes, without removing, the disconnected live members declared dead; null if none. */
   forcedExclusion (view: View): Change | null {
     const others = this.#peers.statuses.filter(([peer]) => view.members.includes(peer)).map(([, status]) => status)
     const removals = [this.#viewState, ...others].flatMap(({ removing }) => removing)
@@ -100,8 +97,8 @@ export class Membership {
   }
 
   /**
-   * The nodes that ask to join, without the namesakes that have to wait: a member keeps its place while it answers to
-   * any member or to its namesake, and in a lease-free view, where it may be reading unseen.
+   * The nodes that ask to join. Autopilot replacements are omitted while the old member is connected to them or any
+   * member, or could be reading unseen in a lease-free view.
    */
   #joiners (view: View): ReturnType<Peers['joiners']> {
     return this.#peers.joiners(view).filter(([id, { joining }]) => {
@@ -112,7 +109,7 @@ export class Membership {
     })
   }
 
-  /** The members to remove, and whether a person says that they are down. */
+  /** The members to remove, each with its `force` flag. */
   #removals (knownView: View, isReachable: (id: MemberId) => boolean): Map<MemberId, boolean> {
     const removals = new Map<MemberId, boolean>()
     const asked: Array<[MemberId, readonly Removal[]]> = [[this.#host.self, this.#viewState.removing]]
@@ -131,7 +128,7 @@ export class Membership {
         ) { removals.set(id, force) }
       }
     }
-    // Autopilot has counted the members as they are, so it waits for what a person has asked for.
+    // Operator removals go first, because autopilot counted the members without allowing for them.
     if (removals.size > 0 || !this.#role.leads) return removals
     for (const id of this.#autopilot?.removals(knownView) ?? []) {
       const gone = [...removals.keys(), id]
@@ -144,14 +141,14 @@ export class Membership {
     return removals
   }
 
-  /** A live member that does not answer is excluded first; except from a lease-free view, which excludes none. */
+  /** An unreachable live member must be excluded before its removal, unless the view is lease-free. */
   #mayRemove (knownView: View, id: MemberId, isReachable: (id: MemberId) => boolean): boolean {
     return !isLive(knownView, id) || isReachable(id) || knownView.leaseFree
   }
 
   /**
-   * Without these, there is a majority at this moment, and a member that has everything; and, unless with `fewer`, as
-   * many live ones as are asked for.
+   * Whether removing `gone` leaves a reachable majority, a member with all commits and, unless `allowsFewer`, enough
+   * live members for `minConsensus`.
    */
   #canSpare (
     knownView: View,
@@ -163,7 +160,7 @@ export class Membership {
     const left = knownView.members.filter(id => !gone.includes(id))
     const live = knownView.live.map(({ id }) => id).filter(id => left.includes(id))
     const sure = this.#survivorCount(knownView, gone)
-    // One more disk can be lost at any time, as before; unless there is only one.
+    // Keep two complete replicas where possible, to survive losing another disk.
     const enough = allowsFewer ? 1 : Math.min(2, live.length)
     // If the coordinator goes, its followers have to be connected with one another: else the next view leaves some
     // behind.
@@ -177,7 +174,7 @@ export class Membership {
     )
   }
 
-  /** How many of the live members but these are sure to hold everything. */
+  /** How many live members outside `gone` are sure to hold all committed entries. */
   #survivorCount (knownView: View, gone: readonly MemberId[]): number {
     const { self } = this.#host
     const { promiseFields } = this.#viewState
@@ -189,8 +186,8 @@ export class Membership {
   }
 
   /**
-   * Where a single member would be left that is sure to hold everything, those that go wait until those that come are
-   * sure as well. Meanwhile, no node joins under the name of one that stays, or beyond the bound.
+   * Postpones removals that would leave one complete replica, until the joiners are complete too. Returns the joiners
+   * that fit meanwhile, without duplicate names or exceeding `MEMBERS_MAX`.
    */
   #deferRemovals (
     knownView: View,
@@ -206,7 +203,7 @@ export class Membership {
     return coming
   }
 
-  /** One of these asks for more holders than there are. `others`: how many `ALL_OTHERS` stands for. */
+  /** Whether any member's `minConsensus` needs more than `count` replicas. `others` replaces `ALL_OTHERS`. */
   #asksForMore (members: readonly MemberId[], count: number, others: number): boolean {
     return members.some(member => {
       const m =
@@ -235,7 +232,7 @@ export class Membership {
   ): Array<Change['add'][number]> {
     const add: Array<Change['add'][number]> = []
     const replacedHere = new Set<MemberId>()
-    // A joiner need not reach members that go at the same time.
+    // A joiner need not reach members that the same change removes.
     const joiners = this.#joiners(knownView)
     const replacedNow = joiners.map(([, { joining }]) => memberOf(knownView, joining.replaces))
     const leaving = [...removals.keys(), ...replacedNow.filter(id => id !== '' && !this.#peers.isUp(id))]
@@ -247,7 +244,7 @@ export class Membership {
         this.#deny(id, id, why)
         continue
       }
-      // What it had before this view may not count any more.
+      // Having caught up in an earlier view does not count.
       const follows = caughtUp && view?.epoch === knownView.epoch &&
         knownView.live.every(({ id }) => id === this.#host.self || leaving.includes(id) || connected.includes(id))
       if (!joining.witness && !follows) continue
@@ -282,12 +279,10 @@ export class Membership {
     return stay.length + add.length >= MEMBERS_MAX ? 'full' : null
   }
 
-  /** It is there, for all that is known: this node itself in any case. */
   #isUp (id: MemberId): boolean {
     return id === this.#host.self || this.#peers.isUp(id)
   }
 
-  /** And it has not said since that it still wants that. */
   #wasDenied (asker: MemberId, id: MemberId): boolean {
     return [...this.#denied.get(asker) ?? []].some(denial => denial.startsWith(`${id} `))
   }
@@ -302,7 +297,7 @@ export class Membership {
   }
 }
 
-/** By its id, else by its name; empty if there is none. */
+/** Finds a member by id, then by name; empty if none. */
 function memberOf (view: View, name: string): MemberId | '' {
   if (name === '' || view.members.includes(name)) return name
   return view.members.find(member => nameOf(view, member) === name) ?? ''

@@ -6,7 +6,6 @@ import type { PromiseMessage } from '../model/messages.ts'
 import type { View } from '../model/view.ts'
 import { holders, isQuorum, majority, nameOf, liveSince } from '../model/view.ts'
 
-/** Who the first members of a cluster are. */
 export interface FoundingView {
   readonly cluster: string
   readonly members: readonly MemberId[]
@@ -15,54 +14,52 @@ export interface FoundingView {
   readonly seeder: MemberId | null
 }
 
-/** How the members shall differ from those of one view, which is chosen. */
+/** A membership change, relative to a chosen view. */
 export interface Change {
-  /** The epoch of that view. */
+  /** The epoch of the view to change. */
   readonly of: number
   readonly add: ReadonlyArray<{ readonly id: MemberId, readonly name: string, readonly witness: boolean }>
   readonly remove: readonly MemberId[]
-  /** Those of them that, on the word of a person, are down for good: their promise is not needed. */
+  /** The members that the operator declared dead. Their promises are not needed. */
   readonly forced: readonly MemberId[]
 }
 
-/** What a proposer has gathered for a new view. */
 export interface NextViewInput {
   readonly epoch: number
-  /** For the first view; null once there is one. */
+  /** The founders, for a cluster's first view; otherwise null. */
   readonly founding: FoundingView | null
   readonly change: Change | null
-  /** On the word of a person, these go on as a new cluster; null if not. */
+  /** The new cluster requested by `recover()`; otherwise null. */
   readonly recovery: { readonly cluster: string, readonly members: readonly MemberId[] } | null
   /** The preferred coordinator; null: none. */
   readonly preferred: MemberId | null
-  /** Not to be live, whatever they promise. */
+  /** The members to exclude from the live set. */
   readonly without: readonly MemberId[]
   /** A view with fewer live members is worse than waiting for a slow one. Default: 0. */
   readonly liveMin?: number
   /** As in `isStrict()`. Default: false. */
   readonly keepsLeases?: boolean
   readonly promises: ReadonlyMap<MemberId, PromiseMessage>
-  /** The start of each node that was asked. */
+  /** The incarnation of each node asked. */
   readonly starts: ReadonlyMap<MemberId, number>
   readonly areConnected: (a: MemberId, b: MemberId) => boolean
-  /** What a node knows, and asks for. */
   readonly versionsOf: (id: MemberId) => ClusterVersions
 }
 
 export type NextViewResult =
   | { readonly view: View, readonly waitMs: number }
-  /** `previous`: the view from which to go on, if that is known. */
+  /** `previous` is the newest accepted view, if any. */
   | { readonly view: null, readonly why: string, readonly previous: View | null }
 
-/** What a view says may be used; of a node, also the level that it asks for. */
+/** The protocol level and schema that a view uses or a node supports. `wanted` is the level that a node requests. */
 export type ClusterVersions = Pick<View, 'level' | 'schema'> & { readonly wanted?: number }
 
 type Voters = Pick<View, 'cluster' | 'members' | 'before' | 'witnesses' | 'names' | 'seeder'>
 
 /**
- * The view that follows from the promises of a majority. It goes on from the newest view that any of them has accepted,
- * with the log of a *survivor*: a member that was live without a break since before the newest view that it installed,
- * and so holds everything that was ever committed. See `spec/protocol.md`, "Succession".
+ * Computes the next view from a majority's promises. It builds on the newest accepted view, and prefers as coordinator
+ * a *survivor*: a member that has been continuously live since a view that it installed, and so holds every committed
+ * entry. See `spec/protocol.md`, "Succession".
  */
 export function nextView (input: NextViewInput): NextViewResult {
   const { epoch, promises, preferred, change } = input
@@ -70,7 +67,7 @@ export function nextView (input: NextViewInput): NextViewResult {
   const previous = newest(promises)
   const isChosen = previous !== null && [...promises.values()].some(({ known }) => known >= previous.epoch)
   const applied = change !== null && isChosen && previous.epoch === change.of ? change : null
-  // Also where something else was accepted meanwhile: they are down all the same, and are removed next.
+  // Forced members count as dead even if another view has superseded the change.
   const forced = change?.forced ?? []
   const none = (why: string): NextViewResult => ({ view: null, why, previous })
 
@@ -84,13 +81,12 @@ export function nextView (input: NextViewInput): NextViewResult {
     if (previous === null ? !all : !isQuorum(promised, previous, isChosen)) {
       return none('waiting for a majority of the members')
     }
-    // No member reads in a view that its coordinator has not opened, and never will.
+    // If the previous coordinator promised without opening its view, nobody can ever read in that view.
     const mayBeOpen = previous !== null && (promises.get(previous.coordinator)?.installed ?? Infinity) >= previous.epoch
     if (previous?.leaseFree === true && mayBeOpen && !havePromised(promises, previous.members, forced)) {
       return none('waiting for members to connect')
     }
-    // Every member that may read in the view before has to promise to stop: so no lease outlives the members that
-    // granted it.
+    // A membership change needs the promise of every previously live member, so that no lease outlives its grantors.
     if (
       applied !== null &&
       previous !== null &&
@@ -117,7 +113,7 @@ export function nextView (input: NextViewInput): NextViewResult {
   const eligible = complete.filter(id => !input.without.includes(id))
   const mayBeLive = (id: MemberId): boolean =>
     previous === null || promise(input, id).caughtUp || liveSince(previous, id) !== null
-  // A member that the coordinator's log does not reach back to could not follow.
+  // A member cannot follow if the coordinator has truncated entries that it needs.
   const canFollow = (id: MemberId, coordinator: MemberId): boolean =>
     promise(input, id).committed >= promise(input, coordinator).base
   const liveUnder = (coordinator: MemberId): MemberId[] => eligible.filter(id => id === coordinator ||
@@ -126,9 +122,8 @@ export function nextView (input: NextViewInput): NextViewResult {
   const survivors = eligible.filter(id => previous !== null && isSurvivor(promise(input, id), liveSince(previous, id)))
   let coordinator: MemberId | undefined
   if (survivors.length > 0) {
-    // Any of them will do. The one that keeps most members, and reaches most of them; then one that has not just been
-    // started again, since that may happen each time that it leads; then the longest log; if all are equal, nothing
-    // moves.
+    // Any survivor is safe. Rank by members kept live, members reached, not having just restarted as coordinator (which
+    // may recur), preference, log length, and incumbency.
     const reach = (coordinator: MemberId): number =>
       liveUnder(coordinator).filter(id => id === coordinator || input.areConnected(id, coordinator)).length
     const hasRestarted = (id: MemberId): boolean =>
@@ -140,8 +135,7 @@ export function nextView (input: NextViewInput): NextViewResult {
       compareEntryIds(promise(input, a).end, promise(input, b).end) ||
       Number(a === previous?.coordinator) - Number(b === previous?.coordinator))
   } else if (mayElectNonSurvivor(input, previous)) {
-    // The first view; or none is sure to hold everything, but whatever any member has kept is here: all that one knows
-    // to be committed, at least.
+    // Without a survivor, as in the first view, choose a member that holds everything known to be committed.
     const ahead = best(complete, (a, b) => promise(input, a).committed - promise(input, b).committed)
     const sure = eligible.filter(
       id => id === ahead || (ahead !== undefined && holdsAll(promise(input, id), promise(input, ahead)))
@@ -175,16 +169,16 @@ export function nextView (input: NextViewInput): NextViewResult {
 }
 
 /**
- * Whether holders with these values of `minConsensus` exclude nobody, and so need no leases. `keepsLeases` rules that
- * out wherever the others are a majority without one of them.
+ * Whether every member's `minConsensus` requires all others, so that no leases are needed. `keepsLeases` rules that out
+ * for more than two members.
  */
 export function isStrict (minConsensus: readonly number[], keepsLeases = false): boolean {
   return !(keepsLeases && minConsensus.length > 2) && minConsensus.every(m => m >= minConsensus.length - 1)
 }
 
 /**
- * Whether some member of the view before is none of these, or one that has left earlier is still there. The one accepts
- * the view without it, and the other has to be told of it: neither need know more than it did.
+ * Whether a member is being removed, or a removed one is still connected. That blocks upgrades, because such a node
+ * must still decode the new view.
  */
 export function isAnyLeaving (
   previous: View,
@@ -203,11 +197,11 @@ export function wantedLevel (versions: readonly ClusterVersions[]): number {
   return Math.max(AUTOMATIC_LEVEL, ...versions.map(({ wanted = 0 }) => wanted))
 }
 
-/** What is used where all members have promised, and know this. It never falls. */
+/** The versions to use once all members have promised. They never decrease. */
 export function upgradedVersions (previous: View | null, versions: readonly ClusterVersions[]): ClusterVersions {
   const known = Math.min(...versions.map(({ level }) => level))
   const level = previous === null ? known : Math.max(previous.level, Math.min(known, wantedLevel(versions)))
-  // A view of level 1 has no room for it.
+  // A level 1 view cannot encode a schema.
   const schema = level === 1 ? 1 : Math.max(previous?.schema ?? 1, Math.min(...versions.map(({ schema }) => schema)))
   return { level, schema }
 }
@@ -222,15 +216,12 @@ export function isSurvivor (
   return from !== null && intact && complete && installed >= from
 }
 
-/**
- * The log of one holds what the other knows to be committed: both have been in the same epoch, or it has got that by a
- * view that is as new.
- */
+/** Whether a member's log holds all that `other` knows to be committed. */
 function holdsAll ({ end, installed }: PromiseMessage, other: PromiseMessage): boolean {
   return end.position >= other.committed && (end.epoch === other.end.epoch || installed >= other.known)
 }
 
-/** No member is sure to hold everything, and all that any has kept is here; or a person says that there is no more. */
+/** True for the first view, in a recovery, or if all members have promised and none is a survivor. */
 function mayElectNonSurvivor ({ promises, recovery }: NextViewInput, previous: View | null): boolean {
   if (previous === null || recovery !== null) return true
   return (
@@ -240,8 +231,8 @@ function mayElectNonSurvivor ({ promises, recovery }: NextViewInput, previous: V
 }
 
 /**
- * The voters of the new view. The members differ only from those of a view that is known to be chosen: see
- * `spec/protocol.md`, "Changing members". Null if there is nothing to found.
+ * The new view's voters; null without a previous view or founders. A membership change applies only to a view known to
+ * be chosen: see `spec/protocol.md`, "Changing members".
  */
 function votersAfter (
   input: NextViewInput,
@@ -289,7 +280,7 @@ function leaseWaitMs (promises: ReadonlyMap<MemberId, PromiseMessage>, previous:
   const someoneMay = previous !== null && ![...previous.members, ...previous.before].every(id => promises.has(id))
   const waits = [...promises.values()].flatMap(({ leases }) => leases)
     .filter(({ holder }) => holder === '' ? someoneMay : !promises.has(holder))
-  // A node that reports more is wrong, and must not stop the cluster.
+  // Cap the wait, so that a faulty report cannot block the cluster.
   return Math.min(LEASE_LEFT_MAX_MS, Math.max(0, ...waits.map(({ ms }) => ms)))
 }
 
@@ -313,7 +304,7 @@ function promise ({ promises }: NextViewInput, id: MemberId): PromiseMessage {
   return promises.get(id) as PromiseMessage
 }
 
-/** The first of those that are not less than any other. */
+/** The maximum by `compare`; the first wins ties. */
 function best (ids: readonly MemberId[], compare: (a: MemberId, b: MemberId) => number): MemberId | undefined {
   let found = ids[0]
   for (const id of ids) if (found !== undefined && compare(id, found) > 0) found = id

@@ -28,7 +28,7 @@ export function quorumOf ({ self }: Host, parts: ObservedParts, { live }: View):
   return { live: live.map(({ id }) => id), needed: liveNeeded(self, parts), leads: parts.role.leads }
 }
 
-/** The coordinator lacks a session with a live member, and this node has one with every member. */
+/** Whether the coordinator lacks a session with a live member, while this node reaches every member. */
 export function isStranded (self: MemberId, peers: Peers, { coordinator, live, members }: View): boolean {
   return members.every(id => id === self || peers.status(id)?.fit === true) &&
     live.some(({ id }) => id !== coordinator && !peers.haveSession(coordinator, id, self))

@@ -12,50 +12,47 @@ import { nextView } from './next-view.ts'
 import type { View } from '../model/view.ts'
 import { isQuorum, sameMembers } from '../model/view.ts'
 
-/** A proposal that has led to nothing after so long, or twice the failure time-out, is made again. */
+/** The minimum timeout before a proposal is retried. */
 const PROPOSAL_MS = 3000
 
 type ProposerParts = Readonly<{ viewState: ViewState, peers: Peers, heartbeats: Heartbeats, locality: WriteLocality }>
 export type ProposerConfig = Pick<CoreConfig, 'level' | 'wantedLevel' | 'schema' | 'failureTimeoutMs'>
 
-/** The view that is wanted. */
 export interface Plan {
   readonly cluster: string
-  /** Of the planned view. A view that turns out to have been accepted before goes first. */
+  /** The planned members. A previously accepted view takes precedence. */
   readonly members: readonly MemberId[]
   readonly founding: FoundingView | null
   readonly change: Change | null
   readonly recovery: boolean
   readonly without: readonly MemberId[]
-  /** Of a demotion: there is no view unless this many members are live in it. */
+  /** In a demotion, the minimum number of live members. */
   readonly liveMin?: number
-  /** The nodes whose promises stop no write. The others are asked once these have promised. */
+  /** The nodes to ask first, because their promises block no writes. */
   readonly askedFirst?: readonly MemberId[]
 }
 
 interface Proposal extends Plan {
   readonly epoch: number
-  /** The nodes that are asked, with the start of each. This one is among them, unless it demotes itself. */
+  /** The incarnation of each node asked. Includes this node, unless it demotes itself. */
   readonly starts: ReadonlyMap<MemberId, number>
-  /** The groups in which they are asked, one after the other. The first one has been asked. */
+  /** The batches of nodes to ask in sequence. The first is in flight. */
   readonly stages: Array<readonly MemberId[]>
   readonly promises: Map<MemberId, PromiseMessage>
   readonly accepted: Set<MemberId>
   /** Set when all that were asked have promised. */
   view: View | null
-  /** Those that are asked to accept it once enough others have. */
+  /** The members that get ACCEPT only after enough others have accepted. */
   last: readonly MemberId[]
   waitMs: number
   chosen: boolean
-  /** When it was made. */
   readonly at: number
 }
 
 /**
- * Has a view accepted: single-decree Paxos with the epoch as its ballot, among the members. It
- * needs the promises of a majority, goes on from the newest view that any of them has accepted, and has its own
- * accepted by a majority. Each epoch has one proposer, for a promise is given once per epoch. See `spec/protocol.md`,
- * "Views".
+ * The proposer of single-decree Paxos, with the epoch as ballot. It collects a majority's promises, builds on the
+ * newest view that any of them accepted, and has a majority accept the result. Nodes promise once per epoch, so each
+ * epoch has one proposer. See `spec/protocol.md`, "Views".
  */
 export class Proposer {
   readonly #host: Host
@@ -68,12 +65,12 @@ export class Proposer {
   readonly #onFailed: (why: string | null) => void
   #proposal: Proposal | null = null
   #lastEpoch = 0
-  /** A view that was accepted by this node, or by others, as promises have told, and is newer than the one known. */
+  /** A view newer than `knownView` that some node is known to have accepted. */
   accepted: View | null = null
   /** The level that this node asks an existing cluster for. */
   wantedLevel: number
 
-  /** `onFailed`: a proposal has led to nothing; null: a member has refused. */
+  /** `onFailed` gets the reason why a proposal failed, or null after a refusal. */
   constructor (
     host: Host,
     { viewState, peers, heartbeats, locality }: ProposerParts,
@@ -91,7 +88,6 @@ export class Proposer {
     this.wantedLevel = config.wantedLevel ?? 0
   }
 
-  /** What is proposed at the moment. */
   get proposal (): Pick<Proposal, 'epoch' | 'change' | 'view' | 'promises'> | null { return this.#proposal }
 
   /** The highest epoch that this process has proposed. */
@@ -102,7 +98,6 @@ export class Proposer {
     return Math.max(this.#viewState.vow.epoch, ...members.map(id => this.#peers.status(id)?.promised ?? 0))
   }
 
-  /** The newest level and version of the application's data that a node knows, and the level that it asks for. */
   versionsOf (id: MemberId): ClusterVersions {
     const { level, schema } = this.#config
     return id === this.#host.self
@@ -110,7 +105,7 @@ export class Proposer {
       : { level: this.#peers.level(id), schema: this.#peers.schema(id).newest, wanted: this.#peers.wanted(id) }
   }
 
-  /** Asks these for their promises, unless that is under way. */
+  /** Requests promises from `asked`, unless the same proposal is in flight. */
   propose (plan: Plan, asked: readonly MemberId[]): void {
     const { self, start, awake } = this.#host
     const starts = new Map(asked.map(id => [id, id === self ? start : this.#peers.start(id) as number]))
@@ -125,7 +120,7 @@ export class Proposer {
 
     const epoch = promised + 1
     this.#lastEpoch = epoch
-    // Its own promise comes last: as a founder, it binds itself only to nodes that are bound to it.
+    // This node promises last, so that as a founder it binds itself only to nodes bound to it.
     const stageOf = (id: MemberId): number => id === self ? 2 : plan.askedFirst?.includes(id) === true ? 0 : 1
     const made: Proposal = {
       ...plan,
@@ -146,7 +141,7 @@ export class Proposer {
 
   giveUp (): void { this.#proposal = null }
 
-  /** Returns whether a proposal has waited for this one in vain. */
+  /** Abandons a proposal that depends on this peer. Returns whether it did. */
   onDown (peer: MemberId): boolean {
     const proposal = this.#proposal
     if (proposal === null || proposal.chosen || !proposal.starts.has(peer)) return false
@@ -191,7 +186,7 @@ export class Proposer {
     })
     const { view } = result
     if (view === null) {
-      // Next time, its members are asked as well.
+      // Remember the accepted view, so that the retry asks its members too.
       const { previous } = result
       if ((previous?.epoch ?? 0) > (this.#viewState.knownView?.epoch ?? 0)) this.accepted = previous
       this.#proposal = null
@@ -200,8 +195,8 @@ export class Proposer {
     }
     proposal.view = view
     proposal.waitMs = result.waitMs
-    // Where members need those that they take in for a majority, they accept that when these have: if these die before,
-    // the members go on without them, and else they would wait for them for good.
+    // If the majority needs joining nodes, they accept first. Otherwise their death could leave the old members waiting
+    // forever.
     const old = [...proposal.starts.keys()].filter(id => view.before.includes(id))
     if (!isQuorum(old, view, false)) proposal.last = old
     for (const id of proposal.starts.keys()) {
@@ -227,14 +222,14 @@ export class Proposer {
     }
     if (!isQuorum([...proposal.accepted], view, false)) return
     proposal.chosen = true
-    // No view between that one and this was chosen: so nobody has led in between.
+    // No view was chosen between `predecessor` and this one, so nobody coordinated meanwhile.
     const predecessor = Math.max(...[...proposal.promises.values()].map(({ accepted }) => accepted?.epoch ?? 0))
     const knows = view.coordinator === this.#host.self || this.#peers.level(view.coordinator) >= SILENT_VERSION
     const skipped = knows && predecessor < epoch - 1 ? { predecessor } : {}
     this.#host.send(view.coordinator, { type: 'lead', view, waitMs, ...skipped })
   }
 
-  /** The proposal of this epoch, if it waits for the promise of this node. */
+  /** The proposal of `epoch`, if it is still collecting promises and includes `from`. */
   #awaitingPromise (from: MemberId, epoch: number): Proposal | null {
     const proposal = this.#proposal
     return proposal !== null && proposal.epoch === epoch && proposal.view === null && proposal.starts.has(from)

@@ -27,16 +27,14 @@ type RoleParts = SequencerParts & Readonly<{
   failureDetector: FailureDetector
 }>
 
-/** Tells other nodes and parts of changes. */
 interface StatusAnnouncer {
   announce (): void
   onLearned (before: View | null, view: View): void
 }
 
 /**
- * How this node goes from view to view, and what it does in each: it coordinates, or follows the
- * coordinator, or neither. It opens a view once, after that is durable, and does nothing in it any more once it has
- * promised a later one. See `spec/protocol.md`, "Views".
+ * This node's role: none, coordinator (after `open()` is durable), or participant (after `follow()`). Promising a later
+ * epoch returns it to none. A view is opened only once. See `spec/protocol.md`, "Views".
  */
 export class Role {
   readonly silences: ReceivedSilenceReport
@@ -45,14 +43,14 @@ export class Role {
   readonly #config: CoreConfig
   readonly #announcer: StatusAnnouncer
   #coordinator: Coordinator | null = null
-  /** The owners of keys as this process has heard of them in the last view that it has led. */
+  /** The ephemeral-key session timers of the last view that this process coordinated. */
   #lastOwners: { readonly epoch: number, readonly owners: Owners } | null = null
   #participant: Participant | null = null
   /** The last view that this node was told to open. */
   #opening = 0
-  /** That view continues the cluster that this node knew, so it names all that may hold a lease. */
+  /** Whether the opened view continues the known cluster, and so lists every possible lease holder. */
   #knowsLeaseHolders = false
-  /** See `memberAhead`. It outlasts the session, which that member closes. */
+  /** Backs `memberAhead`. Kept after that member disconnects. */
   #ahead: { readonly member: MemberId, readonly epoch: number } | null = null
 
   constructor (host: Host, parts: RoleParts, config: CoreConfig, announcer: StatusAnnouncer) {
@@ -71,12 +69,12 @@ export class Role {
 
   get leads (): boolean { return this.#coordinator !== null }
 
-  /** Live members that can never follow this node, which leads. */
+  /** On the coordinator, the live members that cannot follow in this epoch. */
   get lost (): readonly MemberId[] { return this.#coordinator?.lost ?? [] }
 
   /**
-   * For people only: a member that has committed beyond the end of the coordinator's log, and so refuses to follow in
-   * the current epoch. That takes a disk which has lost writes, such as an old snapshot of a volume.
+   * For diagnostics: a member that has committed beyond the coordinator's log, and so refuses to follow. That implies a
+   * disk that lost writes, such as a restored volume.
    */
   get memberAhead (): MemberId | null {
     return this.#ahead?.epoch === this.#parts.viewState.vow.epoch ? this.#ahead.member : null
@@ -88,7 +86,7 @@ export class Role {
     else if (this.#ahead?.member === member) this.#ahead = null
   }
 
-  /** In a view with its coordinator, and with enough live members connected. */
+  /** Whether this node coordinates or follows, with enough live members connected. */
   get isInView (): boolean {
     const { viewState, peers } = this.#parts
     const view = this.#coordinator?.view ?? (this.#participant?.installed === true ? viewState.installedView : null)
@@ -104,8 +102,8 @@ export class Role {
   }
 
   /**
-   * This node leads, all live members follow as far as they can be expected to, and no lease of an earlier view can be
-   * left.
+   * Whether this node coordinates, all live members follow (unless lease-free), earlier leases have expired, and
+   * seeding is done.
    */
   get stable (): boolean {
     const coordinator = this.#coordinator
@@ -117,7 +115,7 @@ export class Role {
     )
   }
 
-  /** Nothing is done in lower epochs any more. `then` runs when that is durable. */
+  /** Promises an epoch, and leaves the current role. Calls `then` once durable. */
   promise (vow: EpochPromise, then: () => void): void {
     const { viewState, eligibility } = this.#parts
     assert(vow.epoch > viewState.vow.epoch, 'promises rise')
@@ -135,7 +133,7 @@ export class Role {
     this.#host.persist({ accepted: view }, then)
   }
 
-  /** A view was chosen. */
+  /** Adopts a chosen view. */
   learn (view: View): void {
     const { viewState, locality } = this.#parts
     const before = viewState.knownView
@@ -146,12 +144,12 @@ export class Role {
     if (view.epoch > vow.epoch) {
       this.promise({ epoch: view.epoch, to: '', members: view.members, cluster: view.cluster }, () => {})
     } else if (vow.cluster !== view.cluster) {
-      // Its vow was to other founders: after a restart, it must not pass for a promise to join.
+      // After a restart, a promise to other founders must not pass for a promise to join.
       const to = view.members.includes(this.#host.self) ? vow.to : ''
       this.#host.persist({ vow: (viewState.vow = { ...vow, to, cluster: view.cluster }) })
     }
     if (viewState.removed) this.leave()
-    // It has nothing to install; but it has to know after a restart that it is a member.
+    // A witness has no log to align, but must remember its membership after a restart.
     else if (this.#config.witness && view.members.includes(this.#host.self)) {
       this.#host.persist({ view }, () => {
         viewState.installedView = view
@@ -161,19 +159,16 @@ export class Role {
     this.#announcer.announce()
   }
 
-  /**
-   * This process is to coordinate, and commits nothing before `waitMs` have passed. `predecessor`: nobody has led
-   * between that epoch and this view.
-   */
+  /** Opens a view as coordinator. Nothing commits for `waitMs`. Nobody has coordinated since epoch `predecessor`. */
   open (view: View, waitMs: number, predecessor: number): void {
-    // A node with half a copy cannot lead: the others will propose again.
+    // A node with a partial snapshot cannot lead. The others will propose again.
     if (!this.#parts.installer.complete || this.#opening >= view.epoch) return
     const waitUntil = this.#host.now + withDrift(waitMs)
     this.#opening = view.epoch
     // After `recover()`, the lost members may have led in between.
     const ledLast = view.cluster === this.#parts.viewState.knownView?.cluster ? predecessor : 0
     this.#knowsLeaseHolders = ledLast > 0
-    // Tell no node of it before: if all that knew of a first view forgot it, the cluster could not go on from there.
+    // Persist before announcing: if every node that knew the first view forgot it, the cluster would be stuck.
     this.#host.persist({ view }, () => {
       this.learn(view)
       this.#enter(view)
@@ -215,7 +210,7 @@ export class Role {
     if (members.every(knowsView) && before.every(knowsView)) coordinator.endWait()
   }
 
-  /** The coordinator of a view that this node has learned says that it has opened it. */
+  /** Becomes a participant, once the coordinator announces its view. */
   follow (view: View): void {
     const { self } = this.#host
     const { viewState, installer, failureDetector } = this.#parts
@@ -230,11 +225,11 @@ export class Role {
     const isInstalled = viewState.installedView?.epoch === view.epoch
     const { tailBytesMax } = this.#config
     this.#participant = new Participant(this.#host, this.#parts, view, isInstalled, tailBytesMax, onInstalled)
-    // The coordinator's time to make progress begins here.
+    // Restart the coordinator's response timer.
     failureDetector.onProgress(view.coordinator)
   }
 
-  /** A later epoch is promised, or this node stops. */
+  /** Gives up the current role. */
   leave (): void {
     this.#coordinator?.depose()
     this.#coordinator = null
@@ -250,8 +245,8 @@ export class Role {
   }
 
   /**
-   * Goes on counting for how long owners have been silent, as far as that is known here: else no dead one would ever be
-   * missed while views keep changing. Until `waitUntil`, an earlier coordinator may still answer the others.
+   * Carries over the session timers of ephemeral keys, or frequent view changes would keep dead owners alive. Other
+   * timers start at `waitUntil`, until which an earlier coordinator may still renew them.
    */
   #ownersAfter (predecessor: number, waitUntil: number): Owners {
     const { now, awake } = this.#host

@@ -7,9 +7,9 @@ import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
 import { holders, isLive, majority } from '../model/view.ts'
 
-/** A link counts as broken once the reports have said so for this long: they do not all come at once. */
+/** How long a link must be reported as broken, since reports arrive at different times. */
 const BROKEN_MS = 200
-/** In a lease-free view, where nobody was excluded first, a redial has to fit into that time. */
+/** Longer in a lease-free view, where no prior exclusion has left time to reconnect. */
 const BROKEN_LEASE_FREE_MS = 600
 /** A member that has just connected to this node gets this long to connect to the others. */
 const CONNECTING_MS = 5000
@@ -17,8 +17,8 @@ const CONNECTING_MS = 5000
 type TakeoverParts = Readonly<{ viewState: ViewState, peers: Peers, failureDetector: FailureDetector }>
 
 /**
- * **For progress only: nothing goes wrong if it is mistaken.** Finds out when this member should propose a view because
- * it reaches members that the coordinator does not. See `spec/protocol.md`, "Broken links".
+ * Decides when this member should propose a view because it reaches members that the coordinator does not. Affects only
+ * progress. See `spec/protocol.md`, "Broken links".
  */
 export class Takeover {
   readonly #host: Host
@@ -51,7 +51,7 @@ export class Takeover {
       : []
   }
 
-  /** Under this node, that member could be live and hold a lease. */
+  /** Whether the member could be live and hold a lease if this node coordinated. */
   canServe (view: View, id: MemberId): boolean {
     return this.#canFollow(view, id) && (view.leaseFree || this.#reachesMajority(view, id))
   }
@@ -63,11 +63,11 @@ export class Takeover {
     const apart = holders(view).filter(id => id !== coordinator && this.#canFollow(view, id) &&
       !this.#parts.peers.areConnected(id, coordinator, self))
     if (apart.length === 0) return apart
-    // Such a coordinator cannot even change the view.
+    // A coordinator without a majority cannot change the view itself.
     const isOutvoted = !view.leaseFree && !this.#reachesMajority(view, coordinator)
     if (isOutvoted && apart.length + 2 >= majority(members)) return apart
     if (!isOutvoted && this.#keepsRole(view)) return []
-    // No live member is lost, so takeovers cannot go round in a circle.
+    // Require that all live members stay, so that takeovers cannot cycle.
     const keepsAll = view.live.every(({ id }) => id === self || this.#isLinked(id))
     return keepsAll ? apart.filter(id => this.canServe(view, id)) : []
   }
@@ -80,7 +80,7 @@ export class Takeover {
     return !peers.allowsTakeover(view.coordinator) && peers.reach(view.coordinator, holders(view), self) >= needed
   }
 
-  /** It could be live under this node, and has had the time to make its connections. */
+  /** Whether the member could follow this node, and has had time to connect to others. */
   #canFollow (view: View, id: MemberId): boolean {
     const { peers, failureDetector } = this.#parts
     return this.#isLinked(id) && (isLive(view, id) || peers.status(id)?.caughtUp === true) &&

@@ -25,7 +25,7 @@ import {
 
 /** The members propose one after the other, in the order of their ids, this many milliseconds apart. */
 const STAGGER_MS = 150
-/** Doubles with each promised epoch that led to nothing, at most this many times. */
+/** The backoff doubles with each failed epoch, at most this many times. */
 const DOUBLINGS_MAX = 6
 
 export type TriggerConfig = Pick<CoreConfig, 'freshCluster' | 'handsOver'>
@@ -42,9 +42,9 @@ type TriggerParts = Readonly<{
 }>
 
 /**
- * **For progress only: nothing goes wrong if it is mistaken.** Decides when another view is needed, with whom, and
- * whose turn it is to propose it. The one exception is whom it leaves out on a person's word (`forced`): that node must
- * not be connected, for it may be reading. See `spec/protocol.md`, "Who proposes, and when".
+ * Decides when a new view is needed, with whom, and who proposes it. Mistakes affect only progress, with one exception:
+ * a member excluded by force must not be connected, since it may be serving reads. See `spec/protocol.md`, "Who
+ * proposes, and when".
  */
 export class ViewChangeTrigger {
   readonly #host: Host
@@ -64,22 +64,24 @@ export class ViewChangeTrigger {
   readonly #announce: () => void
   /** The id that a cluster founded by this node gets. */
   readonly #freshCluster: string
-  /** Since when a view is needed that this node may propose when its turn comes; for this promised epoch. */
+  /** When this node began waiting to propose, and the highest promised epoch then. */
   #stagger: { readonly epoch: number, readonly from: number } | null = null
   #notBefore = 0
   #failures = 0
   /** How many views in a row have changed nothing. */
   #noOpViews = 0
-  /** No other view is proposed before that, unless it is sure to change something. */
+  /** After a view that changed nothing, optional proposals wait until this time. */
   #cooldownUntil = 0
-  /** The promises of the last proposal were not enough: the next one asks every member that it reaches. */
+  /** Whether to ask every reachable member, because the last proposal's promises were insufficient. */
   #asksAll = false
-  /** Epochs up to `epoch` were lost to a failing member, and not in a duel; `spent`: how many had failed by then. */
+  /**
+   * Epochs up to `epoch` add no backoff: member failures wasted them, not duelling proposers. `spent` counts those
+   * members.
+   */
   #backOffBase = { epoch: 0, spent: 0 }
-  /** Why no view is proposed, for people. */
+  /** A human-readable reason why no view is proposed. */
   waitingFor = ''
 
-  /** `announce`: tells the others that the status of this node has changed. */
   constructor (
     host: Host,
     { viewState, peers, failureDetector, role, eligibility, locality, log, submissions }: TriggerParts,
@@ -107,7 +109,7 @@ export class ViewChangeTrigger {
     this.#announce = announce
   }
 
-  /** A proposal has led to nothing. Trying again at once would be a busy loop. */
+  /** Backs off after a failed proposal, to avoid a busy loop. */
   onFailed (why: string | null): void {
     if (why !== null) this.waitingFor = why
     this.#asksAll ||= why !== null
@@ -115,7 +117,6 @@ export class ViewChangeTrigger {
     this.#notBefore = this.#host.awake + this.#backOff(this.#failures)
   }
 
-  /** This node has learned of a newer view. */
   onLearned (before: View | null, view: View): void {
     const { awake } = this.#host
     this.#failures = 0
@@ -134,7 +135,7 @@ export class ViewChangeTrigger {
    */
   evaluate (): void {
     this.waitingFor = ''
-    // It is about to lead.
+    // While `opening`, this node is about to coordinate.
     if (!this.#eligibility.fit || this.#role.opening) return
     const { knownView, recovering } = this.#viewState
     if (knownView === null) this.#evaluateFounding()
@@ -172,7 +173,7 @@ export class ViewChangeTrigger {
     )
   }
 
-  /** On the word of a person, given on each of them, these go on without all others. */
+  /** Proposes a new cluster of `members`, once each has called `recover()`. */
   #evaluateRecovery (members: readonly MemberId[]): void {
     const { self, awake } = this.#host
     const isReady = (id: MemberId): boolean =>
@@ -196,7 +197,7 @@ export class ViewChangeTrigger {
       this.#proposer.accepted = own
     }
     this.#takeover.update(knownView, this.installedBy(self))
-    // A node that joins may have promised an epoch that led to nothing: then it needs a view beyond that.
+    // Include joining nodes: the next epoch must exceed their promises to failed proposals.
     const promised = this.#proposer.promisedBy([...knownView.members, ...this.#peers.newHolders(knownView)])
     if (!this.#isNeeded(knownView, promised)) {
       this.#stagger = null
@@ -210,7 +211,7 @@ export class ViewChangeTrigger {
     const change = this.#change(knownView, promised)
     const forced = change?.forced ?? []
     const reachable = this.#voters(knownView).filter(id => this.#isReachable(id) && !forced.includes(id))
-    // A suspect gets its time to come back.
+    // Wait for suspect members to return or fail.
     const missing = knownView.live.some(
       ({ id }) => !reachable.includes(id) && !forced.includes(id) && this.#failureDetector.verdict(id) === 'suspect'
     )
@@ -220,7 +221,7 @@ export class ViewChangeTrigger {
       this.#proposer.giveUp()
       return
     }
-    // If a member has lost its log, its promise will say so.
+    // Assume intact logs here: the promises will reveal any loss.
     if (
       !all &&
       !reachable.some(id =>
@@ -236,20 +237,20 @@ export class ViewChangeTrigger {
     this.#resetBackOff(knownView, promised)
     const demoted = change === null ? this.#toDemote(knownView) : []
     const inTurn = reachable.filter(id => !barred.includes(id))
-    // In a demotion, the live members that stay go first.
+    // In a demotion, the members that stay live propose first.
     const first = inTurn.filter(id => demoted.length === 0 || (isLive(knownView, id) && !demoted.includes(id)))
-    // Among them, those that reach the most: the proposal of another would leave members out, or wait for them.
+    // The best-connected members propose first: others would exclude members, or wait for them.
     const reach = (id: MemberId): number => this.#peers.reach(id, first, self)
     const order = [...first].sort((a, b) => reach(b) - reach(a))
     if (!this.#mayProposeNow(promised, knownView, order.includes(self) ? order : [...order, self], change)) return
     const slow = change === null ? [...this.#slow(knownView), ...demoted] : []
     const isLeftOut = (id: MemberId): boolean => !reachable.includes(id) || slow.includes(id) || lost.includes(id)
     const without = knownView.leaseFree ? lost : knownView.live.map(({ id }) => id).filter(isLeftOut)
-    // A member that is not to be live can still promise; ask it only where its promise is needed. That includes a
-    // coordinator that demotes itself: while it waited for its own disk, another member would propose, and keep it.
+    // Ask excluded members for promises only if a quorum needs them. That includes a coordinator demoting itself: while
+    // it waited for its own disk, another member would propose a view that keeps it.
     const others = reachable.filter(id => !without.includes(id) && !barred.includes(id))
     const { liveNeeded } = this.#demotion
-    // Writes wait for an exclusion, so it does without the promises of nodes that would not be live, or are slow.
+    // Writes are blocked during an exclusion, so avoid asking slow or lagging nodes for promises.
     const staying = others.filter(id => isLive(knownView, id) || id === self ||
       (this.#peers.status(id)?.caughtUp === true && !this.#failureDetector.slowness.hasSymptom(id)))
     const isExclusion = without.length > 0 && change === null && !this.#asksAll
@@ -271,17 +272,17 @@ export class ViewChangeTrigger {
     }, promisers)
   }
 
-  /** Whether the promises of these can lead to a view, as far as is known. */
+  /** Whether promises from `reachable` could yield a view. */
   #isEnough (knownView: View, promised: number, reachable: readonly MemberId[], forced: readonly MemberId[]): boolean {
     if (!knownView.leaseFree) return this.#isQuorum(knownView, reachable)
-    // Without a newer promise, the members answer reads: do not stop them for a view that no majority can agree on.
+    // Promising stops a member's reads, so propose without a majority only if a newer promise already exists.
     if (
       areAllAccountedFor(knownView, reachable, forced) &&
       (promised > knownView.epoch || isQuorum(reachable, knownView, true))
     ) {
       return true
     }
-    // A view that was accepted after that had the promises of all.
+    // A view accepted after the lease-free one already had every member's promise.
     const accepted = this.#proposer.accepted
     return (
       accepted !== null &&
@@ -304,14 +305,13 @@ export class ViewChangeTrigger {
     )
   }
 
-  /** How the members are to change now; null if not. */
+  /** The membership change to propose now; null if none. */
   #change (knownView: View, promised: number): Change | null {
     // Keep the change that is being proposed; unless a member that was believed to be down is back, and may be reading.
     const { proposal } = this.#proposer
     const isBack = proposal?.view === null && proposal.change?.forced.some(id => this.#peers.isUp(id)) === true
     if (proposal?.epoch === promised && proposal.change?.of === knownView.epoch && !isBack) return proposal.change
-    // A lease-free view that may have been chosen excludes no member; but a person can say which ones are gone for
-    // good.
+    // A possibly chosen lease-free view can lose only members that the operator declares dead.
     const without =
       this.#proposer.accepted?.leaseFree === true ? this.#membership.forcedExclusion(this.#proposer.accepted) : null
     if (without !== null) return without
@@ -320,7 +320,7 @@ export class ViewChangeTrigger {
       (knownView.coordinator !== this.#host.self &&
         !this.#peers.isUp(knownView.coordinator, knownView.coordinatorStart))
     if (isLeaderless && !knownView.leaseFree) return null
-    // Its replacement may get a copy only when the others go on without it.
+    // Otherwise just exclude the dead member: its replacement may get no snapshot until then.
     const change = this.#membership.change(knownView, isLeaderless, id => this.#isReachable(id))
     return change ?? (isLeaderless && isLive(knownView, this.#host.self)
       ? this.#membership.forcedExclusion(knownView)
@@ -346,7 +346,7 @@ export class ViewChangeTrigger {
     return live.map(({ id }) => id).filter(id => id !== coordinator && this.#isStalled(id))
   }
 
-  /** The coordinator has stalled, and a majority can go on without it. */
+  /** Whether the coordinator has stalled, and a majority is reachable without it. */
   #canDepose ({ coordinator, members }: View): boolean {
     const mayVote = (id: MemberId): boolean =>
       id !== coordinator && (id === this.#host.self || this.#failureDetector.isReachable(id))
@@ -354,14 +354,14 @@ export class ViewChangeTrigger {
   }
 
   /**
-   * Members that a proposal does without although they are back: they would hold it up again. None, unless the others
-   * are a majority that keeps up, with enough holders for a write.
+   * The reachable members to leave out of a proposal, because they would delay it again. Requires a healthy majority of
+   * others, with enough replicas for writes.
    */
   #barred (knownView: View, promised: number): MemberId[] {
     if (knownView.leaseFree || this.#asksAll) return []
     const failing = this.#failing(knownView, promised)
     const held = this.#demotion.heldOut(knownView).filter(id => !this.#takeover.gained.includes(id))
-    // A rise needs the promises of all.
+    // An upgrade needs every member's promise.
     return held.length === 0 || this.#canUpgrade(knownView) ? failing : [...failing, ...held]
   }
 
@@ -378,10 +378,10 @@ export class ViewChangeTrigger {
     return this.#isQuorum(knownView, rest) && live.some(id => this.#minConsensusOf(id) < live.length) ? barred : []
   }
 
-  /** Nobody after a proposal that has led to nothing: then the slow member is waited for. */
+  /** The members to demote; none after a proposal with insufficient promises. */
   #toDemote (knownView: View): MemberId[] { return this.#asksAll ? [] : this.#demotion.candidates(knownView) }
 
-  /** A silent member costs nothing while nobody writes. */
+  /** Demoting a silent member is only worthwhile while writes wait. */
   get #areWritesWaiting (): boolean {
     const { undecided, queued } = this.#submissions
     const { end, committed } = this.#log
@@ -408,19 +408,19 @@ export class ViewChangeTrigger {
     }
     if (this.#peers.isUp(coordinator) && !this.#peers.isUp(coordinator, coordinatorStart)) return true
     if (this.#takeover.isDue && this.#host.awake >= this.#cooldownUntil) return true
-    // A lease-free view waits for its coordinator; unless a person says that it is gone for good, or it is stranded.
+    // A lease-free view keeps its coordinator, unless that is declared dead or cannot reach all live members.
     if (knownView.leaseFree) {
       return this.#change(knownView, promised)?.forced.includes(coordinator) === true || this.#isStranded(knownView)
     }
     return this.#hasFailed(coordinator) || this.#canDepose(knownView) ||
       (this.#areWritesWaiting && this.#toDemote(knownView).includes(coordinator) &&
-        // A learner leaves that to the live members while one of them hears the coordinator.
+        // A learner proposes this only if no live member hears the coordinator.
         (isLive(knownView, self) || !knownView.live.some(({ id }) => this.#peers.areConnected(id, coordinator, self))))
   }
 
   /**
-   * Only nodes that are not live have promised a later epoch, and the coordinator can see that. It may be waiting for
-   * their slow disks or links, and a proposal of this node would make the writes wait, too.
+   * Whether only non-live nodes connected to the coordinator have promised a later epoch. The coordinator may be
+   * awaiting their slow disks or links, and a competing proposal would block writes.
    */
   #isLeftToCoordinator (knownView: View): boolean {
     const { self } = this.#host
@@ -431,7 +431,7 @@ export class ViewChangeTrigger {
     })
   }
 
-  /** The coordinator has lacked a session with a live member for too long, and this node reaches all. */
+  /** Whether the coordinator has long been disconnected from a live member, while this node reaches all. */
   #isStranded (knownView: View): boolean {
     const { self, awake } = this.#host
     return this.#isStalled(knownView.coordinator) && isStranded(self, this.#peers, knownView) &&
@@ -471,21 +471,21 @@ export class ViewChangeTrigger {
     return wantsMove || (strict && members.every(id => this.#isReachable(id)))
   }
 
-  /** Members that keep the cluster below the level that it is to have: they do not know that, or are away. */
+  /** The members that block a protocol upgrade, being too old or disconnected. */
   get holdingBack (): MemberId[] {
     const { knownView } = this.#viewState
     if (knownView === null) return []
     const { self } = this.#host
     const wanted = wantedLevel(knownView.members.map(id => this.#proposer.versionsOf(id)))
     if (knownView.level >= wanted) return []
-    // What the others know beyond this node's own level, it cannot tell.
+    // This node cannot see peers' support for levels above its own.
     const level = Math.min(wanted, this.#proposer.versionsOf(self).level)
     return knownView.level >= level
       ? [self]
       : knownView.members.filter(id => this.#proposer.versionsOf(id).level < level)
   }
 
-  /** All members know more than the view lets them use, and it is wanted. */
+  /** Whether all members support a newer schema, or a higher requested protocol level. */
   #canUpgrade (knownView: View): boolean {
     if (!knownView.members.every(id => this.#isReachable(id))) return false
     const areConnected = (a: MemberId, b: MemberId): boolean => this.#peers.areConnected(a, b, this.#host.self)
@@ -495,8 +495,8 @@ export class ViewChangeTrigger {
   }
 
   /**
-   * The live members that do not keep up, if a majority does: without one, the cluster is as slow as they are. A member
-   * that is about to be live does not count yet: two that take turns would each begin anew with a large write.
+   * The stalled members to exclude, provided that a majority keeps up. Members awaiting admission do not count, or two
+   * could keep replacing each other, each restarting a large write.
    */
   #slow (knownView: View): readonly MemberId[] {
     const stalled = this.#stalled(knownView)
@@ -508,14 +508,16 @@ export class ViewChangeTrigger {
   #isAdmissible (knownView: View, id: MemberId): boolean {
     const status = this.#peers.status(id)
     return !isLive(knownView, id) && status?.caughtUp === true && this.#isReachable(id) &&
-      // Before it was started, it may have granted leases to one that is away: all writes would wait for their end.
+      // Before restarting, the member may have granted leases to an absent one, whose expiry all writes would await.
       (this.#failureDetector.upFor(id) > withDrift(LEASE_LEFT_MAX_MS) ||
         knownView.members.every(id => this.#isReachable(id))) &&
       (knownView.live.every(member => this.#peers.areConnected(id, member.id, this.#host.self)) ||
         this.#takeover.canServe(knownView, id))
   }
 
-  /** The back-off ends duels. It starts over when one more member has failed, or the proposer is one that has. */
+  /**
+   * Resets the backoff when another member or the proposer fails, since it only serves to end duels between proposers.
+   */
   #resetBackOff ({ members }: View, promised: number): void {
     const { vow } = this.#viewState
     const spent = members.filter(id => id !== this.#host.self && this.#failureDetector.isOverBudget(id))
@@ -528,7 +530,7 @@ export class ViewChangeTrigger {
     }
   }
 
-  /** Gives the members before this one time to propose, and more with each failed attempt. */
+  /** Whether this node's staggered delay, which grows with each failed attempt, has passed. */
   #mayProposeNow (
     promised: number,
     knownView: View,
@@ -538,7 +540,7 @@ export class ViewChangeTrigger {
     const { awake, self } = this.#host
     const { vow } = this.#viewState
     if (awake < this.#notBefore) return false
-    // The coordinator knows best what is needed; unless another was faster.
+    // The coordinator proposes first, unless another proposal has begun.
     if (this.#role.leads && promised === knownView.epoch) {
       return awake >= this.#cooldownUntil ||
         (change !== null && change.add.length + change.remove.length > 0) ||
@@ -547,7 +549,7 @@ export class ViewChangeTrigger {
     if (this.#stagger?.epoch !== promised) this.#stagger = { epoch: promised, from: awake }
     const attempts = promised - Math.max(knownView.epoch, this.#backOffBase.epoch)
     const turns = reachable.indexOf(self) + (attempts > 0 && !(vow.epoch === promised && vow.to === self) ? 1 : 0)
-    // Nodes that reach other members may count as many turns.
+    // Break ties: nodes with different connections may compute the same rank.
     const own = knownView.members.indexOf(self) / knownView.members.length
     return turns === 0 || awake >= this.#stagger.from + (turns + own) * this.#backOff(attempts)
   }

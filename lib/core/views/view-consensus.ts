@@ -48,8 +48,9 @@ type ConsensusConfig =
   FoundersConfig & TriggerConfig & ProposerConfig & Pick<CoreConfig, 'name' | 'autopilot' | 'observer'>
 
 /**
- * How the members agree on views: what each tells of itself (STATUS), and the parts that promise, propose, and decide
- * when to. See `spec/protocol.md`, "Views".
+ * Runs Paxos on views, and exchanges the STATUS messages that drive it. `ViewChangeTrigger` decides when to propose,
+ * advised by `Founders`, `Membership`, `Demotion` and `Takeover`. `Proposer` and `Acceptor` run the rounds,
+ * `nextView()` derives the view from the promises, and `Role` acts on it. See `spec/protocol.md`, "Views".
  */
 export class ViewConsensus {
   readonly #host: Host
@@ -89,15 +90,11 @@ export class ViewConsensus {
     )
   }
 
-  /** The last status of a connected peer. */
   statusOf (peer: MemberId): StatusMessage | null {
     return this.#peers.status(peer)
   }
 
-  /**
-   * A majority has installed the newest known view: it goes on without the others, also after a restart of all its
-   * members.
-   */
+  /** Whether a majority has durably installed the newest known view, which then needs no former member. */
   get isInstalled (): boolean {
     const { knownView } = this.#viewState
     return (
@@ -110,7 +107,7 @@ export class ViewConsensus {
     )
   }
 
-  /** Why a member is not live in the view known, for people; empty if it is. */
+  /** A human-readable reason why a member is not live; empty if it is. */
   whyNotLive (id: MemberId): string {
     const { knownView } = this.#viewState
     if (knownView === null || isLive(knownView, id)) return ''
@@ -125,7 +122,9 @@ export class ViewConsensus {
     return status.caughtUp ? 'about to be admitted' : 'catching up'
   }
 
-  /** As many as a message holds: strangers must not displace members, and marks displace nobody. */
+  /**
+   * The `connected` list for STATUS. Within its limit, members take priority over other peers, and peers over marks.
+   */
   get #connected (): MemberId[] {
     const { connected } = this.#peers
     const { self } = this.#host
@@ -155,10 +154,9 @@ export class ViewConsensus {
     }
   }
 
-  /** `level`: the newest that both sides know. */
   onUp (peer: MemberId, start: number, observer = false, level = 1): void {
     this.#peers.onUp(peer, start, observer, level)
-    // Goes before the status, on which the peer acts.
+    // SCHEMA must precede STATUS, on which the peer acts.
     if (level > 1 && !sameSchema(this.#schema, firstSchema)) {
       this.#host.send(peer, { type: 'schema', ...this.#schema })
     }
@@ -197,7 +195,7 @@ export class ViewConsensus {
     this.autopilot?.onAutopilot(from, message)
   }
 
-  /** This node needs a level. It asks for it until it stops. */
+  /** Requests a protocol level, until this node stops. */
   requestLevel (level: number): void {
     if (level <= this.proposer.wantedLevel) return
     this.proposer.wantedLevel = level
@@ -227,26 +225,25 @@ export class ViewConsensus {
     this.evaluate()
   }
 
-  /** Whether any node can have reached the epoch that this peer reports; if not, ends its session. */
+  /** Returns whether a peer's reported epoch is plausible, and disconnects the peer if not. */
   checkEpoch (from: MemberId, epoch: number, isFounder = false): boolean {
     const { self, awake } = this.#host
     const { vow, knownView } = this.#viewState
     const others = this.#peers.statuses.map(([id]) => id)
     if (this.#epochs.allows(epoch, { self, awake, vow, knownView }, others, isFounder)) return true
-    // The others promise before the proposer does.
+    // Peers promise our proposed epoch before we do.
     if (epoch <= this.proposer.lastEpoch) return true
     const reason = 'tells of an epoch that nobody can have reached'
     this.#host.emit({ type: 'disconnect', peer: from, reason, isFault: !this.#epochs.isInDoubt })
     return false
   }
 
-  /** What this node asks for has changed. */
+  /** Announces a change in this node's removal or recovery requests. */
   onRequestsChanged (): void {
     this.#membership.onStatus(this.#host.self)
     this.announce()
   }
 
-  /** This node has learned of a newer view. */
   onLearned (before: View | null, view: View): void {
     const { failureDetector, paceReports } = this.#parts
     failureDetector.onView()
@@ -271,7 +268,7 @@ export class ViewConsensus {
     else this.announce()
   }
 
-  /** This node's status has changed. */
+  /** Broadcasts this node's STATUS. */
   announce (): void {
     this.#marked = this.#peers.silent
     const { status } = this
@@ -279,19 +276,15 @@ export class ViewConsensus {
     this.evaluate()
   }
 
-  /**
-   * Proposes a view if one is needed and it is this node's turn. Called after everything that may change that, and with
-   * each tick.
-   */
   evaluate (): void { this.#trigger.evaluate() }
 
-  /** Why no view is proposed, for people. */
+  /** A human-readable reason why no view is proposed. */
   get waitingFor (): string { return this.#trigger.waitingFor }
 
-  /** Members that keep the cluster below the level that it is to have: they do not know that, or are away. */
+  /** The members that block a protocol upgrade, being too old or disconnected. */
   get holdingBack (): MemberId[] { return this.#trigger.holdingBack }
 
-  /** Those of them that are not away. */
+  /** The connected members that block a protocol upgrade. */
   get tooOld (): MemberId[] { return this.holdingBack.filter(id => this.proposer.versionsOf(id).level > 0) }
 }
 

@@ -15,13 +15,12 @@ import type { AddressPolicy } from './extensions.ts'
 import type { Link } from './link.ts'
 import type { LinkEvents, LinkOwner } from './owner.ts'
 
-/** What dialling an address has shown. */
 interface DialResult {
-  /** The node that answered there last. */
+  /** The node that last answered at the address. */
   readonly id: MemberId | null
   /** The node that answered there before that one. */
   readonly formerId?: MemberId | null
-  /** As in `Situation`. */
+  /** 0 unless `failAfter` consecutive dials have failed. Later failures get higher numbers. */
   readonly failedAt: number
   /** The last error since the last success. */
   readonly error: string
@@ -30,8 +29,8 @@ interface DialResult {
 const untried: DialResult = { id: null, failedAt: 0, error: '' }
 
 /**
- * Holds the sources of addresses, and derives from them what to dial, to store for the next run, and to advertise to
- * peers: so a node that knows one other finds all.
+ * Derives from all address sources which addresses to dial, store for the next run, and advertise. A node that knows
+ * one peer thereby finds all.
  */
 export class Addresses {
   readonly #network: Network
@@ -40,26 +39,27 @@ export class Addresses {
   readonly #events: LinkEvents
   readonly #discovery: Discovery
   readonly #isObserver: boolean
-  /** A founder also waits for every name, and every address behind it: any of them may be a member of a cluster. */
+  /**
+   * Whether bootstrap also waits for every DNS name and its addresses, any of which may belong to an existing cluster.
+   */
   readonly #requiresDns: boolean
   #own: Address | null
   #configured: readonly Address[] = []
   #dns: readonly Address[] = []
   #remembered: readonly KnownAddress[] = []
-  /** Where members and connected peers say they are. Dialled only after a restart. */
+  /** The addresses that members and connected peers announce. Dialled only after a restart. */
   readonly #claimedAddresses = new Map<MemberId, Address>()
-  /** By address, as long as a source names it. */
+  /** The dial result of each address, kept as long as some source lists that address. */
   readonly #results = new Map<string, DialResult>()
   #failures = 0
   #hasConnected = false
   #awaitsDns: boolean
-  /** What the network dials; null before start() and after stop(). */
+  /** The addresses that the network is dialling; null before `start()` and after `stop()`. */
   #dialled: readonly Address[] | null = null
-  /** What is stored, as text. */
+  /** The stored addresses, as `textOf()` gives them. */
   #stored = ''
   #policy: AddressPolicy | undefined
 
-  /** `links`: those that there are. */
   constructor (
     network: Network,
     { address, discovery, role, autopilot }:
@@ -77,7 +77,7 @@ export class Addresses {
     this.#isObserver = role === 'observer'
     this.#requiresDns = autopilot != null && discovery.length > 0
     this.#awaitsDns = discovery.length > 0
-    // No node need dial an observer.
+    // Observers are never dialled.
     this.#own = this.#isObserver ? null : address
     this.#discovery = new Discovery(env, resolver, discovery, {
       onFound: (addresses, isResolving) => {
@@ -90,7 +90,7 @@ export class Addresses {
     })
   }
 
-  /** The network dials from now on. `stored`: the addresses of an earlier run; `before`: its placement, if known. */
+  /** Starts dialling. `stored` and `before` are the previous run's addresses and `placementOf()` fingerprint. */
   start (stored: readonly Address[], before?: string, policy?: AddressPolicy): void {
     const dialStored = (): void => {
       this.#rememberUnconfirmed(stored)
@@ -105,7 +105,6 @@ export class Addresses {
     this.#discovery.start()
   }
 
-  /** Stops looking for peers. */
   stop (): void {
     this.#dialled = null
     this.#discovery.stop()
@@ -116,8 +115,8 @@ export class Addresses {
   get own (): Address | null { return this.#own }
 
   /**
-   * The configured addresses, and those behind names, without a connected peer, and the names that lead nowhere; each
-   * with its last error.
+   * Lists configured and discovered addresses without a connected peer, and unresolved DNS names, each with its last
+   * error.
    */
   get missing (): string[] {
     const found = without(this.#dns, [this.#own])
@@ -144,19 +143,19 @@ export class Addresses {
     return id === null ? absent.some(member => this.addressOf(member) === null) : absent.includes(id)
   }
 
-  /** How many of the configured peers are there, or may yet come; and how many have failed for good. */
+  /** Counts configured peers that may be reachable, and those that failed `failAfter` dials. */
   get reachable (): { reachable: number, failed: number } {
     const others = this.#configured.map(address => this.#resultOf(address)).filter(({ id }) => id !== this.#owner.id)
     const failed = others.filter(({ id, failedAt }) => failedAt > 0 && (id === null || !this.#links.has(id))).length
     return { reachable: others.length - failed, failed }
   }
 
-  /** An address at which this node answered has not failed for good. */
+  /** Whether the peer has an address that has not failed `failAfter` dials. */
   mayAnswer (id: MemberId): boolean {
     return this.#answeredAt(id).some(address => this.#resultOf(address).failedAt === 0)
   }
 
-  /** Where a peer is, or was. */
+  /** Returns a peer's current or last known address. */
   addressOf (id: MemberId): Address | null {
     const session = this.#links.get(id)?.session
     if (session !== undefined) return this.#bestAddressOf(session)
@@ -171,12 +170,11 @@ export class Addresses {
 
   isConfigured (address: Address): boolean { return this.#configured.some(other => sameAddress(other, address)) }
 
-  /** Whether there is a connection to the node there. */
   isConnected (address: Address): boolean {
     return [...this.#links.values()].some(({ session }) => isAt(session, address))
   }
 
-  /** Before start(), or with `dial`, while running. */
+  /** Pass `dial` if `start()` has already been called. */
   addConfigured (address: Address, dial: boolean): void {
     const configured = distinct([...this.#configured, address])
     if (configured.length > ADDRESSES_MAX) throw new RangeError(`A node can have at most ${ADDRESSES_MAX} peers`)
@@ -186,7 +184,7 @@ export class Addresses {
     this.#reportPeersToCore()
   }
 
-  /** There is a connection. Of the peer's places, only those remain that it confirms. */
+  /** Keeps only those remembered addresses of the peer that the new session confirms. */
   onConnected (link: Link): void {
     const { session, session: { peer } } = link
     this.#hasConnected = true
@@ -196,13 +194,13 @@ export class Addresses {
     this.#onLocated(link)
   }
 
-  /** A connection has ended. If it was the last, what its peer advertised may be the only way to the others. */
+  /** After the last connection ends, its peer's advertised addresses may be the only way to the others. */
   onDisconnected ({ advertised }: Link): void {
     if (this.#links.size === 0) this.#rememberUnconfirmed(advertised)
     this.update()
   }
 
-  /** A node has answered there. */
+  /** Records which node answered at `address`. */
   onResolve (address: Address, id: MemberId): void {
     const isNew = this.#resultOf(address).id !== id
     if (isNew) this.#updateResult(address, { formerId: this.#resultOf(address).id })
@@ -215,7 +213,7 @@ export class Addresses {
     this.#reportPeersToCore()
   }
 
-  /** A peer has dialled this node there. */
+  /** Learns this node's address from an inbound handshake. */
   onDialledAs (address: Address): void {
     const isBetter = this.#own === null || (isLocalHost(this.#own.host) && !isLocalHost(address.host))
     if (this.#isObserver || !isBetter) return
@@ -229,7 +227,7 @@ export class Addresses {
     if (this.#dns.some(other => sameAddress(other, address))) this.#discovery.refresh()
   }
 
-  /** `failAfter` attempts in a row have failed there. Returns true if it had not failed before. */
+  /** Records `failAfter` consecutive failed dials. Returns whether the address is newly marked as failed. */
   fail (address: Address): boolean {
     const isNew = this.#resultOf(address).failedAt === 0
     this.#updateResult(address, { failedAt: ++this.#failures })
@@ -238,7 +236,7 @@ export class Addresses {
     return isNew
   }
 
-  /** To be called when a source or a link has changed. Applies the difference to the network, and tells the peers. */
+  /** Recomputes the dialled and advertised addresses. Call it whenever an address source or a link changes. */
   update (): void {
     const before = this.#dialled
     if (before === null) return
@@ -269,7 +267,7 @@ export class Addresses {
     }
   }
 
-  /** Tells each peer, if that is news to it, where this node and all connected nodes but observers are. */
+  /** Sends each peer the addresses of this node and all connected non-observers, if they have changed. */
   #advertise (sessions: DialContext['sessions']): void {
     const others = sessions.filter(({ peer }) => !peer.observer).map(session => this.#bestAddressOf(session))
     const addresses = dialable([this.#own, ...others])
@@ -282,7 +280,7 @@ export class Addresses {
     }
   }
 
-  /** Stores for the next run where the others are. A node without connections keeps what it had. */
+  /** Stores the peers' addresses for the next run. A node without connections keeps its old list. */
   #store (): void {
     if (this.#links.size === 0 || this.#policy?.beforeStore() === false) return
     const places = toRemember(this.#remembered, this.#dialContext)
@@ -293,7 +291,7 @@ export class Addresses {
     this.#events.onAddresses(addresses)
   }
 
-  /** More is known of where a connected peer is. */
+  /** Handles new information about a connected peer's address. */
   #onLocated (link: Link): void {
     const { session, session: { peer } } = link
     const claim = peer.address === null ? null : this.#bestAddressOf(session)
@@ -313,10 +311,7 @@ export class Addresses {
     this.#remembered = [{ address, id }, ...this.#remembered.filter(place => !sameAddress(place.address, address))]
   }
 
-  /**
-   * Where others can dial a peer: where it says that it is, unless that leads each of them to itself, and a better way
-   * is known.
-   */
+  /** Prefers the address that the peer announces, unless that is a loopback address and a better one is known. */
   #bestAddressOf ({ peer, address }: Pick<Session, 'address' | 'peer'>): Address | null {
     return bestOf([peer.address, address, ...this.#answeredAt(peer.id)])
   }
@@ -341,7 +336,7 @@ export class Addresses {
   }
 }
 
-/** As many as a message or a record may hold. A peer may say that it is at port 0. */
+/** Keeps the valid addresses that fit into a message or record. A peer may announce port 0. */
 function dialable (addresses: ReadonlyArray<Address | null>): Address[] {
   const valid = addresses.filter(address => address !== null).filter(address => address.port > 0 && isAddress(address))
   return distinct(valid).slice(0, ADDRESSES_MAX)
@@ -351,12 +346,12 @@ function without (addresses: readonly Address[], others: ReadonlyArray<Address |
   return addresses.filter(address => !others.some(other => sameAddress(other, address)))
 }
 
-/** Equal for equal sets. */
+/** Returns an order-independent string for comparisons. */
 function textOf (addresses: readonly Address[]): string {
   return addresses.map(keyOf).sort().join(' ')
 }
 
-/** The first words of the reason for a failed attempt, else the error's code: there is room for no more in a list. */
+/** Shortens a dial error for a list, to its reason's first clause or its code. */
 function reasonOf (error: Error): string {
   return failedAttempts.get(error)?.reason.split(/[.:] /)[0] ?? (error as { code?: string }).code ?? error.message
 }

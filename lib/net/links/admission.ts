@@ -14,12 +14,12 @@ import type { LinkEvents, LinkOwner } from './owner.ts'
 import { isMember } from './owner.ts'
 import { PeerIncarnations, INCARNATIONS_MAX } from './peer-incarnations.ts'
 
-/** As many sessions as a cluster can have other members. Beyond, only members get one. */
+/** The maximum number of other members. Beyond this many sessions, only members are admitted. */
 const SESSIONS_MAX = fixedLimits.sessions.value
 
-/** Decides which peers this node lets in, how much they may send, and what it means if others refuse this node. */
+/** Decides which peers to admit, how much they may send, and whose refusals to trust. */
 export class Admission {
-  /** `cluster` is the one that this node is to join; empty: any. Autopilot learns it after the node is made. */
+  /** `cluster` is the cluster to join, or empty for any. Autopilot sets it after construction. */
   readonly #settings: Pick<Settings, 'cluster'>
   readonly #hasSecret: boolean
   readonly #observersMax: number
@@ -27,14 +27,15 @@ export class Admission {
   readonly #links: ReadonlyMap<MemberId, Link>
   readonly #events: Pick<LinkEvents, 'onSighting'>
   #incarnations: PeerIncarnations
-  /** Of observers: there may be many, so they are not kept, and do not make those of members go. */
+  /** Observers may be numerous, so their incarnations are not stored, and never evict those of members. */
   readonly #observerIncarnations = new PeerIncarnations(new Map(), () => {})
   readonly #env: Environment
   readonly #livenessChecks: LivenessChecks
-  /** The nodes that have accepted this start of this node, each with its own start at the last time. No observers. */
+  /**
+   * The non-observers that have accepted this node's current incarnation, each with its own start number at the time.
+   */
   readonly #acceptedBy = new Map<MemberId, number>()
 
-  /** `links`: those that there are. */
   constructor (
     settings: Pick<Settings, 'cluster' | 'secrets' | 'observersMax'>,
     env: Environment,
@@ -53,12 +54,15 @@ export class Admission {
     this.#incarnations = this.#loadIncarnations(new Map())
   }
 
-  /** The peers seen in earlier runs. */
+  /** Loads the peer incarnations stored by earlier runs. */
   remember (sightings: ReadonlyMap<MemberId, Sighting>): void {
     this.#incarnations = this.#loadIncarnations(sightings)
   }
 
-  /** A later start is no proof that the connected one is gone: it waits until that one has answered, or has not. */
+  /**
+   * Delays a newer incarnation's handshake until the connected one answers a ping or times out, since both may be
+   * running.
+   */
   defers (peer: Identity, resume: () => void): boolean {
     const link = this.#links.get(peer.id)
     const sightings = this.#incarnationsOf(peer)
@@ -73,9 +77,9 @@ export class Admission {
   onSession ({ session }: Link): void {
     const { peer } = session
     const sightings = this.#incarnationsOf(peer)
-    // Not before: a clone that refuses this node in turn must leave no trace.
+    // Recorded only now: a clone that itself refuses this node must leave no trace.
     sightings.note(peer)
-    // A handshake does not prove that an earlier start still runs: it may have been sent before a crash.
+    // A handshake may predate a crash, so only a ping proves that the earlier incarnation still runs.
     if (sightings.mayReinstate(peer)) session.ping?.(() => { sightings.reinstate(peer) })
     if (peer.observer) return
     this.#acceptedBy.delete(peer.id)
@@ -90,7 +94,7 @@ export class Admission {
     this.#incarnationsOf(peer).noteSession(peer, this.#env.now() - link.openedAt)
   }
 
-  /** Why a peer is not let in; null if it is. */
+  /** Returns the refusal code, or null to admit the peer. */
   judge (peer: Identity): ErrorCode | null {
     const sightings = this.#incarnationsOf(peer)
     const connected = this.#links.get(peer.id)?.session.peer ?? peer
@@ -101,11 +105,11 @@ export class Admission {
       peer.cluster !== '' &&
       peer.cluster !== cluster &&
       (isMember(this.#owner) || !isSuccessorCluster(peer.cluster, cluster))
-    // Once this node belongs to a cluster, the one that it was to join does not count: recover() may have changed the
+    // Once this node belongs to a cluster, the option `cluster` is ignored, because `recover()` may have changed the
     // id.
     const { cluster, knownView } = this.#owner
     if (isOther(cluster) || (knownView === null && isOther(this.#settings.cluster))) return codes.clusterMismatch
-    // A node that is no member may still need the cluster, but shall not take a member's place.
+    // Non-members may need a session too, but must not crowd out members.
     const others = [...this.#links.values()].filter(
       ({ session }) => session.peer.observer === peer.observer && session.peer.id !== peer.id
     ).length
@@ -116,7 +120,7 @@ export class Admission {
     return null
   }
 
-  /** Only members send anything large. One that was just removed may have something under way. */
+  /** Only members may send large frames. A just-removed member may still have one in flight. */
   frameBytesMaxOf ({ id, observer }: Identity): number {
     const { knownView } = this.#owner
     const isStranger =
@@ -125,31 +129,31 @@ export class Admission {
   }
 
   /**
-   * Whether a peer is believed that refuses this node. A stranger may say anything: members have seen this node before.
-   * A node on an old disk may know none of those that are members by now. `isConfigured`: the user expects a node where
-   * it is.
+   * Whether to trust a peer's refusal of this node. Members have seen this node before, while unknown peers may claim
+   * anything. But a node on an old disk may know no current member, so a configured address or the secret also counts.
    */
   trustsRefusal (peer: Identity, isConfigured: boolean): boolean {
     const members = this.#owner.knownView?.members ?? []
     // The peer may itself be a clone.
     const connected = this.#links.get(peer.id)?.session.peer
     if (this.#incarnationsOf(peer).isStale(peer) || (connected ?? peer).start !== peer.start) return false
-    // A node that accepted this start has met a clone since. That counts only if the clone has taken this node's place.
+    // A peer that accepted this incarnation has since met a clone. That matters only if the clone has replaced this
+    // node.
     const accepted = this.#acceptedBy.get(peer.id)
     if (accepted !== undefined && (accepted !== peer.start || this.#hasQuorum)) return false
     if (members.includes(peer.id)) return true
-    // A node that is no member of any cluster may have met a clone first.
+    // A peer without a cluster may have met a clone first.
     if (peer.cluster === '' && members.some(id => this.#acceptedBy.has(id))) return false
     return isConfigured || this.#hasSecret
   }
 
-  /** Adds to an error what to do about it, where two clusters have met. */
+  /** Adds advice to a cluster mismatch error. */
   explain (error: Error): Error {
     const isMismatch = error instanceof ReplicatorError && error.code === codes.clusterMismatch
     return isMismatch ? mismatchError(error, this.#hasQuorum) : error
   }
 
-  /** This node is a member beside others, and with a majority of them. */
+  /** Whether this node is one of several members, and connected to a quorum. */
   get #hasQuorum (): boolean {
     const { id: self, knownView } = this.#owner
     return (
@@ -171,7 +175,7 @@ export class Admission {
   }
 }
 
-/** One of the two is in the wrong place: hardly the one that is with others. */
+/** A node that has a quorum is unlikely to be the misconfigured one. */
 function mismatchError (cause: ReplicatorError, hasQuorum: boolean): ReplicatorError {
   return new ReplicatorError(
     codes.clusterMismatch,

@@ -6,10 +6,10 @@ import { sameAddress } from '../../wire/identity.ts'
 
 // Which addresses a node dials. The rules are in `spec/wire.md`, "Addresses".
 
-/** More addresses than a cluster has; a bound on what peers can make us dial. */
+/** Bounds how many addresses peers can make this node dial. No cluster needs more. */
 export const ADDRESSES_MAX = fixedLimits.addresses.value
 
-/** Where a node was. `id` is null if that was in an earlier run, or if the last peer only advertised it. */
+/** A node's last known address. `id` is null if the address was stored earlier, or only advertised. */
 export interface KnownAddress {
   readonly address: Address
   readonly id: MemberId | null
@@ -18,7 +18,7 @@ export interface KnownAddress {
 /** Each source replaces its own list as a whole. */
 export interface Sources {
   readonly configured: readonly Address[]
-  /** The last answer for each name. */
+  /** The last result for each DNS name. */
   readonly dns: readonly Address[]
   /** The last ADDRESSES message of each connected peer. */
   readonly advertised: readonly Address[]
@@ -26,14 +26,13 @@ export interface Sources {
   readonly remembered: readonly KnownAddress[]
 }
 
-/** What a node knows of its cluster and its connections. */
 export interface DialContext {
   readonly self: MemberId
   readonly own: Address | null
-  /** Of the newest known view; null if there is none. */
+  /** The members of the newest known view, if any. */
   readonly members: readonly MemberId[] | null
   readonly sessions: ReadonlyArray<Pick<Session, 'address' | 'peer'>>
-  /** 0 unless `failAfter` attempts in a row have failed there; else higher for a later failure. */
+  /** Returns 0 unless `failAfter` consecutive dials have failed. Later failures get higher numbers. */
   failedAt (address: Address): number
 }
 
@@ -44,14 +43,14 @@ export function toDial ({ configured, dns, advertised, remembered }: Sources, co
   const learned = distinct([
     ...places.filter(({ id }) => isMemberOrConnected(id, context)).map(({ address }) => address),
     ...dns,
-    // There may be no route from here to where a connected peer says it is.
+    // The address that a connected peer announces may be unreachable from here.
     ...distinct(advertised).filter(address => !sessions.some(session => isAt(session, address))),
     ...places.map(({ address }) => address)
   ]).filter(address => !sameAddress(address, own))
   return distinct([...configured, ...learned.sort((a, b) => failedAt(a) - failedAt(b))]).slice(0, ADDRESSES_MAX)
 }
 
-/** The places that are still of use: one that has failed is kept only while a missing member may come back there. */
+/** Prunes the remembered addresses. A failed one is kept only while a missing member may return there. */
 export function toRemember (remembered: readonly KnownAddress[], context: DialContext): KnownAddress[] {
   const { self, members, failedAt } = context
   const missing = members?.filter(id => id !== self && !isConnected(id, context))
@@ -63,7 +62,6 @@ export function toRemember (remembered: readonly KnownAddress[], context: DialCo
     .slice(0, ADDRESSES_MAX)
 }
 
-/** Whether a node is a member or connected. */
 export function isMemberOrConnected (id: MemberId | null, context: DialContext): boolean {
   return id !== null && (context.members?.includes(id) === true || isConnected(id, context))
 }
@@ -72,7 +70,7 @@ function isConnected (id: MemberId, { sessions }: DialContext): boolean {
   return sessions.some(({ peer }) => peer.id === id)
 }
 
-/** Each address once, in the order of their first occurrences. */
+/** Removes duplicates, keeping the order. */
 export function distinct (addresses: readonly Address[]): Address[] {
   return [...new Map(addresses.map(address => [keyOf(address), address])).values()]
 }

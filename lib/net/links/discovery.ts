@@ -8,38 +8,38 @@ import { explainFailure } from '../diagnosis.ts'
 import type { Resolver } from '../resolver.ts'
 import { systemResolver } from '../resolver.ts'
 
-// In a browser, `lib/browser/discovery.ts` takes the place of this file.
+// Browsers use `lib/browser/discovery.ts` instead of this file.
 
 export interface DiscoveryEvents {
   /**
-   * All addresses that the names lead to now, some of them more than once; for a name that cannot be resolved, or takes
-   * its time, those of the last time.
+   * Reports all resolved addresses, possibly with duplicates. A name whose lookup fails or is slow keeps its previous
+   * addresses.
    */
   onFound (addresses: readonly Address[], isResolving: boolean): void
   onError (error: Error): void
 }
 
-/** How often names are resolved while nothing happens. */
+/** The normal interval between lookups. */
 const REFRESH_MS = 30_000
-/** Not more often than that, whatever happens. After failures in a row, the time doubles. */
+/** The minimum interval between lookups. It doubles with consecutive failures. */
 const RETRY_MS = 1_000
 /** A name counts as unused when DNS has denied it for this long: a restarting server, or a cache, may deny any name. */
 const DENIAL_MS = 30_000
-/** The codes with which DNS answers that a name has no records. Every other failure is no answer. */
+/** The DNS codes for a name without records. Any other failure is inconclusive. */
 const denialCodes: readonly unknown[] = ['ENOTFOUND', 'ENODATA']
 
 interface NameState {
   readonly name: PeerName
   addresses: readonly Address[]
-  /** Why it could not be resolved the last time; empty if it could. */
+  /** Why the last lookup failed; empty if it succeeded. */
   error: string
-  /** When the first and the last of an unbroken series of denials and empty answers came; null outside one. */
+  /** The time span of the current series of negative or empty answers, if any. */
   denials: { readonly first: number, readonly last: number } | null
-  /** Ends the look-up that is under way. */
+  /** Aborts the lookup in flight. */
   asking: AbortController
 }
 
-/** Finds peers by name, again and again, as they come and go. */
+/** Finds peers by resolving DNS names periodically. */
 export class Discovery {
   readonly #env: Environment
   readonly #resolver: Resolver
@@ -48,7 +48,7 @@ export class Discovery {
   #stopped = false
   #resolving = false
   #timer: Timer | null = null
-  /** Before that, names are not resolved again. */
+  /** The earliest time of the next lookup. */
   #notBefore = 0
   #failures = 0
 
@@ -65,7 +65,7 @@ export class Discovery {
       names.map(name => ({ name, addresses: [], error: '', denials: null, asking: new AbortController() }))
   }
 
-  /** The names that lead nowhere, and why. */
+  /** The names without addresses, each with its error. */
   get missing (): string[] {
     return this.#sources
       .filter(({ addresses }) => addresses.length === 0)
@@ -86,7 +86,7 @@ export class Discovery {
     if (this.#sources.length > 0) void this.#resolve()
   }
 
-  /** An address that was found does not answer: there may be others by now. */
+  /** Resolves again early, because a discovered address has failed and may be outdated. */
   refresh (): void {
     if (this.#stopped || this.#resolving || this.#timer === null) return
     this.#arm(Math.max(0, this.#notBefore - this.#env.now()))
@@ -121,7 +121,7 @@ export class Discovery {
     this.#report()
   }
 
-  /** A name may take long, if no DNS server answers. Those behind the others are needed now. */
+  /** Reports partial results, so that one slow lookup does not delay the other names' addresses. */
   #reportWhileResolving (): void {
     this.#timer = this.#env.setTimer(() => {
       this.#reportWhileResolving()
@@ -135,7 +135,7 @@ export class Discovery {
 
   async #lookUp (source: NameState): Promise<boolean> {
     try {
-      // Ignore what cannot be dialled: other programs may know what to do with it.
+      // Ignore records that cannot be dialled: they may be meant for other programs.
       const addresses = (await this.#addressesOf(source)).filter(address => address.port > 0 && isAddress(address))
       source.addresses = addresses
       source.error = ''

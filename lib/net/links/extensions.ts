@@ -9,7 +9,7 @@ import type { LinkEvents, LinkOwner } from './owner.ts'
 
 /** The parts of a node's links that only servers have, and that page bundles leave out. */
 export interface LinkExtensions {
-  /** Default: the stored addresses are dialled. */
+  /** Without a policy, stored addresses are always dialled. */
   readonly addresses: AddressPolicy
   readonly observers: ObserverRecords
 }
@@ -35,13 +35,13 @@ export interface AddressPolicy {
 
 /** The observers that have ever connected to this node. */
 export interface ObserverRecords {
-  /** Takes its own records out of the stored sightings. */
+  /** Moves the observer records out of the stored `sightings`. */
   load (sightings: Map<MemberId, Sighting>): void
   onSession (peer: Identity): void
   onNotice (peer: Identity, message: ScrubMessage): void
-  /** This node has a monitor. */
+  /** Called when a monitor starts on this node. */
   onMonitor (): void
-  /** Whether there was one with another name than these. */
+  /** Whether an observer with a name outside `names` has ever connected. */
   hasOtherThan (names: readonly string[]): boolean
   /** Like `hasOtherThan()`, but one-off observers do not count. */
   expectsOtherThan (names: readonly string[]): boolean

@@ -11,17 +11,16 @@ import type { LinkOutbox } from './outbox.ts'
 
 const KEPT_BYTES_MIN = 64 * 1024
 
-/** What is left when the messages of flow control are dealt with. */
 export type Received = Exclude<WireMessage, FlowMessage>
 
-/** What comes from one peer: puts pieces together, and answers marks. */
+/** Receives one peer's frames: reassembles PIECE messages, and acknowledges MARK messages. */
 export class Inbox {
-  /** How many pieces have come that were not the last of their frame. */
+  /** Counts the received pieces that did not complete a frame. */
   pieces = 0
   readonly #version: number
   readonly #outbox: LinkOutbox
   readonly #frameBytesMax: () => number
-  /** The pieces that have come of the next frame, and how many bytes they have and may have. */
+  /** The pieces received so far of an incomplete frame. */
   #parts: Array<Uint8Array | ByteWriter> = []
   #bytes = 0
   #bytesMax = 0
@@ -44,7 +43,7 @@ export class Inbox {
       else if (!this.#outbox.onReceipt()) throw new WireError('a receipt that was not asked for')
       return []
     })
-    // The core may have nothing to do, and then no turn ends.
+    // Flush here, because an idle core triggers no flush.
     this.#outbox.flush()
     return received
   }
@@ -53,7 +52,7 @@ export class Inbox {
     if (this.#parts.length === 0) this.#bytesMax = this.#frameBytesMax()
     this.#bytes += bytes.length
     if (this.#bytes > this.#bytesMax) throw new WireError(`pieces of more than ${this.#bytesMax} bytes`)
-    // A piece is a view that holds on to its frame: it is copied unless it is large, and most of that.
+    // A piece keeps its whole frame in memory, so copy it unless it is large and fills most of the frame.
     if (bytes.length >= Math.max(KEPT_BYTES_MIN, frameBytes / 2)) this.#parts.push(bytes)
     else this.#lastWriter().raw(bytes)
     if (!last) {
@@ -82,7 +81,7 @@ function isReceived (message: WireMessage): message is Received {
   return !(message.type in flow)
 }
 
-/** Decodes a frame. Throws a WireError on an invalid one, and on one that reaches into the node's own records. */
+/** Decodes a frame. Throws a WireError if it is invalid, or touches the node's local records. */
 export function readFrame (body: Uint8Array): WireMessage[] {
   const messages = readMessages(body)
   for (const message of messages) {
@@ -100,7 +99,7 @@ export function readFrame (body: Uint8Array): WireMessage[] {
         if (message.after !== null) refuseKey(message.after)
         break
       case 'chunk':
-        // Not only the entries: what is between these keys and not among the entries is going to be deleted.
+        // Check the bounds too: keys between them that the chunk lacks will be deleted.
         refuseKey(message.after)
         if (message.through !== null) refuseKey(message.through)
         for (const [key] of message.entries) refuseKey(key)
@@ -117,18 +116,18 @@ function refuseGroup (group: Group): void {
 function refuseReserved (body: Uint8Array): void {
   const operations = new Operations(body)
   while (operations.next()) {
-    // The first byte spares nearly every key a view.
+    // Checking the first byte avoids a subarray for nearly every key.
     const isSuspect = body[operations.keyStart] === RESERVED[0]
     if (isSuspect && isLocal(operations.key)) throw new WireError('an operation on a reserved key')
   }
 }
 
 function refuseKey (key: Uint8Array): void {
-  // But for what goes with the user's keys.
+  // Expiry records are transferred with the user's keys.
   if (isLocal(key) && !isExpiryKey(key)) throw new WireError('a copy of a reserved key')
 }
 
-/** The node's own records, which no write changes. */
+/** Whether the key is a node-local record, which no replicated write changes. */
 function isLocal (key: Uint8Array): boolean {
   return isReserved(key) && !isHidden(key)
 }

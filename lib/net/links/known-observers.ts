@@ -8,11 +8,11 @@ import type { Identity } from '../network.ts'
 import type { ExtensionHost, ObserverRecords } from './extensions.ts'
 import { checksumOf } from './placement.ts'
 
-/** Of the id under which a name is stored. The ids of nodes are random, so none begins like this. */
+/** Starts the pseudo id under which a name is stored. Node ids are random, so none collides. */
 const PREFIX = 'f'.repeat(24)
 /** Further names are not recorded. None is evicted, so observers that come and go cause no more writes. */
 const NAMES_MAX = 64
-/** What the observers of a name have declared. It only rises, so a script cannot hide a dead permanent observer. */
+/** The kind declared for an observer name. It only rises, so a script cannot hide a dead permanent observer. */
 const kinds = { undeclared: 1, oneOff: 2, permanent: 3 } as const
 
 /**

@@ -3,48 +3,48 @@ import type { Address, Session } from '../network.ts'
 import { Inbox } from './inbox.ts'
 import { LinkOutbox } from './outbox.ts'
 
-/** A connection, and what went over it. */
+/** The statistics of one connection. */
 export interface Traffic {
   readonly session: Session
-  /** Since when it is there, by the wall clock. */
+  /** When the connection opened, by the wall clock. */
   readonly since: number
-  /** For how long it has been silent. */
+  /** The time since data last arrived. */
   readonly heardMs: number
-  /** Of frames, as they are without what carries them. */
+  /** The bytes of received frame bodies, without transport overhead. */
   readonly bytesIn: number
   readonly bytesOut: number
 }
 
-/** The connection to one peer: what is to be sent over it, and what has come and gone. */
+/** The connection to one peer, with its outbox, inbox and statistics. */
 export class Link {
   readonly session: Session
   readonly outbox: LinkOutbox
   readonly inbox: Inbox
-  /** Where the peer is, once that is known: then, and only then, its coming and going are events. */
+  /** The peer's address. Connect and disconnect events are emitted only once it is known. */
   address: Address | null = null
   /** The addresses in the peer's last ADDRESSES message. */
   advertised: readonly Address[] = []
-  /** Those in the last one that it was sent, as text. */
+  /** The addresses last advertised to the peer, as text. */
   sentAddresses = ''
-  /** This node has ended the session. */
+  /** Whether this node ended the session. */
   isDropped = false
-  /** The peer has said that it gives images. */
+  /** Whether the peer has announced that it serves images. */
   givesImages = false
-  /** It has said so, or has asked for one. */
+  /** Whether the peer has offered or requested an image. */
   knowsImages = false
   /** When the session began, by the monotonic clock. */
   readonly openedAt: number
   readonly #env: Environment
   readonly #since: number
-  /** When the last frame, or more of one, came, by this node's clock. */
+  /** When the last frame, or part of one, arrived, by the monotonic clock. */
   #lastReceivedAt: number
-  /** How much of the next frame, and how many pieces, had come at the last `receives()`. */
+  /** The partial frame's size and the piece count at the last `pollReceiving()`. */
   #partial = 0
   #pieces = 0
   #bytesIn = 0
   #bytesOut = 0
 
-  /** `frameBytesMax`: how large a frame of this peer may be that begins now. */
+  /** `frameBytesMax` returns the size limit for the peer's next frame. */
   constructor (session: Session, env: Environment, frameBytesMax: () => number) {
     const { peer, address, outbound, version } = session
     this.session = session
@@ -67,13 +67,12 @@ export class Link {
     this.#lastReceivedAt = this.openedAt = env.now()
   }
 
-  /** A frame has come. */
   onFrame (body: Uint8Array): void {
     this.#bytesIn += body.length
     this.#lastReceivedAt = this.#env.now()
   }
 
-  /** Whether more of a message has come since the last call, but not yet all of it. */
+  /** Whether more of an incomplete message has arrived since the last call. */
   pollReceiving (): boolean {
     const { partial } = this.session
     const { pieces } = this.inbox

@@ -1,3 +1,7 @@
+/**
+ * Connects the core to the network. `Links` holds one `Link` per peer, whose `Inbox` decodes frames and whose
+ * `LinkOutbox` batches and paces messages. `Addresses` decides whom to dial, and `Admission` whom to accept.
+ */
 import createDebug from 'debug'
 import { hostAndPort } from '../../base/host-and-port.ts'
 import type { MemberId } from '../../core/model/entry.ts'
@@ -37,14 +41,12 @@ interface LinkTrace {
 
 const debug = createDebug('quorum-level:node')
 
-/** Heartbeats come several times as often. */
+/** A peer counts as silent after this long, which spans several heartbeat intervals. */
 const SILENCE_MS = 600
 
-/** The sessions of one node: turns frames into inputs of the core, and messages of the core into frames. */
 export class Links implements NetworkHandler {
-  /** Whether new sessions are told that this node gives images. */
+  /** Whether to announce in new sessions that this node serves images. */
   givesImages = false
-  /** Set by `extend()`. */
   extensions: LinkExtensions | undefined
   readonly #network: Network
   readonly #env: Environment
@@ -78,7 +80,7 @@ export class Links implements NetworkHandler {
     this.#level = settings.level
   }
 
-  /** Before start(). */
+  /** Must be called before `start()`. */
   extend (make: (host: Omit<ExtensionHost, 'settings'>) => LinkExtensions | undefined): void {
     this.extensions = make({ env: this.#env, owner: this.#owner, links: this.#links, events: this.#events })
   }
@@ -102,19 +104,19 @@ export class Links implements NetworkHandler {
     return [...this.#links.values()].map(link => link.trafficAt(now))
   }
 
-  /** Peers from which more of a message has come since the last call, but not yet all of it. */
+  /** Lists the peers that have sent more of an incomplete message since the last call. */
   receiving (): MemberId[] {
     return [...this.#links].filter(([, link]) => link.pollReceiving()).map(([id]) => id)
   }
 
-  /** Connected peers that have been silent for longer than several heartbeats take. */
+  /** The connected non-observers that have missed several heartbeats. */
   get silent (): MemberId[] {
     return this.traffic
       .filter(({ session, heardMs }) => !session.peer.observer && heardMs > SILENCE_MS)
       .map(({ session }) => session.peer.id)
   }
 
-  /** A peer as people may know it: by its name, and where it is. */
+  /** Returns a peer's human-readable name and address. */
   labelOf (id: MemberId): string {
     const name = this.#owner.knownView === null ? '' : nameOf(this.#owner.knownView, id)
     const address = this.#addresses.addressOf(id)
@@ -132,15 +134,13 @@ export class Links implements NetworkHandler {
 
   get hasReachedPeer (): boolean | null { return this.#addresses.hasReachedPeer }
 
-  /** The addresses and names without a connected peer, each with its last error. */
   get missing (): string[] { return this.#addresses.missing }
 
-  /** How many of the configured peers are there, or may yet come; and how many have failed for good. */
   get reachable (): { reachable: number, failed: number } { return this.#addresses.reachable }
 
   /**
-   * Peers without which nothing commits have failed for good; for an observer, all that it knows. `founders`: so many
-   * may found without those that have; 0: all are needed.
+   * Whether peers needed for a commit (for an observer: all known peers) have failed `failAfter` dials. `founders` is
+   * how many nodes suffice to bootstrap; 0 means all.
    */
   isQuorumUnreachable (minConsensus: number, founders = 0): boolean {
     const { reachable, failed } = this.reachable
@@ -161,36 +161,36 @@ export class Links implements NetworkHandler {
 
   send (to: MemberId, message: Message): void {
     const { session } = this.#links.get(to) ?? {}
-    // A peer that does not know the level of the cluster is told so when it connects again.
+    // A peer that lacks the cluster's protocol level learns that when it reconnects.
     if (session !== undefined && levelOf(message) > session.version) return session.close(codes.version)
     const isTaken = this.#links.get(to)?.outbox.push(message)
-    // It goes on once it has connected again.
+    // The relay queue is full. The observer resumes after reconnecting.
     if (isTaken === false && message.type === 'relay') this.disconnect(message.node, false)
-    // The peer asks again after a while.
+    // The peer will request the chunk again.
     if (isTaken === false && message.type === 'chunk') this.#events.onError(uncopiedError(chunkBytes(message)))
   }
 
-  /** Dropped without a session that knows these messages. */
+  /** Drops the message unless the peer's session supports scrubs. */
   sendScrub (to: MemberId, message: ScrubMessage): void {
     const link = this.#links.get(to)
     if (link !== undefined && link.session.version >= SCRUB_LEVEL) link.outbox.push(message)
     this.#events.onOutput()
   }
 
-  /** Stands for the present session with a peer that gives images; null if there is none. */
+  /** Returns an opaque token for the current session, or null unless the peer serves images. */
   imageSession (peer: MemberId): object | null {
     const link = this.#links.get(peer)
     return link?.givesImages === true ? link : null
   }
 
-  /** Dropped unless the peer has shown in this session that it knows images. */
+  /** Drops the message unless the peer has shown image support in this session. */
   sendImage (to: MemberId, body: Uint8Array): void {
     const link = this.#links.get(to)
     if (link?.knowsImages === true) link.outbox.push({ type: 'image', body })
     this.#events.onOutput()
   }
 
-  /** The end of a turn. */
+  /** Sends the messages queued during this turn. */
   flush (): void {
     for (const { outbox } of this.#links.values()) outbox.flush()
   }
@@ -202,16 +202,16 @@ export class Links implements NetworkHandler {
     link.session.close(isFault ? codes.protocol : codes.connectionLost)
   }
 
-  /** Before start(), or with `dial`, while running. */
+  /** Pass `dial` if `start()` has already been called. */
   addConfigured (address: Address, dial: boolean): void { this.#addresses.addConfigured(address, dial) }
 
-  // The network's calls.
+  // The implementation of `NetworkHandler`.
 
   get versions (): VersionRange { return { min: this.#owner.floor, max: this.#level } }
 
   identify (): Identity {
     const { id, start, history, name, cluster } = this.#owner
-    // A node that is no member follows its cluster, and only it can tell whether the peer belongs to that.
+    // A non-member presents no cluster id: it follows its cluster, and alone can judge whether the peer belongs to it.
     return {
       id,
       start,

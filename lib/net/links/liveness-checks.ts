@@ -1,9 +1,9 @@
 import type { Environment, Timer } from '../../base/env.ts'
 import type { Link } from './link.ts'
 
-/** A start that has been silent for this long gives way to a later one. Heartbeats come several times as often. */
+/** After this much silence, a newer incarnation replaces the connected one. This spans several heartbeats. */
 const SILENCE_MS = 400
-/** The least time that it has for its answer, however long it was silent before. */
+/** The minimum wait for the ping's reply, regardless of earlier silence. */
 const ANSWER_MS = 150
 
 interface LivenessCheck {
@@ -13,8 +13,8 @@ interface LivenessCheck {
 }
 
 /**
- * Finds out whether a connected peer still runs, when a later start with its id appears. Only the reply to a new ping
- * proves that: other frames may have been sent before a crash, so they only extend the wait.
+ * Checks whether a connected peer still runs when a newer incarnation with its id appears. Only the reply to a new ping
+ * proves that: other frames may predate a crash, so they only extend the wait.
  */
 export class LivenessChecks {
   readonly #env: Environment
@@ -40,7 +40,7 @@ export class LivenessChecks {
     const { link } = challenge
     const { partial } = link.session
     challenge.timer = this.#env.setTimer(() => {
-      // After this process was busy, the answer may be there and still to be read.
+      // After an event loop stall, the reply may still be unread.
       this.#env.nextTurn(() => {
         if (!this.#open.has(challenge)) return
         const silentMs = link.session.partial === partial ? link.trafficAt(this.#env.now()).heardMs : 0

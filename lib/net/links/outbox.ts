@@ -9,26 +9,25 @@ import { FLOW_VERSION } from '../../wire/flow-messages.ts'
 import { scratchSlab } from '../../wire/slab.ts'
 import { SendWindow } from './send-window.ts'
 
-/** Frames end here, so that a vote never waits behind more than this in the same frame. */
+/** The target frame size, which bounds how much data can delay a vote in the same frame. */
 const FRAME_BYTES = 256 * 1024
 
 /** What a PIECE and a MARK add to the data. */
 const PIECE_HEADER_BYTES = 16
-/** A full group of the log goes whole, and a piece fits into the frame of a peer that is no member. */
+/** The largest PIECE: big enough for a full log group, and small enough for a non-member's frame limit. */
 const PIECE_BYTES_MAX = fixedLimits.strangerFrameBytes.value - 2 * FRAME_BYTES
 
-/** A peer that makes us answer and does not read the answers is disconnected at so many. */
+/** A peer that leaves this many replies unread is disconnected. */
 const URGENT_MAX = fixedLimits.unreadMessages.value
-/** Messages passed on for observers wait up to this size. */
+/** Limits the queued messages that are relayed for observers. */
 const RELAYED_BYTES_MAX = fixedLimits.relayedBytes.value
-/** Of a message that is passed on, beside the writes in it. */
+/** The overhead of a relayed message, excluding its writes. */
 const RELAY_BYTES = 100
-/** What a piece of a copy may take: there is room for others in its frame. */
+/** Limits a snapshot chunk, leaving room for other messages in its frame. */
 export const CHUNK_BYTES_MAX = fixedLimits.frameBytes.value - 4 * FRAME_BYTES
 
 /**
- * Only the newest of these counts: it takes the place of one that still waits. A node that catches up waits for one
- * answer at a time.
+ * Messages of these types replace a queued one of the same type. A node that catches up awaits one answer at a time.
  */
 const latestOnlyTypes: ReadonlySet<WireMessage['type']> = new Set([
   'status',
@@ -47,7 +46,6 @@ const latestOnlyTypes: ReadonlySet<WireMessage['type']> = new Set([
   'compared',
   'image'
 ])
-/** These carry data. */
 const bulkTypes: ReadonlySet<WireMessage['type']> = new Set([
   'prepare',
   'submit',
@@ -61,18 +59,18 @@ const bulkTypes: ReadonlySet<WireMessage['type']> = new Set([
 ])
 
 /**
- * What is to be sent to one peer. All messages of a turn share a frame. Those that carry data go behind all others:
- * votes and view messages never wait for them. Where the peer knows flow control, they go in pieces, and no faster than
- * the line carries them. Bounded by the windows of the core.
+ * The send queue for one peer. All messages of a turn share a frame. Bulk data go last, so votes and view messages
+ * never wait for them. If the peer supports flow control, bulk data are split and paced. The core's windows bound the
+ * queue.
  */
 export class LinkOutbox {
   readonly #session: Omit<Session, 'partial'>
   readonly #now: () => number
-  /** Null if the peer knows no flow control. */
+  /** Null if the peer lacks flow control. */
   readonly #window: SendWindow | null
   #urgent: WireMessage[] = []
   #bulk: WireMessage[] = []
-  /** What is left of encoded data that go in pieces. */
+  /** The unsent remainder of data being sent in pieces. */
   #rest: Uint8Array | null = null
   #relayedBytes = 0
   #paused = false
@@ -83,7 +81,7 @@ export class LinkOutbox {
     this.#window = session.version >= FLOW_VERSION ? new SendWindow() : null
   }
 
-  /** Returns false for a message that is not taken. */
+  /** Returns false if a limit refuses the message. */
   push (message: WireMessage): boolean {
     if (message.type === 'chunk' && chunkBytes(message) > CHUNK_BYTES_MAX) return false
     const isBulky = bulkTypes.has(message.type)
@@ -101,18 +99,17 @@ export class LinkOutbox {
     return true
   }
 
-  /** The transport takes more. */
   onDrain (): void {
     this.#paused = false
     this.flush()
   }
 
-  /** Returns false if none was asked for. */
+  /** Returns false for an unsolicited RECEIPT. */
   onReceipt (): boolean {
     return this.#window?.onReceipt(this.#now()) === true
   }
 
-  /** The end of a turn. */
+  /** Sends queued messages, as far as backpressure allows. */
   flush (): void {
     const window = this.#window
     while (!this.#paused) {
@@ -190,7 +187,7 @@ function relayBytes ({ message }: WireMessage & { type: 'relay' }): number {
   return message.writes.reduce((bytes, { body }) => bytes + body.length, RELAY_BYTES)
 }
 
-/** Its data. A database may hold larger entries than can be written once it is replicated. */
+/** Sums the keys and values. Entries written before the database was replicated may exceed the write limit. */
 export function chunkBytes ({ entries }: WireMessage & { type: 'chunk' }): number {
   return entries.reduce((bytes, [key, value]) => bytes + key.length + value.length, 0)
 }

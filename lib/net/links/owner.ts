@@ -6,50 +6,47 @@ import type { Address } from '../network.ts'
 import type { Sighting } from '../../store/layout.ts'
 import type { ScrubMessage } from '../../wire/scrub-messages.ts'
 
-/** Who this node is, as its links need to know. */
+/** The local node's identity and membership. */
 export interface LinkOwner {
   readonly id: string
   readonly start: number
-  /** The nonces of its starts, newest first. */
+  /** The nonces of this node's incarnations, newest first. */
   readonly history: readonly string[]
   readonly name: string
-  /** The id of its cluster; empty if it has none. */
+  /** The cluster id; empty if there is none. */
   readonly cluster: string
-  /** The newest view that it knows. */
   readonly knownView: View | null
   readonly isObserver: boolean
-  /** A peer that does not know this level cannot take part with this node. */
+  /** The lowest protocol level that a peer must support. */
   readonly floor: number
 }
 
-/** What the links of a node tell it. */
 export interface LinkEvents {
   onInput (input: Input): void
   onScrub? (from: MemberId, message: ScrubMessage): void
   /** Throws a WireError if the body is invalid. */
   onImage? (from: MemberId, start: number, body: Uint8Array): void
-  /** Something waits for the end of the turn. */
+  /** A message is queued, and needs a `flush()`. */
   onOutput (): void
   onConnect (address: Address): void
   onDisconnect (address: Address): void
   onReconnect (address: Address): void
   onFail (address: Address): void
   onError (error: Error): void
-  /** A member refuses this node. */
+  /** A trusted peer has refused this node. */
   onRefused (code: ErrorCode): void
-  /** What to keep in mind of a peer; null if nothing more. */
+  /** Stores a peer's latest incarnation; null deletes the record. */
   onSighting (peer: MemberId, sighting: Sighting | null): void
-  /** Where to look for the others after a restart. */
+  /** Stores the addresses to dial after a restart. */
   onAddresses (addresses: readonly Address[]): void
 }
 
-/** What the links of a node have kept in mind since an earlier run. */
+/** The peer records stored by an earlier run. */
 export interface LinkMemory {
   readonly sightings: ReadonlyMap<MemberId, Sighting>
   readonly addresses: readonly Address[]
 }
 
-/** As opposed to one that has no cluster yet, or is not in it any more. */
 export function isMember ({ id, knownView }: LinkOwner): boolean {
   return knownView?.members.includes(id) === true
 }

@@ -5,25 +5,25 @@ const BYTES_FIRST = 4096
 const BYTES_MAX = fixedLimits.sendWindowBytes.value
 /** How long a heartbeat may wait behind data: a lease must not run out meanwhile. */
 const QUEUE_MS = 100
-/** A receipt that is delayed by less has found no queue. */
+/** A smaller delay of a receipt does not indicate queueing. */
 const NOISE_MS = 25
-/** The most that one receipt changes. One late receipt says little: the peer may have been busy. */
+/** Bounds the window's change per receipt. One late receipt may only mean a busy peer. */
 const GROWTH_MAX = 8
 const SHRINK_MAX = 0.85
 
 interface Mark {
-  /** How many bytes were sent before it, and how many of those were unconfirmed. */
+  /** The bytes sent before the MARK, and how many of those were unacknowledged. */
   readonly sent: number
   readonly unconfirmed: number
   readonly at: number
-  /** When the unconfirmed ones began to add up. */
+  /** When the unacknowledged bytes began to accumulate. */
   readonly since: number
 }
 
 /**
- * Decides how many bytes of data may be under way on one connection: what the line carries in a round trip and a
- * moment more. Anything beyond that would only wait in the buffers of the kernel and of routers, where no heartbeat can
- * overtake it. The peer answers each MARK with a RECEIPT. See `spec/wire.md`, "Flow control".
+ * Limits the bytes in flight on one connection to slightly more than the bandwidth-delay product. Any excess would
+ * queue in the kernel and in routers, where heartbeats cannot overtake it. The peer answers each MARK with a RECEIPT.
+ * See `spec/wire.md`, "Flow control".
  */
 export class SendWindow {
   #bytes = BYTES_FIRST
@@ -32,17 +32,17 @@ export class SendWindow {
   #confirmed = 0
   #since = 0
   readonly #marks: Mark[] = []
-  /** Of the empty line; null: it has to be measured, and the line has to be empty for that. */
+  /** The round-trip time of the idle connection. Null until measured, which requires the connection to be empty. */
   #roundTripMs: number | null = null
 
-  /** More data may be sent. */
+  /** Whether more data may be sent. */
   get isOpen (): boolean {
     return this.#roundTripMs === null && this.#bytes === BYTES_MIN
       ? this.#marks.length === 0
       : this.#sent - this.#confirmed < this.#bytes
   }
 
-  /** How much is sent at once. */
+  /** The number of bytes between two MARKs. */
   get stepBytes (): number { return Math.max(BYTES_MIN, Math.floor(this.#bytes / 4)) }
 
   /** Called before data are sent. Returns whether a MARK has to go ahead of them, in a frame of its own. */
@@ -62,7 +62,7 @@ export class SendWindow {
     return true
   }
 
-  /** Returns false if no MARK was waiting for one. */
+  /** Returns false if no MARK is outstanding. */
   onReceipt (now: number): boolean {
     const mark = this.#marks.shift()
     if (mark === undefined) return false
@@ -70,7 +70,7 @@ export class SendWindow {
     this.#since = now
     if (mark.unconfirmed === 0) this.#roundTripMs = now - mark.at
     else if (this.#roundTripMs !== null) this.#adapt(mark, now, Math.min(this.#roundTripMs, now - mark.at))
-    // What was too little for a MARK must not fill a window that has shrunk: no receipt would open it.
+    // Bytes without a MARK must not fill a shrunken window, because no receipt would reopen it.
     if (this.#marks.length === 0 && !this.isOpen) this.#confirmed = this.#marked = this.#sent
     return true
   }
@@ -83,7 +83,7 @@ export class SendWindow {
       ? Math.min(this.#bytes, Math.max(fits, SHRINK_MAX * this.#bytes))
       : Math.max(fits, this.#bytes)
     this.#bytes = Math.min(BYTES_MAX, Math.max(BYTES_MIN, bytes))
-    // If even the least is too much, the line may have become longer, and not slower.
+    // At the minimum window, measure again: latency may have risen, rather than bandwidth fallen.
     this.#roundTripMs = this.#bytes === BYTES_MIN ? null : roundTripMs
   }
 }

@@ -16,16 +16,16 @@ const HANDSHAKE_RECORD = 0x16
 /** A connection whose TLS handshake is complete, or that is in plain text. */
 export interface Arrival {
   readonly socket: Socket
-  /** Its first bytes, which are still to be read; null with TLS. */
+  /** The first bytes, still unread in the socket; null with TLS. */
   readonly plainText: Uint8Array | null
-  /** Why the option `tls` does not admit it; null if it does. */
+  /** Why the option `tls` refuses the connection, or null. */
   readonly refusal: Refusal | null
 }
 
 export interface AcceptorHost {
   readonly env: Environment
   readonly limits: Pick<NetLimits, 'handshakeTimeoutMs' | 'handshakesMax'>
-  /** Returns whether it takes the socket. If not, the other side is told the refusal. */
+  /** Returns whether the host takes the socket. Otherwise the refusal is sent to the peer. */
   onArrival (arrival: Arrival): boolean
   onError (error: ReplicatorError): void
 }
@@ -33,20 +33,20 @@ export interface AcceptorHost {
 interface Pending {
   readonly timer: Timer
   readonly from: string
-  /** The TLS handshake is under way. */
+  /** Whether the TLS handshake is in progress. */
   isShaking: boolean
 }
 
 /**
- * Tells TLS from plain text by the first byte of a connection, and does the handshake. Each connection has its own
- * deadline, and at the limit the oldest makes room, so stalled ones hold up nobody.
+ * Distinguishes TLS from plain text by the first byte, and performs the handshake. Each connection has a deadline, and
+ * the oldest is evicted at the limit, so stalled ones block nobody.
  */
 export class TlsAcceptor {
   readonly #source: TlsSource
   readonly #host: AcceptorHost
   /** By TCP socket, oldest first. */
   readonly #pending = new Map<Socket, Pending>()
-  /** A new server for each configuration, so that no session that an old authority has admitted is resumed. */
+  /** One server per configuration, so TLS sessions admitted under an old authority cannot resume. */
   readonly #servers = new WeakMap<TlsConfig, Server>()
 
   constructor (source: TlsSource, host: AcceptorHost) {
@@ -90,7 +90,7 @@ export class TlsAcceptor {
   }
 
   #serverFor (config: TlsConfig): Server {
-    // The certificate is judged here, where the other side can be told the result.
+    // Verify the certificate here, so the peer can be sent the result.
     const server = createTlsServer(config).on('secureConnection', socket => {
       socket.on('error', () => {})
       const refusal = config.requestCert && config.rejectUnauthorized ? judge(socket) : null
@@ -115,7 +115,7 @@ export class TlsAcceptor {
       pending.timer.cancel()
       this.#pending.delete(tcp)
     } else if (refusal === null) socket.end()
-    // It stays pending until it is closed: the other side may take its time to read this.
+    // The socket stays pending until closed, because the peer may read the alert slowly.
     else socket.end(encodeAlert(refusal.alert))
     socket.resume()
   }
@@ -135,12 +135,11 @@ export class TlsAcceptor {
   }
 }
 
-/** For the report of a refused connection. */
 export function refusalError (socket: Socket, { message }: Refusal): ReplicatorError {
   return new ReplicatorError(codes.tls, `Cannot accept a connection${fromOf(socket)}: ${message}`)
 }
 
-/** Without the port, so that repetitions have the same text. */
+/** Omits the port, so repeated errors have identical messages. */
 function fromOf ({ remoteAddress }: Socket): string {
   return remoteAddress === undefined ? '' : ` from ${remoteAddress.replace(/^::ffff:(?=\d+\.)/i, '')}`
 }

@@ -17,10 +17,9 @@ export const alerts = {
 
 export type Alert = typeof alerts[keyof typeof alerts]
 
-/** Why a connection is refused. */
 export interface Refusal {
   readonly alert: Alert
-  /** For this side's error. */
+  /** The text of the local error. */
   readonly message: string
 }
 
@@ -38,7 +37,7 @@ export function encodeAlert (alert: Alert): Uint8Array {
   return Uint8Array.of(0x15, 3, 3, 0, 2, 2, alert)
 }
 
-/** What the other side means by these first bytes; null if they are none of the alerts above. */
+/** Explains the alert in a connection's first bytes; null if there is no known alert. */
 export function explainAlert (first: Uint8Array): string | null {
   const alert = first[6] as Alert
   if (!encodeAlert(alert).every((byte, i) => first[i] === byte)) return null

@@ -19,7 +19,7 @@ const known = new Set<string>([
 ])
 const hostName = checked('a host name', name => typeof name === 'string' && /^[^\s/]+$/.test(name))
 
-/** `options` have the contents of their files. Throws a TypeError, which quotes no key. */
+/** Expects the files in `options` to be loaded already. Its TypeErrors never quote a key. */
 export function readTlsConfig (options: TlsOptions): TlsConfig {
   assertOptions(options, known, message => { throw new TypeError(`In the option 'tls': ${message}`) })
   optional(hostName)(options.servername, 'tls.servername')
@@ -86,10 +86,10 @@ function certificateIn (secureContext: SecureContext): X509Certificate | undefin
   return certificate
 }
 
-/** Only finds the dates. Whether the chain is trusted is for OpenSSL to say, in `self-test.ts`. */
+/** Only finds the validity dates. OpenSSL verifies the chain in `self-test.ts`. */
 function datesOf (leaf: X509Certificate, others: X509Certificate[], authorities: X509Certificate[]): OwnCertificate {
   const endOf = (certificate: X509Certificate): number => Date.parse(certificate.validTo)
-  /** What expires first on the best path from a certificate to an authority; undefined if there is no path. */
+  /** Finds the earliest-expiring certificate on the longest-lived path to an authority, if there is a path. */
   const firstToExpire = (subject: X509Certificate, rest: readonly X509Certificate[]): X509Certificate | undefined => {
     const signed = (issuer: X509Certificate): boolean => isIssuedBy(subject, issuer)
     const [best] = [

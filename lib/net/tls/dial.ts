@@ -24,10 +24,10 @@ export interface TlsDialling {
   readonly env: Environment
   readonly source: TlsSource
   readonly hosts: NamedHosts
-  /** A client ignores the mode. */
+  /** Clients ignore `tls.mode`. */
   readonly isClient: boolean
   readonly timeoutMs: number
-  /** Ends the dials that are under way. */
+  /** Aborts the dials in flight. */
   readonly signal: AbortSignal
 }
 
@@ -44,7 +44,7 @@ export function tlsTransport (tcp: Transport, dialling: TlsDialling): Transport 
       await once(plain, 'connect', { signal })
       setNoDelay(plain)
       const options = verificationOf(config, namesOf(host, hosts))
-      // The certificate is judged below, where the other side can be told the result.
+      // The certificate is verified below, so the peer can be sent the result.
       const unjudged = { rejectUnauthorized: false, checkServerIdentity: () => undefined }
       const secure = socket = nodeTls().connect({ ...options, ...unjudged, socket: plain }).on('error', () => {})
       await once(secure, 'secureConnect', { signal }).catch((cause: Error) => { throw handshakeError(cause) })
@@ -62,8 +62,8 @@ export function tlsTransport (tcp: Transport, dialling: TlsDialling): Transport 
 }
 
 /**
- * The names of which the certificate at a host must have one. A host that the user has named needs its own. One that
- * was found, through DNS or through other nodes, may also prove to be any of those that the user has named.
+ * Lists the acceptable certificate names for a host. A configured host needs its own name. A host discovered through
+ * DNS or peers may also use any configured name.
  */
 export function namesOf (host: string, { peers, discovery, address }: NamedHosts): string[] {
   if (peers.some(peer => isSameHost(peer.host, host))) return [host]
@@ -111,7 +111,7 @@ function handshakeError (cause: NodeJS.ErrnoException): Error {
   if (cause.code !== 'ECONNRESET' && cause.code !== 'EPIPE') {
     return new ReplicatorError(codes.tls, `the TLS handshake failed, ${explainFailure(cause)}`, { cause })
   }
-  // A node of 0.5.0 does that, but so does a load balancer that has no node behind it for a moment.
+  // A 0.5.0 node hangs up like this, but so does a load balancer that briefly has no backend.
   const message = "the other side hung up in the TLS handshake. Does it have the option 'tls'?"
   return new ReplicatorError(codes.connectionLost, message, { cause })
 }

@@ -52,7 +52,7 @@ function textOf (bytes: Buffer): string {
 }
 
 function unreadable (name: Name, path: string, error: unknown): TypeError {
-  // What is given in place of the key's path may be a key, or a secret.
+  // The supposed path may really be a key or a secret.
   const shown = name === 'key' && !/\.\w{2,4}$/.test(path) ? '' : `: ${quoted(path)}`
   const { code } = error as NodeJS.ErrnoException
   return new TypeError(`The file of the option 'tls.${name}File' cannot be read (${code})${shown}`)

@@ -1,4 +1,4 @@
-/** Reads certificates and keys as tools and people deliver them, and gives them in the form that OpenSSL needs. */
+/** Parses loosely formatted certificates and keys, and normalises them for OpenSSL. */
 import type { KeyObject, X509Certificate } from 'node:crypto'
 import type { TlsOptions } from '../../config/tls-options.ts'
 
@@ -13,7 +13,7 @@ export interface PemCertificate {
   readonly x509: X509Certificate
 }
 
-/** Throws where Node.js would not: it ignores a damaged `ca`, and takes an empty one for the public authorities. */
+/** Stricter than Node.js, which ignores a damaged `ca`, and trusts the public authorities for an empty one. */
 export function readCertificates (options: TlsOptions, name: 'cert' | 'ca'): PemCertificate[] {
   if (options[name] == null) return []
   const text = [options[name]].flat().map(textOf).join('\n')
@@ -75,7 +75,7 @@ function canonical ([, label = '', body = '']: readonly string[]): string {
   return `-----BEGIN ${label}-----\n${headers}${lines}-----END ${label}-----\n`
 }
 
-/** Says what a text is that lacks the expected block; empty if that is unknown. */
+/** Describes a text that lacks the expected PEM block; empty if unrecognised. */
 function hintOn (text: string): string {
   const label = /-----BEGIN ([A-Z0-9 ]{1,40})-----/.exec(text)?.[1]
   if (label !== undefined) return `: it has a block of the type ${label}`

@@ -11,7 +11,7 @@ import { namesOf, verificationOf } from './dial.ts'
 /** `server` and `client` are the verification of the certificate in these roles. */
 type TlsCheck = 'handshake' | 'server' | 'client' | 'name'
 
-/** Has each check that was made, with the reason of its failure, or null if it passed. */
+/** Maps each performed check to its failure reason, or null if it passed. */
 export type SelfTestResults = Map<TlsCheck, string | null>
 
 export async function selfTest (config: TlsConfig, hosts: NamedHosts): Promise<SelfTestResults> {
@@ -31,7 +31,7 @@ export async function selfTest (config: TlsConfig, hosts: NamedHosts): Promise<S
     const results: SelfTestResults = new Map([['handshake', null], ['server', failureOf(dialled)]])
     if (!config.rejectUnauthorized) return results
     if (config.requestCert) results.set('client', failureOf(accepted))
-    // A function of the user is written for the certificates of other nodes.
+    // A custom `checkServerIdentity` is meant for other nodes' certificates.
     if (names.length > 0 && config.checkServerIdentity === undefined) {
       results.set('name', verification.checkServerIdentity?.('', dialled.getPeerCertificate())?.message ?? null)
     }
@@ -44,7 +44,7 @@ export async function selfTest (config: TlsConfig, hosts: NamedHosts): Promise<S
   }
 }
 
-/** The names of which peers expect one in this node's certificate; empty if they are unknown. */
+/** Lists the names that peers accept in this node's certificate; empty if unknown. */
 function ownNames (hosts: NamedHosts): string[] {
   const host = hosts.address?.host
   // A node that is given only its port calls itself localhost.

@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { Transport } from '../transport.ts'
 import { MessageStream } from './message-stream.ts'
 
-/** What is used of a MessagePort, be it a browser's or one of `node:worker_threads`. */
+/** The required subset of a MessagePort, from a browser or `node:worker_threads`. */
 export interface MessagePortLike {
   /** Messages are numbers, strings, null, and `Uint8Array`s whose memory is handed over. */
   postMessage (message: any, transfer: any[]): void
@@ -11,12 +11,12 @@ export interface MessagePortLike {
   addEventListener (type: 'message' | 'messageerror' | 'close', listener: (event: any) => void): void
 }
 
-/** The last message of one that was destroyed: not every browser tells a port that the other one was closed. */
+/** A destroyed stream's last message, because some browsers do not report that the other port closed. */
 const destroyed = 'destroyed'
 
 /**
- * For the option `transport`: dials over MessagePorts. `connect` gives a port whose other end the node at that address
- * has got, or will get, for `messagePortStream()`. It rejects or throws if there is no such node.
+ * For the option `transport`: dials over MessagePorts. `connect` returns a port whose other end the addressed node
+ * passes to `messagePortStream()`. It rejects or throws if there is no such node.
  */
 export function messagePortTransport (
   connect: (port: number, host: string) => MessagePortLike | Promise<MessagePortLike>

@@ -1,27 +1,30 @@
+/** The base of the WebSocket and MessagePort transports, which each supply a `Channel`. */
 import { Duplex } from '../duplex.ts'
 
 type Callback = (error?: Error | null) => void
 
-/** Bytes (never none), how many bytes of the other side were taken, or the end of the bytes. */
+/** Non-empty data, a number of acknowledged bytes, or null for the end of the stream. */
 export type Message = Uint8Array | number | null
 
-/** Carries messages: each once and in order, as long as it is there. */
+/** Delivers each message once and in order, until it closes. */
 export interface Channel {
   /** Default: 64 KiB. */
   readonly messageBytesMax?: number
   send (message: Message): void
-  /** `isClean`: both sides have ended, and what was sent shall still arrive. Otherwise the other side shall notice. */
+  /**
+   * With `isClean`, both sides have ended, and sent data must still arrive. Otherwise the peer must notice the failure.
+   */
   close (isClean: boolean): void
 }
 
-/** How many bytes may be sent that the reader of the other side has not taken. */
+/** The maximum number of unacknowledged bytes. */
 const windowBytes = 1024 * 1024
-/** The same after `widen()`. Every reader of this version takes so many. */
+/** The window after `widen()`. Every receiver of this version accepts it. */
 const wideWindowBytes = 8 * windowBytes
 
 /**
- * A stream of bytes over a channel of messages. Such channels tell neither the sender to wait nor the receiver's side
- * to stop; so the receiver says what was read of it, and the sender never has more on the way than the window.
+ * A byte stream over a message channel. Such channels lack backpressure, so the receiver acknowledges the bytes it has
+ * read, and the sender keeps at most one window in flight.
  */
 export class MessageStream extends Duplex {
   /** Like `net.Socket`: `connect` is emitted when it becomes false. */
@@ -32,9 +35,7 @@ export class MessageStream extends Duplex {
   #unsent: Uint8Array[] = []
   #onSent: Callback | null = null
   #windowBytes = windowBytes
-  /** Bytes that were sent and are not taken yet. */
   #inFlightBytes = 0
-  /** Bytes that came in and that the other side has not been told of. */
   #bytesToAck = 0
   #hasSentEnd = false
   #hasReceivedEnd = false
@@ -51,7 +52,7 @@ export class MessageStream extends Duplex {
     })
   }
 
-  /** The channel is there. Nothing is sent before. */
+  /** Marks the channel as connected, and starts sending. */
   open (): void {
     if (!this.connecting) return
     this.connecting = false
@@ -59,12 +60,15 @@ export class MessageStream extends Duplex {
     this.#send()
   }
 
-  /** The other side has shown that it takes the wide window, which a long line needs. Those of 0.1.0 do not. */
+  /**
+   * Called once the peer shows support for the wide window, which high-latency connections need. Release 0.1.0 lacks
+   * it.
+   */
   widen (): void {
     this.#windowBytes = wideWindowBytes
   }
 
-  /** Takes what came out of the channel, whatever it is. */
+  /** Validates and handles a message from the channel. */
   receive (message: unknown): void {
     if (this.destroyed || this.#lost !== null) return
     if (message instanceof Uint8Array && message.length > 0) this.#onBytes(message)
@@ -73,7 +77,9 @@ export class MessageStream extends Duplex {
     else this.#fail('a message that is none of ours')
   }
 
-  /** The channel is gone. That is an error, unless both sides have ended; what came before an end can still be read. */
+  /**
+   * Handles a lost channel, which is an error unless both sides have ended. Data before a received end stay readable.
+   */
   lose (error: Error): void {
     if (this.destroyed || this.#lost !== null) return
     this.#lost = error
@@ -82,7 +88,7 @@ export class MessageStream extends Duplex {
   }
 
   override _read (): void {
-    // Half a window at a time: the sender need not stop, and is not told of every message.
+    // Acknowledging half a window at a time keeps the sender busy with few messages.
     if (this.#bytesToAck < windowBytes / 2) return
     const taken = this.#bytesToAck
     this.#bytesToAck = 0
@@ -118,7 +124,7 @@ export class MessageStream extends Duplex {
     this.#unsent = []
     const held = this.#onSent
     this.#onSent = null
-    // Also if it is lost: some have to be closed on both sides.
+    // Close even a lost channel: some must be closed on both sides.
     this.#channel.close(this.#hasSentEnd && this.#hasReceivedEnd)
     callback(error)
     held?.(error ?? new Error('The stream was destroyed'))
@@ -141,7 +147,7 @@ export class MessageStream extends Duplex {
     callback(this.#lost)
   }
 
-  /** The next bytes to send, in an array of their own: some channels take it away. */
+  /** Copies the next bytes into a new array, because some channels transfer its buffer. */
   #shift (length: number): Uint8Array {
     const bytes = new Uint8Array(length)
     let filled = 0

@@ -4,14 +4,14 @@ import { checked, optional, optionsOf } from '../../base/options.ts'
 import type { Transport } from '../transport.ts'
 import { MessageStream } from './message-stream.ts'
 
-/** What is used of a WebSocket, be it a browser's, that of Node.js, or one of `ws`. */
+/** The required subset of a WebSocket, from a browser, Node.js or `ws`. */
 export interface WebSocketLike {
   binaryType: string
   readonly readyState: number
-  /** Of a string, or of a `Uint8Array`. */
+  /** Sends a string or a `Uint8Array`. */
   send (data: any): void
   close (): void
-  /** Where there is one, it closes at once; else whatever was sent goes out first. */
+  /** Closes immediately, whereas `close()` first flushes sent data. */
   terminate? (): void
   addEventListener (type: 'open' | 'message' | 'error' | 'close', listener: (event: any) => void): void
 }
@@ -37,7 +37,7 @@ const readOptions = optionsOf<WebSocketTransportOptions>('any option')({
 
 const CONNECTING = 0
 const OPEN = 1
-/** Before the number of bytes taken: this side takes a wide window. To older versions, it is the sign of the number. */
+/** Prefixes an acknowledgement to announce support for the wide window. Older versions parse it as a plus sign. */
 const WIDE = '+'
 
 /**
@@ -56,8 +56,8 @@ export function webSocketTransport (options: WebSocketTransportOptions = {}): Tr
  * both sides have ended. No message has more than 16 KiB.
  */
 export function webSocketStream (socket: WebSocketLike): Duplex {
-  // Bytes are binary. Of text there is only the number of bytes taken. A WebSocket cannot be closed in one direction
-  // alone; so a message without bytes is the end.
+  // Binary messages carry data, and text messages acknowledgements. A WebSocket cannot be half-closed, so an empty
+  // message marks the end.
   const stream = new MessageStream({
     // A message is no sign of life until it is whole. At 64 kbit/s this takes 2 s, well within `failureTimeoutMs`.
     messageBytesMax: 16 * 1024,
@@ -77,7 +77,7 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
     if (typeof data === 'string' && data.startsWith(WIDE)) stream.widen()
     stream.receive(decode(data))
   })
-  // Stays for ever: a socket may fail while it is closed.
+  // Never removed, because a socket may fail while closing.
   socket.addEventListener('error', ({ error, message }) => {
     stream.lose(error instanceof Error ? error : new Error(message || 'The WebSocket failed'))
   })

@@ -8,38 +8,40 @@ import type { Store } from '../../store/store.ts'
 import type { ImageHost } from '../image-host.ts'
 import type { Answer, Request } from './messages.ts'
 
-/** A database of classic-level, as far as images concern it. */
+/** The operations on a classic-level database that image transfers need. */
 export interface ImageStore {
   readonly location: string
   readonly Store: LevelDbClass
   readonly store: Store
-  /** Whether its tables hold exactly what its entries are. */
+  /**
+   * Whether the store supports images: its table files hold exactly its entries, untransformed. Always false on
+   * Windows.
+   */
   readonly isPlain: boolean
   readonly isOpen: boolean
-  /** Whether it could be closed and opened now, without its program noticing. */
+  /** Whether the store can be reopened now without the application noticing. */
   readonly canReopen: boolean
-  /** Makes all reads and writes wait until `released` resolves. False, without effect, while some are under way. */
+  /** Blocks reads and writes until `released` resolves. Returns false, without blocking, if any are in flight. */
   hold (released: Promise<void>): boolean
-  /** Reads while it is held. */
+  /** Reads a range during `hold()`. */
   read (range: ByteRange): AsyncIterable<Array<[key: Uint8Array, value: Uint8Array]>>
-  /** While it is held: closes it, runs `change`, and opens it, unless that has failed for a shortage. */
+  /** During `hold()`, closes the store, runs `change`, and reopens it. A resource shortage may leave it closed. */
   reopen (change: () => Promise<void>): Promise<void>
 }
 
-/** What both sides of a transfer work with. */
 export interface ImageContext {
   readonly host: ImageHost
   readonly database: ImageStore
   readonly settings: Settings
   readonly core: () => Core
-  /** Resolves when the files of earlier transfers are gone. No new ones may be made before. */
+  /** Resolves once earlier transfers' files are deleted. Await it before creating new files. */
   readonly cleanedUp: () => Promise<void>
-  /** Checked after each step of the core, and each message. Its waits reject when the node ends. */
+  /** Conditions that are rechecked after each core step and message. Waits reject when the node stops. */
   readonly changed: Conditions
   readonly signal: AbortSignal
   send (to: MemberId, message: Request | Answer): void
-  /** The node ends only after this work has. */
+  /** Makes the node's shutdown wait for this work. */
   track (work: Promise<void>): void
-  /** Logs a failure that does no harm, unless the node is ending. */
+  /** Logs a harmless failure, unless the node is stopping. */
   warn (what: string, cause: unknown): void
 }

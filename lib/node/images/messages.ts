@@ -5,7 +5,7 @@ import { bytes, checked, flag, list, pair, struct, u8, uint } from '../../wire/c
 import { anyOf, message } from '../../wire/message-format.ts'
 
 export type Request =
-  /** Asks for an image at `applied` or later. `id` names it from now on. */
+  /** Requests an image at position `applied` or later. Later reads identify the image by this `id`. */
   | { readonly type: 'open', readonly id: number, readonly applied: number }
   | {
     readonly type: 'read'
@@ -18,7 +18,7 @@ export type Request =
   | { readonly type: 'keep', readonly applied: number }
   | { readonly type: 'close' }
 
-/** `id` is that of the request. */
+/** A response, which echoes the request's `id`. */
 export type Answer =
   | { readonly type: 'offer', readonly id: number, readonly isUnconfirmed: boolean, readonly layout: ImageLayout }
   | { readonly type: 'bytes', readonly id: number, readonly bytes: Uint8Array }
@@ -27,7 +27,7 @@ export type Answer =
 const LEVELS = 7
 const FOOTER_BYTES = 48
 const KEY_SUFFIX_BYTES = 8
-/** Two terabytes in LevelDB's usual tables. */
+/** Enough for two terabytes at LevelDB's default table size. */
 const TABLES_MAX = 1_000_000
 
 const table = checked(

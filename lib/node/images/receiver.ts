@@ -8,12 +8,15 @@ import { storeError } from '../../store/store-error.ts'
 import type { ImageContext } from './context.ts'
 import type { Answer, Request } from './messages.ts'
 
-/** A node that is not ready after so many images takes entries, with which it follows the log as it goes. */
+/**
+ * A node that is still not ready after this many images falls back to transferring entries, during which it follows the
+ * log.
+ */
 const ATTEMPTS_MAX = 3
 const ANSWER_TIMEOUT_MS = 120_000
 /** A lost source is awaited for this many failure timeouts. */
 const RECONNECT_TIMEOUTS = 3
-/** The node's own reads and writes get this long to leave a moment in which none is under way. */
+/** How long an installation waits for the store to become idle. */
 const HOLD_MS = 10_000
 const HOLD_POLL_MS = 5
 const KEEPALIVE_MS = 1000
@@ -21,13 +24,13 @@ const KEEPALIVE_MS = 1000
 type Call = Omit<Request & { type: 'open' }, 'id'> | Omit<Request & { type: 'read' }, 'id'>
 type Outcome = (Input & { type: 'imaged' })['image']
 
-/** Fetches an image, and makes it the data of this node. If anything fails, the core asks for entries. */
+/** Downloads an image and installs it as this node's data. On failure, the core falls back to transferring entries. */
 export class ImageReceiver {
   readonly #context: ImageContext
-  /** A source may still answer an earlier start of this node. */
+  /** Starts at a random value, because answers to an earlier incarnation may still arrive. */
   #lastId: number
   #call: { readonly peer: MemberId, readonly id: number, answer: Answer | null } | null = null
-  /** The images that were offered since this node was last ready. */
+  /** The number of images offered since this node was last ready. */
   #attempts = 0
   /** Counts the calls of `take()`. */
   #transfers = 0
@@ -45,7 +48,10 @@ export class ImageReceiver {
     if (this.#call?.peer === from && this.#call.id === answer.id) this.#call.answer = answer
   }
 
-  /** An earlier start has left a copy unfinished. Only entries resume after a restart, which may come again. */
+  /**
+   * Disables images after a restart has interrupted a snapshot transfer: only a transfer of entries could resume after
+   * another restart.
+   */
   onInterrupted (): void { this.#attempts = ATTEMPTS_MAX }
 
   onReady (): void { this.#attempts = 0 }
@@ -91,7 +97,7 @@ export class ImageReceiver {
     }
   }
 
-  /** Each piece is written while the next is on its way. */
+  /** Downloads the tables, writing each chunk while the next is in flight. */
   async #download (source: MemberId, image: number, { tables }: ImageLayout, staged: StagedImage): Promise<void> {
     const { host } = this.#context
     const total = bytesOf(tables)
@@ -115,7 +121,7 @@ export class ImageReceiver {
     await writing
   }
 
-  /** The check reads all tables, which can take longer than a source keeps its log without a request. */
+  /** Verifies all tables, sending keepalives so that the source retains its log meanwhile. */
   async #check (source: MemberId, applied: number, staged: StagedImage): Promise<void> {
     const { host: { env }, send, signal } = this.#context
     let keptAt = -Infinity
@@ -142,7 +148,7 @@ export class ImageReceiver {
       signal.throwIfAborted()
       await database.reopen(() => staged.install())
     } catch (error) {
-      // Either state is sound, but only a new start can tell which one the store has.
+      // The store holds either the old or the new data; only a restart can determine which.
       if (staged.isInstalled || !database.isOpen) host.fail(storeError('An image could not be installed', error))
       throw error
     } finally {
@@ -150,7 +156,7 @@ export class ImageReceiver {
     }
   }
 
-  /** Asks again in each new session. Null if the source stays away, or does not answer. */
+  /** Sends a request, and resends it after each reconnect. Returns null if no answer arrives. */
   async #request (peer: MemberId, request: Call): Promise<Answer | null> {
     const { host: { links }, changed, settings, send, signal } = this.#context
     const core = this.#context.core()

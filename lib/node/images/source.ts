@@ -9,33 +9,31 @@ import { isLogTooLong, ROOM_CHECK_MS } from '../log-bounds.ts'
 import type { ImageContext } from './context.ts'
 import type { Answer, Request } from './messages.ts'
 
-/** Less is sent by entries, which takes a second or so. */
+/** A smaller database is sent as entries, which takes about a second. */
 const IMAGE_BYTES_MIN = 4 * 1024 * 1024
-/** One answer has a usual table whole. */
+/** Large enough for a typical table file to fit into one answer. */
 const PIECE_BYTES = 4 * 1024 * 1024
-/** The keys in an offer, which has to fit into a frame. */
+/** Limits the total size of the tables' boundary keys, since an offer must fit into one frame. */
 const OFFER_BYTES_MAX = 16 * 1024 * 1024
 const RECEIVERS_MAX = 8
 /** A transfer without a request for this long has stalled. */
 const IDLE_MS = 60_000
 
-/** What this node holds for one receiver. */
 interface Transfer {
-  /** The newest request, until it is taken up. */
+  /** The newest request that is not yet being handled. */
   request: Request | null
-  /** The start of the receiver that has sent it. A later start knows nothing of this transfer. */
+  /** The receiver's incarnation. A later incarnation knows nothing of this transfer. */
   start: number
   image: LinkedImage | null
-  /** Null unless there is an image. */
   offer: (Answer & { type: 'offer' }) | null
   bytes: number
   /** The log after this position is kept. */
   applied: number
-  /** The disk needs the room that the links and the log take. */
+  /** Whether the disk is too full to keep the hard links and the log. */
   lacksRoom: boolean
 }
 
-/** Gives images of this node's store, and keeps the log that their receivers need afterwards. */
+/** Serves images of this node's store, and retains the log that their receivers need afterwards. */
 export class ImageSource {
   readonly #context: ImageContext
   readonly #transfers = new Map<MemberId, Transfer>()
@@ -59,7 +57,7 @@ export class ImageSource {
     }
   }
 
-  /** Handles the requests of one receiver in turn, across its sessions. */
+  /** Handles one receiver's requests sequentially, across reconnects. */
   async #serve (peer: MemberId, transfer: Transfer): Promise<void> {
     const context = this.#context
     const core = context.core()
@@ -89,12 +87,12 @@ export class ImageSource {
     }
   }
 
-  /** Links keep the tables that compactions have replaced, so an image can grow to the size of the database. */
+  /** Aborts the transfer if the disk fills up. Hard links retain compacted tables, up to the size of the database. */
   async #watchDiskSpace (peer: MemberId, transfer: Transfer): Promise<void> {
     const { database, changed, warn } = this.#context
     const hasEnded = (): boolean => this.#transfers.get(peer) !== transfer
     while (!await changed.until(hasEnded, { timeoutMs: ROOM_CHECK_MS })) {
-      // A disk that does not answer now is asked again.
+      // A failed check is retried in the next iteration.
       if (await hasRoom(database.location, 0).catch(() => true) || hasEnded()) continue
       warn('This node has given up the image of a snapshot transfer', 'its disk is filling up')
       transfer.lacksRoom = true
@@ -102,7 +100,7 @@ export class ImageSource {
     }
   }
 
-  /** Null: the request is refused. */
+  /** Returns null to refuse the request. */
   async #answer (transfer: Transfer, request: Request & { type: 'open' | 'read' }): Promise<Answer | null> {
     const { host } = this.#context
     try {
@@ -120,7 +118,7 @@ export class ImageSource {
   async #open (transfer: Transfer, { id, applied }: Request & { type: 'open' }): Promise<Answer | null> {
     const { database, changed, settings } = this.#context
     const core = this.#context.core()
-    // A request that is repeated in a new session may cross its answer, and one id must name one image.
+    // A request may be resent after a reconnect, and must get the same image.
     if (transfer.offer?.id === id) return transfer.offer
     await this.#unlink(transfer)
     if (!await hasRoom(database.location, 0)) return null
@@ -128,7 +126,7 @@ export class ImageSource {
     this.#pin(transfer, applied)
     if (!await changed.until(() => core.applied >= applied, { timeoutMs: settings.failureTimeoutMs })) return null
     await this.#context.cleanedUp()
-    // The mark may end while the image is taken, after repairs that the image lacks.
+    // Read this first: the data may be repaired and confirmed while the image is taken.
     const isUnconfirmed = core.unconfirmed !== null
     const image = transfer.image = await LinkedImage.take(database.location, database.store, IMAGE_BYTES_MIN)
     if (image === null) return null

@@ -10,7 +10,10 @@ import { decode, encode } from './messages.ts'
 import { ImageReceiver } from './receiver.ts'
 import { ImageSource } from './source.ts'
 
-/** Joins the two sides of the transfer of images to one node. */
+/**
+ * Transfers snapshots as images of LevelDB's table files. `ImageSource` serves hard links to this node's tables, and
+ * `ImageReceiver` downloads and installs a peer's. This class routes messages to both. See `spec/images.md`.
+ */
 export class ImageTransfers implements Images {
   readonly gives: boolean
   readonly takes: boolean

@@ -22,10 +22,10 @@ export class ScrubCalls {
     this.#changed = new Conditions(host.env)
   }
 
-  /** Resolves with null at the timeout, or when the peer is gone or not fit, as with a disk that hangs. */
+  /** Sends a request. Resolves with null on timeout, or if the peer disconnects or reports itself unhealthy. */
   async call (peer: MemberId, request: Request, timeoutMs?: number): Promise<Answer | null> {
     const core = this.#host.core()
-    // A peer may still answer an earlier start of this node, so each start has its own ids.
+    // Ids include the incarnation, because answers to an earlier one may still arrive.
     const id = ((core?.start ?? 0) % 2 ** 20) * 2 ** 32 + (++this.#lastId % 2 ** 32)
     const call = { peer, answer: null as Answer | null }
     this.#open.set(id, call)
@@ -47,6 +47,6 @@ export class ScrubCalls {
     this.#changed.check()
   }
 
-  /** Call it after each step of the core: a session may have ended. */
+  /** Ends the calls to lost peers. Call it after each core step. */
   observe (): void { this.#changed.check() }
 }

@@ -11,28 +11,30 @@ import { PassPeers } from './passes.ts'
 /** Entries on which the members agree. */
 export interface ComparedEntries {
   readonly entries: readonly DataEntry[]
-  /** Where the entries after them begin; null if there are none. */
+  /** The key at which to continue; null at the end of the range. */
   readonly next: Uint8Array | null
-  /** They have writes up to here, which are committed but may not be applied yet. */
+  /** The committed position that the entries reflect. It may not be applied yet. */
   readonly position: number
 }
 
 export type ConfirmOptions = Pick<PassOptions, 'ranges' | 'peers' | 'oneStepBytes' | 'onCounted'>
 
-/** A pass that its caller drives step by step, and that returns the compared entries, so none is read again. */
+/** Compares a range with peers piece by piece, and returns the entries so that the caller need not reread them. */
 export class ComparedReader {
   readonly #self: MemberId
   readonly #confirm: (options: ConfirmOptions) => Promise<PassResult | null>
   readonly #peers = new PassPeers()
   #isAlone = false
 
-  /** `confirm` runs a pass. It resolves with null without other holders, and rejects if the data may be wrong. */
+  /**
+   * `confirm` runs a comparison. It returns null if no other member holds data, and rejects if the data may be wrong.
+   */
   constructor (self: MemberId, confirm: (options: ConfirmOptions) => Promise<PassResult | null>) {
     this.#self = self
     this.#confirm = confirm
   }
 
-  /** About `bytes` of the first entries of a range, without expiry records. Null once nobody else takes part. */
+  /** Reads about `bytes` from the start of a range, without expiry records. Returns null once no peer participates. */
   async read ([from, to]: KeyRange, bytes: number): Promise<ComparedEntries | null> {
     let read: ComparedEntries = { entries: [], next: null, position: 0 }
     for (const { gte, lt } of replicatedRanges(from, to)) {
@@ -51,7 +53,7 @@ export class ComparedReader {
       const onCounted = (_: Uint8Array, step: RangeComparison): void => { steps.push(step) }
       const pass = await this.#confirm({ ranges: [range], peers: this.#peers, oneStepBytes, onCounted })
       if (pass === null || steps[0] === undefined) this.#isAlone = true
-      // The entries of a step that has outvoted this node are those from before the repair.
+      // If this node was outvoted, the entries predate the repair, so read again.
       else if (!pass.tally.damaged.has(this.#self)) return steps[0]
     }
     return null

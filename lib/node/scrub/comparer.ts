@@ -24,30 +24,29 @@ import type { RepairJournal } from './journal.ts'
 import { RangeHistory } from './range-history.ts'
 import type { RepairCount } from './repair-count.ts'
 
-/** The cost of the entries of one step. A peer reads up to twice as much, in case it has entries that we lack. */
+/** The size of one compared range, by `costOf()`. A peer reads up to twice as much, in case it has extra entries. */
 export const STEP_BYTES = 256 * 1024
 const READ_ATTEMPTS = 3
 const READ_RETRY_MS = 100
 
 /** The result of comparing the first entries of a range. */
 export interface RangeComparison extends VoteResult {
-  /** The keys before this one were compared. */
+  /** The exclusive upper bound of the compared keys. */
   readonly end: Uint8Array
-  /** This node's entries among them. */
+  /** This node's entries in the compared range. */
   readonly entries: readonly DataEntry[]
-  /** The committed position at which this node has those entries. */
+  /** The committed position that `entries` reflect. */
   readonly position: number
   /** The peers that took part. */
   readonly compared: readonly MemberId[]
-  /** Those of them whose entries are the same as this node's. */
+  /** The peers whose entries equal this node's. */
   readonly agreeing: Agreeing
-  /** The peers that have not answered in time, and may do so later. */
+  /** The peers that timed out, and may answer a retry. */
   readonly late: readonly MemberId[]
-  /** This node and those that took part are a majority of the members that hold data. */
+  /** Whether this node and `compared` are a majority of the members that hold data. */
   readonly hasMajority: boolean
 }
 
-/** This node's entries of one step. */
 interface LocalRead {
   readonly history: RangeHistory
   readonly entries: readonly DataEntry[]
@@ -55,7 +54,6 @@ interface LocalRead {
   readonly high: number
 }
 
-/** As `readEntries()` takes it. */
 type ReadSize = readonly [costMax: number, costEnough?: number]
 
 interface Answers {
@@ -77,10 +75,9 @@ export class Comparer {
   readonly #ended: AbortSignal
   readonly #histories = new Set<RangeHistory>()
   readonly #recorded: Conditions
-  /** The last step, which the next one waits for: two at once could repair the same key. */
+  /** Serializes comparisons, since two concurrent ones could repair the same key. */
   #last: Promise<unknown> = Promise.resolve()
 
-  /** `ended` aborts when the node stops. */
   constructor (host: ScrubHost, calls: ScrubCalls, journal: RepairJournal, repairs: RepairCount, ended: AbortSignal) {
     this.#host = host
     this.#calls = calls
@@ -90,20 +87,19 @@ export class Comparer {
     this.#recorded = new Conditions(host.env)
   }
 
-  /** The store holds the result of a prefix of the cluster's log, unless it is damaged. */
+  /** Whether this node is a member with complete data and an intact log. */
   get canCompare (): boolean {
     const core = this.#host.core()
     const view = core?.knownView ?? null
     return core !== null && view !== null && core.hasCopy && core.intact && holders(view).includes(core.self)
   }
 
-  /** This node follows the log closely, so it reaches the position of a peer in a moment. */
+  /** Whether this node follows the log closely enough to reach a peer's position quickly. */
   get isUpToDate (): boolean {
     const core = this.#host.core()
     return core !== null && (core.isCurrent || core.ready)
   }
 
-  /** Call it after each step of the core. */
   observe (): void {
     if (this.#histories.size === 0) return
     for (const history of this.#histories) history.update()
@@ -111,8 +107,8 @@ export class Comparer {
   }
 
   /**
-   * Compares the first entries of a range with these peers. Null if this node's data cannot be compared now. With
-   * `bytes`, their cost is between that and twice as much, wherever a read of the store ends.
+   * Compares the first entries of a range with these peers; null if that is impossible now. With `bytes`, it stops at a
+   * chunk boundary of the store, at up to twice that size.
    */
   step (
     range: KeyRange, peers: readonly MemberId[], timeoutMs: number, bytes?: number
@@ -121,7 +117,7 @@ export class Comparer {
     return this.#serialize(() => this.#read(range, size, own => this.#compare(own, peers, timeoutMs)))
   }
 
-  /** Lets the node serve its data again. A step of another pass that is repairing entries ends first. */
+  /** Lets the node serve its data again, once any running comparison has finished. */
   endRepair (): Promise<void> {
     return this.#serialize(async () => {
       if (!this.#host.isDamaged()) return
@@ -130,7 +126,7 @@ export class Comparer {
     })
   }
 
-  /** Ends the report of the repairs so far. A step that is repairing entries ends first. */
+  /** Clears the repair count, once any running comparison has finished. */
   acknowledgeRepairs (): Promise<void> { return this.#serialize(() => this.#repairs.clear()) }
 
   #serialize<Result> (job: () => Promise<Result>): Promise<Result> {
@@ -139,7 +135,7 @@ export class Comparer {
     return result
   }
 
-  /** The answer to a peer's request. */
+  /** Computes the answer to a peer's COMPARE; null declines it. */
   digest ({ range, position, withEntries }: ScrubMessage & { type: 'compare' }): Promise<RangeDigest | null> {
     return this.#read(range, [2 * STEP_BYTES], async ({ history, entries, high }) => {
       const at = Math.max(position, high)
@@ -188,7 +184,7 @@ export class Comparer {
     return { ...verdict, end, entries, position, compared, agreeing, late: answers.late, hasMajority }
   }
 
-  /** Resolves with the digests whose position this node has reached. */
+  /** Requests the peers' digests, and waits until this node has committed up to each digest's position. */
   async #requestDigests (
     own: LocalRead, peers: readonly MemberId[], withEntries: boolean, timeoutMs: number
   ): Promise<Answers> {
@@ -200,7 +196,7 @@ export class Comparer {
       const digest = answer?.type === 'compared' ? answer.digest : undefined
       if (digest === null || (digest !== undefined && !isAnswerTo(request, digest))) return
       if (digest === undefined || !await this.#reach(history, digest.position, timeoutMs)) answers.late.push(peer)
-      // After a rollback of machines, one position can mean two different writes.
+      // Compare history ids: after machines were restored from snapshots, one position can hold different writes.
       else if (isLine(digest.line, this.#lineAt(digest.position))) answers.digests.set(peer, digest)
     }))
     return answers
@@ -216,7 +212,7 @@ export class Comparer {
     return true
   }
 
-  /** Resolves with false if the step became void before the entries were written. */
+  /** Overwrites the outvoted entries. Returns false if `history` became invalid first. */
   async #repair (history: RangeHistory, own: readonly DataEntry[], wrong: readonly Outvoted[]): Promise<boolean> {
     this.#host.setDamaged(true)
     const corrections = wrong.map(({ key, value }) => [key, value] as const)
@@ -230,7 +226,7 @@ export class Comparer {
       const operations: Operation[] = []
       if (!history.isValid) return operations
       isWritten = true
-      // A key that was written since the vote is right already, and newer.
+      // Skip keys written since the comparison began: their values are correct and newer.
       const written = history.changesUpTo(this.#core.applying).map(([key, value]) => [key, value] as const)
       mergeJoin([corrections, written], (key, [correction, write]) => {
         if (correction !== undefined && write === undefined) operations.push(...operationsFor(key, correction[1]))
@@ -256,7 +252,7 @@ export class Comparer {
     }
   }
 
-  /** Fails the node if the store refuses several times in a row. */
+  /** Reads with retries, and fails the node if all attempts fail. */
   async #readStore (range: KeyRange, size: ReadSize): ReturnType<typeof readEntries> {
     const { store, env } = this.#host
     let failures = 0
@@ -273,7 +269,7 @@ export class Comparer {
     }
   }
 
-  /** Resolves with false if the history has not come that far in time, or never will. */
+  /** Waits until `history` reaches `position`. Returns false on timeout, or if it becomes invalid. */
   async #reach (history: RangeHistory, position: number, timeoutMs: number): Promise<boolean> {
     const isOver = (): boolean => !history.isValid || history.position >= position
     return await this.#recorded.until(isOver, { timeoutMs, signal: this.#ended }) && history.isValid
@@ -288,14 +284,17 @@ export class Comparer {
   get #core (): Core { return this.#host.core() as Core }
 }
 
-/** The line in the answer of an unconfirmed copy. A leader of 0.4.0 takes it for another line, and counts no vote. */
+/**
+ * Marks a history id as coming from an unconfirmed replica. Release 0.4.0 sees a different history, and so counts no
+ * vote.
+ */
 function unconfirmedLine (line: string): string { return `?${line.slice(1)}` }
 
 function isLine (answered: string, own: string): boolean {
   return answered === own || answered === unconfirmedLine(own)
 }
 
-/** A digest with other keys than those requested could make a repair change this node's own records. */
+/** Validates a peer's digest. Keys outside the request could make a repair overwrite this node's metadata. */
 function isAnswerTo ({ range, position }: { range: KeyRange, position: number }, digest: RangeDigest): boolean {
   const { end, entries } = digest
   const parts = replicatedParts([range[0], end])
@@ -308,7 +307,7 @@ function isAnswerTo ({ range, position }: { range: KeyRange, position: number },
   )
 }
 
-/** An expiry record comes with its entry in the expiry index. */
+/** Returns the operations that repair a key, including an expiry record's index entry. */
 function operationsFor (key: Uint8Array, value: Uint8Array | undefined): Operation[] {
   if (value === undefined) return [{ type: 'del', key }]
   const expiry = isExpiryKey(key) ? tryDecodeExpiry(value) : null

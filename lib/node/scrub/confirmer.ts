@@ -8,7 +8,7 @@ import type { ScrubJobs } from './jobs.ts'
 import type { PassRunner } from './passes.ts'
 import { ALL_DATA } from './passes.ts'
 
-/** How often an unconfirmed node looks whether the members that could confirm it are connected. */
+/** How often to check whether enough members are connected for a confirmation. */
 const POLL_MS = 1000
 const ERROR_PAUSE_MS = 60_000
 
@@ -21,8 +21,8 @@ export interface ConfirmerServices {
 }
 
 /**
- * Confirms this node's copy in the background. It needs only the stored mark, however the data came here. See
- * `spec/scrub.md`, "Unconfirmed copies".
+ * Confirms data received by snapshot transfer, by comparing them with other members in the background. It depends only
+ * on the stored `unconfirmed` mark. See `spec/scrub.md`, "Unconfirmed copies".
  */
 export class Confirmer {
   readonly #host: ScrubHost
@@ -38,7 +38,6 @@ export class Confirmer {
     this.#services = services
   }
 
-  /** Call it after each step of the core. */
   observe (): void {
     if (this.#isRunning || this.#mark === null) return
     this.#isRunning = true
@@ -62,7 +61,7 @@ export class Confirmer {
     const { outcome } = await passes.run({
       ranges: [ALL_DATA],
       needs: 'majority',
-      // The result of a pass does not count for a later copy, so such a pass need not wait anywhere.
+      // A newer snapshot transfer makes this pass irrelevant, so let it finish without waiting.
       accepts: step => this.#mark !== mark || this.#accepts(mark, step),
       retryForMs: Infinity,
       pace: this.#services.pace(),
@@ -70,11 +69,13 @@ export class Confirmer {
     })
     if (outcome !== 'done') return
     this.#host.confirm(mark)
-    // This node's vote may decide what was disputed without it.
+    // This node's vote now counts, and may decide the disputed keys.
     if (passes.disputedKeys > 0) await this.#services.compareAll()
   }
 
-  /** The pass waits at a step that does not confirm the copy, so a dispute there is reported from here. */
+  /**
+   * Whether this comparison confirms the data. If not, reports its disputes, since the pass will not advance past it.
+   */
   #accepts (mark: Unconfirmed, { agreeing, disputed }: RangeComparison): boolean {
     if (this.#confirms(mark, agreeing)) return true
     if (disputed.length > this.#passes.disputedKeys) this.#passes.setDisputed(disputed.length)

@@ -6,7 +6,7 @@ import type { ScrubMessage } from '../../wire/scrub-messages.ts'
 import type { ScrubHost } from './host.ts'
 import type { DamageReport } from './report.ts'
 
-/** What one node says of its own files. Each list is oldest first. */
+/** A node's report of damage in its own files. Each list is oldest first. */
 interface Notice {
   readonly setAside: readonly DamageRecord[]
   /** Has one record if damage has stopped the node. */
@@ -17,7 +17,7 @@ const KEY = 'damage'
 const NO_LINE = '0'.repeat(16)
 const JSON_BYTES_MAX = 32 * 1024
 
-/** Tells the peers of the damage in this node's files, and keeps what they tell. See `spec/scrub.md`, "Notices". */
+/** Exchanges reports of damaged files with peers. See `spec/scrub.md`, "Notices". */
 export class DamageNotices {
   readonly #host: ScrubHost
   readonly #received = new Map<MemberId, Notice>()
@@ -27,7 +27,7 @@ export class DamageNotices {
     this.#host = host
   }
 
-  /** Of this node, the members and the connected nodes; oldest first. */
+  /** The damage reported by this node, members and connected nodes, oldest first. */
   get reports (): DamageReport[] {
     const host = this.#host
     const view = host.core()?.knownView ?? null
@@ -40,13 +40,13 @@ export class DamageNotices {
     return [...reportsOf(host.self(), this.#own), ...heard].sort((a, b) => a.at - b.at)
   }
 
-  /** A new session begins without a notice: the peer repeats what still holds. */
+  /** Drops a reconnected peer's old notice, which it resends if still valid, and sends ours. */
   onUp (peer: MemberId): void {
     this.#received.delete(peer)
     if (this.#host.setAsides().length > 0) this.#host.send(peer, encodeNotice(this.#own))
   }
 
-  /** Call it before the links stop. */
+  /** Announces a failure caused by damage. Call it before the connections close. */
   onFailed (error: Error): void {
     const damage = damageIn(error)
     if (damage === null) return
@@ -68,7 +68,7 @@ export class DamageNotices {
 
   get #own (): Notice {
     const setAside = this.#host.setAsides()
-    // A failure whose data are set aside by now is one event, not two.
+    // Omit a failure whose data were set aside later, to avoid reporting it twice.
     return { setAside, stopped: this.#stopped.filter(({ at }) => !setAside.some(later => later.at >= at)) }
   }
 
@@ -86,7 +86,7 @@ function reportsOf ({ id, name }: Pick<DamageReport, 'id' | 'name'>, { setAside,
   ]
 }
 
-/** A COMPARED with the id 0 answers no request, so a node that knows no notices ignores it. */
+/** Encodes a notice as COMPARED with id 0, which matches no request, so older releases ignore it. */
 function encodeNotice (notice: Notice): ScrubMessage {
   const encoder = new TextEncoder()
   const entries = [[encoder.encode(KEY), encoder.encode(JSON.stringify(notice))] as const]

@@ -9,10 +9,10 @@ import { compareBytes, setU32 } from '../../wire/bytes.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
 
-/** Each entry counts this many bytes more: the time of a read depends mostly on the number of entries. */
+/** Bytes added to each entry's cost, since read time depends mostly on the number of entries. */
 const ENTRY_OVERHEAD = 64
 const READ_ENTRIES = 250
-/** A checksum covers about this much in one turn of the event loop. */
+/** Checksumming yields to the event loop after about this many bytes. */
 const TURN_BYTES = 1024 * 1024
 
 export function costOf (entries: readonly DataEntry[]): number {
@@ -35,8 +35,8 @@ export function replicatedParts ([from, to]: KeyRange): KeyRange[] {
 }
 
 /**
- * Reads the first entries of a range, at least one, up to a cost of `costMax`. They are all entries before `end`.
- * From a cost of `costEnough` on, it ends with a chunk of the store, so that the next call reads no entry again.
+ * Reads the first entries of a range, at least one, up to a cost of `costMax`. `end` is their exclusive bound. After
+ * `costEnough`, it stops at the store's next chunk boundary, so that no entry is read twice.
  */
 export async function readEntries (
   store: Store, range: KeyRange, costMax: number, costEnough = Infinity
@@ -110,7 +110,7 @@ export function mergeJoin<Item extends readonly [Uint8Array, ...unknown[]]> (
 /** A key on which a majority agrees, and some members do not. */
 export interface Outvoted {
   readonly key: Uint8Array
-  /** What the majority has; undefined if it lacks the key. */
+  /** The majority's value; undefined if the majority lacks the key. */
   readonly value: Uint8Array | undefined
   readonly members: readonly MemberId[]
 }
@@ -122,8 +122,8 @@ export interface VoteResult {
 }
 
 /**
- * Decides each key on which the replicas differ. They must be of one range at one log position. Those of `unconfirmed`
- * members can be outvoted, but count for no majority.
+ * Takes a majority vote on each key that differs. The replicas must cover the same range at the same position.
+ * `unconfirmed` members can be outvoted, but have no vote.
  */
 export function vote (
   replicas: ReadonlyMap<MemberId, readonly DataEntry[]>, majority: number, unconfirmed: ReadonlySet<MemberId>

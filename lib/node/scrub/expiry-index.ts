@@ -9,10 +9,13 @@ import type { Operation } from '../../wire/operations.ts'
 import type { Pace, ScrubHost } from './host.ts'
 
 const CHECKED_RECORDS = 250
-/** What the check of one index entry counts in a scrub's budget, beside its key. */
+/** Bytes charged to the scrub's rate limit per index entry, besides its key. */
 const CHECK_COST = 128
 
-/** The index is local, so no comparison sees a lost entry. Its key, which may be a lock, would never expire. */
+/**
+ * Restores lost entries of the expiry index, whose keys (possibly locks) would never expire. The index is local, so
+ * comparisons cannot detect such losses.
+ */
 export async function checkExpiryIndex (host: ScrubHost, pace: Pace, signal: AbortSignal): Promise<void> {
   let total = 0
   try {
@@ -34,8 +37,8 @@ export async function checkExpiryIndex (host: ScrubHost, pace: Pace, signal: Abo
 }
 
 /**
- * Writes the entries that the expiry index lacks, and yields the size of each chunk of records with how many it lacked.
- * Applies may go on: an entry for a record that has changed meanwhile does not count, and is deleted when it is due.
+ * Writes missing index entries, and yields each chunk's cost and count. Concurrent applies are safe: a stale index
+ * entry is ignored, and deleted when due.
  */
 async function * restoreIndex (store: Store): AsyncGenerator<{ bytes: number, restored: number }> {
   // An iterator for each chunk: the caller pauses, and an old snapshot would show records that are long gone.
@@ -51,7 +54,7 @@ async function * restoreIndex (store: Store): AsyncGenerator<{ bytes: number, re
     })
     const marks = await store.getMany(indexed.map(({ key }) => key))
     const lacking = indexed.filter((_, i) => marks[i] === undefined)
-    // In one read, so that no apply comes between a record and its entry.
+    // Reread each record and its index entry in one call, so that no apply comes between them.
     const again = lacking.length === 0 ? [] : await store.getMany(lacking.flatMap(({ record, key }) => [record, key]))
     const operations = lacking.flatMap(({ value, key }, i): Operation[] => {
       const [record, mark] = [again[2 * i], again[2 * i + 1]]

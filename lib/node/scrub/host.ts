@@ -15,10 +15,9 @@ export interface TableCount {
   readonly bytes: number
 }
 
-/** Awaited after each read, with its size. */
+/** Throttles a reader, which awaits it with the size of each read. */
 export type Pace = (bytes: number) => Promise<void> | void
 
-/** What a scrubber needs of its node. */
 export interface ScrubHost {
   readonly env: Environment
   readonly store: Store
@@ -27,25 +26,24 @@ export interface ScrubHost {
   /** Null until the node has read its disk. */
   core (): Core | null
   self (): { readonly id: MemberId, readonly name: string }
-  /** The connected nodes, with the names that they give. */
   peers (): ReadonlyArray<{ readonly id: MemberId, readonly name: string }>
-  /** The set-asides of damaged data that this node still reports, oldest first. */
+  /** Lists the still reported occasions on which this node moved damaged data aside, oldest first. */
   setAsides (): readonly DamageRecord[]
   send (to: MemberId, message: ScrubMessage): void
   /** Null for a store without tables. Fails the node, and rejects, if a table is damaged. */
   checkTables (options: { signal: AbortSignal, pace: Pace }): Promise<TableCount | null>
-  /** Writes past the log, durably. `operations` is called in the turn from which on applies wait for the write. */
+  /** Writes durably, bypassing the log. New applies wait from the moment `operations` is called. */
   repair (operations: () => readonly Operation[]): Promise<void>
   /** False if no key has a TTL or an owner. */
   hasExpiringKeys (): boolean
-  /** Entries of the expiry index were restored. */
+  /** Called after entries of the expiry index were restored. */
   onIndexed (): void
   /** True from when the node is outvoted until all its data are repaired. It must not serve its data meanwhile. */
   isDamaged (): boolean
   setDamaged (isDamaged: boolean): void
-  /** Ends the mark of this node's copy, if it is still this one. */
+  /** Clears the data's `unconfirmed` mark, unless a newer snapshot transfer has replaced it. */
   confirm (mark: Unconfirmed): void
-  /** Tells the program of damage. */
+  /** Reports an error without stopping the node. */
   report (error: ReplicatorError): void
   fail (error: ReplicatorError): void
 }

@@ -3,7 +3,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { backgroundTimers } from '../../base/wait.ts'
 import type { ScrubHost } from './host.ts'
 
-/** The asynchronous work of a scrubber. All of it ends with the node, and none of its pauses keeps a process alive. */
+/** Tracks a scrubber's asynchronous work, and aborts it when the node stops. Its timers keep no process alive. */
 export class ScrubJobs {
   readonly timers: Pick<Environment, 'setTimer'>
   readonly #host: ScrubHost
@@ -18,7 +18,7 @@ export class ScrubJobs {
   /** Aborts when the node stops. The reason is the error for callers. */
   get signal (): AbortSignal { return this.#ending.signal }
 
-  /** Runs a job whose caller handles its errors. Once the node has stopped, that error takes the place of any other. */
+  /** Runs a job whose caller handles errors. After the node stops, the stop error replaces any other. */
   async run<Result> (job: () => Promise<Result>): Promise<Result> {
     this.signal.throwIfAborted()
     const running = job()
@@ -32,7 +32,7 @@ export class ScrubJobs {
     }
   }
 
-  /** Runs a job that nobody waits for. An error that has not stopped the node is reported. False if it failed. */
+  /** Runs a job, and reports its error unless the node has stopped. Returns whether it succeeded. */
   async background (job: () => Promise<unknown>): Promise<boolean> {
     try {
       await this.run(job)

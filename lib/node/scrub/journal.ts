@@ -8,7 +8,7 @@ import type { Operation } from '../../wire/operations.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
 import type { ScrubHost } from './host.ts'
 
-/** The size of the overwritten entries that a node keeps. */
+/** The maximum total size of the overwritten entries that a node keeps. */
 export const JOURNAL_BYTES = 64 * 2 ** 20
 /** A record counts at least this much, which bounds their number. */
 const RECORD_BYTES_MIN = 1024
@@ -24,9 +24,9 @@ export interface OverwrittenEntry {
   readonly value: Uint8Array
 }
 
-/** What a node has overwritten, and cannot show. */
+/** Counts what is missing from the list of overwritten entries. */
 export interface JournalGaps {
-  /** The oldest entries, which made room for later ones. */
+  /** The number of old entries dropped to make room. */
   readonly dropped: number
   /** Records that fail their checksum. */
   readonly unreadable: number
@@ -40,7 +40,7 @@ interface Slot {
 
 type JournalHost = Pick<ScrubHost, 'env' | 'store' | 'fail'>
 
-/** Stores that a repair is under way, and the entries that it overwrites. Its writes must not overlap. */
+/** Persists that a repair is running, and the entries that it overwrites. Calls that write must not overlap. */
 export class RepairJournal {
   /** The entries that were dropped to make room since this node's start. */
   droppedKeys = 0
@@ -54,13 +54,13 @@ export class RepairJournal {
     this.#bytesMax = bytesMax
   }
 
-  /** Must resolve before a step that begins at `from` changes the data. `entries`: those that it will overwrite. */
+  /** Records a repair at key `from`, and the `entries` it will overwrite. Await it before changing the data. */
   begin (from: Uint8Array, entries: readonly DataEntry[]): Promise<void> {
     return this.#write(async () =>
       [{ type: 'put', key: repairKey, value: encodeRepair(from) }, ...await this.#append(entries)])
   }
 
-  /** All data were compared and repaired. */
+  /** Records that the repair is complete. */
   finish (): Promise<void> { return this.#write(async () => [{ type: 'del', key: repairKey }]) }
 
   /** The entries that are kept, oldest first. */
@@ -106,7 +106,7 @@ export class RepairJournal {
     return slots
   }
 
-  /** Fails the node if the store refuses: a repair cannot go on without its records. */
+  /** Writes durably. An error fails the node, since a repair cannot continue without its records. */
   async #write (operations: () => Promise<Operation[]>): Promise<void> {
     try {
       await this.#host.store.batch(await operations(), { sync: true })

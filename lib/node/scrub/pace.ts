@@ -5,7 +5,7 @@ const PAUSE_MIN_MS = 20
 
 export const fullSpeed: Pace = () => {}
 
-/** Holds a reader to a byte budget, which may change between reads. */
+/** Throttles a reader to a byte rate, which may change between reads. */
 export function paceOf (bytesPerSecond: () => number, pause: (ms: number) => Promise<void>): Pace {
   let owedMs = 0
   return async bytes => {

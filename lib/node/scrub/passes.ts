@@ -21,51 +21,54 @@ export const ALL_DATA: KeyRange = [new Uint8Array(0), HIDDEN_END]
 
 const RETRY_MS = 100
 const RETRY_MAX_MS = 10_000
-/** A step that is repeated gives its peers twice as long each time, up to this many times as long. */
+/** A comparison's timeout doubles with each retry, up to this many failure timeouts. */
 const TIMEOUT_FACTOR_MAX = 64
-/** A step without a majority for some key is repeated this often while a member that could decide it is connected. */
+/** The number of retries of a disputed range while a connected member has not voted. */
 const DISPUTE_RETRIES = 3
-/** A repair that could not finish goes on after this pause. Disputed ranges take at most a tenth of the time. */
+/**
+ * The minimum delay before an unfinished repair resumes. Rechecking disputed ranges takes at most a tenth of the time.
+ */
 const REPAIR_PAUSE_MS = 1000
 const DISPUTE_PAUSE_FACTOR = 10
 
 export interface PassOptions {
   readonly ranges: readonly KeyRange[]
-  /** `'majority'`: a step counts only with a majority of the members. `'anybody'`: with whoever is there. */
+  /** Who must take part for a comparison to count: a majority, or any peer. */
   readonly needs: 'majority' | 'anybody'
-  /** A further condition for a step to count. */
+  /** A further condition for a comparison to count. */
   readonly accepts?: (step: RangeComparison) => boolean
-  /** How long one step is repeated before the pass gives up. */
+  /** How long one range is retried before the pass gives up. */
   readonly retryForMs: number
   readonly pace: Pace
   readonly signal: AbortSignal
-  /** Called after each step that counts, with its first key. */
+  /** Called after each accepted comparison, with its first key. */
   readonly onCounted?: (from: Uint8Array, step: RangeComparison) => void
-  /** Ends the run after the first step that counts, whose entries cost about this. At most `STEP_BYTES`. */
+  /** If set, stops after one accepted comparison of about this size. At most `STEP_BYTES`. */
   readonly oneStepBytes?: number
-  /** Makes several runs one pass. Default: a new one. */
+  /** Shares peer state between several `run()` calls that form one pass. */
   readonly peers?: PassPeers
 }
 
-/** What a pass remembers of its peers from step to step. */
+/** The peer state that a pass carries from one range to the next. */
 export class PassPeers {
-  /** Those that the next step asks; null: all that are connected. */
+  /** The peers to ask next; null means all connected members. */
   asked: readonly MemberId[] | null = null
-  /** Those that were told to repair themselves, and have not answered yet. */
+  /** The peers that were asked to repair themselves, and have not answered yet. */
   readonly repairing = new Set<MemberId>()
 }
 
 export interface PassResult {
-  /** `'alone'`: there is nobody to compare with. `'stalled'`: there is, but a step did not get through. */
+  /** `'alone'`: no peer was available. `'stalled'`: a range could not be compared within `retryForMs`. */
   readonly outcome: 'done' | 'alone' | 'stalled'
   readonly tally: Tally
-  /** Resolves when the peers that were outvoted have repaired themselves, or cannot, and the tally says so. */
+  /** Resolves once the outvoted peers have finished or abandoned their repairs, and `tally` is updated. */
   readonly repairs: Promise<unknown>
 }
 
-/** Runs passes of steps over the data, and acts on their verdicts. See `spec/scrub.md`, "Passes" and "Repair". */
+/**
+ * Runs passes, which compare the data range by range, and starts repairs. See `spec/scrub.md`, "Passes" and "Repair".
+ */
 export class PassRunner {
-  /** Entries that were repaired on this node. */
   repairedKeys = 0
   disputedKeys = 0
   readonly #host: ScrubHost
@@ -74,7 +77,7 @@ export class PassRunner {
   readonly #jobs: ScrubJobs
   readonly #journal: RepairJournal
   #repair: Promise<boolean> | null = null
-  /** What the current repair has yet to compare, if its last attempt could not finish. */
+  /** The ranges that an unfinished repair must still compare. */
   #unrepaired: KeyRange[] = []
   #retry: Timer | null = null
   #reportedKeys = 0
@@ -102,7 +105,7 @@ export class PassRunner {
     return this.members.filter(id => id !== core?.self && core?.isUp(id) === true)
   }
 
-  /** Compares ranges. Each member that is outvoted goes on to compare and repair all of its data. */
+  /** Compares ranges. Each outvoted member then compares and repairs all its data. */
   async run (options: PassOptions): Promise<PassResult> {
     const { self } = this.#host.core() ?? { self: '' }
     const tally = new Tally(this.connected)
@@ -128,8 +131,8 @@ export class PassRunner {
   }
 
   /**
-   * Compares all of this node's data at full speed, from the key where damage was seen. Resolves with false if no
-   * majority was there to finish it, or to decide a key of a damaged node. The node then goes on by itself.
+   * Compares and repairs all local data, unthrottled, starting at `from`. Returns false if a missing majority or a
+   * dispute prevents completion, and then retries in the background.
    */
   repair (from: Uint8Array): Promise<boolean> {
     if (this.#repair === null) this.#unrepaired = []
@@ -195,7 +198,6 @@ export class PassRunner {
     }, ms)
   }
 
-  /** Call it when the node stops. */
   end (): void { this.#retry?.cancel() }
 
   get #isOnlyHolder (): boolean {
@@ -203,14 +205,14 @@ export class PassRunner {
     return core?.knownView != null && core.hasCopy && holders(core.knownView).every(id => id === core.self)
   }
 
-  /** `onStep` gets the first key of each step, and the members that it has outvoted. */
+  /** Compares the ranges piece by piece. `onStep` gets each piece's first key and outvoted members. */
   async #sweep (
     { ranges, needs, accepts, retryForMs, pace, signal, onCounted, oneStepBytes, peers: known }: PassOptions,
     tally: Tally,
     onStep: (from: Uint8Array, outvoted: ReadonlySet<MemberId>) => Promise<void> | void
   ): Promise<PassResult['outcome']> {
     const { env, settings } = this.#host
-    // A peer that misses a step is not waited for again, unless the pass cannot go on without it.
+    // A peer that misses a comparison is skipped from then on, unless the pass needs it.
     let peers: readonly MemberId[] = known?.asked ?? this.connected
     let cost = 0
     for (let [from, to] of ranges) {
@@ -225,7 +227,7 @@ export class PassRunner {
         const timeoutMs = settings.failureTimeoutMs * Math.min(2 ** (failures + 1), TIMEOUT_FACTOR_MAX)
         const step = isPossible ? await this.#comparer.step([from, to], peers, timeoutMs, oneStepBytes) : null
         cost = costOf(step?.entries ?? [])
-        // A step that became void may have found this node outvoted.
+        // An abandoned comparison may already have marked this node as damaged.
         if (step === null && this.#host.isDamaged() && this.#repair === null) this.#repairLater(from, 0)
         if (step !== null) {
           const hasAskedAll = step.late.length === 0 && connected.every(peer => peers.includes(peer))
@@ -253,7 +255,7 @@ export class PassRunner {
     return 'done'
   }
 
-  /** Returns the members that the step has outvoted. */
+  /** Updates the counters, and returns the outvoted members. */
   #record (step: RangeComparison, counts: boolean, tally: Tally): Set<MemberId> {
     const self = this.#host.core()?.self
     this.repairedKeys += step.outvoted.filter(({ members }) => members.some(id => id === self)).length
@@ -262,7 +264,7 @@ export class PassRunner {
     return new Set(step.outvoted.flatMap(({ members }) => members))
   }
 
-  /** Raises the alarm when the first key is disputed. */
+  /** Sets the number of disputed keys, and reports an error when it rises from zero. */
   setDisputed (count: number): void {
     const isNew = this.disputedKeys === 0 && count > 0
     this.disputedKeys = count
@@ -290,7 +292,7 @@ const UNFINISHED_REPAIR =
   'The repair of this node cannot be finished, because no other member holds data any more. It serves the data that ' +
   'it has, and some may be wrong or missing'
 
-/** Adds a range to a list, as part of the last one if it follows that. */
+/** Appends a range, merging it with the last if they are adjacent. */
 function append (ranges: KeyRange[], [from, to]: KeyRange): void {
   const last = ranges.at(-1)
   if (last !== undefined && compareBytes(last[1], from) === 0) ranges[ranges.length - 1] = [last[0], to]

@@ -11,13 +11,13 @@ import type { ScrubJobs } from './jobs.ts'
 /** A change is stored within this time, or a tenth of the scrub interval if that is less. */
 const SAVE_MS = 60_000
 
-/** One instant by both clocks. Ages are measured by the monotonic one, and only the wall clock outlives a process. */
+/** A time on the monotonic clock (`at`), for ages, and on the wall clock (`startedAt`), which survives restarts. */
 export interface Instant {
   readonly at: number
   readonly startedAt: number
 }
 
-/** How far this node's scrubs have come, across restarts. A crash loses the last changes, which are then repeated. */
+/** Persists the progress of scrubs. After a crash, the unsaved work is repeated. */
 export class ScrubProgress {
   /** The background comparison that this node has begun and not finished. All keys before `next` were compared. */
   pass: { readonly began: Instant, readonly next: Uint8Array } | null = null
@@ -26,7 +26,7 @@ export class ScrubProgress {
   #since: Instant | null = null
   #tables: Instant | null = null
   #compared: Instant | null = null
-  /** Set while a change is not stored. */
+  /** Set while there are unsaved changes. */
   #timer: Timer | null = null
   #saving: Promise<void> = Promise.resolve()
 
@@ -35,7 +35,6 @@ export class ScrubProgress {
     this.#jobs = jobs
   }
 
-  /** `record`: what an earlier run has stored. */
   start (record: Uint8Array | undefined): void {
     const { env } = this.#host
     const [now, wall] = [env.now(), env.wall()]
@@ -50,10 +49,10 @@ export class ScrubProgress {
     this.pass = pass === null ? null : { began: instant(pass.startedAt), next: pass.next }
   }
 
-  /** For how long some of this node's tables have not been checked. */
+  /** The time since the last complete table check began. */
   get tablesAgeMs (): number { return this.#ageOf(this.#tables) }
 
-  /** For how long some of its data have not been compared. */
+  /** The time since the last complete comparison began. */
   get comparisonAgeMs (): number { return this.#ageOf(this.#compared) }
 
   /** All tables and data were checked at this time or later; null if they never were. */
@@ -62,7 +61,7 @@ export class ScrubProgress {
     return tables === null || compared === null ? null : Math.floor(Math.min(tables.startedAt, compared.startedAt))
   }
 
-  /** A scrub begins. Even if it never ends, later starts have to know since when one is due. */
+  /** Saves when the first scrub became due, so that restarts cannot hide an overdue scrub. */
   onDue (): void { if (this.#tables === null) this.#saveSoon() }
 
   onTablesChecked (began: Instant): void {
@@ -81,7 +80,7 @@ export class ScrubProgress {
     this.#saveSoon()
   }
 
-  /** Call it when all jobs have ended. `isOrderly`: the store still works, and gets the last changes. */
+  /** Saves pending changes if `isOrderly` (the node has not failed). Call it after all jobs have ended. */
   async end (isOrderly: boolean): Promise<void> {
     this.#timer?.cancel()
     if (this.#timer !== null && isOrderly) this.#save()
@@ -117,14 +116,17 @@ export class ScrubProgress {
       .catch((cause: unknown) => { this.#onSaveFailed(cause) })
   }
 
-  /** A write that fails takes the node down, so none is tried on a full disk: an idle node goes on serving reads. */
+  /** Postpones the write on a full disk, since its failure would stop a node that can still serve reads. */
   async #write (value: Uint8Array): Promise<void> {
     const { room, store } = this.#host
     if (await room?.isFull() !== true) await store.batch([{ type: 'put', key: progressKey, value }], { sync: false })
     else if (!this.#jobs.signal.aborted) this.#saveSoon()
   }
 
-  /** A shortage has written nothing. Any other failure may have torn the store's log, which later writes rely on. */
+  /**
+   * Retries after a shortage of descriptors or memory, which writes nothing. Other errors fail the node, since the
+   * store's log may be torn.
+   */
   #onSaveFailed (cause: unknown): void {
     const what = 'The progress of a scrub could not be stored'
     if (!isShortage(cause)) return this.#host.fail(storeError(what, cause))

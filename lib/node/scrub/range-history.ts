@@ -13,19 +13,19 @@ import { mergeJoin, inRange } from './entries.ts'
 /** The value is undefined for a deletion. */
 type Change = readonly [key: Uint8Array, value: Uint8Array | undefined, position: number]
 
-/** A history that would hold more than this gives up, and its step is repeated. The largest write has 28 MiB. */
+/** Beyond this size, a history becomes invalid and its comparison is retried. The largest write has 28 MiB. */
 export const HISTORY_BYTES_MAX = 64 * 2 ** 20
 const CHANGE_OVERHEAD = 128
 
 /**
- * Records what the committed log does to one range of stored keys, from the applied position at its creation on.
- * Entries that any member has read since then, with these changes on top, are its data at a position of our choice.
- * So replicas are compared at one position although none of them stops applying, or needs a snapshot.
+ * Records committed changes to one key range, starting at the applied position. Replaying them over the entries that a
+ * member has read gives its data at a chosen position. So replicas can be compared without snapshots or pausing
+ * applies.
  */
 export class RangeHistory {
-  /** Set it to a narrower range once that is known. */
+  /** The caller narrows this range once it knows where its read ended. */
   range: KeyRange
-  /** False once a snapshot transfer has replaced the data, or there were too many changes: the record is then void. */
+  /** False once a snapshot transfer has replaced the data, or the changes exceed `HISTORY_BYTES_MAX`. */
   isValid = true
   readonly #core: Core
   readonly #changes: Change[] = []
@@ -58,7 +58,7 @@ export class RangeHistory {
     this.#changes.length = 0
   }
 
-  /** The entries before `end` as they are at `position`, which must be no older than any state that was read. */
+  /** Returns the entries before `end` as of `position`. None of `entries` may be newer than that position. */
   at (position: number, entries: readonly DataEntry[], end: Uint8Array): readonly DataEntry[] {
     const changes = this.changesUpTo(position)
     const last = entries[entries.length - 1]
@@ -96,7 +96,7 @@ export class RangeHistory {
         const expiry = lasts === undefined ? undefined : encodeExpiry(expiryFor(lasts, entry.origin, stamp?.age ?? 0))
         this.#changes.push([record, expiry, first + i])
       }
-      // A change is a view of its entry, and keeps all of that in memory.
+      // A change references its log entry's buffer, so count the whole entry.
       const count = this.#changes.length - before
       if (count > 0) this.#bytes += entry.body.length + CHANGE_OVERHEAD * count
     }

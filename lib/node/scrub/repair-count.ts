@@ -15,7 +15,6 @@ export class RepairCount {
     this.#host = host
   }
 
-  /** `stored`: the record of an earlier run. */
   start (stored: Uint8Array | undefined): void {
     this.#record = stored === undefined ? null : decodeRepaired(stored)
   }
@@ -25,7 +24,7 @@ export class RepairCount {
     return this.#record === null ? null : unexpired([{ ...this.#record }], this.#host.env.wall())[0] ?? null
   }
 
-  /** Returns the operation for the batch that repairs these entries, so that no crash separates the two. */
+  /** Adds to the count. Write the returned operation in the repair's batch, so that both are atomic. */
   add (keys: number): Operation {
     this.#record = { at: Math.floor(this.#host.env.wall()), keys: (this.current?.keys ?? 0) + keys }
     return { type: 'put', key: repairedKey, value: encodeRepaired(this.#record) }

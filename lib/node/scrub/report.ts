@@ -1,7 +1,7 @@
 import type { DamageRecord } from '../../store/damage.ts'
 
 export interface ScrubOptions {
-  /** Ends the scrub, which then rejects with LEVEL_ABORTED. A repair that has begun goes on. */
+  /** Aborts the scrub, which then rejects with LEVEL_ABORTED. A running repair continues. */
   signal?: AbortSignal | undefined
 }
 
@@ -22,13 +22,13 @@ export interface ScrubSummary {
   disputedKeys: number
 }
 
-/** The part of one member in a scrub. */
+/** One member's results in a scrub. */
 export interface ScrubbedMember {
   id: string
   name: string
-  /** All of its data were compared. */
+  /** Whether all of the member's data were compared. */
   compared: boolean
-  /** How many tables it has checked; null if it has not answered. */
+  /** The number of tables that the member checked; null if it did not answer. */
   tables: number | null
   damagedKeys: number
   repairedKeys: number
@@ -36,10 +36,12 @@ export interface ScrubbedMember {
 
 /** Damage in the files of one node. */
 export interface DamageReport extends DamageRecord {
-  /** The node as it is now: one that has set its data aside has a new id. */
+  /** The node's current id, which changes when it sets its data aside. */
   id: string
   name: string
-  /** `'stopped'`: it still has the damaged data. `'set-aside'`: it has moved them away, to take a new copy. */
+  /**
+   * `'stopped'`: the node still has the damaged data. `'set-aside'`: it has moved them away, to fetch a new snapshot.
+   */
   state: 'stopped' | 'set-aside'
 }
 
@@ -47,7 +49,7 @@ export interface DamageReport extends DamageRecord {
 export interface ScrubReport extends ScrubSummary {
   /** False if a member that holds data could not be checked, or not repaired. */
   complete: boolean
-  /** Why it is not complete, for people; empty if it is. */
+  /** Why the scrub is incomplete; empty if it is complete. */
   why: string
   /** The members that hold data, this node included. Empty if this node has only checked its own tables. */
   members: ScrubbedMember[]
@@ -61,24 +63,24 @@ export interface ScrubReport extends ScrubSummary {
 export interface ScrubStats {
   /** The last complete scrub that covered this node, whichever member ran it; null if none has since the start. */
   last: ScrubSummary | null
-  /** When the last complete scrub of this node began, also if that was before a restart; null if there was none. */
+  /** When this node's last complete scrub began, even before a restart; null if there was none. */
   checkedAt: number | null
-  /** This node checks its tables, or leads a comparison. */
+  /** Whether this node is checking its tables or leading a comparison. */
   running: boolean
-  /** This node was outvoted, and answers no reads until all its data are repaired, also after a restart. */
+  /** Whether this node was outvoted. It answers no reads until it is fully repaired, even after a restart. */
   repairing: boolean
-  /** Some of this node's data have not been checked for twice `scrubIntervalMs`. A restart does not reset it. */
+  /** Whether some of this node's data have gone unchecked for twice `scrubIntervalMs`, counted across restarts. */
   overdue: boolean
-  /** Present while it is `overdue` although this node has run for less than twice `scrubIntervalMs`. */
+  /** Present if `overdue` is true although this node has run for less than twice `scrubIntervalMs`. */
   overdueFromEarlierRun?: boolean
   /** The entries that were repaired on this node since its start. */
   repairedKeys: number
   /**
-   * How many entries were repaired on this node since `acknowledgeDamage()` was last called on it, and when the last
-   * was. It outlasts restarts. Null if none were, or none for 30 days.
+   * The number of entries repaired on this node since `acknowledgeDamage()`, and the time of the latest repair.
+   * Survives restarts. Null if there was none in 30 days.
    */
   repairs: { at: number, keys: number } | null
-  /** The entries without a majority, as far as they were found by the last complete scrub or since. */
+  /** The number of entries without a majority, found in or since the last complete scrub. */
   disputedKeys: number
   /**
    * The damage that has stopped this node, a member or a connected node, and their set-asides; oldest first. A

@@ -5,7 +5,7 @@ import type { ScrubJobs } from './jobs.ts'
 
 type Request = Extract<ScrubMessage, { type: 'compare' | 'check' }>
 
-/** A member has one comparison and a few checks under way. Requests beyond this are declined. */
+/** The limit of concurrent requests per peer, which normally has one comparison and a few checks. */
 const OPEN_REQUESTS_MAX = 8
 
 export interface Services {
@@ -28,7 +28,7 @@ export class Responder {
     this.#services = services
   }
 
-  /** `isMember`: as far as this node knows, the two compare their data. */
+  /** Answers a request. Declines it unless `isMember`: both nodes are members that compare data. */
   onRequest (peer: MemberId, request: Request, isMember: boolean): void {
     const { id } = request
     const open = this.#open.get(peer) ?? 0

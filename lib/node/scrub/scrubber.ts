@@ -1,4 +1,6 @@
-// In a browser, `lib/browser/scrubber.ts` takes the place of this file.
+// A scrub checks this node's files, and compares its data with the other members'. `Scrubber` schedules the work,
+// `PassRunner` walks the key space, `Comparer` votes on one small range and repairs it, and `Responder` answers peers.
+// See `spec/scrub.md`. Browsers use `lib/browser/scrubber.ts` instead.
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, sleep, withSignal } from '../../base/wait.ts'
 import type { Core } from '../../core/core.ts'
@@ -32,21 +34,21 @@ import { Responder } from './responder.ts'
 const START_DELAY_MS = 1000
 /** Members that are due together begin this far apart. The first one's comparison then counts for all. */
 const STAGGER_MS = 300
-/** A peer that has sent no request for this long, plus the pause that the budget gives a step, leads no comparison. */
+/** After this long without a request, plus one throttling pause, assume that no peer is leading a comparison. */
 const QUIET_MS = 1000
-/** A table's checksums cost far less than a comparison of as many bytes. */
+/** Multiplies the rate limit for table checks, which cost far less per byte than comparisons. */
 const TABLE_BUDGET_FACTOR = 4
-/** A dispute may end when a member returns or the key is written, so it is looked at again this soon. */
+/** Disputed keys are rechecked this often, since a returning member or a write may resolve them. */
 const DISPUTE_INTERVAL_MS = 600_000
 const ERROR_PAUSE_MS = 60_000
-/** For this long after a write, a scrub uses only a share of its budget. Small entries then take 3% of a core. */
+/** For this long after a write, a scrub runs at a reduced rate: about 3% of a CPU with small entries. */
 const WRITING_MS = 500
 const SHARE_WHILE_WRITING = 1 / 3
 
-/** A requested scrub keeps to the budget only while writes commit, and an urgent one never. */
+/** Background work is always throttled, requested work only while writes commit, and urgent work never. */
 type Urgency = 'background' | 'requested' | 'urgent'
 
-/** A part of a scrub that is done: when it began by the monotonic clock, and its period by the wall clock. */
+/** A finished table check or comparison. `endedAt` is wall-clock time. */
 interface Completed<Result> extends Instant {
   readonly endedAt: number
   readonly result: Result
@@ -57,7 +59,6 @@ const NOTHING_CHECKED =
 
 const noFindings: Findings = { keys: 0, bytes: 0, damagedKeys: 0, repairedKeys: 0, disputedKeys: 0 }
 
-/** Decides when this node checks its tables and compares its data, and keeps the results. See `spec/scrub.md`. */
 export class Scrubber {
   /** Absent in a browser. */
   readonly notices?: DamageNotices
@@ -77,7 +78,7 @@ export class Scrubber {
   /** The table check that runs in the background, or for a peer's first request. */
   #tableCheck: Promise<unknown> | null = null
   #indexCheck: Promise<unknown> | null = null
-  /** Calls of `scrub()` that wait for it. */
+  /** The number of `scrub()` calls waiting for `#indexCheck`. */
   #indexWaiters = 0
   #running = 0
 
@@ -108,7 +109,7 @@ export class Scrubber {
     })
   }
 
-  /** Call it in the turn in which the node has read its disk: one that was under repair must not serve a read. */
+  /** Call it synchronously after recovery, so that a node with an unfinished repair serves no read. */
   start ({ repair, progress, repaired }: RecoveredDisk['scrub']): void {
     this.#startedAt = this.#host.env.now()
     this.#progress.start(progress)
@@ -120,7 +121,7 @@ export class Scrubber {
     if (this.#host.settings.scrubIntervalMs !== Infinity) void this.#jobs.background(() => this.#schedule())
   }
 
-  /** Rejects all callers with `error`. Resolves when the store is not used any more. `isOrderly`: it has not failed. */
+  /** Rejects all callers with `error`, and waits for all store access to end. Saves progress if `isOrderly`. */
   async end (error: ReplicatorError, isOrderly: boolean): Promise<void> {
     this.#passes.end()
     await this.#jobs.end(error)
@@ -130,14 +131,13 @@ export class Scrubber {
   /** The entries that repairs have overwritten on this node, oldest first. */
   overwritten (): ReturnType<RepairJournal['entries']> { return this.#journal.entries() }
 
-  /** Ends the report of the entries that were repaired on this node. Resolves with false if there is none. */
+  /** Clears the reported count of repaired entries. Returns false if there was none. */
   async acknowledgeRepairs (): Promise<boolean> {
     if (this.#repairs.current === null) return false
     await this.#forCaller(undefined, () => this.#comparer.acknowledgeRepairs())
     return true
   }
 
-  /** Call it after each step of the core. */
   observe (): void {
     this.#comparer.observe()
     this.#calls.observe()
@@ -176,7 +176,7 @@ export class Scrubber {
     return this.#host.store.hasForeignFiles === true && this.#passes.members.length === 0
   }
 
-  /** Checks the tables of all members, and compares their data. The budget applies only while writes commit. */
+  /** Checks all members' tables, and compares their data. Throttled only while writes commit. */
   scrub (signal?: AbortSignal): Promise<ScrubReport> {
     return this.#forCaller(signal, async signal => {
       const { env, settings } = this.#host
@@ -220,8 +220,8 @@ export class Scrubber {
   }
 
   /**
-   * For data that are about to leave this node: compares a range (null: all data) with the members that are there,
-   * and repairs it. Rejects if it may still be wrong.
+   * Compares a range (null: all data) with the connected members, and repairs it, before it is exported. Rejects if it
+   * may still be wrong.
    */
   async confirm (range: KeyRange | null, signal?: AbortSignal): Promise<void> {
     await this.#confirm({ ranges: [range ?? ALL_DATA] }, signal)
@@ -244,7 +244,7 @@ export class Scrubber {
     })
   }
 
-  /** Unlike the background, a caller keeps the process alive, and is rejected as soon as its signal aborts. */
+  /** Runs a job that a caller awaits: keeps the process alive, and rejects as soon as `signal` aborts. */
   async #forCaller<Result> (signal: AbortSignal | undefined, job: (signal: AbortSignal) => Promise<Result>) {
     const keepAlive = this.#host.env.setTimer(() => {}, Number.MAX_SAFE_INTEGER)
     try {
@@ -273,7 +273,7 @@ export class Scrubber {
     }
   }
 
-  /** Goes on with the pass that a restart has interrupted, or else begins one. */
+  /** Resumes the pass that a restart interrupted, or starts a new one. */
   async #compareInBackground (): Promise<void> {
     const { env } = this.#host
     const { signal } = this.#jobs
@@ -292,7 +292,7 @@ export class Scrubber {
       if (pass === null) {
         await this.#compareAll(options)
       } else {
-        // Its counts are of a part, and the peers may have missed the rest. So it counts only as this node's progress.
+        // A resumed pass has partial totals, and peers may have missed its beginning, so it counts only for this node.
         const { tally, repairs } = await this.#passes.run({ ...options, ranges: [[pass.next, ALL_DATA[1]]] })
         await abortable(repairs, signal)
         this.#checkExpiryIndex(tally.findings)
@@ -311,7 +311,7 @@ export class Scrubber {
     await this.#passes.repair(from)
   }
 
-  /** False while this node is not in its cluster yet, or can leave the comparison to a member that leads one. */
+  /** Whether this node should start a comparison: not before it has joined, and normally not while a peer leads one. */
   async #shouldLead (): Promise<boolean> {
     const { env, settings } = this.#host
     const core = this.#host.core()
@@ -325,7 +325,7 @@ export class Scrubber {
     return env.now() - this.#responder.askedAt > QUIET_MS + stepMs
   }
 
-  /** A pass that a majority has taken part in counts as a scrub of each of them. */
+  /** Compares all data. If a majority takes part, the pass counts as a scrub for each participant. */
   async #compareAll (options: Omit<PassOptions, 'ranges'>): Promise<PassResult> {
     const { env } = this.#host
     const at = env.now()
@@ -357,7 +357,10 @@ export class Scrubber {
     this.#checkExpiryIndex(result)
   }
 
-  /** The first check ignores the budget once a peer or a repair waits for it, or restarts have kept it from ending. */
+  /**
+   * Starts or joins a table check. The first after start-up is unthrottled if it is overdue, or blocks a peer or a
+   * repair.
+   */
   #checkTablesInBackground (): Promise<unknown> {
     const { signal } = this.#jobs
     const isLate = this.#progress.tablesAgeMs > this.#host.settings.scrubIntervalMs
@@ -381,7 +384,9 @@ export class Scrubber {
     }
   }
 
-  /** Only after a comparison: the index entry of a wrong record could have its key deleted on all members. */
+  /**
+   * Checks the index only after a clean comparison: indexing a wrong expiry record could delete its key on all members.
+   */
   #checkExpiryIndex ({ damagedKeys, repairedKeys, disputedKeys }: Findings): void {
     const host = this.#host
     const isSound = disputedKeys === 0 && damagedKeys === repairedKeys && !host.isDamaged()

@@ -8,11 +8,11 @@ import { sizeOf } from './entries.ts'
 
 const SAMPLES_MAX = 100
 
-/** Adds up the steps of one pass over the data. */
+/** Accumulates the results of one pass over the data. */
 export class Tally {
-  /** The peers that have taken part in every step so far. */
+  /** The peers that have taken part in every comparison so far. */
   peers: readonly MemberId[]
-  /** For each member, on how many entries it was outvoted, and how many it has repaired. */
+  /** The number of outvoted entries per member. */
   readonly damaged = new Map<MemberId, number>()
   readonly repaired = new Map<MemberId, number>()
   disputedKeys = 0
@@ -37,7 +37,7 @@ export class Tally {
     }
   }
 
-  /** A member has compared all its data, and repaired `count` entries. This pass may have seen more or fewer. */
+  /** Records that a member's full repair fixed `count` entries. This pass may have seen more or fewer. */
   onRepaired (member: MemberId, count: number): void {
     const total = Math.max(this.damaged.get(member) ?? 0, (this.repaired.get(member) ?? 0) + count)
     this.damaged.set(member, total)

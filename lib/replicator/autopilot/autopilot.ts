@@ -1,4 +1,6 @@
-// In a browser, `lib/browser/autopilot.ts` takes the place of this file.
+// This folder lets a removed or damaged node rejoin with an empty store. `probe.ts` collects the other nodes' statuses,
+// `rejoin-rules.ts` decides when rejoining is safe, and a `Volume` sets the old data aside. In a browser,
+// `lib/browser/autopilot.ts` replaces this file.
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
@@ -30,17 +32,16 @@ import { decideRejoin, kindOf } from './rejoin-rules.ts'
 import { emptyState, withSetAside } from './set-aside-records.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
-/** How often a node that has stopped looks at what its probe has heard. */
+/** How often a stopped node checks its probe's results. */
 const POLL_MS = 100
 /** A wait is reported when it has lasted this long. */
 const REPORT_DELAY_MS = 2000
 
-/** The runner, as autopilot needs it. */
 export interface AutopilotHost {
   readonly db: AnyLevel
   readonly env: Environment
   readonly internals: Internals
-  /** Those of `addPeer()`. */
+  /** The peers added with `addPeer()`. */
   readonly addedPeers: readonly Address[]
   readonly trust: Trust
   interception (): Interception
@@ -51,7 +52,7 @@ export interface AutopilotHost {
   onError (error: Error): void
 }
 
-/** Why a node is restarted: to set its data aside, or to delete removed data for their room. */
+/** Why a node restarts: to set its data aside, or to free disk space by deleting data set aside after a removal. */
 type RestartReason = AsideKind | 'full'
 
 /** An observer has no option `autopilot`, but sets a damaged LevelDB aside in the same way. */
@@ -65,7 +66,7 @@ export function needsAutopilot (db: AnyLevel, settings: Settings, internals: Int
  * that was removed or is damaged by an empty one, in the same run. See `spec/autopilot.md`.
  */
 export class Autopilot implements Restarter {
-  /** For each node. They follow what is remembered: a node that has known a cluster joins that, and founds none. */
+  /** The settings for each new node. Once a cluster is remembered, they make the node join it, and never found one. */
   readonly settings: Settings
   readonly reopener: StoreReopener
   /** Null on an observer, which has no files of autopilot until it first finds damage. */
@@ -81,15 +82,15 @@ export class Autopilot implements Restarter {
   /** Resolves when the volume is locked and the state is read; null while the database is closed. */
   #loading: Promise<void> | null = null
   #saving: Promise<void> = Promise.resolve()
-  /** Why the store could not be opened, until the node has been told. */
+  /** The error of opening the store, kept until `prepare()` passes it to the node. */
   #openError: unknown = null
   #restarting: Promise<void> = Promise.resolve()
   #isReleasing = false
-  /** A node of this replicator has been a ready member. */
+  /** Whether any node of this replicator has been a ready member. */
   #wasMember = false
   #describeWait: () => string = () => ''
 
-  /** Before the database is intercepted. Throws LEVEL_NOT_SUPPORTED for a database whose data cannot be set aside. */
+  /** Must run before the database is intercepted. Throws LEVEL_NOT_SUPPORTED if its data cannot be set aside. */
   constructor (settings: Settings, host: AutopilotHost) {
     const options = this.#options = settings.autopilot
     this.#host = host
@@ -107,7 +108,7 @@ export class Autopilot implements Restarter {
         }
   }
 
-  /** What this node waits for, for people; empty if autopilot has nothing to add to what the node says. */
+  /** Describes why the node is waiting; empty if the node's own description suffices. */
   waitingFor (node: Node): string {
     if (node.isRestarting) return this.#describeWait()
     if (this.#options === null || this.#state === null || node.core?.knownView !== null) return ''
@@ -116,7 +117,7 @@ export class Autopilot implements Restarter {
 
   get setAsides (): DamageRecord[] { return unexpired(this.#state?.setAsides ?? [], this.#host.env.wall()) }
 
-  /** Ends the reports of all set-asides so far, durably. Resolves with their number. */
+  /** Durably clears the set-aside warnings, and returns their number. */
   async acknowledge (): Promise<number> {
     const { setAsides } = this
     if (this.#state === null || setAsides.length === 0) return 0
@@ -162,7 +163,7 @@ export class Autopilot implements Restarter {
     try {
       const kind = await this.#interrupted()
       if (kind !== null) this.#reportSetAside(kind, await this.#whileDetached(() => this.#setAside(kind)), null)
-      // A crash came between the end of a move and its event.
+      // The process crashed after a set-aside, but before reporting it.
       if (this.#state?.isUnreported === true) {
         this.#reportSetAside('damaged', this.#volume.kept?.('damaged') ?? null, null)
       }
@@ -181,13 +182,13 @@ export class Autopilot implements Restarter {
       this.#withDiskAdvice(error)
       return null
     }
-    // If the restart fails, its error takes the place of this one.
+    // Revoke trust in the data now, since a failed restart would replace this error.
     if (error.code === codes.corruption) this.#host.trust.revoke()
     this.#describeWait = () => 'autopilot is restarting this node'
     this.#restarting = this.#restart(run, kind, error, kind === 'full' ? hasRoom : undefined)
       .catch(async (cause: unknown) => {
         if (isFullDisk(cause) && !this.#canMakeRoom(cause)) {
-          // The next node fails with this, and so waits for room. Its start takes up what is left undone.
+          // The next node fails with this error, waits for space, and then finishes the interrupted work.
           this.#openError = storeError(FAILED, cause)
           if (await run.replaceNetwork() && !run.stopping) run.replaceNode(this.prepare())
           this.#openError = null
@@ -213,7 +214,7 @@ export class Autopilot implements Restarter {
     })
   }
 
-  /** The replicator's records are being purged: the database is to be a new one. */
+  /** Deletes the remembered cluster when the replicator's records are purged. */
   async forget (): Promise<void> {
     if (await this.#isInUse()) await this.#volume.writeState(null)
   }
@@ -241,7 +242,7 @@ export class Autopilot implements Restarter {
     return path == null ? '' : `. The damaged data in ${path} take room: move them elsewhere, or delete them`
   }
 
-  /** What the core has done. */
+  /** Reports a membership action of the core, or stores an expulsion. */
   onEffect (node: Node, { action, member }: AutopilotEffect): void {
     if (action === 'expel') return this.remember(node)
     const messages = {
@@ -264,7 +265,7 @@ export class Autopilot implements Restarter {
     return await this.#volume.interrupted()
   }
 
-  /** Null if this failure is left to a person. */
+  /** Returns null if the failure needs an operator. */
   #reasonFor (error: unknown): RestartReason | null {
     // An observer with a stale identity may share its database with a process that still runs.
     if (this.#options === null) return damageIn(error) !== null && !isStale(error) ? 'damaged' : null
@@ -275,7 +276,7 @@ export class Autopilot implements Restarter {
 
   #canMakeRoom (error: unknown): boolean { return isFullDisk(error) && this.#volume.kept?.('removed') != null }
 
-  /** Damaged data are evidence, so only a person deletes them for their room. */
+  /** Points a full-disk error to the set-aside damaged data. They are evidence, so only an operator deletes them. */
   #withDiskAdvice<Failure extends Error> (error: Failure): Failure {
     if (isFullDisk(error)) error.message += this.fullDiskAdvice
     return error
@@ -284,7 +285,7 @@ export class Autopilot implements Restarter {
   #load (): Promise<void> {
     this.#loading ??= (async () => {
       await this.#volume.lock().catch(async (error: unknown) => {
-        // The state tells which cluster has to agree before room is made.
+        // Read the state anyway: it names the cluster that must be working before data are deleted for space.
         if (isFullDisk(error)) this.#state = await this.#volume.readState()
         throw error
       })
@@ -311,11 +312,11 @@ export class Autopilot implements Restarter {
     })
   }
 
-  /** Rejects with `error` if the node is to stay out. */
+  /** Rejects with `error` if the node was expelled. */
   async #restart (
     run: Run, kind: RestartReason, error: ReplicatorError, hasRoom?: () => Promise<boolean>
   ): Promise<void> {
-    // The node ends when its failure has been reported.
+    // The node begins to shut down only after reporting its failure.
     await nextTurnOf(this.#host.env)
     await run.node.ended()
     if (this.#options === null) {
@@ -339,7 +340,7 @@ export class Autopilot implements Restarter {
     await this.#retryOnShortage(() => this.openStore(() => run.lock().then(() => this.reopener.open())))
   }
 
-  /** Repeats a step that a full disk has refused, without the removed data. */
+  /** If the disk is full, deletes `autopilot/removed` and retries `step`. */
   async #withRoom<Result> (step: () => Promise<Result>): Promise<Result> {
     try {
       return await step()
@@ -351,7 +352,7 @@ export class Autopilot implements Restarter {
   }
 
   async #replaceData (kind: AsideKind, error: ReplicatorError): Promise<void> {
-    // Durable first: a node without data must not found a cluster, and a start that finishes the move needs its cause.
+    // Persist this first: an emptied node must not found a cluster, and a resumed set-aside needs its cause.
     const state = { ...this.#knownState, pending: damageIn(error) ?? undefined }
     await this.#withRoom(() => this.#save(state, true))
     const path = await this.#whileDetached(() => this.#withRoom(() => this.#setAside(kind)))
@@ -361,24 +362,24 @@ export class Autopilot implements Restarter {
     this.#reportSetAside(kind, needsRoom ? null : path, error)
   }
 
-  /** Only after a majority has been seen to work without this node. */
+  /** Safe only once a majority has been seen to work without this node. */
   async #deleteRemoved (): Promise<void> {
     // LevelDB takes its lock before it writes, so a full disk shows that no other process has the lock.
     await this.#load().catch((error: unknown) => { if (!isFullDisk(error)) throw error })
     await this.#volume.deleteRemoved?.()
     this.#host.warn('the data in autopilot/removed were deleted, since the disk has no room for two copies')
-    // The full disk may have refused the lock, and the last state.
+    // Locking and saving may have failed while the disk was full.
     await this.#load()
     await this.#save(this.#knownState, true)
   }
 
-  /** Where the state is missing or unreadable, the option `cluster` tells whose data these are. */
+  /** Falls back to the option `cluster` if the stored state is missing or unreadable. */
   get #knownState (): AutopilotState {
     const state = this.#state ?? emptyState
     return { ...state, cluster: state.cluster || this.settings.cluster }
   }
 
-  /** Resolves with null if the run stops first. */
+  /** Probes the cluster until the node may restart, or is expelled. Returns null if the run stops first. */
   async #awaitVerdict (
     run: Run, kind: RestartReason, error: ReplicatorError, hasRoom?: () => Promise<boolean>
   ): Promise<'set-aside' | 'expelled' | 'room' | null> {
@@ -439,7 +440,7 @@ export class Autopilot implements Restarter {
     })
   }
 
-  /** `error`: null if an earlier start began the move. */
+  /** `error` is null if an earlier start began the set-aside. */
   #reportSetAside (kind: AsideKind, path: string | null, error: ReplicatorError | null): void {
     const record = kind === 'damaged' ? this.#state?.setAsides?.at(-1) : undefined
     const why = `${reasons[kind]}${record === undefined ? '' : ` (${record.code}: ${record.cause})`}`
@@ -454,7 +455,7 @@ export class Autopilot implements Restarter {
     if (this.#state?.isUnreported === true) this.#saveInBackground({ ...this.#state, isUnreported: undefined })
   }
 
-  /** Repeats a step that fails for a shortage, until the database closes. */
+  /** Retries `step` while descriptors or kernel memory are short, until the database closes. */
   #retryOnShortage<Result> (step: () => Promise<Result>): Promise<Result> {
     const when = (error: Error): boolean => isShortage(error) && !this.#isReleasing
     return retry(step, { when, pause: backoff(this.#host.env, POLL_MS, REPORT_DELAY_MS) })
@@ -490,7 +491,7 @@ function describeWait (
   return `${stopped} until ${until}${unreached}${remedy}`
 }
 
-/** Null unless it is a whole LevelDB. */
+/** Returns the directory of a root LevelDB, or null for other databases. */
 function locationOf (db: AnyLevel): string | null {
   const { location } = db as { readonly location?: unknown }
   return privateApi(db).parent == null && isLevelDb(db) && typeof location === 'string' ? location : null

@@ -20,7 +20,7 @@ export class CacheOwner {
   readonly #properties: OwnProperties
   #owner: AnyLevel | null = null
 
-  /** Installed before the interception, so below it. `Store`: the class that implements `db`. */
+  /** Must be installed before the interception. `Store` is the class that implements `db`. */
   constructor (db: AnyLevel, Store: new (location: string) => AnyLevel, location: string) {
     const properties = this.#properties = new OwnProperties(db)
     const [open, close] = [properties.original('_open'), properties.original('_close')]
@@ -45,10 +45,13 @@ export class CacheOwner {
     })
   }
 
-  /** The cache is not that of the program's instance. */
+  /** Whether the hidden instance is open, so that closing the program's instance frees no cache. */
   get isOpen (): boolean { return this.#owner !== null }
 
-  /** Gives up the hidden share, and leaves the cache to any other threads. Only a probe shows that this has worked. */
+  /**
+   * Tries to have the hidden instance garbage collected, leaving the cache to other threads. The caller must verify the
+   * result.
+   */
   async abandon (): Promise<void> {
     if (this.#owner === null) return
     const collect = garbageCollector()
@@ -63,7 +66,7 @@ export class CacheOwner {
     }
   }
 
-  /** Where the database stays open, the wrappers stay, since its close has to close the owner. */
+  /** Keeps the wrappers while the database is open, since closing it must close the hidden instance. */
   uninstall (): void { if (this.#owner === null) this.#properties.restore() }
 
   async #close (): Promise<void> {

@@ -14,11 +14,11 @@ import { makeDirectory, syncDirectory, unless, retryIfBusy, writeSynced } from '
 import { CacheOwner } from './cache-owner.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
-/** The files of LevelDB, but for its lock. Whatever else is in the directory belongs to the user. */
+/** Matches LevelDB's files, except LOCK. Other files belong to the user. */
 const STORE_FILE = /^(CURRENT|IDENTITY|LOG(\.old)?|(MANIFEST|OPTIONS)-\d+|\d+\.(log|ldb|sst|dbtmp))$/
 /** The directory of the replicator's log. It may be a link or a mount point, so only the node's files move. */
 const LOG_DIRECTORY = 'quorum-level'
-/** Empty where a node could not read it from its damaged store. */
+/** An id may be empty, if a damaged store could not supply it. */
 const ID = /^([0-9a-f]{32})?$/
 
 type StoreClass = new (location: string, options?: object) => AnyLevel
@@ -26,18 +26,18 @@ type StoreClass = new (location: string, options?: object) => AnyLevel
 const isStoreFile = (name: string): boolean => STORE_FILE.test(name) || name === 'LOCK'
 const isNodeFile = (name: string): boolean => parseName(name) !== null || GUARD_FILES.includes(name)
 
-/** The directory of a LevelDB. Autopilot's files are in a subdirectory, since it may be a mount point. */
+/** A LevelDB directory. It may be a mount point, so autopilot's files are inside it. */
 export class DirectoryVolume implements Volume {
   readonly #location: string
-  /** As the program wrote it: classic-level knows a shared database by this text. */
+  /** The unresolved location, by which classic-level identifies a shared database. */
   readonly #given: string
   readonly #own: string
   readonly #Store: StoreClass
   readonly #cacheOwner: CacheOwner | null
-  /** An empty database. LevelDB's is the only lock that Node.js can have the system release when a process dies. */
+  /** An empty database used as a lock, since Node.js has no other lock that is released when the process dies. */
   #lock: AnyLevel | null = null
 
-  /** `closesShared`: also a database with `multithreading` is to be closed for a set-aside. */
+  /** `closesShared`: whether a set-aside may close a database with `multithreading`. */
   constructor (db: AnyLevel, location: string, closesShared = false) {
     this.#location = path.resolve(location)
     this.#given = location
@@ -58,7 +58,7 @@ export class DirectoryVolume implements Volume {
     const location = path.join(this.#own, 'lock')
     this.#lock = await this.#open(location).catch(async (error: { code?: unknown }) => {
       if (error.code === 'LEVEL_LOCKED' || isShortage(error)) throw error
-      // It holds no data, so damage to it is no reason to stop.
+      // The lock database holds no data, so recreate it if it is damaged.
       for (const name of await fs.promises.readdir(location)) {
         if (STORE_FILE.test(name)) await fs.promises.rm(path.join(location, name), { force: true })
       }
@@ -94,8 +94,8 @@ export class DirectoryVolume implements Volume {
   }
 
   /**
-   * classic-level does not tell how many share a database, and the close of one frees a cache that the others use. So
-   * a shared database is closed only if a `CacheOwner` has that cache. A probe then tells whether others remain.
+   * Closing a shared classic-level frees a cache that other threads may use, and their number is unknown. So this
+   * closes one only if a `CacheOwner` holds the cache, and then probes for remaining users.
    */
   async closeStore (close: () => Promise<void>): Promise<void> {
     const owner = this.#cacheOwner?.isOpen === true ? this.#cacheOwner : null
@@ -105,7 +105,7 @@ export class DirectoryVolume implements Volume {
     if (owner !== null && await this.#probe() === 'shared') throw sharedError()
   }
 
-  /** Can be repeated after a crash at any point: the partial directory is there until all files are in it. */
+  /** Can be repeated after any crash: the `.partial` directory exists until all files are moved. */
   async setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string> {
     const user = await this.#probe()
     if (user !== null) throw user === 'shared' ? sharedError() : user
@@ -117,7 +117,7 @@ export class DirectoryVolume implements Volume {
     await moveFiles(path.join(this.#location, LOG_DIRECTORY), path.join(partial, LOG_DIRECTORY), isNodeFile)
     await moveFiles(this.#location, partial, name => name === 'CURRENT')
     await dropOlder(whole, partial, isStoreFile)
-    // No shortage may come after the rename: a repetition would replace the data by an empty set-aside.
+    // No retryable error may follow the rename: a retry would replace these data by an empty set-aside.
     await syncDirectory(this.#own, () => retryIfBusy(() => fs.promises.rename(partial, whole)))
     return whole
   }
@@ -127,7 +127,7 @@ export class DirectoryVolume implements Volume {
     try {
       return fs.lstatSync(directory).isDirectory() && fs.readdirSync(directory).some(isStoreFile) ? directory : null
     } catch {
-      // What cannot be listed can neither be named with certainty, nor deleted.
+      // An unreadable directory can be neither reported reliably nor deleted.
       return null
     }
   }
@@ -190,7 +190,7 @@ function storeClassOf (db: AnyLevel): StoreClass {
   return prototype.constructor as StoreClass
 }
 
-/** None if the directory is missing, or is a link. */
+/** Returns no files if the directory is missing or a symbolic link. */
 async function filesIn (directory: string, isWanted: (name: string) => boolean): Promise<string[]> {
   if ((await unless(['ENOENT'], fs.promises.lstat(directory)))?.isDirectory() !== true) return []
   const entries = await fs.promises.readdir(directory, { withFileTypes: true })
@@ -215,7 +215,7 @@ async function moveFiles (from: string, to: string, isWanted: (name: string) => 
   await syncDirectory(from)
 }
 
-/** Deletes an older set-aside. What is not ours in it moves to the newer one. A link is deleted, and not followed. */
+/** Deletes an older set-aside, moving the user's files in it to the newer one. Never follows links. */
 async function dropOlder (older: string, newer: string, isOurs: (name: string) => boolean): Promise<void> {
   const found = await unless(['ENOENT'], fs.promises.lstat(older))
   if (found === undefined) return
@@ -238,7 +238,7 @@ function sharedError (): ReplicatorError {
   )
 }
 
-/** A damaged file still shows that this node has known a cluster. The database tells the rest again. */
+/** A damaged file still proves that this node had a cluster. The details are relearned from the database. */
 function parseState (text: string): AutopilotState {
   const unknown: AutopilotState = { cluster: '', id: '', repairedAt: null, expulsions: [] }
   try {

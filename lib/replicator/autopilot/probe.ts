@@ -15,14 +15,14 @@ export interface ProbeOptions {
   readonly settings: Settings
   readonly env: Environment
   readonly resolver: Resolver | undefined
-  /** Only nodes of this cluster, or of an heir, are heard; empty: of any. */
+  /** Accepts only nodes of this cluster or its successor after a recovery; empty accepts any. */
   readonly cluster: string
   readonly peers: readonly Address[]
 }
 
 /**
- * Hears what the other nodes say of themselves, without a store or a core. It connects under an id of its own, and
- * sends no STATUS: so it takes no part, and nodes that list its address found no cluster meanwhile.
+ * Collects the other nodes' statuses, without a store or core. It connects under a random id and sends no STATUS, so it
+ * never votes, and nodes that list its address cannot found a cluster meanwhile.
  */
 export class Probe {
   readonly id: MemberId
@@ -57,7 +57,7 @@ export class Probe {
   /** The addresses and names without a connected peer, each with its last error. */
   get missing (): string[] { return this.#links.missing }
 
-  /** Its network has to be closed, too. */
+  /** The caller must also close the network. */
   stop (): void { this.#links.stop() }
 
   #take (input: Input): void {

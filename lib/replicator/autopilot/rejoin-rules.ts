@@ -9,10 +9,16 @@ import { isOtherMember, namesakeOf, workingView } from '../../core/views/autopil
 import { damageIn } from '../../store/damage.ts'
 import type { AsideKind, AutopilotState } from './volume.ts'
 
-/** Damaged data are set aside at most once in this time: a bad disk, or a bug, must not have a node copy for ever. */
+/**
+ * The least time between set-asides of damaged data, so that a bad disk or a bug cannot cause endless snapshot
+ * transfers.
+ */
 export const REPAIR_INTERVAL_MS = 3_600_000
 
-/** What a new copy would cure; null for any other failure, such as a full disk, a downgrade or a divergence. */
+/**
+ * Classifies the failures that rejoining empty would fix. Null for others, such as a full disk, a downgrade or a
+ * divergence.
+ */
 export function kindOf (error: unknown): AsideKind | null {
   const { code, cause } = (error ?? {}) as { code?: unknown, cause?: unknown }
   if (code === codes.removed) return 'removed'
@@ -21,22 +27,24 @@ export function kindOf (error: unknown): AsideKind | null {
 }
 
 export interface RejoinFacts {
-  /** `'full'`: the node needs the room of its removed data. */
+  /** `'full'`: the node must delete `autopilot/removed` for space. */
   readonly kind: AsideKind | 'full'
   readonly isObserver?: boolean
-  /** The data are an old copy, which says nothing about the disk. */
+  /** Whether the data are merely outdated, which does not suggest a bad disk. */
   readonly isStale?: boolean
-  /** This process has been a member, so a node with its name has displaced it. Otherwise it is the newcomer. */
+  /**
+   * Whether this process has been a member. If so, a node with its name has displaced it; otherwise it is the newcomer.
+   */
   readonly wasMember: boolean
   readonly name: string
   readonly state: AutopilotState
-  /** Of the connected nodes. */
+  /** The latest STATUS of each connected node. */
   readonly statuses: ReadonlyMap<MemberId, StatusMessage>
   readonly expulsions: ReadonlyMap<MemberId, readonly Expulsion[]>
   readonly wall: number
   /** For how long the verdict has been `'successor-away'`, as a share of `deadAfterMs`. */
   readonly successorAway: number
-  /** The verdict has been `'successor'` for longer than a half-open connection of this node can last. */
+  /** Whether the verdict has been `'successor'` for longer than this node's own half-open connection could explain. */
   readonly hadSuccessor?: boolean
 }
 
@@ -59,16 +67,16 @@ export function decideRejoin (facts: RejoinFacts): RejoinVerdict {
   if ([...facts.state.expulsions, ...reported].some(({ id }) => id === self)) return 'expelled'
   if (view === null) return 'no-majority'
   if (kind === 'full') return 'set-aside'
-  // The last repair of another member says nothing about this disk.
+  // The recorded repair does not count if these files came from another member.
   if (isTooSoon && !isOtherMember(view, self, name)) return 'too-soon'
   const isSeen = (member: MemberId): boolean =>
     statuses.has(member) || view.members.some(id => statuses.get(id)?.connected.includes(member))
-  // A clone with the name of its original would replace that at its next restart.
+  // A clone must not rejoin under its original's name: it would replace the original when that restarts.
   const hasOriginal = name !== '' && nameOf(view, self) === name && (isSeen(self) || facts.hadSuccessor === true)
   const successor = view.members.includes(self) ? hasOriginal ? self : null : namesakeOf(view, name, self)
   if (successor === null) return 'set-aside'
   if (isSeen(successor)) return 'successor'
-  // A newcomer does what a node with an empty directory would: it replaces a namesake that answers to nobody.
+  // Like a node with an empty directory, a newcomer replaces an unreachable member with its name.
   const isNewcomer = !facts.wasMember && successor !== self
   return isNewcomer || facts.successorAway >= 1 ? 'set-aside' : 'successor-away'
 }

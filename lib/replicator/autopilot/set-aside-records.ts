@@ -1,4 +1,4 @@
-/** How a set-aside of damaged data enters autopilot's state. Pure. */
+/** Pure helpers that record set-asides in autopilot's state. */
 import { codes } from '../../base/errors.ts'
 import type { DamageCause } from '../../store/damage.ts'
 import { RECORDS_MAX } from '../../store/damage.ts'

@@ -6,11 +6,11 @@ export type AsideKind = 'damaged' | 'removed'
 
 /** What a node remembers outside its database, so that it outlives the data. See `spec/autopilot.md`, "Files". */
 export interface AutopilotState {
-  /** The cluster that this node has known last; empty if the record of it cannot be read. */
+  /** The node's last known cluster; empty if the record is unreadable. */
   readonly cluster: string
-  /** The id that it had there. */
+  /** The node's id in that cluster. */
   readonly id: string
-  /** When it last set damaged data aside, in milliseconds since 1970; null: never. */
+  /** When damaged data were last set aside, in milliseconds since 1970; null if never. */
   readonly repairedAt: number | null
   readonly expulsions: readonly Expulsion[]
   /** The set-asides of damaged data that nobody has acknowledged, oldest first. */
@@ -21,9 +21,9 @@ export interface AutopilotState {
   readonly isUnreported?: true | undefined
 }
 
-/** The place of a database, as autopilot needs it. */
+/** The storage around a database, where autopilot keeps its state and set-aside data. */
 export interface Volume {
-  /** Whether autopilot has any files here. Default: it has. */
+  /** Whether autopilot has any files here. True if the method is absent. */
   isInUse? (): Promise<boolean>
   /** Keeps other processes out, also while the store is closed. Rejects with LEVEL_LOCKED. Idempotent. */
   lock (): Promise<void>
@@ -39,14 +39,14 @@ export interface Volume {
   /** Restores the methods of the database. */
   uninstall? (): void
   /**
-   * While the store is closed: leaves an empty database. Resolves with where the data are; null if not kept. Awaits
-   * `onBegun` at a time when a crash would leave it `interrupted()`.
+   * Empties the closed store, and returns the path of its old data, or null if they were deleted. Awaits `onBegun` once
+   * `interrupted()` would detect a crash.
    */
   setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string | null>
   /** Where data of this kind are kept; null if none are. */
   kept? (kind: AsideKind): string | null
-  /** Whether the free space would hold the removed data once more. */
+  /** Whether the free space is at least the size of the data set aside as 'removed'. */
   hasRoomForCopy? (): Promise<boolean>
-  /** Deletes the removed data. Damaged data are never deleted for room. */
+  /** Deletes the data set aside as 'removed'. Damaged data are never deleted for space. */
   deleteRemoved? (): Promise<void>
 }

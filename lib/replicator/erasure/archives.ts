@@ -6,7 +6,7 @@ export interface RunningArchive {
 
 const byDatabase = new WeakMap<object, Set<RunningArchive>>()
 
-/** Each archive adds itself, and deletes itself when it has ended. */
+/** Returns the database's running archives, which add and remove themselves. */
 export function archivesOf (db: object): Set<RunningArchive> {
   const archives = byDatabase.get(db) ?? new Set()
   byDatabase.set(db, archives)

@@ -4,7 +4,6 @@ import type { Settings } from '../../config/options.ts'
 import type { Interception } from '../../database/intercept.ts'
 import type { Node } from '../../node/node.ts'
 
-/** What an erasure needs of its replicator. */
 export interface ErasureHost {
   readonly runner: {
     readonly db: AnyLevel
@@ -14,7 +13,7 @@ export interface ErasureHost {
   }
   readonly settings: Settings
   readonly internals: { readonly env: Environment }
-  /** By name. */
+  /** The running exchanges, by name. */
   readonly exchanges: ReadonlyMap<string, unknown>
 }
 

@@ -6,7 +6,7 @@ import { compareBytes } from '../../wire/bytes.ts'
 const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 const textOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 
-/** The indexes of the table in whose rows the range begins or ends, unless the range covers them. */
+/** Returns the index ranges of the tables in which the range begins or ends, unless it already covers them. */
 export async function indexRangesOf (store: Store, [gte, lt]: KeyRange): Promise<KeyRange[]> {
   const ranges: KeyRange[] = []
   for (const sublevel of new Set([gte, lt].map(key => /^(![^!]+!)+/.exec(textOf(key))?.[0]))) {

@@ -20,9 +20,9 @@ export interface ErasedNode {
   id: string
   name: string
   role: 'member' | 'witness' | 'observer'
-  /** It has checked that its log and its tables have none of the values any more. */
+  /** Whether the node has verified that its log and tables no longer hold the values. */
   done: boolean
-  /** Why it is not done; empty if it is. */
+  /** Why the node is not done; empty if it is. */
   why: string
 }
 
@@ -31,14 +31,14 @@ export const remainingKinds = ['archive', 'exchange', 'set-aside', 'scrub-record
 /** A place that may still have the values, and that an erasure does not change. */
 export interface RemainingCopy {
   kind: typeof remainingKinds[number]
-  /** The name of the node that has reported it, or else its id. */
+  /** The reporting node's name, or else its id. */
   node: string
   /** The archive's folder, the exchange's name, or the directory; empty for the other kinds. */
   where: string
 }
 
 export interface EraseReport {
-  /** All of `nodes` are done. See `remaining` too. */
+  /** Whether all `nodes` are done. See also `remaining`. */
   complete: boolean
   /** All members, and the connected observers. */
   nodes: ErasedNode[]

@@ -18,7 +18,9 @@ import type { Waiter } from './host.ts'
 import { isIndexEntry } from './index-keys.ts'
 
 const BLOCKS_PER_TURN = 16
-/** How long the snapshots from before the eraser's own writes get to close, once one has kept such a write. */
+/**
+ * How long to wait for older snapshots to close, after one has kept a write of the eraser from being compacted away.
+ */
 const SNAPSHOT_WAIT_MS = 1000
 const WRITE_AHEAD_LOG = /^(\d+)\.log$/
 const TABLE = /^(\d+)\.(ldb|sst)$/
@@ -38,7 +40,7 @@ export class TableEraser {
   /** The keys that `#compact()` has written. They contain keys that are being erased. */
   readonly #written = new Set<string>()
 
-  /** Call `erase()` at once: it closes the MANIFEST. */
+  /** Opens the MANIFEST, which only `erase()` closes. */
   constructor (db: AnyLevel, store: Store, location: string, waiter: Waiter) {
     const tail = ManifestTail.open(location)
     if (tail === null) throw new Error('Its store is not a LevelDB, so its files cannot be checked')
@@ -162,7 +164,7 @@ export class TableEraser {
     const wasKept = keys.some(key => this.#written.has(idOf(key)))
     for (const key of [...absent, ...rewritten]) this.#written.add(idOf(key))
     if (rewritten.length > 0) await writeStateOf(rootOf(privateApi(this.#db))).guard?.rewrite(rewritten)
-    // Never empty: a batch also waits while the store is reopened, and `compactRange()` follows in the same turn.
+    // Always write a batch: it waits out a reopening of the store, so `compactRange()` finds the store open.
     const deleted = [RESERVED, ...absent.map(key => key.subarray(this.#prefix.length))]
     await this.#store.batch(deleted.map(key => ({ type: 'del', key })), { sync: false })
     if (wasKept) {

@@ -8,39 +8,36 @@ import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { operationAt } from '../../wire/operations.ts'
 
-/** A write, as far as it touches a range. */
+/** The part of one write that lies in a range. */
 export interface Touch {
   readonly group: Group
-  /** Of its entry in the group. */
+  /** The index of the write's entry in `group`. */
   readonly index: number
   /** Where each of the changes begins in the entry's body. */
   readonly offsets: number[]
   readonly changes: LazyList<Operation>
 }
 
-/** Operations that follow each other in the log, sorted by key. */
+/** A key index over consecutive operations of the log. */
 interface IndexSegment {
-  /** The number of the last group that it has operations of. */
+  /** The index in the span of the last group covered. */
   readonly lastGroup: number
-  /** For each operation, in the order of the log: see `FIELDS`. */
+  /** `FIELDS` numbers per operation, in log order. */
   readonly fields: Uint32Array
-  /** The write that each is part of. */
+  /** For each operation, the body of its write. */
   readonly bodies: readonly Uint8Array[]
-  /** Offsets into `bodies`, by key. */
+  /** The operations' indexes, sorted by key. */
   readonly sorted: Uint16Array
 }
 
-/** The numbers of an operation's group and entry, its offset in the body, and the start and the end of its key. */
+/** Stored per operation: group index, entry index, offset in the body, key start, key end. */
 const FIELDS = 5
-/** So many operations are sorted in one turn of the event loop. */
+/** The most operations sorted in one turn of the event loop. */
 const SEGMENT_OPS_MAX = 8192
-/** Sorting costs about as much as reading everything so many times. */
+/** Indexing costs about as much as this many full scans. */
 const SCANS_MAX = 4
 
-/**
- * Consecutive groups of the log, in memory. A few feeds each read through them. If more come, the operations are sorted
- * by key once, and each feed looks up its own.
- */
+/** Consecutive log groups in memory; never empty. Feeds scan them, until enough scans justify an index by key. */
 export class CachedLogSpan {
   readonly #groups: Group[] = []
   /** For each group, the bytes of those before it. */
@@ -48,9 +45,9 @@ export class CachedLogSpan {
   readonly #nextTurn: () => Promise<void>
   readonly #segments: IndexSegment[] = []
   #bytes = 0
-  /** So many groups are in the runs. */
+  /** The number of indexed groups. */
   #indexed = 0
-  /** How many bytes the groups after those have, and how many bytes feeds have read through there. */
+  /** The size of the unindexed groups, and the bytes that feeds have scanned in them. */
   #tail = { bytes: 0, scanned: 0 }
   #indexing: Promise<void> | null = null
 
@@ -61,7 +58,6 @@ export class CachedLogSpan {
 
   get bytes (): number { return this.#bytes }
 
-  /** The position at which it begins. It is never empty. */
   get first (): number { return (this.#groups[0] as Group).first }
 
   get last (): number { return lastPosition(this.#groups.at(-1) as Group) }
@@ -83,7 +79,7 @@ export class CachedLogSpan {
     return group?.first === first ? group : undefined
   }
 
-  /** Await this before `touches()`, unless it is null: the operations are being sorted. */
+  /** Starts indexing if that pays. Await a non-null result before `touches()`. */
   prepare (): Promise<void> | null {
     if (this.#tail.scanned > SCANS_MAX * this.#tail.bytes) {
       this.#indexing ??= this.#index().finally(() => { this.#indexing = null })

@@ -1,3 +1,7 @@
+/**
+ * This folder implements `changes()` and `log()`. This file decodes the raw items of `follow.ts` and `log-feed.ts`. All
+ * feeds of a node share one `FeedHub`, which wakes them, and reads the log through the cache of `log-reader.ts`.
+ */
 import type { AnyLevel } from '../../base/any-level.ts'
 import { lineAt } from '../../core/model/lineage.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
@@ -24,7 +28,7 @@ import type { Logged, CaughtUp } from './log-feed.ts'
 import { followLog } from './log-feed.ts'
 import { decodeFeedCursor, encodeFeedCursor } from './feed-cursor.ts'
 
-/** What `changes()` takes. Bounds and encodings are as for an iterator. */
+/** The options of `changes()`. Bounds and encodings are as for an iterator. */
 export interface ChangesOptions<K, V> {
   /**
    * The sublevel to follow. Both names mean the same.
@@ -55,7 +59,7 @@ export interface ChangesOptions<K, V> {
   signal?: AbortSignal | undefined
 }
 
-/** For a key that expires or is ephemeral: the options of its put; in a piece, the time that was left. */
+/** The lifetime of an expiring or ephemeral key: as given to its put, or in a `Piece` the time left. */
 export type Lasts = { ttlMs?: number, ephemeral?: true }
 
 export type Change<K, V> = ({ type: 'put', key: K, value: V } & Lasts | { type: 'del', key: K, value?: undefined }) & {
@@ -65,49 +69,50 @@ export type Change<K, V> = ({ type: 'put', key: K, value: V } & Lasts | { type: 
 
 /** The place of an item in the log. */
 interface Placed {
-  /** Pass it as `since` to go on after this item. */
+  /** Pass this as `since` to resume after this item. */
   position: string
   /** When it was written, by the time of the log, in milliseconds since 1970. */
   time: number
-  /** The number that this has in the log, as in `stats().applied`. After `recover()`, another write may get it. */
+  /** The item's log position, as in `stats().applied`. After `recover()`, another write may reuse it. */
   number: number
-  /** The name of the history that has this number: see `lineage()`. */
+  /** The id of the log's history at `number`: see `lineage()`. */
   line: string
 }
 
-/** One write, with all that it has changed in the range. With no changes at all: nothing has happened up to here. */
+/** One write's changes within the range. An item without changes only advances the position. */
 export interface Changed<K, V> extends Placed {
-  /** That of the call, if it had one. */
+  /** The write's idempotency key, if it had one. */
   idempotencyKey?: string
   changes: Array<Change<K, V>>
-  /** Only a piece has these. */
+  /** Only a `Piece` has `range` and `entries`. */
   range?: undefined
   entries?: undefined
 }
 
-/** A piece of the present state: `entries` are all that there are in `range`. */
+/** A piece of the present state: `entries` is the complete content of `range`. */
 export interface Piece<K, V> extends Placed {
-  /** As `clear()` takes it. */
+  /** The piece's bounds, in the form that `clear()` takes. */
   range: { gt?: K, gte?: K, lt?: K, lte?: K }
   entries: Array<[key: K, value: V, lasts?: Lasts]>
-  /** Only a write has these. */
+  /** Only a `Changed` item has `changes`. */
   changes?: undefined
 }
 
-/** What `log()` gives. `position`: where to go on after this item. */
+/** An item of `log()`. `position()` returns the token to resume after it. */
 export type LogNews = CaughtUp | Omit<Logged, 'place'> & { readonly line: string, position (): string }
 
 export const readChangesOptions = optionsOf<ChangesOptions<any, any>>('any argument')({
   ...sublevelOptions, ...bounds, valueEncoding: unchecked, since: unchecked, live: unchecked, signal
 })
 
-/** What the kernel may ask of a feed. */
 interface KernelFeedOptions {
-  /** Replaces the range of the options, and may be hidden. */
+  /** Overrides the options' range, and may include hidden keys. */
   readonly range?: KeyRange | undefined
-  /** The state is compared with the other members as it is read. Keys and values are not copied: do not change them. */
+  /**
+   * Whether the initial snapshot is compared with other members. Keys and values are then shared: do not modify them.
+   */
   readonly isCompared?: boolean
-  /** Keys and values are views of the log, without any comparison: do not change or keep them. */
+  /** Whether keys and values share the log's memory: do not modify or keep them. */
   readonly givesViews?: boolean
   /** The changes of a large write come as a `LazyList`, for a caller that only passes them on. */
   readonly isLazy?: true
@@ -121,21 +126,21 @@ export type LazilyChanged<K, V> =
 interface Feed<K, V> {
   readonly node: Node
   readonly news: AsyncGenerator<RawFeedItem[], void, void>
-  /** Received, but not asked for yet. */
+  /** The items read but not yet returned. */
   readonly ahead: RawFeedItem[]
   readonly range: KeyRange
   readonly decoder: Decoder<K, V>
 }
 
 const PIECE_BYTES = 256 * 1024
-/** Up to this many changes, an array is small, and spares their decoding at each pass. */
+/** Up to this many changes are decoded once, into an array, even with `isLazy`. */
 const ARRAY_CHANGES_MAX = 4096
-/** In such pieces, so much of the log is at hand. */
+/** The size of the cache of recent log, as a multiple of the piece size. */
 const RECENT_PIECES = 16
-/** The log always keeps a quarter of its limit. */
+/** An idle feed emits a new position after this share of `logBytesMax` is written. The log always retains a quarter. */
 const LATE_SHARE = 1 / 8
 
-/** All feeds of a database that is replicated by `nodeOf()`, which may be another one later. */
+/** Creates a database's feeds. `nodeOf()` returns the current node, which a restart replaces. */
 export class Changes {
   readonly #db: AnyLevel
   readonly #store: Store
@@ -148,7 +153,7 @@ export class Changes {
   readonly #pieceBytes: number
   #hub: { readonly node: Node, readonly hub: FeedHub } | null = null
 
-  /** `opened`: resolves when the database does not open any more; rejects if it could not. */
+  /** `opened` waits out an opening of the database, and rejects if that fails. */
   constructor (
     db: AnyLevel,
     store: Store,
@@ -170,7 +175,7 @@ export class Changes {
     this.#pieceBytes = pieceBytes
   }
 
-  /** Ends at once when its caller does, also while it waits. */
+  /** Opens a feed. Its `return()` takes effect immediately, even while `next()` waits. */
   follow<K, V> (
     options: ChangesOptions<K, V>, raw?: KernelFeedOptions & { isLazy?: never }
   ): AsyncIterableIterator<Changed<K, V> | Piece<K, V>>
@@ -191,13 +196,13 @@ export class Changes {
     const end = async (): Promise<IteratorResult<never, undefined>> => {
       unlisten()
       isEnded = true
-      // Else nothing waits, and an abort costs more than all the rest. So does the reason that it would make up.
+      // Aborting is expensive, as is its default reason, so abort only if a call is waiting.
       if (pendingCalls > 0) controller.abort(null)
       // The caller of the first `next()` got the error.
       await beginning?.then(({ news }) => news.return(), () => {})
       return { done: true, value: undefined }
     }
-    // Its caller may not ask for more then.
+    // Clean up on abort, since the caller may never call `next()` again.
     if (signal != null) unlisten = onAbort(signal, () => { void end() })
     let { since } = options
     const next = async (): Promise<LazilyChanged<K, V> | Piece<K, V> | undefined> => {
@@ -220,7 +225,7 @@ export class Changes {
         }
         if (!node.isRestarting) return
         raw?.pacer?.onWait()
-        // Autopilot replaces the node: the feed goes on with the next one, after the last item.
+        // The node is restarting: resume on its replacement, after the last item.
         if (beginning === begun) beginning = null
       }
     }
@@ -265,11 +270,11 @@ export class Changes {
     const { node, ...followed } = await this.#source(stop, live)
     const compared = raw?.isCompared === true ? node.scrubber.comparedReader(stop) : undefined
     const news = follow({ ...followed, compared, pacer: raw?.pacer }, raw?.range ?? range, place, stop, live)
-    // The positions of a raw range are those of the whole database.
+    // A kernel feed's positions are encoded for the options' range, not for `raw.range`.
     return { node, news, ahead: [], range, decoder }
   }
 
-  /** The log itself behind a `position` of the whole database. */
+  /** Yields the log after `since`, a position from a feed of the whole database. */
   async * log (since: string, isLocal: boolean): AsyncGenerator<LogNews, void, void> {
     const { range } = decoderOf(this.#db, this.#db, {})
     const place = decodeFeedCursor(since, range)
@@ -283,16 +288,16 @@ export class Changes {
     }
   }
 
-  /** `insists`: until `signal` aborts, it waits for a cluster that is away; else it gives up like a read. */
+  /** With `retries`, waits for an unavailable cluster until `signal` aborts; otherwise times out like a read. */
   async #source (
     signal: AbortSignal | undefined, retries: boolean, isLocal = false
   ): Promise<FeedSource & { readonly node: Node }> {
     const when = (error: Error): boolean => retries && isReadTimeout(error)
     const withRetry = (fn: () => Promise<void>): Promise<void> => abortable(retry(fn, { when, signal }), signal)
     await withRetry(this.#opened)
-    // One that was closed gets another when it opens again.
+    // A reopened database has a new node.
     const node = this.#nodeOf()
-    // Also where the run has stopped during a restart.
+    // The node is still restarting if the run stopped during the restart.
     if (node.isRestarting) throw node.stopError
     try {
       if (!isLocal) await withRetry(async () => { await reachLevel(node, 'Changes', 2) })
@@ -315,7 +320,7 @@ export class Changes {
     }
   }
 
-  /** For what reads the log itself. */
+  /** Returns the node's hub, creating it on first use. */
   hubOf (node: Node): FeedHub {
     if (this.#hub?.node !== node) {
       const hub = new FeedHub(node, this.#env, RECENT_PIECES * this.#pieceBytes, LATE_SHARE * this.#logBytesMax)

@@ -3,21 +3,21 @@ import { ByteReader, ByteWriter } from '../../wire/bytes.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { DIGITS, fromHex, toHex } from '../../wire/hex.ts'
 
-/** How far a feed has come. */
+/** A feed's progress through the log and its initial snapshot. */
 export interface FeedCursor {
-  /** The name that the log has where it was last. */
+  /** The history id at the last delivered position. */
   readonly line: string
-  /** The first position of the group that it reads next. */
+  /** The first position of the next group to read. */
   readonly first: number
-  /** How many entries of that it has given already. */
+  /** The number of entries already delivered from the group at `first`. */
   readonly skip: number
-  /** Of the state, the keys before this one are given; null: all. */
+  /** The next key of the initial snapshot; null once that is complete. */
   readonly next: Uint8Array | null
 }
 
 const FORMAT = 1
 
-/** A text for programs to keep. Only a feed of the same range can use it. */
+/** Encodes the public resume token, which is valid only for the same range. */
 export function encodeFeedCursor ({ line, first, skip, next }: FeedCursor, range: KeyRange): string {
   let begin = prefixes.get(range)
   if (begin === undefined) prefixes.set(range, begin = DIGITS[FORMAT] + digestOf(range).toString(16).padStart(8, '0'))
@@ -26,17 +26,17 @@ export function encodeFeedCursor ({ line, first, skip, next }: FeedCursor, range
   return begin + line + varint(first) + varint(skip) + (writer === null ? '00' : toHex(writer.finish()))
 }
 
-/** The same for all places of a feed, each of which is encoded. */
+/** Caches each range's token prefix, since every item needs a token. */
 const prefixes = new WeakMap<KeyRange, string>()
 
-/** As a ByteWriter writes it, in hex digits. */
+/** Like `ByteWriter.varint()`, but in hex. */
 function varint (value: number): string {
   let text = ''
   for (; value > 0x7f; value = Math.floor(value / 0x80)) text += DIGITS[(value % 0x80) | 0x80]
   return text + DIGITS[value]
 }
 
-/** Null if it is of a feed of another range, or was made by a later version. Throws a TypeError if it is no place. */
+/** Returns null for a token of another range or a later release. Throws a TypeError if it is malformed. */
 export function decodeFeedCursor (text: string, range: KeyRange): FeedCursor | null {
   try {
     const reader = new ByteReader(fromHex(text))

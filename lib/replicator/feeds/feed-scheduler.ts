@@ -1,13 +1,13 @@
 import type { Environment } from '../../base/env.ts'
 
-/** So many steps of feeds run before the event loop gets a turn. */
+/** The most feed steps before yielding to the event loop. */
 const STEPS_MAX = 256
 
 /** Spreads the work of many feeds over turns of the event loop, first come, first served. */
 export class FeedScheduler {
   readonly #env: Pick<Environment, 'nextTurn'>
   #left = STEPS_MAX
-  /** The steps of the coming turns. */
+  /** The deferred steps, one array per future turn. */
   readonly #turns: Array<Array<() => void>> = []
 
   constructor (env: Pick<Environment, 'nextTurn'>) {

@@ -15,11 +15,11 @@ import type { Touch } from './cached-log-span.ts'
 
 type DataEntry = readonly [key: Uint8Array, value: Uint8Array, lasts?: Lifetime | undefined]
 
-/** What a feed gives, in bytes. */
+/** A feed item before its keys and values are decoded. */
 export type RawFeedItem = { readonly place: FeedCursor, readonly time: number } & (
-  /** One write, as far as it touches the range; the key under which it was called, and all of it. */
+  /** One write: its changes in the range, its idempotency key, and its whole encoded body. */
   | { readonly changes: LazyList<Operation>, readonly key?: string | undefined, readonly body?: Uint8Array }
-  /** From this key on, and before the next, the database is exactly this. */
+  /** A snapshot piece: all entries from `from` up to `place.next`. */
   | { readonly from: Uint8Array, readonly entries: readonly DataEntry[] }
 )
 
@@ -27,9 +27,9 @@ export type RawFeedItem = { readonly place: FeedCursor, readonly time: number } 
 export interface Pacer {
   /** How many items the feed has read and not given yet. */
   buffered: number
-  /** Resolves when the feed may read about so many bytes of the log; without them, a piece of the state. */
+  /** Resolves when the feed may read about `logBytes` of the log or, without that argument, a snapshot piece. */
   beforeRead (logBytes?: () => number): Promise<void>
-  /** The feed has dropped what it has read, and may wait for long. */
+  /** Called when the feed holds no data, and may wait for a long time. */
   onWait (): void
 }
 
@@ -37,24 +37,24 @@ export interface FeedSource {
   readonly pacer?: Pacer | undefined
   readonly hub: FeedHub
   readonly store: Store
-  /** About how much of the state comes at once. */
+  /** The approximate size of a snapshot piece. */
   readonly pieceBytes: number
   /** Returns a function that tells whether the data are trusted, and were not repaired since this call. */
   watchTrust (): () => boolean
   /** Resolves when everything is applied that was acknowledged anywhere before. */
   sync (): Promise<void>
-  /** The name that the log has at an applied position; null if that is not known. */
+  /** Returns the history id at an applied position, or null if unknown. */
   lineAt (position: number): string | null
-  /** How long the expiring keys of a range last, by their hex digits. */
+  /** Returns the lifetimes of a range's expiring keys, by key in hex. */
   lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>>
-  /** The source of the state, in place of the store, for as long as it has a member to compare with. */
+  /** Reads snapshot pieces verified against other members. Without such members, the store is read. */
   readonly compared?: Pick<ComparedReader, 'read'> | undefined
 }
 
 /**
- * All changes in a range after a place. Without a place that the log still has: the state, and then all changes. Unless
- * it is live, it ends when nothing more is there. Gives all that is at hand at once: each time costs some turns.
- * The caller empties each array, so that a suspended feed holds no data. `stop` ends a wait with LEVEL_ABORTED.
+ * Yields a range's changes after `since`, or first a snapshot if the log lacks that cursor. Unless live, it ends once
+ * caught up. Items come in arrays, because each yield is costly; the caller empties them, so that a suspended feed
+ * holds no data. `stop` ends a wait with LEVEL_ABORTED.
  */
 export async function * follow (
   source: FeedSource,
@@ -65,10 +65,10 @@ export async function * follow (
 ): AsyncGenerator<RawFeedItem[], void, void> {
   const { hub, watchTrust, sync, lineAt, pacer } = source
   const watch = hub.watch(range)
-  // Many short feeds of a quiet range, each after the last, shall not be left behind, either.
+  // Emit a fresh position, so that a caller that polls a quiet range does not fall behind the log's truncation.
   watch.isLate = since !== null && since.first <= hub.applied
   let { resets } = hub
-  /** The place after so many entries of the group that begins there, if that follows what was told. */
+  /** Returns the cursor after `skip` entries of the group at `first`. Throws a GapError if the data were replaced. */
   const at = (first: number, skip: number, next: Uint8Array | null): FeedCursor => {
     if (resets !== hub.resets) throw new GapError()
     return { line: lineAt(first + skip - 1) ?? NO_LINE, first, skip, next }
@@ -77,10 +77,10 @@ export async function * follow (
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 
   try {
-    // A damaged position must not lead out of the range.
+    // A corrupt cursor must not lead outside the range.
     const next = since?.next ?? null
     let place = next !== null && (compareBytes(next, range[0]) < 0 || compareBytes(next, range[1]) > 0) ? null : since
-    /** Where the log had a gap the last time. */
+    /** The cursor at the last GapError. */
     let gap: FeedCursor | null = null
     if (place === null || !isKnown(place)) {
       await sync()
@@ -91,13 +91,13 @@ export async function * follow (
       const isTrusted = watchTrust()
       try {
         place ??= at(hub.applied + 1, 0, range[0])
-        /** Others may write faster than the consumer reads. */
+        /** A fixed end lets a non-live feed finish even if writers outpace it. */
         const last = isLive ? Infinity : hub.applied
         while (place.next !== null) {
           if (pacer !== undefined) await pacer.beforeRead()
           const piece: Piece = await readPiece(source, [place.next, range[1]])
           if (!isTrusted()) {
-            // Earlier pieces may be wrong too, and no repair is in the log: the state begins again.
+            // Earlier pieces may be wrong too, and repairs bypass the log, so restart the snapshot.
             place = null
             throw new GapError()
           }
@@ -129,16 +129,16 @@ export async function * follow (
         if (!(error instanceof GapError)) throw error
         pacer?.onWait()
         await sync()
-        // No group begins there: the position was damaged.
+        // A second gap at the same cursor means that no group begins there: the cursor is corrupt.
         if (place === gap) place = null
         gap = place
-        // Where the log was replaced, it may still reach back to here.
+        // A replaced log may still contain the cursor.
         if (place !== null && !isKnown(place)) place = null
         watch.touched = 0
       }
     }
 
-    /** The writes in a range from the place to a position. Moves the place behind that. */
+    /** Yields the range's writes from the cursor through `end`, and advances the cursor. */
     async function * writesUpTo (end: number, range: KeyRange): AsyncGenerator<RawFeedItem[], void, void> {
       while ((place as FeedCursor).first <= end) {
         const { first }: FeedCursor = place as FeedCursor
@@ -150,7 +150,7 @@ export async function * follow (
       }
     }
 
-    /** Empties `touches`, and moves the place behind them. */
+    /** Drains `touches` into feed items, and advances the cursor. */
     function takeWrites ({ touches, last }: { touches: Touch[], last: number }): RawFeedItem[] {
       const { first, skip, next }: FeedCursor = place as FeedCursor
       const items: RawFeedItem[] = []
@@ -173,7 +173,7 @@ export async function * follow (
   }
 }
 
-/** Of an empty log. */
+/** The history id of an empty log. */
 const NO_LINE = '0'.repeat(16)
 const NO_CHANGES = new LazyList<Operation>([], () => { throw new RangeError('The list is empty') })
 
@@ -183,7 +183,7 @@ interface Piece {
   entries: readonly DataEntry[]
   /** Where the next piece begins; null if this was the last. */
   readonly next: Uint8Array | null
-  /** The entries are as they are when everything up to here is applied, and nothing else. */
+  /** The log position that the entries reflect exactly. */
   readonly high: number
   readonly time: number
 }
@@ -196,8 +196,8 @@ function takePiece (piece: Piece, place: FeedCursor, from: Uint8Array): RawFeedI
 }
 
 /**
- * Writes go on while the store is read: what is found has some of them, and lacks others. The log has all writes of
- * that time: with them on top, it is the state after the last one.
+ * Reads a consistent piece without blocking writes: it scans the store, and then replays the log entries that were
+ * applied meanwhile.
  */
 async function readPiece (source: FeedSource, [from, to]: KeyRange): Promise<Piece> {
   const { hub, lastingIn, compared, pieceBytes } = source

@@ -12,45 +12,44 @@ import { RangeIndex } from './range-index.ts'
 import { FeedScheduler } from './feed-scheduler.ts'
 import type { CachedLogSpan, Touch } from './cached-log-span.ts'
 
-/** What one feed waits for. */
+/** One feed's subscription to the log. */
 export interface Watch {
-  /** Null: all; then it wakes only if it is late, or if the data are replaced. */
+  /** The watched keys. With null, the feed wakes only when it is late, or the data are replaced. */
   readonly range: KeyRange | null
-  /** The first position of the first group that has touched the range since this was asked for; null if none has. */
+  /**
+   * The position of the first group that wrote to the range since the feed cleared this; null if none, 0 if unknown.
+   */
   touched: number | null
-  /** It has given no position for long: the log may leave it behind. */
+  /** Whether the feed should emit a new position, before the log is truncated past its last one. */
   isLate: boolean
-  /** How much had been written when it gave the last position. */
+  /** The hub's count of written bytes when the feed last emitted a position. */
   reportedAt: number
   readonly changed: Conditions
 }
 
-/** What all feeds of a node share. While there are none, the node does not know it. */
+/** Wakes a node's feeds, and reads the log for them. It watches the node only while there are feeds. */
 export class FeedHub implements LogWatcher {
   readonly #node: Node
   readonly #reader: LogReader
   readonly #index = new RangeIndex<Watch>()
   readonly #watches = new Set<Watch>()
-  /** Those that are not late, by what they have told, the oldest first. */
+  /** The watches that are not late, ordered by `reportedAt`. */
   readonly #timely = new Set<Watch>()
   readonly #scheduler: FeedScheduler
   readonly #env: Environment
   readonly #applyWaits: PositionWaits
   readonly #lateBytes: number
-  /** How much was written while there were feeds. */
+  /** The log bytes applied while there were feeds. */
   #bytes = 0
   #resets = 0
   #error: Error | null = null
   /** The last position that a feed waits for, or that may touch its range. Later applies can be deferred. */
   #needed = 0
-  /** Up to where the log was searched for such writes, and its count of cuts then. */
+  /** How far the log was searched for watched writes, and its number of cuts at that time. */
   #searched = 0
   #cuts = 0
 
-  /**
-   * `recentBytes`: how much of the log stays in memory. `lateBytes`: a feed that gives no position while so much is
-   * written is late.
-   */
+  /** `recentBytes` of the log are cached. A feed is late once `lateBytes` were written since its last position. */
   constructor (node: Node, env: Environment, recentBytes: number, lateBytes: number) {
     this.#node = node
     this.#env = env
@@ -60,27 +59,26 @@ export class FeedHub implements LogWatcher {
     this.#reader = new LogReader(async (first, bytesMax) => {
       const { applied } = this
       const groups = await node.readLog(first, bytesMax)
-      // Behind that, the log may go on otherwise.
+      // Unapplied groups may still be replaced.
       return groups.filter(group => lastPosition(group) <= applied)
     }, recentBytes, () => nextTurnOf(env))
   }
 
-  /** Everything up to here is in the data. */
   get applied (): number { return this.#node.core?.applied ?? 0 }
 
-  /** Everything up to here can be read on this node. It is applied at once if it touches a watch. */
+  /** The last position that reads can see. Its apply may be deferred, unless it touches a watch. */
   get visible (): number { return this.#node.core?.visible ?? 0 }
 
-  /** Where an apply under way ends. */
+  /** The last position of the apply in flight. */
   get applying (): number { return this.#node.core?.applying ?? 0 }
 
-  /** Where the log begins. */
+  /** The last truncated position. */
   get base (): number { return this.#node.core?.base.position ?? 0 }
 
-  /** Counts the copies that this node has got: what follows one does not follow what was before. */
+  /** Counts the replacements of this node's data, such as snapshot transfers, which break a feed's continuity. */
   get resets (): number { return this.#resets }
 
-  /** The time of the log at *applied*. */
+  /** The timestamp of the last applied group. */
   get time (): number { return this.#node.core?.timeApplied ?? 0 }
 
   watch (range: KeyRange | null): Watch {
@@ -89,7 +87,7 @@ export class FeedHub implements LogWatcher {
     this.#watches.add(watch)
     this.#timely.add(watch)
     if (this.#watches.size === 1) this.#node.watch(this)
-    // What is in the log already is not searched again for this range.
+    // Existing entries are not searched for the new range, so request that all be applied.
     this.#need(this.#node.core?.end ?? 0)
     return watch
   }
@@ -104,7 +102,7 @@ export class FeedHub implements LogWatcher {
     this.#node.watch(null)
   }
 
-  /** It has given a position. */
+  /** Records that the feed has emitted a position. */
   onReported (watch: Watch): void {
     watch.reportedAt = this.#bytes
     watch.isLate = false
@@ -112,7 +110,7 @@ export class FeedHub implements LogWatcher {
     this.#timely.add(watch)
   }
 
-  /** Resolves when something has touched its range, or it is late. */
+  /** Resolves when the watch's range is written, or the watch is late. */
   async wait (watch: Watch, signal?: AbortSignal): Promise<void> {
     await watch.changed.until(() => {
       this.assertRunning()
@@ -126,8 +124,8 @@ export class FeedHub implements LogWatcher {
   }
 
   /**
-   * The writes in a range, of the group that begins at `first` and of some that follow it, up to `end`. `last`: where
-   * these groups end.
+   * Returns the range's writes in some consecutive groups from `first`, at most to `end`. `last` is where those groups
+   * end.
    */
   touches (first: number, end: number, range: KeyRange): Promise<{ touches: Touch[], last: number }> {
     return this.#read(first, span => span.touches(first, end, range))
@@ -141,7 +139,7 @@ export class FeedHub implements LogWatcher {
     if (first <= this.base) throw new GapError()
     const resets = this.#resets
     const stretch = await this.#reader.spanAt(first)
-    // Again after the stretch was sorted: all feeds that have waited for that go on at once.
+    // Queue again after the span is indexed, or all waiting feeds would resume in one turn.
     for (let sorting; ; await sorting) {
       const turn = this.#scheduler.wait()
       if (turn !== null) await turn
@@ -153,7 +151,7 @@ export class FeedHub implements LogWatcher {
     return read(stretch)
   }
 
-  /** Resolves when everything up to here is applied. */
+  /** Resolves when `position` is applied. */
   async reach (position: number): Promise<void> {
     this.assertRunning()
     if (position <= this.applied) return

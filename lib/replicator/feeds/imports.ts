@@ -1,4 +1,4 @@
-/** Tells the writes of an exchange from local ones. See `spec/exchange.md`, "Steps in the log". */
+/** Distinguishes writes that an exchange has imported from local ones. See `spec/exchange.md`, "Steps in the log". */
 import { Operations } from '../../core/model/operations.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { ByteReader, compareBytes } from '../../wire/bytes.ts'
@@ -11,7 +11,10 @@ export function isImport (body: Uint8Array): boolean {
   return operations.next() && compareBytes(operations.key, IMPORT_KEY) === 0
 }
 
-/** For an import: the site of each change, by its key, which must be a view on `body`. Null for any other write. */
+/**
+ * Returns a lookup from each imported key, which must be a view of `body`, to its site. Null unless the write is an
+ * import.
+ */
 export function sitesIn (body: Uint8Array): ((key: Uint8Array) => string) | null {
   if (!isImport(body)) return null
   const operations = new Operations(body)

@@ -9,7 +9,7 @@ export interface LoggedWrite {
   readonly number: number
   /** Its `idempotencyKey`; empty if it has none. */
   readonly key: string
-  /** What it does: see `spec/wire.md`, "Operations". */
+  /** The encoded operations: see `spec/wire.md`, "Operations". */
   readonly body: Uint8Array
 }
 
@@ -21,16 +21,16 @@ export interface Logged {
   readonly writes: readonly LoggedWrite[]
 }
 
-/** The end of the log, so far. A reader that goes on later gets larger pieces. */
+/** Marks the current end of the log. A reader that pauses here gets larger batches. */
 export interface CaughtUp {
-  /** Resolves when the log is about to leave this feed behind. */
+  /** Resolves when the reader should continue, before the log is truncated past it. */
   readonly late: Promise<void>
 }
 
 /**
- * The whole log from a place on, as it is on the disk: for readers that copy it, and need not have it at once. While it
- * rests, a write costs nothing more. Ends when the log does not reach back any more. `isLocal`: it asks the cluster
- * only if this node has not applied the log up to that place.
+ * Yields the raw log from a cursor, for readers that copy it in bulk. While paused, it adds no cost to writes. Ends if
+ * the log no longer contains the cursor. With `isLocal`, it contacts the cluster only if the cursor is not applied
+ * here.
  */
 export async function * followLog (
   { hub, sync, lineAt }: Pick<FeedSource, 'hub' | 'sync' | 'lineAt'>,
@@ -42,14 +42,15 @@ export async function * followLog (
   const isKnown = ({ line, first, skip }: FeedCursor): boolean =>
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 
-  /** Where the log had a gap the last time. */
+  /** The cursor at the last GapError. */
   let gap: FeedCursor | null = null
   try {
     for (;;) {
-      // This feed forces no apply while it rests. A snapshot transfer meanwhile also touches the watch.
+      // Apply what was deferred during the pause. A GapError can be ignored, since a snapshot transfer also touches the
+      // watch.
       await hub.reach(hub.visible).catch((error: unknown) => { if (!(error instanceof GapError)) throw error })
       if (watch.touched !== null || !isKnown(place)) {
-        // The data may be another copy.
+        // A snapshot transfer may have replaced the data.
         watch.touched = null
         await sync()
         if (!isKnown(place)) return
@@ -58,7 +59,7 @@ export async function * followLog (
         for (const { applied } = hub; place.first <= applied;) {
           const { first, skip }: FeedCursor = place
           const group = await hub.group(first)
-          // The reader has been at work while the data were replaced.
+          // The data were replaced while the consumer was busy.
           if (watch.touched !== null) throw new GapError()
           const number = lastPosition(group)
           place = { line: lineAt(number) ?? place.line, first: number + 1, skip: 0, next: null }

@@ -1,7 +1,7 @@
 import type { Group } from '../../core/model/entry.ts'
 import { CachedLogSpan } from './cached-log-span.ts'
 
-/** The log does not reach back so far, or goes on elsewhere. */
+/** The log no longer has the requested position: it was truncated or replaced. */
 export class GapError extends Error {}
 
 interface Request {
@@ -12,7 +12,7 @@ interface Request {
 
 const CHUNK_BYTES = 2 ** 20
 const CHUNKS = 8
-/** The newest groups are kept, and dropped, in about so many stretches. */
+/** The cache of recent groups is divided into about this many spans, its units of eviction. */
 const RECENT_SPANS = 16
 
 /** Reads the log for all feeds: the newest groups from memory, and older ones once for all feeds. */
@@ -21,9 +21,9 @@ export class LogReader {
   readonly #recentBytesMax: number
   readonly #nextTurn: () => Promise<void>
   #recent: CachedLogSpan[] = []
-  /** The last ones that were read from the disk. */
+  /** The spans most recently read from disk. */
   #chunks: CachedLogSpan[] = []
-  /** Wait for a read from the disk. One is under way as long as there are any. */
+  /** The requests waiting for a disk read. A read is in flight whenever there are any. */
   readonly #requests = new Set<Request>()
 
   /** `read`: from the log on disk, beginning with the group that starts at or after `first`. */
@@ -53,7 +53,7 @@ export class LogReader {
     this.#chunks.length = 0
   }
 
-  /** The log may be another one from here on. */
+  /** Drops the caches and the read in flight, because the log may have been replaced. */
   reset (): void {
     this.#recent = []
     this.#chunks = []
@@ -69,7 +69,7 @@ export class LogReader {
     return this.#recent.find(has) ?? this.#chunks.find(has)
   }
 
-  /** One with the group that begins at this position, which is applied. Rejects with a GapError if that is gone. */
+  /** Returns a span with the applied group that begins at `first`, or rejects with a GapError. */
   async spanAt (first: number): Promise<CachedLogSpan> {
     const span = this.#cached(first) ?? await new Promise((resolve, reject) => {
       if (this.#requests.add({ first, resolve, reject }).size === 1) void this.#serve()
@@ -78,7 +78,7 @@ export class LogReader {
     return span
   }
 
-  /** One read at a time, from the lowest position: it may serve the others, too. */
+  /** Serves requests one read at a time, lowest position first, since that read may cover others. */
   async #serve (): Promise<void> {
     while (this.#requests.size > 0) {
       let first = Infinity
@@ -86,7 +86,7 @@ export class LogReader {
       const chunks = this.#chunks
       try {
         const groups = await this.#read(first, CHUNK_BYTES)
-        // After a reset, this may be of a log that was replaced.
+        // After a reset, the groups may belong to the replaced log.
         if (chunks !== this.#chunks) continue
         const span = groups.length === 0 ? undefined : new CachedLogSpan(groups, this.#nextTurn)
         if (span !== undefined && chunks.push(span) > CHUNKS) chunks.shift()

@@ -30,13 +30,13 @@ export class HiddenSpace {
     this.#parts = parts
   }
 
-  /** The level of the cluster; 0 while this node knows of none. */
+  /** The cluster's protocol level; 0 if unknown. */
   get level (): number { return this.#parts.runner.node.core?.knownView?.level ?? 0 }
 
-  /** This node knows that the cluster has a hidden space. */
+  /** Whether the known protocol level supports hidden keys. */
   get exists (): boolean { return this.level >= HIDDEN_LEVEL }
 
-  /** Makes the cluster rise to that. `what` needs it. */
+  /** Raises the cluster to `HIDDEN_LEVEL`. `what` names the feature in errors. */
   async create (what: string): Promise<void> {
     await this.#parts.runner.lifecycle.until('node')
     await reachLevel(this.#parts.runner.node, what, HIDDEN_LEVEL)
@@ -88,7 +88,7 @@ export class HiddenSpace {
     return last
   }
 
-  /** The keys of a range that are applied on this node, some at a time. */
+  /** Yields the locally applied keys of a range, in chunks. */
   keys ([gte, lt]: KeyRange): AsyncIterable<Uint8Array[]> {
     this.#parts.runner.trust.assert()
     return this.#parts.runner.interception.store.keys({ gte, lt })

@@ -1,4 +1,4 @@
-/** This is no part of `Kernel`, which a page would otherwise bundle for `versioned()` alone. */
+/** Kept out of `Kernel`, so that a page using only `versioned()` need not bundle that class. */
 import { kernelParts } from './kernel-parts.ts'
 
 /** A node that does not know its cluster's view yet. */

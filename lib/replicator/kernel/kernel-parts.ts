@@ -5,7 +5,7 @@ import type { Settings } from '../../config/options.ts'
 import type { Runner } from '../runner.ts'
 import type { Transaction } from '../transactions/transaction.ts'
 
-/** What a `Kernel` is made of. It is made on demand, so that a page without add-ons does not load its code. */
+/** The dependencies of a `Kernel`, which is created on demand so that pages without add-ons need not load it. */
 export interface KernelParts {
   readonly runner: Runner
   readonly settings: Settings
@@ -15,5 +15,5 @@ export interface KernelParts {
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result>
 }
 
-/** By replicator, and by database for as long as that is wrapped. */
+/** Keyed by replicator, and by database while that is wrapped. */
 export const kernelParts = new WeakMap<object, KernelParts>()

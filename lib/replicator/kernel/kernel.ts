@@ -1,3 +1,7 @@
+/**
+ * This folder is the internal API for add-ons. `Kernel` gives access to hidden keys (`hidden.ts`) and raw snapshots
+ * (`raw-snapshot.ts`). Rarely used operations, such as `serving.ts`, are separate to keep bundles small.
+ */
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Environment } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
@@ -29,7 +33,10 @@ type RawFeed = AsyncIterable<Changed<Uint8Array, Uint8Array> | Piece<Uint8Array,
 export interface RangeWatch {
   readonly isTouched: boolean
   reset (): void
-  /** Waits until it is touched, and resets it. `isLate`: the log may soon drop what was written since the last time. */
+  /**
+   * Waits for a write to the range, and resets the watch. Also wakes with `isLate`, when unread log may soon be
+   * truncated.
+   */
   next (): Promise<{ isLate: boolean }>
 }
 
@@ -59,7 +66,7 @@ export class Kernel {
   }
 
   get status (): ReplicatorStatus { return this.#lifecycle.status }
-  /** The replicator is closed for good, not just its database. */
+  /** Whether the replicator is closed permanently, not just its database. */
   get isClosed (): boolean { return this.#lifecycle.phase === 'closed' }
   get waitingFor (): string { return this.#runner.waitingFor }
   get cluster (): string { return this.#runner.node.info.cluster }
@@ -79,7 +86,7 @@ export class Kernel {
     return core !== null && info.canReadDirectly ? core.applied : null
   }
 
-  /** The point after which this node has the log, with its position for `replicator.log()`; null if it has no line. */
+  /** The log's truncation point, with a token for `replicator.log()`; null if its history id is unknown. */
   get logBase (): { line: string, number: number, since: string } | null {
     const { core } = this.#runner.node
     const number = core?.base.position ?? 0
@@ -89,7 +96,7 @@ export class Kernel {
     return { line, number, since: encodeFeedCursor({ line, first: number + 1, skip: 0, next: null }, range) }
   }
 
-  /** Resolves with the position at which the node is ready, which is behind a founder's data. */
+  /** Waits until the node is ready, and returns its position, which includes any seeded data. */
   async readyPosition (signal: AbortSignal): Promise<number> {
     const { run } = this.#runner
     let position = -1
@@ -124,7 +131,7 @@ export class Kernel {
     await this.#runner.node.integrity.verify(range, signal)
   }
 
-  /** Returns a function that throws LEVEL_DAMAGED if a scrub has outvoted this node since: what was read is suspect. */
+  /** Returns a check that throws LEVEL_DAMAGED if a scrub has outvoted this node since this call. */
   watchDamage (): () => void {
     const wasRepaired = this.#runner.trust.watchRepairs()
     return () => {

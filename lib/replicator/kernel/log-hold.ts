@@ -1,4 +1,4 @@
-// Not a method of the kernel, which every page bundles.
+// Kept out of `Kernel`, so that pages need not bundle it.
 import { backgroundTimers, sleep } from '../../base/wait.ts'
 import { isLogTooLong, ROOM_CHECK_MS } from '../../node/log-bounds.ts'
 import type { Node } from '../../node/node.ts'
@@ -13,21 +13,21 @@ interface Held {
 }
 
 /**
- * Keeps the log that has to follow a copy of the data. The hold ends by itself at the bounds of an image, and with the
- * node. Nothing of it is stored. A node without a directory keeps nothing: its log may be in memory.
+ * Prevents truncation of the log that must follow a snapshot. The hold is not persisted, and ends when the node stops,
+ * or at the same log and disk limits as for an image. It does nothing without a directory, where the log may be in
+ * memory.
  */
 export class LogHold {
   readonly #parts: KernelParts
   #held: Held | null = null
 
-  /** `db`: a replicated database. */
   constructor (db: object) {
     this.#parts = kernelParts.get(db) as KernelParts
   }
 
   get isHeld (): boolean { return this.#held !== null }
 
-  /** Keeps the log after a position, for a copy that has so many bytes so far. */
+  /** Retains the log after `position`, for a snapshot of `copyBytes` so far. */
   keep (position: number, copyBytes: number): void {
     const { node } = this.#parts.runner
     const isPossible = node.directory !== null && !node.stopped && (node.core?.base.position ?? Infinity) <= position
@@ -38,7 +38,7 @@ export class LogHold {
     node.pin(this, position)
   }
 
-  /** The log up to this position is not needed any more. */
+  /** Releases the log up to `position`. */
   advance (position: number): void {
     if (this.#held !== null && position > this.#held.position) this.keep(position, this.#held.copyBytes)
   }

@@ -18,7 +18,7 @@ import type { Lifetime, Operation } from '../../wire/operations.ts'
 
 export type Entry = [key: Uint8Array, value: Uint8Array]
 
-/** A place in the log: the group that begins at `first`, and how many of its changes are done. */
+/** A cursor in the log: the group at `first`, and how many of its changes are processed. */
 interface GroupCursor {
   readonly line: string
   readonly first: number
@@ -38,13 +38,13 @@ export interface LocalChange {
   readonly isExpiry: boolean
 }
 
-/** A read of a range ends with the entry that takes it beyond this. */
+/** `entries()` stops once it exceeds this size. */
 const ENTRIES_BYTES = 2 ** 20
 const CHUNK = 500
 
 /**
- * One state of the database in bytes, hidden keys included, with the log that leads to it. What is read may be newer
- * than `position`, and on a store without snapshots of several states: `commit()` then fails if that matters.
+ * A byte-level snapshot, including hidden keys, with access to the log before it. Reads may see writes after
+ * `position`, and without store snapshots may be inconsistent; `commit()` fails if that affects its read set.
  */
 export class RawSnapshot {
   readonly position: number
@@ -85,7 +85,7 @@ export class RawSnapshot {
   /** The age of the log now, by which keys expire. */
   get age (): number { return this.#core.clock.age }
 
-  /** A time of the log by the wall clocks. The log's time never goes back, so one wrong clock can leave it ahead. */
+  /** Converts a log timestamp to wall time. Log time never goes back, so one wrong clock can leave it ahead. */
   wallTime (logTime: number): number {
     const { aheadMs } = this.#core.clock
     return aheadMs > 0 && logTime > this.#parts.internals.env.wall() ? logTime - aheadMs : logTime
@@ -95,12 +95,12 @@ export class RawSnapshot {
     return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
   }
 
-  /** Whether this is a place of this log, also if it is truncated. */
+  /** Whether the cursor belongs to this log's history, even if truncated. */
   knows ({ line, first }: GroupCursor): boolean {
     return first - 1 <= this.position && this.placeAt(first).line === line
   }
 
-  /** From the group that begins at `first`, without imports. Rejects with a GapError if the log is truncated. */
+  /** Yields the range's writes from `first` on, except imports. Rejects with a GapError if they are truncated. */
   async * localWrites (range: KeyRange, first: number): AsyncGenerator<LocalGroup, void, void> {
     while (first <= this.position) {
       const { touches, last } = await this.#hub.touches(first, this.position, range)
@@ -118,7 +118,7 @@ export class RawSnapshot {
     }
   }
 
-  /** Whether the log has a write of this key from `first` on, or may have had. */
+  /** Whether `key` was written locally from `first` on. True if the log is truncated. */
   async wasWritten (key: Uint8Array, first: number): Promise<boolean> {
     try {
       return (await this.localWrites([key, Uint8Array.of(...key, 0)], first).next()).done !== true
@@ -164,8 +164,8 @@ export class RawSnapshot {
   }
 
   /**
-   * Rejects with LEVEL_CONFLICT if one of these keys or ranges was written since `position`; then it has them to
-   * itself, among transactions, for `claimMs`. It is no write of the program, so it counts for no limit or statistic.
+   * Submits a write, which rejects with LEVEL_CONFLICT if `keys` or `ranges` were written since `position`. A conflict
+   * reserves them against other transactions for `claimMs`. This internal write counts towards no limit or statistic.
    */
   async commit (body: Uint8Array, keys: readonly Uint8Array[], ranges: KeyRange[], claimMs: number): Promise<void> {
     const { settings, internals } = this.#parts

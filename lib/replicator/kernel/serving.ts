@@ -14,7 +14,7 @@ import { kernelParts } from './kernel-parts.ts'
 
 const LOG_BYTES = 1 << 20
 
-/** A position of the log, with the name that the log has there. */
+/** A log position with its history id. */
 export interface Mark {
   readonly line: string
   readonly position: number
@@ -33,12 +33,12 @@ export class Serving {
     this.feeds = () => parts.feeds()
   }
 
-  /** `listener` hears of each value that this node stores from now on. It replaces the previous one. */
+  /** Sets the one listener that is called for each value that this node stores. */
   watchPuts (listener?: (key: Uint8Array, bytes: number) => void): void {
     this.#runner.interception.store.onPut = listener
   }
 
-  /** Gets the clients that connect to the members' port. */
+  /** Accepts the clients that connect to the members' port. */
   get acceptor (): ClientAcceptor | null { return this.#runner.clients }
   set acceptor (acceptor: ClientAcceptor | null) {
     this.#runner.clients = acceptor
@@ -51,10 +51,10 @@ export class Serving {
     return core === null ? 0 : Math.floor(Math.max(core.clock.age, core.lineageApplied.stamp.age))
   }
 
-  /** Like that of `stats()`, it counts deferred applies: reads see them. */
+  /** The applied position, including deferred applies, as in `stats()`. */
   get applied (): number { return this.#runner.node.core?.visible ?? 0 }
 
-  /** Its id; empty if none is known. */
+  /** The coordinator's id; empty if unknown. */
   get coordinator (): string { return this.#runner.node.core?.knownView?.coordinator ?? '' }
 
   /** The state that an iterator over `range` would read now. Outside of that range, it may lack writes. */
@@ -65,7 +65,7 @@ export class Serving {
     return db.snapshot({ [STORE_ONLY]: true })
   }
 
-  /** Like `mark()`, but waits for the log's first line: a new cluster is ready before that entry is applied. */
+  /** Like `mark()`, but waits for the first history id, which a new cluster applies only after becoming ready. */
   async namedMark (): Promise<Mark> {
     if (this.mark().line === NO_LINE) await this.#runner.node.requests.waitForAll()
     return this.mark()
@@ -75,7 +75,7 @@ export class Serving {
   async probe (deadline: number): Promise<void> {
     const reads = { line: this.mark().line, position: PROBE_POSITION, keys: [], ranges: [], favourMs: 0 }
     await this.#runner.node.requests.probe(reads, deadline).catch((error: ReplicatorError) => {
-      // A conflict is in the log, too.
+      // A conflict also produces a log entry, which suffices.
       if (error.code !== codes.conflict) throw error
     })
   }
@@ -85,13 +85,13 @@ export class Serving {
     await this.#runner.node.requests.transact(body, '', false, reads, deadline)
   }
 
-  /** The body of the write that has this key; null if the log no longer has it. */
+  /** Returns the body of the write with this idempotency key, or null if the log no longer has it. */
   async loggedUnder (idempotencyKey: string): Promise<Uint8Array | null> {
     const { node } = this.#runner
     await node.requests.sync()
     const position = node.core?.positionOf(idempotencyKey) ?? 0
     const isUpTo = ({ first }: { first: number }): boolean => first <= position
-    // The log is read from the start of a group, and that of this entry lies an unknown way back.
+    // Reads must begin at a group's start, so search backwards in doubling steps.
     for (let back = 0; position > (node.core?.base.position ?? Infinity); back = 2 * back + 1) {
       const from = Math.max(position - back, (node.core?.base.position ?? 0) + 1)
       let group = (await node.readLog(from, LOG_BYTES)).filter(isUpTo).at(-1)
@@ -106,7 +106,7 @@ export class Serving {
     return null
   }
 
-  /** The end of what is visible on this node. */
+  /** Returns the last position visible on this node. */
   mark (): Mark {
     const { core } = this.#runner.node
     return { line: (core && lineAt(core.lineage, core.visible)) ?? NO_LINE, position: core?.visible ?? 0 }

@@ -1,11 +1,11 @@
-// Not a method of the kernel, which every page bundles.
+// Kept out of `Kernel`, so that pages need not bundle it.
 import type { AbstractSnapshot } from 'abstract-level'
 import type { ByteRange } from '../../store/keys.ts'
 import { decodeExpiry, expiryKey } from '../../store/layout.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import { kernelParts } from './kernel-parts.ts'
 
-/** The time left to a key as a snapshot of the replicated `db` has it, at least 1; undefined if it has no TTL. */
+/** Returns a key's remaining milliseconds (at least 1) according to a snapshot; undefined without a TTL. */
 export async function ttlAt (db: object, key: Uint8Array, snapshot: object | undefined): Promise<number | undefined> {
   const { runner } = kernelParts.get(db) as KernelParts
   const [record] = await runner.interception.store.getMany([expiryKey(key)], snapshot as AbstractSnapshot | undefined)
@@ -13,7 +13,7 @@ export async function ttlAt (db: object, key: Uint8Array, snapshot: object | und
   return going?.by === 'time' ? Math.max(1, Math.ceil(going.at - runner.gate.age)) : undefined
 }
 
-/** Whether the replicated `db` has a key with a TTL, by a range of its expiry records. */
+/** Whether a range of expiry records contains a TTL. */
 export async function hasTtlsIn (db: object, records: ByteRange): Promise<boolean> {
   const { runner } = kernelParts.get(db) as KernelParts
   for await (const chunk of runner.interception.store.entries(records, 16)) {

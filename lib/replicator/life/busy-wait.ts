@@ -24,7 +24,7 @@ export interface BusyWaitHost {
 
 /** Waits for the directory and the port that another process still has, as when a process manager reloads a program. */
 export class BusyWait {
-  /** For people; empty unless the directory is being waited for. */
+  /** A human-readable reason while waiting for the directory; otherwise empty. */
   waitingFor = ''
   readonly #host: BusyWaitHost
   #wasLocked = false
@@ -66,7 +66,10 @@ export class BusyWait {
     }
   }
 
-  /** Unless the options ask for it, a port is awaited only with the directory: else it is another program's. */
+  /**
+   * By default, waits for a busy port only if the directory may be busy too. Otherwise an unrelated program has the
+   * port.
+   */
   listen<Result> (listen: () => Promise<Result>, isCancelled: () => boolean): Promise<Result> {
     const { settings, directory, isOpening } = this.#host
     this.#listens = true
@@ -75,7 +78,7 @@ export class BusyWait {
     return this.#retry(listen, isBusy, isCancelled, settings.awaitsPort ? 'the port' : null)
   }
 
-  /** A member that is only dialled may show no sign of it before the database is open, but its directory knows. */
+  /** Whether this is a long-running service. A member that never dials may be recognizable only by its directory. */
   async #isService (): Promise<boolean> {
     const { settings, directory, hasAddedPeers } = this.#host
     return settings.awaitsDirectory || this.#listens || hasAddedPeers() ||
@@ -83,7 +86,7 @@ export class BusyWait {
       await directory()?.guard?.mayHavePeers() === true
   }
 
-  /** False if the probe cannot tell, as without a temporary directory: then an attempt to open does. */
+  /** Returns false if the probe fails, as without a temporary directory, so that the caller tries to open. */
   async #isStillLocked (refusal: Error): Promise<boolean> {
     const lockFile = lockFileOf(refusal)
     return lockFile !== null && await isLocked(lockFile, this.#host.db.constructor as Destroyer).catch(() => false)
@@ -97,7 +100,7 @@ export class BusyWait {
     })
   }
 
-  /** `what` is named in the log; null: nothing is logged. */
+  /** Retries while busy, up to `busyTimeoutMs`. Logs the wait unless `what` is null. */
   async #retry<Result> (
     attempt: () => Promise<Result>,
     isBusy: (error: CodedError) => boolean | Promise<boolean>,

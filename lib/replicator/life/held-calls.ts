@@ -14,7 +14,7 @@ export class HeldCalls {
     this.#settings = settings
   }
 
-  /** Resolves when the node is no longer being replaced. Rejects like a write that was not applied, or like a read. */
+  /** Waits for the restart to end. Rejects on a timeout or a full queue, with the outcome 'aborted' for a write. */
   async hold (run: RestartableRun, isWrite: boolean, describeWait: () => string): Promise<void> {
     const { node } = run
     const { queueMax, writeTimeoutMs, readTimeoutMs } = this.#settings
@@ -27,6 +27,6 @@ export class HeldCalls {
     throw new ReplicatorError(codes.timeout, `This node cannot answer now: ${describeWait()}`, details)
   }
 
-  /** A restart has ended. */
+  /** Wakes the held calls after a restart. */
   check (): void { this.#waiting.check() }
 }

@@ -1,33 +1,40 @@
+/**
+ * This folder opens, restarts and shuts down nodes. This file is the pure state machine, `Lifecycle` feeds it the
+ * database's events, `Run` does each state's work, and a `Restarter` replaces a failed node.
+ *
+ * The usual path is waiting → running → draining → flushing → drained → stopping → stopped. A failed opening leads from
+ * waiting to unopened, and a refused shutdown from drained back to running.
+ */
 import type { CloseReason } from '../../base/errors.ts'
 
 /** Where one opening of the database is in its life cycle. See `spec/architecture.md`, "Life cycle". */
 export type LifecycleState =
   /** The database is not open yet. Calls queue up. */
   | { readonly is: 'waiting' }
-  /** The database failed to open, or (null) was closed before it had. It may open later. */
+  /** The database failed to open, or was closed first (`error` is null). It may open later. */
   | { readonly is: 'unopened', readonly error: Error | null }
   | { readonly is: 'running' }
   /** Tasks and hooks finish. The node works as before. */
   | { readonly is: 'draining', readonly reason: CloseReason }
   /** New writes are refused, earlier ones settle, and then read-only tasks finish. */
   | { readonly is: 'flushing', readonly reason: CloseReason }
-  /** Nothing that is built on the node needs it any more. It can still go back to running. */
+  /** Tasks have ended. A refused shutdown can still return to running. */
   | { readonly is: 'drained', readonly reason: CloseReason }
-  /** The node ends, and what the opening has created is released. */
+  /** The node shuts down, and the run's resources are released. */
   | { readonly is: 'stopping', readonly reason: CloseReason }
   /** Final if the reason is `'replicator'`. Else the database may open again. */
   | { readonly is: 'stopped', readonly reason: CloseReason }
 
 export type LifecycleEvent =
-  /** The database begins to open; is open. */
+  /** The database has begun, or finished, opening. */
   | { readonly type: 'opening' | 'open' }
   | { readonly type: 'unopened', readonly error: Error | null }
-  /** A shutdown begins; may stop the node now; was refused. */
+  /** 'drain' begins a shutdown, 'stop' stops the node, and 'resume' cancels a refused shutdown. */
   | { readonly type: 'drain' | 'stop' | 'resume', readonly reason: CloseReason }
   /** The work of this state is done. */
   | { readonly type: 'done', readonly state: keyof typeof after }
 
-/** Where the life cycle stands for a caller. The first that applies counts. */
+/** The life cycle as callers see it. The first matching phase wins. */
 export type Phase =
   /** `replicator.close()` has stopped the node, or is stopping it. This is final. */
   | 'closed'
@@ -42,7 +49,7 @@ type DatabaseStatus = 'opening' | 'open' | 'closing' | 'closed'
 
 const after = { draining: 'flushing', flushing: 'drained', stopping: 'stopped' } as const
 
-/** Of two overlapping shutdowns, the more final one counts. */
+/** Close reasons by rising precedence, for overlapping shutdowns. */
 const finality: readonly CloseReason[] = ['leaving', 'database', 'replicator']
 
 /** Every transition. Returns `life` itself for an event that changes nothing, so any event may come at any time. */
@@ -68,25 +75,24 @@ export function nextState (life: LifecycleState, event: LifecycleEvent): Lifecyc
   }
 }
 
-/** A failure ends with its run: once that has stopped, the database may open again. */
+/** A failure counts only until its run has stopped, since the database may then reopen. */
 export function phaseOf (life: LifecycleState, hasFailed: boolean, database: DatabaseStatus): Phase {
   if (isClosed(life)) return 'closed'
   if (hasFailed && life.is !== 'stopped') return 'failed'
   return database === 'open' ? 'open' : 'unavailable'
 }
 
-/** A new task would run: at once, or when the opening that is under way has finished. */
+/** Whether a new task would run, now or after the current opening. */
 export function acceptsTasks (life: LifecycleState, database: DatabaseStatus): boolean {
   if (database === 'opening') return life.is === 'waiting' || life.is === 'running'
   return database === 'open' && life.is === 'running'
 }
 
-/** The node takes nothing new, and will not run again. */
 export function isStopping (life: LifecycleState): boolean {
   return life.is === 'stopping' || life.is === 'stopped'
 }
 
-/** The replicator itself was closed: no node will run here again. */
+/** Whether the replicator itself is closed, so that no node will run again. */
 export function isClosed (life: LifecycleState): boolean {
   return isStopping(life) && refusalIn(life) === 'replicator'
 }

@@ -39,15 +39,15 @@ export interface LifecycleHost {
   makeRun (): Run
   /** Holds a call while the node of `run` is restarted. Returns undefined if nothing restarts nodes. */
   holdForRestart (run: Run, isWrite: boolean): Promise<void> | undefined
-  /** A node has started on the open storage. The database opens to its user when the promise resolves. */
+  /** Called when a node has started. The database's `open()` waits for the result. */
   onStarted (): Promise<void>
   /** The database could not be opened. */
   onFailed (error: ReplicatorError): void
 }
 
 /**
- * The life cycle of a replicator: one `Run` for each opening of the database. It feeds what the database does into the
- * state machine of `lifecycle-state.ts`. Callers read `phase` to learn where it stands, and call `until()` to wait.
+ * A replicator's life cycle, with one `Run` for each opening of the database. Feeds the database's events into
+ * `lifecycle-state.ts`. Callers read `phase`, or wait with `until()`.
  */
 export class Lifecycle implements DatabaseEvents {
   readonly #host: LifecycleHost
@@ -81,10 +81,10 @@ export class Lifecycle implements DatabaseEvents {
 
   get statusSince (): number { return this.#lastStatus.since }
 
-  /** `db.close()` was called since the database began to open. */
+  /** Whether `db.close()` was called since the database began to open. */
   get isCloseCalled (): boolean { return this.#isCloseCalled }
 
-  /** Resolves when `need` is met. Only the wait for `'task'` has no other bound, and ends with `signal`. */
+  /** Resolves when `need` is met. The wait for `'task'` is unbounded, so it takes a signal. */
   until (need: 'task', signal: AbortSignal): Promise<unknown>
   until (need: Exclude<Need, 'task'>): Promise<void>
   until (need: Need, signal?: AbortSignal): Promise<unknown> {

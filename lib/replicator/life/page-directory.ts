@@ -26,7 +26,7 @@ export class PageDirectory implements Directory {
   #lock: PageLock | undefined
   #acquiring: Promise<PageLock> | undefined
 
-  /** `prefix`: that of a replicated sublevel. `onLost` is called if a node has begun to use the store. */
+  /** `prefix` is the replicated sublevel's. `onLost` reports a lock lost after a node began using the store. */
   constructor (store: BrowserStore, prefix: string, onLost: () => void) {
     this.#keys = guardKeys(store, [prefix])
     this.#name = store.namePrefix + store.location + prefix
@@ -53,7 +53,7 @@ export class PageDirectory implements Directory {
     while (this.isLost)
   }
 
-  /** The log is in the store. */
+  /** Claims the store with a fencing token. Returns null, since a page has no log files. */
   async files (): Promise<null> {
     do {
       await this.take()
@@ -69,14 +69,14 @@ export class PageDirectory implements Directory {
   settle (): null { return null }
 
   async release (): Promise<void> {
-    // The caller of `take()` has been told of a failure.
+    // The caller of `take()` gets any error.
     await Promise.allSettled([this.#acquiring])
     this.#lock?.release()
   }
 
   async #acquire (signal: AbortSignal | undefined, waitMs?: number): Promise<PageLock> {
     if (this.#lock?.held.aborted === false) return this.#lock
-    // Only secure contexts have Web Locks, and all tabs of a site are of the same kind.
+    // Only secure contexts have Web Locks. All tabs of a site make the same choice.
     const request = globalThis.navigator?.locks == null ? requestIndexedDbLock : requestNodeLock
     this.#acquiring ??= acquirePageLock(request, `quorum-level ${this.#name}`, signal, waitMs)
       .then(lock => (this.#lock = lock))

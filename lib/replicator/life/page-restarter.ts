@@ -58,7 +58,7 @@ export class PageRestarter implements Restarter {
     const repair = this.#logRepair
     return repair && this.directory.files().then(() => repair.check(this.#host.interception().store)).catch(error => {
       if (error instanceof ReplicatorError) throw error
-      // The node's recovery tells a damaged record from one of a newer version.
+      // Leave decoding errors to recovery, which distinguishes damage from a newer format.
       if (!(error instanceof WireError)) throw storeError('The log could not be read', error)
     })
   }
@@ -96,7 +96,7 @@ export class PageRestarter implements Restarter {
   }
 
   async #restart (run: RestartableRun, node: Node, damage: ReplicatorError | null): Promise<void> {
-    // The node ends when its failure has been reported.
+    // The node begins to shut down only after reporting its failure.
     await nextTurnOf(this.#host.env)
     await node.ended()
     await this.directory.regain(this.#released.signal)
@@ -104,7 +104,7 @@ export class PageRestarter implements Restarter {
     if (await run.replaceNetwork()) run.replaceNode(this.prepare())
   }
 
-  /** A log that is damaged again after its repair stays as it is. After a loss of the lock, the next start tries. */
+  /** Repairs the log at most once. If the lock is lost meanwhile, the next start retries. */
   async #repair (damage: ReplicatorError): Promise<void> {
     try {
       if (await this.#logRepair?.restart(this.#host.interception().store) !== true) throw damage

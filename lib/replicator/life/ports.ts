@@ -11,13 +11,13 @@ type Listening = Pick<ServedNetwork, 'listen'>
 
 interface Port {
   readonly options: number | ListenOptions
-  /** Null while nothing listens there. */
+  /** Null while the port is not bound. */
   listener: Promise<Listener | null> | null
-  /** Ends the attempts to listen there. */
+  /** Aborts the retries of binding. */
   attempts?: AbortController
 }
 
-/** Where the program has asked to listen. This outlives a node: the next one listens there again. */
+/** The ports that the program listens on, which each new node binds again. */
 export class Ports {
   readonly #wanted = new Set<Port>()
 
@@ -39,7 +39,7 @@ export class Ports {
     }
   }
 
-  /** Listens wherever nothing listens now. Waits out a shortage of descriptors. */
+  /** Binds all unbound ports, retrying while descriptors are short. */
   bind (network: Listening, onError: (error: Error) => void, env: Environment = realEnvironment): void {
     for (const port of this.#wanted) {
       const { options } = port
@@ -48,7 +48,7 @@ export class Ports {
       const { signal } = port.attempts = new AbortController()
       const binding = retry(() => network.listen(options), { when: isShortage, pause: backoff(env, 50, 2000), signal })
       port.listener = binding.catch((error: Error & { code?: string }) => {
-        // Unless the database is closing again.
+        // Ignore errors caused by a shutdown.
         if (error.code !== codes.closed && !signal.aborted) onError(error)
         return null
       })

@@ -18,20 +18,20 @@ export interface RestartableRun {
 
 /** Replaces a failed node by another in the same run: after a shortage or a lost lock, or under autopilot. */
 export interface Restarter {
-  /** The only one of the database. Null if its storage is not one that could be reopened. */
+  /** The database's only reopener; null if its storage cannot be reopened. */
   readonly reopener: StoreReopener | null
-  /** In a page, it takes the place of a directory on disk. */
+  /** In a browser, the lock that replaces the node's directory. */
   readonly directory?: Directory
   /** Opens the storage. Resolves with false if it stays closed for now: then `prepare()` rejects with the reason. */
   openStore (open: () => Promise<void>): Promise<boolean>
-  /** Each node starts when this has resolved, and fails with what it rejects with. */
+  /** Each node awaits this before starting, and fails if it rejects. */
   prepare (): Promise<void> | undefined
-  /** If it begins to replace the node of this run, returns the error for the callers of that node. */
+  /** Begins replacing the failed node, and returns the error for its callers. Null if no restart can help. */
   restart (run: RestartableRun, error: ReplicatorError): ReplicatorError | null
   /** Holds a call while the node is being replaced. */
   hold (run: RestartableRun, isWrite: boolean): Promise<void> | undefined
-  /** For people; empty if there is nothing to add to what the node says. */
+  /** Describes why the node is waiting; empty if the node's own description suffices. */
   waitingFor (node: Node): string
-  /** The run has ended. Never rejects. */
+  /** Called when the run ends. Never rejects. */
   release (): Promise<void>
 }

@@ -1,17 +1,17 @@
 import type { Environment } from '../../base/env.ts'
 import type { DiskRoom } from '../../store/files.ts'
 
-/** How long a restart is put off when the one before has not lasted. It doubles each time. */
+/** The exponential backoff between restarts, if the disk keeps filling up. */
 const DELAY_MS = { first: 500, max: 60_000 }
-/** A restart has lasted if the disk is not full again within this time. */
+/** The backoff resets if the disk does not fill up for this long after a restart. */
 const STABLE_MS = 60_000
-/** If the free space was below this, and has grown by half of it, somebody has made room. */
+/** If free space was below this and grows by half of it, the backoff is skipped. */
 const LOW_SPACE_BYTES = 16 * 1024 * 1024
 
 /** Decides when a node that has found its disk full starts again. See `spec/storage.md`, "A full disk". */
 export class RoomWatcher {
   readonly #env: Environment
-  /** Absent for a store without a directory: then only an attempt tells. */
+  /** Returns undefined for a store without a directory, whose free space is unknown. */
   readonly #room: () => DiskRoom | undefined
   #delayMs = 0
   #fullAt = 0
@@ -24,7 +24,7 @@ export class RoomWatcher {
     this.#room = room
   }
 
-  /** The disk has refused a write. `isPatient`: only new room is a reason to restart soon. */
+  /** Records a full disk. `waitsLong` selects the longest backoff, which only new space cuts short. */
   onFull (waitsLong = false): void {
     this.#fullAt = this.#env.now()
     this.#lowest = Infinity

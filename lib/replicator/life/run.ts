@@ -14,10 +14,10 @@ import type { Ports } from './ports.ts'
 import type { RestartableRun, Restarter } from './restarter.ts'
 import { Tasks } from './tasks.ts'
 
-/** What outlives a run. */
+/** The parts of a replicator that outlive a run. */
 export interface RunHost {
   readonly env: Environment
-  /** All work of a run is done in it, not in that of whoever opens or closes the database. */
+  /** The async context for the run's work, whoever opens or closes the database. */
   readonly context: Context
   readonly drainTimeoutMs: number
   readonly directory: Directory | null
@@ -27,18 +27,18 @@ export interface RunHost {
   readonly restarter: Restarter | null
   makeNetwork (): ServedNetwork
   makeNode (life: NodeLifecycle, network: ServedNetwork): Node
-  /** `life` has changed: check `changed`. */
+  /** Called when the run's state changes. Must call `changed.check()`. */
   onChange (): void
   onStopped (): void
   onError (error: Error): void
 }
 
 /**
- * Owns what one opening of the database creates: the directory lock, the network with its ports, the node, and the
- * tasks on top. `next()` decides each transition; this does the work of each state.
+ * Owns the resources of one opening of the database: directory lock, network, ports, node and tasks. `nextState()`
+ * decides the transitions, and this class does each state's work.
  */
 export class Run implements NodeLifecycle, RestartableRun {
-  /** Both are replaced when the node is restarted. */
+  /** A restart replaces `network` and `node`. */
   network: ServedNetwork
   node: Node
   readonly tasks: Tasks
@@ -75,7 +75,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     return this.node.started || this.#hasRestarted ? 'notready' : 'opening'
   }
 
-  /** A shutdown has something to wait for. */
+  /** Whether a shutdown has tasks or hooks to wait for. */
   get hasWork (): boolean {
     return this.#host.hooks.size + this.tasks.count(false) + this.tasks.count(true) > 0
   }
@@ -112,7 +112,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     this.#host.onChange()
   }
 
-  /** Before the storage opens. Rejects if another node of this process has it. */
+  /** Locks and inspects the directory before the storage opens. Rejects if another node of this process holds it. */
   async lock (): Promise<void> {
     if (this.stopping) return
     await this.#host.context(() => {
@@ -133,7 +133,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     await this.#host.directory?.release()
   }
 
-  /** Begins a graceful shutdown, or joins it. Null if there is nothing to wait for, else resolves when that is so. */
+  /** Begins or joins a graceful shutdown. Resolves when drained, or returns null if there is nothing to wait for. */
   drain (reason: CloseReason): Promise<unknown> | null {
     this.tasks.detachCaller(closedError(reason))
     this.send({ type: 'drain', reason })
@@ -146,7 +146,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     return isDrained() ? null : this.changed.until(isDrained)
   }
 
-  /** Resolves when all is released. */
+  /** Drains and stops the node, and releases the run's resources. */
   async stop (reason: CloseReason): Promise<void> {
     const draining = this.drain(reason)
     if (draining !== null) await draining
@@ -173,7 +173,7 @@ export class Run implements NodeLifecycle, RestartableRun {
         this.#work(life.is, this.tasks.count(true) === 0 ? null : this.#finishReaders(life.reason))
         break
       case 'stopping':
-        // Where the node has never run, there was no drain.
+        // A node that never ran skipped the drain, so run its hooks now.
         this.#work(life.is, this.#stop(before.is === 'drained' ? null : this.#finishWriters(life.reason)))
         break
       case 'stopped':
@@ -181,7 +181,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     }
   }
 
-  /** Whatever goes wrong, the shutdown goes on. Without work, it does so in this call. */
+  /** Leaves `state` when `work` settles, even on failure; synchronously if it is null. */
   #work (state: 'draining' | 'flushing' | 'stopping', work: Promise<void> | null): void {
     const done = (): void => { this.send({ type: 'done', state }) }
     if (work === null) done()

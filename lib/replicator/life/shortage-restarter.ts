@@ -22,12 +22,14 @@ import { StoreReopener } from './store-reopener.ts'
 
 const PAUSE_MS = { first: 50, max: 2000 }
 const ROOM_POLL_MS = 500
-/** A node that has waited for room this long, or for `writeTimeoutMs`, reports a failure, and waits on. */
+/**
+ * After waiting this long for disk space (or `writeTimeoutMs`, if less), a node reports a failure, and keeps waiting.
+ */
 const REPORT_DELAY_MS = 30_000
 /** A restart waits for this many free descriptors: LevelDB skips a write-ahead log that it cannot open. */
 const SPARE_DESCRIPTORS = 32
 
-/** Autopilot, as this needs it. */
+/** The part of `Autopilot` that this restarter uses. */
 interface StoreReplacer extends Restarter {
   readonly fullDiskAdvice: string
   remember (node: Node): void
@@ -38,13 +40,13 @@ export interface RestarterHost {
   readonly db: AnyLevel
   readonly env: Environment
   readonly settings: Settings
-  /** Gets the failures that are no shortage, and may make room on a full disk. */
+  /** Handles all other failures, and may free space on a full disk. */
   readonly autopilot: StoreReplacer | null
   readonly trust: Trust
   node (): Node
   directory (): Directory | null
   interception (): Interception
-  /** Whether the program listens, serves clients, or has added peers. The last two check the run's `changed`. */
+  /** Whether the program listens, serves clients, or has added peers. The last two also wake `run.changed`. */
   isNetworked (): boolean
   /** How many listeners the event `ready` has. */
   readyListeners (): number
@@ -68,18 +70,18 @@ export class ShortageRestarter implements Restarter {
   readonly #watcher: RoomWatcher
   /** When the present shortage began. */
   #since = 0
-  /** How many listeners the event `ready` had then. */
+  /** The number of `ready` listeners when the shortage began. */
   #readyListeners = 0
-  /** Why the store could not be opened, until the node has been told. */
+  /** The error of opening the store, kept until `prepare()` passes it to the node. */
   #openError: ReplicatorError | null = null
 
-  /** Before the database is intercepted. */
+  /** Must run before the database is intercepted. */
   constructor (host: RestarterHost) {
     const { db, autopilot } = host
     this.#host = host
     this.#held = new HeldCalls(host.env, host.settings)
     this.#watcher = new RoomWatcher(host.env, () => host.directory()?.room)
-    // The interception refuses any other object, and says why.
+    // An invalid `db` is rejected later, by the interception.
     const isWholeLevelDb = db instanceof AbstractLevel && privateApi(db).parent == null && isLevelDb(db)
     this.reopener = autopilot?.reopener ?? (isWholeLevelDb ? new StoreReopener(db, () => host.interception()) : null)
   }
@@ -166,8 +168,8 @@ export class ShortageRestarter implements Restarter {
   get #canReopen (): boolean { return this.reopener?.canReopen === true && this.#host.interception().store.flushes }
 
   /**
-   * Callers cannot wait for ever, and a program or its operator may make room only when it hears of a failure. So the
-   * node is `'failed'` from then on, until it is replaced.
+   * Marks the node as `'failed'` after a delay, until it is replaced. Callers cannot wait forever, and an operator may
+   * free space only after seeing a failure.
    */
   #reportLater (run: RestartableRun, error: ReplicatorError): Timer {
     const { env, settings } = this.#host
@@ -181,10 +183,10 @@ export class ShortageRestarter implements Restarter {
   }
 
   async #restart (run: RestartableRun, node: Node, error: ReplicatorError): Promise<void> {
-    // The node ends when its failure has been reported.
+    // The node begins to shut down only after reporting its failure.
     await nextTurnOf(this.#host.env)
     await node.ended()
-    // What was under way may have failed for another reason, such as an fsync.
+    // Work in flight may have failed permanently, as in an fsync.
     const final = node.laterFailures.find(later => later.code !== codes.closed && !isTransient(later))
     if (final !== undefined) throw final
     if (this.#needsReopening && !this.#canReopen) throw error
@@ -235,7 +237,7 @@ export class ShortageRestarter implements Restarter {
   get #isAwaited (): boolean {
     const { settings, isNetworked, readyListeners } = this.#host
     if (isNetworked() || settings.peers.length + settings.discovery.length > 0) return true
-    // A job may have begun its work in such a listener. It then reports its failure by the exit code.
+    // A batch job may work inside a `ready` listener. Once it sets a failing exit code, only newer listeners count.
     return readyListeners() > (Number(process.exitCode ?? 0) === 0 ? 0 : this.#readyListeners)
   }
 
@@ -246,7 +248,9 @@ export class ShortageRestarter implements Restarter {
     return await this.#host.directory()?.guard?.mayHavePeers().catch(() => true) ?? false
   }
 
-  /** Only if no other process can be using them: this one has LevelDB's lock, or had it when LevelDB gave `error`. */
+  /**
+   * Deletes the log's spare files, but only if this process has LevelDB's lock, or had it when LevelDB raised `error`.
+   */
   async #deleteSpares (error: ReplicatorError): Promise<void> {
     if (this.#host.interception().isDetached && 'syscall' in rootCause(error)) return
     await this.#host.directory()?.room?.deleteSpares().catch((cause: Error) => {
@@ -262,7 +266,7 @@ export class ShortageRestarter implements Restarter {
   }
 }
 
-/** Throws the system's error if it is a shortage. Any other, as in a sandbox, says nothing about descriptors. */
+/** Throws if too few descriptors are free. Ignores other errors, as from a sandbox. */
 function assertSpareDescriptors (): void {
   const opened: number[] = []
   try {

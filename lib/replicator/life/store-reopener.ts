@@ -9,7 +9,7 @@ interface Resource {
   close (): Promise<void>
 }
 
-/** Each takes its options last. */
+/** These methods take their options as the last argument. */
 const asyncReads = ['_get', '_getMany', '_has', '_hasMany']
 const resourceMakers = ['_iterator', '_keys', '_values', '_snapshot']
 const propertyNames = ['stats', 'sstables', 'approximate-memory-usage']
@@ -24,7 +24,7 @@ const propertyNames = ['stats', 'sstables', 'approximate-memory-usage']
 export class StoreReopener {
   readonly #properties: OwnProperties
   readonly #resources = new Set<Resource>()
-  /** Those of a storage that was replaced. */
+  /** The iterators and snapshots from before a reopening. */
   readonly #retired = new WeakSet<object>()
 
   readonly #db: AnyLevel
@@ -71,7 +71,7 @@ export class StoreReopener {
     return isOpenedHere && !store.isShared
   }
 
-  /** Whether that would close nothing of the program's. */
+  /** Whether a reopening is possible without closing any iterator or snapshot. */
   get canReopenUnnoticed (): boolean {
     return this.canReopen && this.#db.status === 'open' && this.#resources.size === 0
   }
@@ -103,7 +103,8 @@ export class StoreReopener {
     try {
       await change()
     } catch (error) {
-      // LevelDB skips a write-ahead log that it cannot open. The node's restart waits for spare descriptors.
+      // Stay closed in a shortage: LevelDB skips a write-ahead log that it cannot open. The node's restart waits for
+      // descriptors.
       if (!isShortage(error)) await this.open()
       throw error
     }

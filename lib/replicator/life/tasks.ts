@@ -4,17 +4,17 @@ import { Conditions } from '../../base/wait.ts'
 
 export interface TaskOptions {
   /**
-   * It only reads, and has to see the last write, like a backup. It is ended after the others, once new writes are
-   * refused and earlier ones have settled.
+   * Whether the task only reads, and must see the last write, like a backup. It is ended after the others, once new
+   * writes are refused and earlier ones have settled.
    */
   readOnly?: boolean | undefined
 }
 
 interface Task {
   readonly readOnly: boolean
-  /** Aborts its signal, whose listeners run in the async context of its caller. */
+  /** Aborts the task's signal, in its caller's async context. */
   readonly abort: (why: Error) => void
-  /** The name of the function that awaits it, as it appears in stack traces. */
+  /** The unique function name that identifies this task in async stack traces. */
   readonly frame: string
 }
 
@@ -51,7 +51,7 @@ export class Tasks {
   finish (readOnly: boolean, why: Error, timeoutMs: number): Promise<boolean> {
     const tasks = [...this.#running].filter(task => task.readOnly === readOnly)
     for (const { abort } of tasks) abort(why)
-    // One that has ended does not come back, so each is looked at until then, and no longer.
+    // Drop ended tasks, so that the checks take linear time in total.
     const haveEnded = (): boolean => {
       while (tasks.length > 0 && !this.#running.has(tasks.at(-1) as Task)) tasks.pop()
       return tasks.length === 0
@@ -60,10 +60,10 @@ export class Tasks {
   }
 
   /**
-   * A task that awaits the shutdown cannot end before it, so the shutdown does not wait for the task that calls it.
+   * Aborts the task that has called the shutdown, and stops waiting for it, which would deadlock.
    *
-   * The async stack trace tells which one that is, at no cost until now; an AsyncLocalStorage would slow down every
-   * promise of the process, and leak into unrelated callbacks. Where the trace does not tell, the timeout applies.
+   * The async stack trace identifies that task. An AsyncLocalStorage would slow down every promise, and leak into
+   * unrelated callbacks. If the trace lacks the task, the timeout applies.
    */
   detachCaller (why: Error): void {
     if (this.#running.size === 0) return

@@ -20,7 +20,7 @@ type Value = Data | undefined
 interface PointRead<Result> {
   readonly one: (key: Data, options: PrivateOptions) => Promise<Result>
   readonly many: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
-  /** Whether a subclass or a patch has a part in it, so that its results need not be the bytes of the files. */
+  /** Whether a subclass or patch overrides this read, and so may transform the stored bytes. */
   readonly isOverridden: () => boolean
   /** The same as `many`, through iterators. */
   readonly seek: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
@@ -31,8 +31,8 @@ interface PointRead<Result> {
 const OVERFLOW_LENGTH_MIN = 21
 
 /**
- * The reads of a LevelDB database, with right answers for split keys. A read asks LevelDB first, and the MANIFEST
- * afterwards, so it learns of every split that can have misled it. It asks only while LevelDB may be splitting keys.
+ * Wraps LevelDB's reads to correct them for split keys. While splits are possible, each read checks the MANIFEST
+ * afterwards, and so learns of every split that could have affected it.
  */
 export class CorrectedReads {
   readonly #native: NativeStore
@@ -142,7 +142,7 @@ export class CorrectedReads {
   #read<Result> (read: PointRead<Result>, keys: Data | Data[], options: PrivateOptions): Promise<Result | Result[]> {
     const watch = this.#watch()
     const isMany = Array.isArray(keys)
-    // A repeated read of many would see a later state. With its own snapshot, it need not be repeated.
+    // Retrying a multi-key read would see a later state, so take the slow path, which has its own snapshot.
     if (watch !== null && (!watch.isPlain(options) || (isMany && watch.ages.maySplit && options.snapshot == null))) {
       return this.#slowRead(watch, read, keys, options)
     }
@@ -186,7 +186,7 @@ export class CorrectedReads {
       const copies = listOf(keys).map(key => typeof key === 'string' ? key : Buffer.from(key))
       const ask = async (some: Data[]): Promise<Result[]> =>
         Array.isArray(keys) ? await read.many(some, options) : [await read.one(some[0] as Data, options)]
-      // A snapshot without a view is older than the guard.
+      // A snapshot without a `SnapshotView` predates the guard.
       const isChecked = view?.isChecked === true
       const isOverridden = read.isOverridden()
       const misread = isOverridden && !isChecked ? await this.#misread(copies, options) : null
@@ -259,7 +259,7 @@ function rangeOf ({ gte, gt, lte, lt }: PrivateRangeOptions): ByteRange {
   return { ...from != null && { gte: bufferOf(from) }, ...to != null && { lte: bufferOf(to) } }
 }
 
-/** classic-level would use the freed memory of a closed snapshot. Its stand-in only makes each read fail. */
+/** classic-level would use a closed snapshot's freed memory, so substitute one that makes reads fail. */
 function withoutClosedSnapshot (options: PrivateRangeOptions): PrivateRangeOptions {
   const snapshot = options.snapshot as AbstractSnapshot
   try {
@@ -271,7 +271,7 @@ function withoutClosedSnapshot (options: PrivateRangeOptions): PrivateRangeOptio
   return options
 }
 
-/** For the iterator of a subclass, which may use its snapshot later. */
+/** Keeps the snapshot open for a subclass's iterator, which may use it later. */
 function holdUntilClosed (iterator: NativeIterator, view: SnapshotView): NativeIterator {
   const { _close } = iterator
   view.retain()

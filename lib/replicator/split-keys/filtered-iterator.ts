@@ -14,7 +14,7 @@ export class FilteredIterator extends Base implements NativeIterator {
   readonly #answers: Promise<ReadonlyMap<string, Answer> | null>
   readonly #hasTextKeys: boolean
 
-  /** `snapshot` has to stay open during this call. `answers`: those for that snapshot, once they are known. */
+  /** `snapshot` must stay open during this call. `answers` gives the correct values of its split keys. */
   constructor (
     native: NativeStore,
     options: PrivateRangeOptions,
@@ -23,7 +23,7 @@ export class FilteredIterator extends Base implements NativeIterator {
   ) {
     super(native.root, options)
     this.#inner = native.iterator(native.call, { ...options, snapshot, keys: true, keyEncoding: 'buffer', limit: -1 })
-    // The first read gets a failure, if there is one.
+    // A rejection surfaces at the first read.
     this.#answers = answers
     void Promise.allSettled([answers])
     this.#hasTextKeys = options.keyEncoding === 'utf8'

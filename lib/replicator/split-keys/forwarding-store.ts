@@ -75,7 +75,7 @@ export class ForwardingStore {
 
   #attach (previous: ManifestTail | null): void {
     if (this.#part === null) return
-    // A guard never resumes a part that it has stopped.
+    // Use a new object, since a guard never resumes one that it has stopped.
     const part = { ...this.#part }
     try {
       const inner = this.#findInner(part)
@@ -94,7 +94,7 @@ export class ForwardingStore {
     this.#attached = null
   }
 
-  /** The inner database may be private. But each iterator attaches itself to its database when it is made. */
+  /** Finds the inner database, which may be private, by watching where a new iterator attaches itself. */
   #findInner ({ onError }: CheckedPart): PrivateLevel | undefined {
     const owners: Array<PrivateLevel & { readonly location?: unknown }> = []
     const { attachResource } = AbstractLevel.prototype

@@ -9,10 +9,13 @@ import { BYTES, idOf, isSameValue, keyOf } from './native-store.ts'
 import type { Answer, SnapshotView } from './snapshot-view.ts'
 import { answerOf } from './snapshot-view.ts'
 
-/** One round holds back writes, and has this many values in memory. */
+/** The most keys per round, which blocks writes and holds their values in memory. */
 const ROUND_KEYS_MAX = 16
 
-/** A list that only its readers keep alive: each holds the end that it had when its read began. */
+/**
+ * A linked list of detected split keys. Each read keeps the tail from when it began, so older items are garbage
+ * collected.
+ */
 export interface Finding {
   readonly id: string
   next: Finding | null
@@ -25,7 +28,6 @@ export interface HealerHost {
   readonly tail: ManifestTail
   /** The open snapshots. */
   views (): Iterable<SnapshotView>
-  /** Reads the MANIFEST's new records. */
   readManifest (): void
   /** Runs a call that can move the memtable to a table. */
   write (call: () => Promise<void>): Promise<void>
@@ -33,15 +35,15 @@ export interface HealerHost {
 
 type Work = Array<[id: string, splits: readonly Split[]]>
 
-/** What a key is now, and in each snapshot. */
+/** A key's correct value now, and in each snapshot. */
 interface KeyState {
   readonly value: Value
   readonly answers: Answer[]
 }
 
 /**
- * Makes split keys harmless: it notes what each is in every open snapshot, and writes it again, above all its versions.
- * Other writes wait during the rewriting. See `spec/leveldb.md`, "Split keys".
+ * Repairs split keys: records each one's correct value for every open snapshot, and rewrites it as the newest version.
+ * Other writes wait during the rewrite. See `spec/leveldb.md`, "Split keys".
  */
 export class Healer {
   /** The keys to heal, by `idOf()`. One without splits was found by comparing reads. */
@@ -85,13 +87,13 @@ export class Healer {
 
   async #healAll (): Promise<void> {
     try {
-      // Not within the caller's turn, in which it may still take a snapshot.
+      // Yield first, since the caller may still take a snapshot synchronously.
       await Promise.resolve()
       while (this.pending.size > 0) {
         await this.#host.native.compareKeys()
         const work: Work = []
         for (const entry of this.pending) if (work.push(entry) === ROUND_KEYS_MAX) break
-        // The snapshots that are open by now, however many, do not keep writes waiting.
+        // Resolve the existing snapshots before blocking writes, since there may be many.
         await this.#answer(work)
         const rewritten = this.#rewrite(work)
         this.holdsWrites = Promise.allSettled([rewritten])
@@ -102,7 +104,7 @@ export class Healer {
     }
   }
 
-  /** Gives each open snapshot its answers for these keys, and resolves with their present values. */
+  /** Records these keys' correct values in each open snapshot, and returns their current values. */
   async #answer (work: Work): Promise<Value[]> {
     const values: Value[] = []
     for (const [id] of work) {
@@ -147,7 +149,7 @@ export class Healer {
     const answers = new Map<Value, Answer>()
     for (const value of new Set(seen)) {
       if (!isAmong(value, obsolete)) answers.set(value, answerOf(value))
-      // Only a later write of the same value can make such a read right.
+      // A value equal to an obsolete version can be correct only if it was written again later.
       else answers.set(value, await this.#isWrittenAfter(key, value, floor) ? 'unknown' : 'absent')
     }
     const [present, ...inViews] = seen.map(value => answers.get(value) as Answer)
@@ -191,13 +193,13 @@ export class Healer {
     return false
   }
 
-  /** What iterators find: now, and then in each view. */
+  /** Reads the key through iterators: first the current value, then each snapshot's. */
   async #seek (key: Uint8Array, views: readonly SnapshotView[]): Promise<Value[]> {
     const { native } = this.#host
     const values: Value[] = []
     for (const snapshot of [null, ...views.map(view => view.snapshot)]) {
       const [value] = await native.seekMany(native.raw, [key], { ...BYTES, snapshot }) as Value[]
-      // Most views have the same value, which is then held once.
+      // Equal values share one buffer.
       values.push(values.find(other => isSameValue(other, value)) ?? value)
     }
     return values

@@ -9,12 +9,12 @@ export type Entry = [key: Data, value: Data]
 /** A value as LevelDB's files have it; undefined for an absent key. */
 export type StoredValue = Uint8Array | undefined
 
-/** The side of classic-level's snapshot that faces its store. `_close()` releases it before it returns. */
+/** The private API of classic-level's snapshot. `_close()` releases it synchronously. */
 export interface NativeSnapshot {
   _close (): Promise<void>
 }
 
-/** The same for its iterator. Only classic-level's own has `cached`. */
+/** The private API of an iterator. Only classic-level's own has `cached`. */
 export interface NativeIterator {
   readonly cached?: number
   _next (): Promise<Entry | undefined>
@@ -33,12 +33,12 @@ export const BYTES = { keyEncoding: 'buffer', valueEncoding: 'buffer', fillCache
 
 /** A snapshot with this owner is not closed with the database. */
 const UNOWNED = { owner: { attachResource () {}, detachResource () {} } }
-/** Behind all keys that a program has. */
+/** Sorts after all user keys. */
 const BEYOND = new Uint8Array(64).fill(0xff)
 const CHUNK_BYTES = 256 * 1024
-/** Each seek takes a thread of Node.js' pool, and an iterator. */
+/** The most concurrent seeks. Each takes a pool thread and an iterator. */
 const SEEKS_MAX = 16
-/** `compareKeys()` looks at so many keys. */
+/** The sample size of `compareKeys()`. */
 const SAMPLE_KEYS = 16
 const METHODS = [
   '_get', '_getSync', '_getMany', '_has', '_hasMany', '_batch', '_open', '_close', '_iterator', '_snapshot',
@@ -168,7 +168,7 @@ export class NativeStore {
     const values: Array<Data | undefined> = []
     for (let at = 0; at < keys.length; at += SEEKS_MAX) {
       const ranges = keys.slice(at, at + SEEKS_MAX).map(key => ({ gte: key, lte: key }) as ByteRange)
-      // None may outlast the call, after which its snapshot can be closed.
+      // Await all seeks, even after a failure, since the caller may then close the snapshot.
       for (const result of await Promise.allSettled(ranges.map(range => this.entries(methods, range, 1, options)))) {
         if (result.status === 'rejected') throw result.reason
         values.push(result.value[0]?.[1])

@@ -7,19 +7,18 @@ import type { NativeStore, StoredValue } from './native-store.ts'
 import { bufferOf, BYTES, isSameValue } from './native-store.ts'
 import type { SnapshotView } from './snapshot-view.ts'
 
-/** So many tables end in one slice. */
+/** A slice of the key space ends after this many tables. */
 const SLICE_TABLES = 8
 const CHUNK_KEYS = 1000
-/** Tables are read synchronously, so much in one turn of the event loop. */
+/** The table bytes read synchronously in one turn of the event loop. */
 const CHUNK_BYTES = 128 * 1024
 
 export interface ReadCheckHost {
   readonly location: string
   readonly native: NativeStore
-  /** The tables as of now. */
   tables (): Iterable<Table>
   withSnapshot<Result> (read: (view: SnapshotView) => Promise<Result>): Promise<Result>
-  /** Whether the guard knows of this key's split, and so corrects its reads in this view. */
+  /** Whether the guard already corrects this key's reads in this snapshot. */
   isCorrected (key: Uint8Array, view: SnapshotView): boolean
 }
 
@@ -32,7 +31,7 @@ export interface Slice {
   readonly lte: Uint8Array
 }
 
-/** Divides the keys that the tables have from `from` on. A key that is in none cannot be displaced. */
+/** Divides the tables' keys from `from` on into slices. Keys outside all tables cannot be misread. */
 export function slicesOf (tables: Iterable<Table>, from: Uint8Array): Slice[] {
   const ends = [...tables].map(({ largest }) => largest).filter(end => compareBytes(end, from) >= 0).sort(compareBytes)
   const slices: Slice[] = []
@@ -53,7 +52,7 @@ export async function * misreadKeys (
   yield * compareEntries(host, slice, prefix, pace)
 }
 
-/** The keys that iterators show. */
+/** Checks `get()` for the keys that iterators return. */
 async function * compareEntries (
   host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Throttle
 ): AsyncGenerator<Misread[]> {
@@ -78,8 +77,8 @@ async function * compareEntries (
 }
 
 /**
- * The keys that iterators do not show. `get()` finds one only in a table above that of its deletion, so those tables
- * give the candidates.
+ * Finds deleted keys that `get()` still returns. Their values must lie in a table above the deletion, so the upper
+ * tables supply the candidates.
  */
 async function * compareDeleted (
   host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Throttle

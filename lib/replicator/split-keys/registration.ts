@@ -17,12 +17,12 @@ export interface RegistrationHost {
 /** One replicator's use of the `SplitKeyGuard` of its root database. */
 export interface GuardRegistration {
   start (interception: Interception): void
-  /** Resolves when it may be uninstalled. `purges`: also deletes its file. */
+  /** Resolves when `uninstall()` is safe. `purges` also deletes the `checked` marker. */
   stop (purges?: boolean): Promise<void>
   uninstall (): void
 }
 
-/** Null for a store that needs none. */
+/** Returns null for a store that needs no guard. */
 export function registerWithGuard (db: AnyLevel, { warn, onReadError }: RegistrationHost): GuardRegistration | null {
   const location = levelDbLocationOf(db)
   if (location === null) return null

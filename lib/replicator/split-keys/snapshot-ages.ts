@@ -17,9 +17,9 @@ export class SnapshotAges {
   #begun = 0
   #ended = 0
   #newest: Generation = { writes: 0, open: 0 }
-  /** Oldest first: the newest, and all that have an open snapshot. */
+  /** The generations with an open snapshot, plus the newest one; oldest first. */
   readonly #generations = new Set([this.#newest])
-  /** The generations up to this one are exposed; null if none is. */
+  /** The newest generation under which a compaction may have begun; null if none. */
   #exposed: { readonly writes: number } | null = null
   #hasUnknown = false
 
@@ -40,7 +40,7 @@ export class SnapshotAges {
     if (this.maySplit) this.#update()
   }
 
-  /** There are snapshots that nobody reports. */
+  /** Assumes from now on that untracked snapshots exist, so splits are always possible. */
   assumeUnknown (): void {
     this.#hasUnknown = this.maySplit = true
   }
@@ -63,7 +63,7 @@ export class SnapshotAges {
     this.#update()
   }
 
-  /** No compaction still runs that had begun when `exposure` was read, and the MANIFEST was read since. */
+  /** Call once any compaction running when `exposure` was read has ended, and the MANIFEST was read again. */
   onCompactionEnded (exposure: object | null): void {
     if (this.#exposed === exposure) this.#exposed = null
     this.#update()

@@ -6,8 +6,8 @@ import type { NativeSnapshot } from './native-store.ts'
 const VALUE_BYTES_MAX = 16 * 1024
 
 /**
- * What a split key is in one snapshot: its value, or the checksum of a long one, which an iterator still finds.
- * `'unknown'`: LevelDB has lost what would tell.
+ * A split key's correct state in one snapshot: its value, or the checksum of a long value, which iterators still find.
+ * `'unknown'` means that LevelDB has dropped the evidence.
  */
 export type Answer = { readonly value: Uint8Array } | { readonly checksum: number } | 'absent' | 'unknown'
 
@@ -29,13 +29,13 @@ export class SnapshotView {
   readonly snapshot: NativeSnapshot
   /** False if the snapshot was taken before the store had been checked, so that any `get()` may be wrong. */
   readonly isChecked: boolean
-  /** By `idOf()` the key. */
+  /** The correct values of split keys, by `idOf(key)`. */
   answers: Map<string, Answer> | null = null
   readonly #close: () => void
   #refs = 1
   #onClosed: (() => void) | null = null
 
-  /** Its maker is its first user. `close` is called when the last has released it. */
+  /** Starts with one reference. `close` is called when the last is released. */
   constructor (snapshot: NativeSnapshot, isChecked: boolean, close: () => void) {
     this.snapshot = snapshot
     this.isChecked = isChecked
@@ -59,7 +59,7 @@ export class SnapshotView {
     this.#onClosed?.()
   }
 
-  /** Releases it for its maker, and resolves when it is closed. */
+  /** Releases the creator's reference, and waits until the snapshot is closed. */
   close (): Promise<void> {
     return new Promise(resolve => {
       this.#onClosed = resolve

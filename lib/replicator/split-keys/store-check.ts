@@ -13,7 +13,9 @@ import { hasPrefix, misreadKeys, slicesOf, successorOf } from './read-check.ts'
 import type { StoreWatch } from './store-watch.ts'
 
 const RETRY_MS = { first: 1000, max: 600_000 }
-/** A compaction splits at most one key for each table, and few of those are displaced. A slice has eight tables. */
+/**
+ * More misread keys in a slice are implausible: it has eight tables, and a compaction splits at most one key per table.
+ */
 const MISREAD_KEYS_MAX = 32
 
 export interface CheckedPart {
@@ -26,8 +28,8 @@ export interface CheckedPart {
 }
 
 /**
- * Knows whether one replicated part of an open database is *checked*: no old version of a key lies above a newer one,
- * but for splits that the MANIFEST shows. If that is not known at the opening, it finds and heals such keys.
+ * Ensures that no old version of a key lies above a newer one in a replicated prefix, apart from splits in the
+ * MANIFEST. Unless that is known at the opening, it scans for such keys and heals them.
  */
 export class StoreCheck {
   /** Resolves when the part is checked, or this has stopped. */
@@ -67,7 +69,7 @@ export class StoreCheck {
     return this.ended
   }
 
-  /** These tables have no split that is not healed. Saves the next opening as much of its check as is done. */
+  /** Saves the check's progress for the next opening. `tables` must have no unhealed split. */
   mark (tables: TablesSummary | null): void {
     try {
       if (tables !== null) this.#marker.write(tables, this.#next)
@@ -113,7 +115,7 @@ export class StoreCheck {
     if (isComplete) this.#next = null
   }
 
-  /** Calls `step` for each slice of this part from a key on. Each result says whether the comparison is plausible. */
+  /** Calls `step` for each slice from `from` on. Stops with false if one has implausibly many misread keys. */
   async #compareFrom (
     from: Uint8Array, step: (slice: Slice, compare: (pace: Throttle) => Promise<boolean>) => Promise<boolean>
   ): Promise<boolean> {
@@ -156,7 +158,10 @@ export class StoreCheck {
     }
   }
 
-  /** The misread keys of a slice that the tables show to be displaced. Null, with a warning, if too many differ. */
+  /**
+   * Returns a slice's misread keys whose versions are inverted in the tables. Warns and returns null if too many are
+   * misread.
+   */
   async #displacedKeys (host: ReadCheckHost, slice: Slice, pace: Throttle): Promise<Uint8Array[] | null> {
     const misread = new Set<string>()
     const displaced: Uint8Array[] = []

@@ -12,7 +12,7 @@ export function readSync (
 ): Data | undefined {
   const view = watch.viewOf(options)
   const isChecked = options.snapshot == null ? watch.unchecked === 0 : view?.isChecked === true
-  // Before the read, because a compaction can end a displacement that has misled it.
+  // Check first, because a compaction could remove the inversion after it has misled the read.
   const inversion = isChecked ? null : watch.versions.findInversion(bufferOf(key), watch.firstSequence)
   const result = native.call._getSync(key, options)
   watch.readManifestIfNeeded()
@@ -34,7 +34,7 @@ export function readSync (
     const repeated = native.call._getSync(key, options)
     if (isSameValue(stored, right) && isSameValue(readStored(), right)) return repeated
     if (right === undefined) return undefined
-    // All reads of a store agree. So if one of them gives the bytes of the files, the override only observes.
+    // A store's read methods agree, so if one is not overridden, this override does not transform values.
     const hasPlainRead = (['_get', '_getMany', '_iterator'] as const).some(name => !native.overrides(name))
     if (hasPlainRead && isSameValue(repeated, valueOf(stored, options))) return valueOf(right, options)
     throw new ReplicatorError(

@@ -3,22 +3,22 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Call } from './call.ts'
 import type { Progress } from './deadline.ts'
 
-/** The bursts that have waiting calls share this many running ones. */
+/** The concurrency limit that all bursts with waiting calls share. */
 const RUNNING_MAX = 512
-/** Each burst may run this many, whatever the others do. */
+/** The concurrency that each burst is guaranteed. */
 const RUNNING_MIN = 32
-/** A function that has run for this long waits for something else, perhaps for a call of the backlog. */
+/** A function running this long frees its slot, since it may be waiting for a queued call. */
 const SLOW_MS = 100
 
 /** The calls of one turn of the event loop. */
 interface Burst extends Progress {
   readonly running: Set<Call>
-  /** The calls from `next` on wait, with what starts them. Null: started, or over. */
+  /** The queued calls, from index `next` on, with their start callbacks. Null once started or ended. */
   readonly waiting: Array<readonly [Call, () => void] | null>
   next: number
   /** The running calls whose function is slow, as of the last check. */
   readonly slow: Set<Call>
-  /** When one of its calls has last ended in time. */
+  /** When a call of this burst last finished before its deadline. */
   endedAt: number
 }
 

@@ -9,7 +9,7 @@ import type { Progress, TimeLimit } from './deadline.ts'
 import { DeadlineTimer } from './deadline.ts'
 import type { Transaction } from './transaction.ts'
 
-/** What `transaction()` takes beside its function. */
+/** The options of `transaction()`. */
 export interface TransactionOptions {
   /**
    * Of all transactions and writes with this key, only one takes effect. A repeated call does not run the function, and
@@ -17,7 +17,7 @@ export interface TransactionOptions {
    */
   idempotencyKey?: string | undefined
   /**
-   * How long all runs may take together.
+   * How long all attempts may take together.
    * @defaultValue the client's `timeoutMs`, or the node's `writeTimeoutMs`: 10 s
    */
   timeoutMs?: number | undefined
@@ -31,10 +31,10 @@ export const transactionOptions = {
   signal
 }
 
-/** An internal option: where the call would queue for a further run, it rejects with `contendedError()`. */
+/** An internal option: reject with `contendedError()` instead of queueing for a retry. */
 export const ONCE = Symbol.for('quorum-level.once')
 
-/** An internal option: the runs that its function may have had elsewhere. It gets its turn so many runs sooner. */
+/** An internal option: the attempts already made elsewhere, so that the call claims its keys sooner. */
 export const EARLIER_RUNS = Symbol.for('quorum-level.earlier-runs')
 
 /** An internal option: a client does not trace this transaction, because the calls that it serves are traced. */
@@ -46,9 +46,9 @@ export const OF_ADAPTER = Symbol.for('quorum-level.of-adapter')
 /** An internal option: the transaction renews a lease, so on a client it passes earlier writes and their uploads. */
 export const RENEWAL = Symbol.for('quorum-level.renewal')
 
-/** A first run throws this to commit nothing, and to queue for the keys that it has read and written. */
+/** A first attempt throws this to commit nothing, and queue for the keys that it has read and written. */
 export class TurnRequest extends Error {
-  /** How long the next run is expected to take. */
+  /** The expected duration of the next attempt. */
   readonly runMs: number
 
   constructor (runMs: number) {
@@ -61,13 +61,13 @@ export function contendedError (): ReplicatorError {
   return new ReplicatorError(codes.conflict, 'The transaction had one attempt', { outcome: 'aborted' })
 }
 
-/** Calls may share a deadline that differs from their own by no more than this share of their time. */
+/** Calls may share a deadline that differs from their own by at most this fraction of their time. */
 export const DEADLINE_SHARE = 0.05
-/** A chain takes further calls for this long: then others have their turn. */
+/** How long a group of contending calls accepts more, before it yields the keys to others. */
 export const SLICE_MS = 100
-/** A function may take twice as long as in its last run, and this much more. Then the others go on without it. */
+/** A function may take twice as long as its last attempt, plus this, before its group continues without it. */
 export const GRACE_MS = 50
-/** It may never take more than this share of the time that the others have by default. */
+/** Caps the wait for one function, as a fraction of the default timeout. */
 const WAIT_SHARE_MAX = 0.75
 
 const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOptions)
@@ -84,7 +84,7 @@ export class QueueProgress implements Progress {
   /** When the backlog was found; null if there is none. */
   #foundAt: number | null = null
 
-  /** The queue has committed a call that was made at `calledAt`, and many still wait. */
+  /** Records the commit of a call made at `calledAt`, while the queue has a backlog. */
   onCommit (calledAt: number, now: number): void {
     this.#foundAt ??= now
     if (calledAt <= this.#foundAt) this.progressAt = now
@@ -93,48 +93,48 @@ export class QueueProgress implements Progress {
   endBacklog (): void { this.#foundAt = null }
 }
 
-/** Tells whether the cluster still has the view in which this check was made, and has not been silent for the call. */
+/** Whether the view is unchanged since this check was created, and the cluster has kept answering during the call. */
 export type HealthCheck = (call: Call) => boolean
 
-/** One call of `transaction()`, from its first run to its end. */
+/** One call of `transaction()`, across all its attempts. */
 export class Call implements TimeLimit {
   readonly fn: (tx: Transaction) => unknown
   readonly idempotencyKey: string
   readonly timeoutMs: number
   readonly hasOwnTimeout: boolean
   readonly calledAt: number
-  /** By the clock of this node. */
+  /** When the call times out, by `env.now()`. */
   deadline: number
   /** See `ONCE`. */
   readonly isOnce: boolean
   /** See `OF_ADAPTER`. */
   readonly isOfAdapter: boolean
   attempts: number
-  /** How long its function took the last time. */
+  /** The duration of the last attempt. */
   ranMs = 0
-  /** When its function has begun; Infinity while that does not run. */
+  /** When the current attempt began; Infinity between attempts. */
   runningSince = Infinity
-  /** It may be submitted in a group with others. */
+  /** Whether the call may be submitted together with others. */
   mayGroup = true
-  /** Calls a function in the async context of the caller. A node captures it only for a further run. */
+  /** The caller's async context. A node captures it only for retries. */
   context: Context = fn => fn()
-  /** A write with its key is in the log already: its function does not run again. */
+  /** Whether the log already has this idempotency key, so that the function is skipped. */
   isRepeated = false
-  /** The log has a conflict of this call, so its further runs see all that was acknowledged before it. */
+  /** Whether a conflict of this call is in the log, so that retries see all writes acknowledged before the call. */
   hasLoggedConflict = false
-  /** Made when the function asks for its signal: most do not. */
+  /** Created lazily, since most functions never use their signal. */
   #controller: AbortController | null = null
-  /** Why it is over, whatever its function does. */
+  /** The error that has ended the call, such as a timeout or abort. */
   #interruption: Error | null = null
   #interrupt: ((error: Error) => void) | null = null
   #conflicts = 0
-  /** Made at its last conflict. */
+  /** The health check created at the last conflict. */
   #hasStayedHealthy: HealthCheck | null = null
   readonly #timer: DeadlineTimer
   readonly #waitingFor: () => string
   readonly #unlisten: (() => void) | null
 
-  /** `waitingFor`: what keeps the node from being ready, for people. */
+  /** `waitingFor` describes why the node is not ready, for error messages. */
   constructor (
     env: Environment,
     fn: (tx: Transaction) => unknown,
@@ -161,7 +161,7 @@ export class Call implements TimeLimit {
       })
   }
 
-  /** Of `tx`. */
+  /** Backs `tx.signal`. */
   get signal (): AbortSignal {
     if (this.#controller === null) {
       this.#controller = new AbortController()
@@ -178,21 +178,23 @@ export class Call implements TimeLimit {
     return this.#conflicts > 0
   }
 
-  /** How long other calls wait for the next run of its function. */
+  /** How long other calls wait for this call's next attempt. */
   allowanceMs (defaultTimeoutMs: number): number {
     return Math.min(2 * this.ranMs + GRACE_MS, WAIT_SHARE_MAX * defaultTimeoutMs)
   }
 
   /**
-   * A run has lost to another write: it was refused, or was not submitted because others are ahead. A run that is
-   * repeated because the view has changed is no conflict.
+   * Counts an attempt that was refused for a conflict, or held back behind older calls. Retries after a view change do
+   * not count.
    */
   onConflict (hasStayedHealthy: HealthCheck): void {
     this.#conflicts++
     this.#hasStayedHealthy = hasStayedHealthy
   }
 
-  /** The error for when its time is over. See `spec/protocol.md`, "Contention". */
+  /**
+   * Returns LEVEL_CONFLICT if contention caused the timeout, else LEVEL_TIMEOUT. See `spec/protocol.md`, "Contention".
+   */
   timeoutError (): ReplicatorError {
     const count = this.#conflicts
     const reason = this.#waitingFor()
@@ -209,13 +211,13 @@ export class Call implements TimeLimit {
     if (this.#interruption !== null) throw this.#interruption
   }
 
-  /** From now on, only `reject` is told when the call is over. */
+  /** Sets the one callback that gets the error if the call is interrupted. */
   onInterrupt (reject: (error: Error) => void): void {
     this.#interrupt = reject
     if (this.#interruption !== null) reject(this.#interruption)
   }
 
-  /** The promise, unless the call is over before: then `onOver` is told at once. */
+  /** Settles like `promise`, unless the call is interrupted first: then calls `onOver`, and rejects. */
   within<T>(promise: Promise<T>, onOver: () => void = () => {}): Promise<T> {
     return new Promise((resolve, reject) => {
       this.onInterrupt(error => {
@@ -226,7 +228,7 @@ export class Call implements TimeLimit {
     })
   }
 
-  /** While it waits behind a backlog, its default timeout counts from the last progress of that. Null ends the wait. */
+  /** Makes the default timeout count from the backlog's last progress. Null ends that. */
   waitBehind (backlog: Progress | null): void {
     if (!this.isOver) this.#timer.waitBehind(backlog)
   }
@@ -237,14 +239,14 @@ export class Call implements TimeLimit {
     this.waitBehind(null)
   }
 
-  /** Drops the path to its last run, whose reads and result would otherwise be promoted to the old generation. */
+  /** Also drops the reference to the last attempt, whose data would otherwise reach V8's old generation. */
   close (): void {
     this.#interrupt = null
     this.#timer.cancel()
     this.#unlisten?.()
   }
 
-  /** Ends it with this error, unless its writes are submitted. */
+  /** Interrupts the call. A commit that is already submitted still decides its outcome. */
   end (error: Error): void {
     if (this.#interruption !== null) return
     this.#interruption = error

@@ -6,23 +6,23 @@ import { DEADLINE_SHARE } from './call.ts'
 import type { CallResult, ReadSnapshot, TransactionsHost } from './run.ts'
 import { TransactionRun } from './run.ts'
 
-/** Runs that share one entry of the log. */
+/** The transaction attempts that share one log entry. */
 interface Entry {
-  /** Its outcome is theirs. */
+  /** The attempts whose outcome is the entry's. */
   readonly writers: TransactionRun[]
-  /** They write nothing, and have seen what it writes: their results hold if it commits. */
+  /** Read-only attempts that have seen the entry's writes. Their results are valid if it commits. */
   readonly readers: TransactionRun[]
   readonly key: string
   deadline: number
 }
 
-/** For these, one run of a group may be refused, or all together be too much: then each tries by itself. */
+/** These errors may be due to one attempt, or to the group's size, so each call retries alone. */
 const retryAloneCodes = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeout])
 
 /**
- * Submits runs that were made one on the result of the other, in one round trip. The first entry has the reads of all,
- * and each further one commits only right behind the one before. So each idempotency key and each deadline can have an
- * entry of its own. Gives the ending of each run; null: it has to run again.
+ * Submits attempts that build on each other's writes, in one round trip. Idempotency keys and deadlines may need
+ * separate entries: the first carries all reads, and each later one commits only directly after its predecessor.
+ * Returns each attempt's result, or null if it must be retried.
  */
 export function commit (
   host: TransactionsHost, runs: readonly TransactionRun[], state: ReadSnapshot, claimMs: number
@@ -42,7 +42,10 @@ export function commit (
   return [...endings, ...runs.slice(free.length).map(run => byRun.get(run) as Promise<CallResult | null>)]
 }
 
-/** `free`: the first runs, if they write nothing. What a snapshot shows was all there at one moment. */
+/**
+ * Groups attempts into entries. `free` has the leading read-only attempts, which need no entry because their snapshot
+ * is consistent.
+ */
 function toEntries (
   host: TransactionsHost, runs: readonly TransactionRun[], state: ReadSnapshot
 ): { entries: Entry[], free: TransactionRun[] } {
@@ -51,7 +54,7 @@ function toEntries (
   const free: TransactionRun[] = []
   for (const run of runs) {
     const { idempotencyKey, deadline, isRepeated } = run.call
-    // One that has thrown has not taken effect, and may be called again.
+    // A function that threw must not use up its idempotency key.
     const key = 'error' in run.result ? '' : idempotencyKey
     const last = entries.at(-1)
     const standsAlone = state.snapshot !== null && !isStaleWrite(host, run)
@@ -65,7 +68,7 @@ function toEntries (
   return { entries, free }
 }
 
-/** Whether the run is a write that may have missed what was acknowledged before its call. */
+/** Whether an observer's write may have read data older than its call. */
 function isStaleWrite ({ isObserver }: TransactionsHost, { view, call }: TransactionRun): boolean {
   const isWrite = view.isWrite || view.isEnsuring
   return isObserver === true && isWrite && call.idempotencyKey === '' && !call.hasLoggedConflict
@@ -93,7 +96,7 @@ async function endWriter (
   }
 }
 
-/** It has written nothing, so it may run again whatever became of the entry, and need not outwait its own time. */
+/** A read-only attempt is always safe to retry, so it need not await the entry's outcome past its own deadline. */
 async function endReader (run: TransactionRun, submitted: Promise<boolean>): Promise<CallResult | null> {
   const holds = await run.call.within(submitted).then(isRepeated => !isRepeated, () => false)
   return holds ? await end(run, run.result) : run.discard()

@@ -34,19 +34,19 @@ const operationOptions = {
   del: new Set(['type', 'key', ...delOptions])
 }
 
-/** An operation in memory of its own. */
+/** A validated copy of an operation. */
 interface Prepared {
   readonly type: 'put' | 'del'
   readonly key: unknown
   readonly value: unknown
-  /** Without the condition. */
+  /** The write options, without the condition. */
   readonly options: object
   readonly check: readonly [key: Uint8Array, Condition] | null
 }
 
 /**
- * The function of a transaction that writes all operations if all of their conditions hold before the first. What they
- * hold is checked and copied now: the caller may change it. `defaults`: the options of the call.
+ * Returns a transaction function that checks all conditions, and then writes all operations. They are validated and
+ * copied now, since the caller may mutate them. `defaults` are the call's options.
  */
 export function conditionalBatch (
   operations: ReadonlyArray<ConditionalOperation<any, any>>,
@@ -72,7 +72,7 @@ function prepare (
 ): Prepared {
   const { type } = operation
   if (type !== 'put' && type !== 'del') throw new TypeError("The 'type' of an operation must be 'put' or 'del'")
-  // replicator.put() and del() make their options an operation, so a misspelt name may resemble one of the call.
+  // `replicator.put()` and `del()` pass their options here, so spelling hints must include the call's options.
   assertOptions(operation, allOptions)
   assertOptions(operation, operationOptions[type])
   const db: AnyLevel = databaseOptionOf(operation) ?? databaseOptionOf(defaults) ?? whole
@@ -91,7 +91,7 @@ function prepare (
   }
 }
 
-/** A key or value that its caller cannot change any more. */
+/** Copies a key or value, so that the caller cannot mutate it. */
 export function copyOf (encoding: PrivateEncoding, data: unknown): unknown {
   if (typeof data !== 'object' || data === null) return data
   const encoded = encoding.encode(data)

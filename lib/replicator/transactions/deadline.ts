@@ -8,14 +8,13 @@ import { assert } from '../../base/errors.ts'
 
 /** Work that calls wait behind. */
 export interface Progress {
-  /** When some of it has last ended in time. */
+  /** When part of the work last finished before its deadline. */
   readonly progressAt: number
 }
 
-/** The time that a call has. */
 export interface TimeLimit {
   readonly timeoutMs: number
-  /** The caller has passed `timeoutMs`; it is not the default. */
+  /** Whether the caller passed `timeoutMs` explicitly. */
   readonly hasOwnTimeout: boolean
   /** When the call times out, unless progress extends its time. */
   deadline: number

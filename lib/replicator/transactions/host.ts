@@ -22,7 +22,7 @@ import { Transactions } from './transactions.ts'
 
 const storeOnly: object = { [STORE_ONLY]: true }
 
-/** The newest state, for all transactions that begin while it is that. */
+/** A reference-counted snapshot, shared by the transactions that begin at the same position. */
 class SharedSnapshot implements ReadSnapshot {
   readonly core: Core | null
   readonly snapshot: AbstractSnapshot | null
@@ -76,7 +76,7 @@ class SharedSnapshot implements ReadSnapshot {
   }
 }
 
-/** The transactions of a database that is replicated by `nodeOf()`, which may be another one later. */
+/** Connects transactions to the current node, which `nodeOf()` returns. */
 export function transactionsOf (
   db: AnyLevel, settings: Settings, { env, heapBudget }: Internals, nodeOf: () => Node
 ): Transactions {
@@ -100,7 +100,7 @@ export function transactionsOf (
       const node = nodeOf()
       const waiting = node.requests.isLogVisible ? null : reachLevel(node, 'Transactions', 2)
       if (!isKeyed || !node.info.isObserver) return waiting && outage.watch(waiting, Infinity)
-      // An earlier call under this key may have taken effect, and an observer not know it yet.
+      // An observer may not yet know that an earlier call with this idempotency key has committed.
       return outage.watch(Promise.all([waiting, node.requests.sync()]).then(() => {}), Infinity)
     },
     takeSnapshot () {
@@ -127,7 +127,7 @@ export function transactionsOf (
       const line = lineOf(node.core)
       const copies = { keys: [...hashes], ranges: [...ranges], writes: [...writes] }
       const reads = { line, position: PROBE_POSITION, favourMs, ...copies }
-      // Without a claim, it just tries. What else is wrong, the transaction itself finds out.
+      // If the claim is too large or fails, proceed without it. The commit reports any real error.
       const items = hashes.size + ranges.length + writes.length
       if (items >= WRITE_ITEMS_MAX || readBytes(reads) >= writeBytesMax) return true
       const probed = outage.watch(node.requests.probe(reads, deadline), deadline)
@@ -167,7 +167,7 @@ export function transactionsOf (
   })
 }
 
-/** Before the first entry that names the log, a transaction runs again. */
+/** Returns the current history id. Before the log has one, `NO_LINE` makes the transaction retry. */
 function lineOf (core: Core | null): string {
   return (core && lineAt(core.lineageApplied, core.applied)) ?? NO_LINE
 }

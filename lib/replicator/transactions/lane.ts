@@ -7,14 +7,14 @@ import { commit } from './commit.ts'
 import type { CallResult, ReadSnapshot, TransactionsHost } from './run.ts'
 import { begin, TransactionRun } from './run.ts'
 
-/** A call that has to run again. */
+/** A call that waits for a retry. */
 export interface Waiting {
   readonly call: Call
-  /** The lowest is the oldest. */
+  /** The call's order in the queue, from `LaneHost.next()`; lowest first. */
   age: number
-  /** When it has last entered a lane, by the same count. */
+  /** The value of `LaneHost.next()` when the call last entered a lane. */
   entered: number
-  /** Of its last run. */
+  /** The keys that the last attempt read and wrote. */
   footprint: Footprint
   readonly resolve: (ending: CallResult) => void
 }
@@ -23,35 +23,39 @@ export interface LaneHost {
   readonly host: TransactionsHost
   /** How long the last round trip to the coordinator has taken. */
   tripMs: number
-  /** Counts up. */
+  /** Returns an increasing sequence number. */
   next (): number
-  /** One run outside of all lanes. Resolves with the run if it has to run again. */
+  /** Makes one attempt outside all lanes. Returns the attempt if it needs a retry. */
   runAlone (call: Call, isFirst: boolean): Promise<CallResult | TransactionRun>
-  /** Puts a call into the lane for what this run of it has touched. */
+  /** Queues a call in the lane for the keys that `run` has touched. */
   enter (waiting: Waiting, run: TransactionRun): void
 }
 
-/** After so many runs, a call runs again only in its turn. */
+/** After this many attempts, a call claims its keys before retrying. */
 const OPTIMISTIC_ATTEMPTS = 4
 const POLL_MS_MAX = 20
 const [GROUP_MIN, GROUP_MAX] = [64, 1000]
 
 /**
- * The calls of one node that contend for the same keys. They run oldest first, each on the result of the one before,
- * and commit in groups. Among nodes, the coordinator gives the turns. See `spec/protocol.md`, "Contention".
+ * Queues a node's transactions that contend for the same keys. They run oldest first, each seeing its predecessors'
+ * writes, and commit in groups. The coordinator arbitrates between nodes by granting claims. See `spec/protocol.md`,
+ * "Contention".
  */
 export class Lane {
-  /** Of all calls that wait or run, with the keys that the last group contended for. A long queue has some more. */
+  /**
+   * The keys of all queued and running calls, and those that the last group contended for. A long queue also keeps
+   * stale ones.
+   */
   footprint = new Footprint()
-  /** When its last group has ended, if that had several calls; null while it is at work. */
+  /** When the lane became idle; -Infinity if its last group had at most one call, and null while busy. */
   idleSince: number | null = -Infinity
   readonly #lanes: LaneHost
   readonly #host: TransactionsHost
   #queue: Waiting[] = []
-  /** Calls that have left since the footprint was made. */
+  /** The calls dequeued since `footprint` was rebuilt. */
   #dequeued = 0
   #groupMax = GROUP_MIN
-  /** What the coordinator holds for this lane. */
+  /** The keys that this lane has claimed at the coordinator. */
   #claim: Footprint | null = null
 
   constructor (lanes: LaneHost) {
@@ -66,34 +70,34 @@ export class Lane {
     if (this.idleSince !== null) void this.#serve()
   }
 
-  /** Takes over the calls that wait in another lane, but for the one that it is about to run. */
+  /** Takes over another lane's queued calls, except the first. */
   absorb (other: Lane): void {
     for (const waiting of other.#queue.splice(1)) this.add(waiting)
   }
 
   async #serve (): Promise<void> {
     this.idleSince = null
-    // Conflicts come in bursts.
+    // Conflicts come in bursts, so let the rest arrive.
     await nextTurnOf(this.#host.env)
     let [count, hasLostTurn] = [0, false]
     while (this.#sort() > 0) {
       const { call } = this.#queue[0] as Waiting
       const isDue = this.#queue.slice(0, this.#groupMax).some(({ call }) => call.attempts >= OPTIMISTIC_ATTEMPTS)
-      // A probe costs a round trip, so a function that is quicker just tries. After a turn that ended in a conflict,
-      // the claim stands already, and a coordinator of 0.2.0 would take a probe for its end.
+      // Claiming costs a round trip, so a quicker function just tries. After a conflict under a claim, the claim still
+      // stands, and a 0.2.0 coordinator would take another probe for its release.
       const asks: boolean = !hasLostTurn && (isDue || call.ranMs > this.#lanes.tripMs)
       const claimed = asks ? await this.#awaitClaim() : null
       const [runs, ended] = await this.#round(claimed)
       count = runs
       hasLostTurn = asks && runs > 0 && ended === 0
     }
-    // Where several have contended, more will come.
+    // Keep a contended lane for a while, since more calls are likely.
     this.idleSince = count > 1 ? this.#host.env.now() : -Infinity
     if (this.#claim !== null) void this.#host.probe(this.#claim, 1, this.#host.env.now() + SLICE_MS)
     this.#claim = null
   }
 
-  /** Returns how many wait. */
+  /** Drops ended calls, sorts the queue, and returns its length. */
   #sort (): number {
     const { length } = this.#queue
     this.#queue = this.#queue.filter(({ call }) => !call.isOver).sort((a, b) => a.age - b.age)
@@ -101,7 +105,7 @@ export class Lane {
     return this.#queue.length
   }
 
-  /** Resolves with the count up to which the calls that have entered are covered by the claim. */
+  /** Polls until the claim is granted. Returns the highest `entered` number that it covers. */
   async #awaitClaim (): Promise<number> {
     const { env } = this.#host
     for (const since = env.now(); ;) {
@@ -115,7 +119,7 @@ export class Lane {
     }
   }
 
-  /** Runs one group, and commits it. Resolves with how many have run in it, and how many of these have ended. */
+  /** Runs and commits one group. Returns how many calls ran, and how many need no retry. */
   async #round (claimed: number | null): Promise<[runs: number, ended: number]> {
     const [first] = this.#queue
     if (first === undefined) return [0, 0]
@@ -136,7 +140,7 @@ export class Lane {
     return [group.size, ended]
   }
 
-  /** Runs calls until the group is full. `apart` gets the ends of those that have run, and are not in it. */
+  /** Runs calls until the group is full. `apart` collects the completions of calls that ran but finish separately. */
   async #fill (
     group: Map<TransactionRun, Waiting>, apart: Array<Promise<unknown>>, state: ReadSnapshot, claimed: number | null
   ): Promise<void> {
@@ -159,7 +163,7 @@ export class Lane {
       const run = call.context(() => new TransactionRun(call, this.#host, state, writes))
       const isInTime = await run.endsWithin(allowanceMs)
       if (!isInTime || call.isOver || call.isRepeated) {
-        // Until now, it may have waited for a call behind it: only the time from here on shows that it needs more.
+        // The function may have been waiting for a call behind it, so this delay must not raise its next allowance.
         const excusedMs = isInTime ? 0 : allowanceMs - ranMs
         apart.push(this.#finishApart(next, run, call.isRepeated || group.size === 0 ? state : null, excusedMs))
         if (isInTime) continue
@@ -173,7 +177,7 @@ export class Lane {
     }
   }
 
-  /** A call may have ended while later ones ran. It is not submitted, and those have seen its writes. */
+  /** Discards the first interrupted call's attempt, and all later ones, which have seen its writes. */
   #cutAtAborted (group: Map<TransactionRun, Waiting>): void {
     let isCut = false
     for (const [run, waiting] of group) {
@@ -185,7 +189,10 @@ export class Lane {
     }
   }
 
-  /** `moment`: null if the run may have seen writes that never happen. If it must run again, it does so last. */
+  /**
+   * Finishes a call outside its group; a retry goes to the back of the queue. `state` is null if the attempt may have
+   * seen uncommitted writes.
+   */
   async #finishApart (
     waiting: Waiting, run: TransactionRun, state: ReadSnapshot | null, excusedMs: number
   ): Promise<void> {
@@ -200,7 +207,7 @@ export class Lane {
     const [ending] = state === null || call.isOver ? [run.discard()] : commit(this.#host, [run], state, claimMs)
     waiting.age = this.#lanes.next()
     let last: CallResult | TransactionRun = await ending ?? run
-    // If it awaits a call on the same keys, it can never commit in its turn, but may between those of others.
+    // A function that awaits another call on the same keys can never commit in the lane, so try outside it.
     for (const until = env.now() + GRACE_MS; last instanceof TransactionRun && env.now() + call.ranMs < until;) {
       last = await this.#lanes.runAlone(call, false).catch((error: unknown) => ({ error }))
     }
@@ -208,7 +215,7 @@ export class Lane {
     else waiting.resolve(last)
   }
 
-  /** Resolves with how many have ended. */
+  /** Commits the group, and returns how many calls need no retry. */
   async #commit (group: Map<TransactionRun, Waiting>, state: ReadSnapshot, hasClaim: boolean): Promise<number> {
     const [runs, waiting] = [[...group.keys()], [...group.values()]]
     if (runs[0] === undefined) return 0
@@ -228,11 +235,11 @@ export class Lane {
     if (ended === runs.length) this.#groupMax = Math.min(GROUP_MAX, Math.max(GROUP_MIN, 2 * ended))
     else if (ended > 0) this.#groupMax = 2 * ended
     else if (hasClaim) {
-      // Plain writes have changed what one of them reads. It must not hold up the others.
+      // A conflict despite the claim comes from plain writes. Halve the group to isolate the affected call.
       this.#groupMax = Math.ceil(runs.length / 2)
       if (runs.length === 1) (waiting[0] as Waiting).age = this.#lanes.next()
     }
-    // Other keys of ended calls must go: they would draw the next calls of the same callers into the lane, for good.
+    // Drop the uncontended keys of finished calls, or their callers' later calls would be drawn into this lane forever.
     if (this.#dequeued + GROUP_MIN >= this.#queue.length) {
       this.footprint = union([...waiting.filter((_, i) => endings[i] === null), ...this.#queue])
       this.footprint.add(contended(waiting))

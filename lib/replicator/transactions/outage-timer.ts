@@ -5,14 +5,14 @@ import { Conditions } from '../../base/wait.ts'
 import type { Call } from './call.ts'
 
 /**
- * Tracks for how long the cluster has left requests unanswered. A node stays ready for a while after an outage has
- * begun, and until it notices, only this tells a queue that has stalled from one that is long.
+ * Times how long the cluster has left requests unanswered. A node stays ready early in an outage, when only this
+ * distinguishes a stalled queue from a long one.
  */
 export class OutageTimer {
   readonly #env: Environment
   readonly #pending = new Set<{ readonly deadline: number }>()
   readonly #changed: Conditions
-  /** Since when an answer is missing; Infinity if none is. A request that has timed out still misses its answer. */
+  /** When the wait for an answer began; Infinity if none is due. A timed-out request stays unanswered. */
   #since = Infinity
   #answeredAt = -Infinity
 
@@ -21,7 +21,7 @@ export class OutageTimer {
     this.#changed = new Conditions(env)
   }
 
-  /** Returns `request`. It is answered if it resolves, or rejects with a conflict. */
+  /** Tracks and returns `request`. Success or a conflict counts as an answer. */
   watch<Result> (request: Promise<Result>, deadline: number): Promise<Result> {
     const entry = { deadline }
     this.#pending.add(entry)
@@ -40,14 +40,14 @@ export class OutageTimer {
   }
 
   /**
-   * Whether an answer is missing, and none has come since the call was made, or in the second half of its time. An
-   * answer with the time of the call counts as earlier: on a coarse clock, the call may have awaited it.
+   * Whether an answer is outstanding, and none arrived since the call began, or in the second half of its timeout. An
+   * answer at exactly `calledAt` counts as earlier, since clocks can be coarse.
    */
   covers ({ calledAt, deadline, timeoutMs }: Call): boolean {
     return this.#since !== Infinity && (this.#answeredAt <= calledAt || this.#since < deadline - timeoutMs / 2)
   }
 
-  /** Waits until `deadline` at most for an answer that ends the silence of this call, if a request is due by then. */
+  /** Waits, at most until `deadline`, for an answer that disproves an outage, if a request is due by then. */
   async awaitAnswer (call: Call, deadline: number): Promise<void> {
     const isKnown = (): boolean => !this.covers(call) || [...this.#pending].every(each => each.deadline > deadline)
     if (!isKnown()) await this.#changed.until(isKnown, { timeoutMs: Math.max(0, deadline - this.#env.now()) })

@@ -1,3 +1,8 @@
+/**
+ * This folder implements optimistic transactions. A `Call` makes attempts (`TransactionRun`), each of which runs the
+ * function on a snapshot. `commit.ts` submits their reads and writes for validation. `Transactions` retries conflicting
+ * calls in a `Lane`, and `Backlog` limits concurrency.
+ */
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, isReadTimeout, notWritten, ReplicatorError } from '../../base/errors.ts'
@@ -13,19 +18,19 @@ import type { Call, HealthCheck } from './call.ts'
 import type { HeapBudget } from './heap-budget.ts'
 import { Transaction } from './transaction.ts'
 
-/** A state of the database, and what the log calls it. */
+/** The database state that a transaction reads, with its log position. */
 export interface ReadSnapshot {
-  /** Null where the store has none: then what is read may be newer, and of several states. */
+  /** Null if the store has no snapshots. Reads may then be newer, and inconsistent. */
   readonly snapshot: AbstractSnapshot | null
   /** The committed writes that belong to this state, and may be missing from the snapshot. */
   readonly overlay: Overlay | null
   readonly line: string
   readonly position: number
-  /** Nothing can have been acknowledged since. */
+  /** Whether no later write can have been acknowledged. */
   readonly isCurrent: boolean
-  /** No other view has begun since. */
+  /** Whether the view is unchanged since the snapshot was taken. */
   readonly isOfThisView: boolean
-  /** The caller reads nothing more there. Null if others do. */
+  /** Releases the caller's reference. Returns null if there is nothing to close yet. */
   release (): Promise<void> | null
 }
 
@@ -37,28 +42,26 @@ export interface TransactionsHost {
   /** The most calls that wait for their start. */
   readonly backlogMax: number
   readonly heapBudget?: (() => HeapBudget) | undefined
-  /** What an observer holds of the data; null: all. */
+  /** The key prefix that an observer replicates; null for all data. */
   readonly part: ReplicatedPrefix | null
-  /** Its states may lack acknowledged writes, unless the call has an idempotency key. */
+  /** An observer's snapshots may lack acknowledged writes, unless the call has an idempotency key. */
   readonly isObserver?: boolean
   /**
-   * Null, or resolves when this node has all that was acknowledged anywhere before; in the turn in which it does,
-   * `moment()` tells what to read. `isKeyed`: it may be called again.
+   * Waits until this node has all acknowledged writes, or returns null if no wait is needed. Call `takeSnapshot()` in
+   * the same turn. `isKeyed`: whether the call has an idempotency key.
    */
   sync (isKeyed: boolean): Promise<void> | null
   takeSnapshot (): ReadSnapshot
   /** Only an observer needs this: see `Node.startsOffline()`. */
   startsOffline? (timeoutMs: number): Promise<boolean>
-  /** The log has a write with this key already. */
+  /** Whether the log already has a write with this idempotency key. */
   hasKey (idempotencyKey: string): boolean
-  /** What keeps this node from being ready, for people; empty if nothing does. */
+  /** Describes why this node is not ready; empty if it is. */
   waitingFor (): string
   healthCheck (): HealthCheck
-  /**
-   * Rejects with LEVEL_CONFLICT if what was read was written since. Resolves with true if the log has its key already.
-   */
+  /** Rejects with LEVEL_CONFLICT if the reads are stale. Resolves with true if the idempotency key was already used. */
   submit (operations: readonly Operation[], idempotencyKey: string, reads: ReadSet, deadline: number): Promise<boolean>
-  /** Numbers the entries of chains: 1 at the first call, and one more at each further call. */
+  /** Returns 1, 2, 3, … to number the entries that must commit consecutively. */
   nextLink (): number
   /** Claims keys for `claimMs`. Resolves with false if an older claim is in the way. Never rejects. */
   probe (footprint: Footprint, claimMs: number, deadline: number): Promise<boolean>
@@ -66,7 +69,7 @@ export interface TransactionsHost {
 
 export type CallResult = { readonly value: unknown } | { readonly error: unknown }
 
-/** Resolves with the state that a run of this call may read. */
+/** Waits for the snapshot that the call's next attempt reads. */
 export async function begin (host: TransactionsHost, call: Call): Promise<ReadSnapshot> {
   for (let isSynced = false; !isSynced;) {
     try {
@@ -74,7 +77,7 @@ export async function begin (host: TransactionsHost, call: Call): Promise<ReadSn
       if (waiting !== null) await call.within(waiting)
       isSynced = true
     } catch (error) {
-      // A read gives up sooner than this call.
+      // Retry after a read timeout, since the call's own deadline may be later.
       if (call.isOver || !isReadTimeout(error)) throw notWritten(error)
     }
   }
@@ -82,19 +85,19 @@ export async function begin (host: TransactionsHost, call: Call): Promise<ReadSn
   return host.takeSnapshot()
 }
 
-/** One run of the function of a transaction. */
+/** One attempt of a transaction's function. */
 export class TransactionRun {
   readonly call: Call
   readonly view: TransactionView
-  /** Resolves when the function has returned or thrown; rejects when the call is over before. */
+  /** Resolves when the function returns or throws; rejects if the call is interrupted first. */
   readonly done: Promise<void>
-  /** Once that is done. */
+  /** Valid once `done` has resolved. */
   result: CallResult = { value: undefined }
   readonly #tx: Transaction
   readonly #env: Environment
   #footprint: Footprint | null = null
 
-  /** `below`: the writes of others that come before this one. */
+  /** `below` holds earlier writes that this attempt must see on top of the snapshot. */
   constructor (
     call: Call,
     host: Pick<TransactionsHost, 'db' | 'env' | 'writeBytesMax' | 'part' | 'hasKey' | 'heapBudget'>,
@@ -104,14 +107,14 @@ export class TransactionRun {
     const { db, env, writeBytesMax, part } = host
     this.call = call
     this.#env = env
-    // What it would read now has what it wrote then: its conditions may not hold any more.
+    // A retry of a committed call would read its own earlier writes, and its conditions could fail.
     call.isRepeated = call.idempotencyKey !== '' && host.hasKey(call.idempotencyKey)
     this.view = new TransactionView(snapshot, new ReadTracker(), below, writeBytesMax, part)
     this.#tx = new Transaction(db, this.view, ++call.attempts, call, host.heapBudget?.())
     this.done = this.#complete(env)
   }
 
-  /** The writes of runs that were made one on the result of the other. */
+  /** Merges the writes of consecutive attempts. */
   static operationsOf (runs: readonly TransactionRun[]): Operation[] {
     const [first] = runs as [TransactionRun]
     if (runs.length === 1) return first.writes ? [...first.view.writes.operations] : []
@@ -120,10 +123,10 @@ export class TransactionRun {
     return [...writes.operations]
   }
 
-  /** The function has returned, and has written something. */
+  /** Whether the function has returned successfully with writes. */
   get writes (): boolean { return 'value' in this.result && this.view.writes.size > 0 }
 
-  /** Once it is done. */
+  /** The keys read and written. Use only after `done`. */
   get footprint (): Footprint {
     const { reads, writes } = this.view
     const keysOf = (): Uint8Array[] => [...writes.operations].map(({ key }) => key)
@@ -143,13 +146,13 @@ export class TransactionRun {
     })
   }
 
-  /** What it has written does not happen. */
+  /** Aborts this attempt's writes. */
   discard (why = 'The transaction runs again'): null {
     this.view.settle({ error: new ReplicatorError(codes.conflict, why, { outcome: 'aborted' }) })
     return null
   }
 
-  /** What it has written has happened, or never will. */
+  /** Settles this attempt's write calls with the transaction's result. */
   settle (ending: CallResult): Promise<void> {
     this.view.settle(ending)
     return this.#tx.settled()

@@ -9,23 +9,22 @@ import type { CallResult, TransactionsHost } from './run.ts'
 import { begin, TransactionRun } from './run.ts'
 import type { Transaction } from './transaction.ts'
 
-/** Keys that several have contended for are wanted again soon: for so long, new calls queue for them at once. */
+/** How long an idle lane keeps queueing new calls, since contended keys are soon wanted again. */
 const LINGER_MS = 50
 /** Beyond this, calls that do not contend with each other share a lane. */
 const LANES_MAX = 128
 
 /**
- * Runs transactions optimistically, without locks: each on a state of its own; then the coordinator checks whether its
- * reads still hold. Those that conflict, or want the keys of those, queue in lanes. See `spec/protocol.md`,
- * "Transactions".
+ * Runs transactions optimistically: each reads a snapshot, and the coordinator validates its reads. Calls that
+ * conflict, or touch contended keys, queue in lanes. See `spec/protocol.md`, "Transactions".
  */
 export class Transactions implements LaneHost {
   readonly host: TransactionsHost
   tripMs = 0
   readonly #backlog: Backlog
-  /** The functions of the other backlog may be waiting for these calls. */
+  /** Separate, because functions in `#backlog` may be waiting for adapters' calls. */
   readonly #adapterBacklog: Backlog
-  /** Under way. */
+  /** The calls in progress. */
   readonly #calls = new Set<Call>()
   /** The oldest first. */
   #lanes: Lane[] = []
@@ -50,7 +49,7 @@ export class Transactions implements LaneHost {
     }
   }
 
-  /** The database is not replicated from here on: what a function writes yet would get into it alone. */
+  /** Interrupts all calls when the database is released, since their later writes would not be replicated. */
   end (error: Error): void {
     for (const call of this.#calls) call.end(error)
   }
@@ -87,7 +86,7 @@ export class Transactions implements LaneHost {
     }
   }
 
-  /** Lets the run stand without the cluster, if the observer has reached no peer within half of the call's time. */
+  /** Accepts the attempt's local result if the observer reaches no peer within half the call's time. */
   async #allowOfflineStart ({ call, view }: TransactionRun): Promise<void> {
     const { host } = this
     const isOffline = host.startsOffline?.(Math.min(host.timeoutMs, (call.deadline - host.env.now()) / 2))
@@ -99,7 +98,9 @@ export class Transactions implements LaneHost {
     }
   }
 
-  /** A first run does not overtake older calls. One that asks for its turn stands for a run that lost elsewhere. */
+  /**
+   * A first attempt must not overtake queued calls. A `TurnRequest` stands for an attempt that conflicted elsewhere.
+   */
   #mustQueue (run: TransactionRun): boolean {
     const { call, result } = run
     if (!('error' in result && result.error instanceof TurnRequest)) return run.writes && this.#lanesOf(run).length > 0

@@ -16,13 +16,12 @@ export class CheckedMarker {
   readonly #directory: string
   readonly #path: string
 
-  /** `directory`: the node's own, inside that of the database. */
   constructor (directory: string) {
     this.#directory = directory
     this.#path = join(directory, 'checked')
   }
 
-  /** Null if there is none, or it is torn, or cannot be read now. */
+  /** Returns null if the marker is missing, torn or unreadable. */
   read (): Checked | null {
     try {
       const [, fingerprint, before] = /^(\w+)(?: ([0-9a-f]*))?\n$/.exec(fs.readFileSync(this.#path, 'latin1')) ?? []

@@ -1,3 +1,8 @@
+/**
+ * This folder reads LevelDB's files directly, because LevelDB can serve or spread damaged data. `manifest.ts` and
+ * `table.ts` parse them, `checker.ts` verifies them, and `DamageDetector` decides when. `version-lookup.ts` finds
+ * misordered versions of keys, and the image files transfer whole tables. See `spec/leveldb.md`.
+ */
 import { dirname } from 'node:path'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
@@ -19,16 +24,16 @@ import { Watermark } from './watermark.ts'
 
 /** Every start checks this much of the tables, beginning with those that LevelDB compacts first. */
 const START_BYTES = 32 * 1024 * 1024
-/** A start after an early crash goes on for this long, which is well within a supervisor's timeout. */
+/** How long the extra table checks take after an early crash: well within a supervisor's timeout. */
 const AFTER_CRASH_MS = 5000
 
-/** The files in the node's directory that are about LevelDB's. */
+/** The files in the node's directory that record checks of LevelDB. */
 export const GUARD_FILES: readonly string[] = ['checked', 'damaged', 'watermark']
 
 export interface GuardHost {
   /** Whether the last node on this database died soon after its start. */
   crashedEarly (): boolean
-  /** Gets failures that do no harm. */
+  /** Receives non-fatal errors. */
   onError (error: Error): void
   onWarning (message: string): void
 }
@@ -45,7 +50,7 @@ export class DamageDetector implements StoreGuard {
   #isInspected = false
   #writing: Promise<void> = Promise.resolve()
 
-  /** `directory`: the node's own, inside that of the database. */
+  /** `directory` is the node's subdirectory of the database. */
   constructor (directory: string, host: GuardHost) {
     this.#directory = directory
     this.#location = dirname(directory)
@@ -57,7 +62,7 @@ export class DamageDetector implements StoreGuard {
   }
 
   async inspect (isOpen: boolean): Promise<void> {
-    // What was known may be of a database that has been replaced since.
+    // The database may have been replaced since the last inspection.
     this.#checker = new TableChecker(this.#location)
     this.#transfers = new CheckedTransfers(this.#checker)
     const wasInspected = isOpen && this.#isInspected
@@ -215,7 +220,7 @@ export class DamageDetector implements StoreGuard {
     for (const end = performance.now() + AFTER_CRASH_MS; left.length > 0 && performance.now() < end;) {
       const [table] = left.splice(Math.floor(Math.random() * left.length), 1)
       await this.#checker.check(table as Table, () => {}).catch((error: unknown) => {
-        // The next start would not look here.
+        // Record the damage, since the next start may not pick this table.
         if (error instanceof Damage) this.markDamaged(error)
         throw error
       })

@@ -3,7 +3,7 @@ import { readdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { syncDirectory, unless, retryIfBusy, writeSynced } from '../system-files.ts'
 
-/** The MANIFEST of a database that this opening has created. */
+/** The name of the MANIFEST in a newly created database. */
 export const FIRST_MANIFEST = 'MANIFEST-000002'
 
 /**
@@ -14,13 +14,12 @@ export class DamageMarker {
   readonly path: string
   readonly #location: string
 
-  /** `directory`: the node's own, inside that of the database. */
   constructor (directory: string) {
     this.path = join(directory, 'damaged')
     this.#location = dirname(directory)
   }
 
-  /** The first finding stays. */
+  /** Keeps an existing marker, so the first reason is preserved. */
   async write (reason: string): Promise<void> {
     if (await unless(['ENOENT'], stat(this.path)) !== undefined) return
     const log = highest(await readdir(this.#location), /^(\d+)\.log$/)
@@ -29,8 +28,8 @@ export class DamageMarker {
   }
 
   /**
-   * The finding; null if there is none. Deletes the marker of an earlier database. `isCreated`: whether the present
-   * opening has created the database, in a directory without tables.
+   * Returns the recorded reason, or null. Deletes the marker of an earlier database. `isCreated` says whether this
+   * opening created the database, in a directory without tables.
    */
   async read (isCreated: () => Promise<boolean>): Promise<string | null> {
     const finding = await retryIfBusy(async () => this.#find())
@@ -55,7 +54,7 @@ export class DamageMarker {
     const text = readFileSync(this.path, 'utf8')
     const [, line = text, log = 0] = /^(.*)\nwrite-ahead log: (\d+)\s*$/s.exec(text) ?? []
     const reason = line.trim()
-    // LevelDB creates LOCK with the database, so an older one proves that it is the same. A newer one proves nothing.
+    // LevelDB creates LOCK with the database, so a LOCK older than the marker proves that the database is the same.
     const lock = statSync(join(this.#location, 'LOCK'), { throwIfNoEntry: false })
     if (lock !== undefined && lock.mtimeMs <= marked.mtimeMs) return { reason, applies: 'yes' }
     const names = readdirSync(this.#location)

@@ -1,4 +1,4 @@
-// The directory in which images are while they are transferred. See `spec/images.md`, "Files".
+// The temporary directory for images during their transfer. See `spec/images.md`, "Files".
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { diskSpaceOf } from '../disk-space.ts'
@@ -6,13 +6,13 @@ import { removeIfEmpty, unless } from '../system-files.ts'
 import type { Destroyer } from './lock.ts'
 import { isLocked } from './lock.ts'
 
-/** Beside LevelDB's files, and not in the node's directory, which may be another file system. */
+/** Lies beside LevelDB's files, because the node's directory may be on another file system. */
 const DIRECTORY = 'quorum-level-images'
 const NUMBERED = /^(?:MANIFEST-(\d+)|(\d+)\.(?:log|ldb|sst|dbtmp))$/
 /** An image must leave this much of either disk free, for the node's own writes and LevelDB's compactions. */
 export const SPARE_BYTES = 128 * 1024 * 1024
 
-/** Whether the disk of the database can spare so many more bytes for an image. True if it does not tell. */
+/** Whether the database's disk can spare `bytes` for an image. True if unknown. */
 export async function hasRoom (location: string, bytes: number): Promise<boolean> {
   return ((await diskSpaceOf(location))?.free ?? Infinity) >= bytes + SPARE_BYTES
 }
@@ -30,8 +30,8 @@ export async function removeImageDirectory (directory: string): Promise<void> {
 }
 
 /**
- * Deletes the tables that a crash has left of images, since an opening needs room. It leaves those of another process
- * that has the database. This process must not have it: the probe would drop its lock.
+ * Deletes image tables left by a crash, to make room for opening, unless another process has the database open. This
+ * process must not have it open: the probe would drop its lock.
  */
 export async function removeLeftoverTables (location: string, Store: Destroyer): Promise<void> {
   const images = await unless(['ENOENT', 'ENOTDIR'], fs.readdir(join(location, DIRECTORY))) ?? []

@@ -1,4 +1,5 @@
-// Compares the offer of an image with its tables. See `spec/images.md`, "The check of the offer".
+// Checks the received tables of an image against the layout that its source offered. See `spec/images.md`, "The check
+// of the offer".
 import fs from 'node:fs/promises'
 import { compareBytes } from '../../wire/bytes.ts'
 import type { Throttle } from '../store-guard.ts'
@@ -83,12 +84,12 @@ async function checkVersionOrder (runs: readonly SortedRun[]): Promise<void> {
 class SortedRun {
   /** A run with a lower rank is searched earlier. */
   readonly rank: number
-  /** That of the current entry. */
+  /** The current entry's sequence number. */
   sequence = 0
   highestSequence = 0
   readonly #blocks: AsyncGenerator<undefined, void>
   #entries = new RecordCursor(new Uint8Array(0))
-  /** Begins with the current internal key. */
+  /** A buffer that begins with the current internal key. */
   #key = new Uint8Array(256)
   #keyLength = 0
 

@@ -8,17 +8,17 @@ const READ_BYTES = 64 * 1024
 
 /** What LevelDB did when it opened the database, without reporting it to its caller. */
 export interface Opening {
-  /** It deleted a table that it had not written since. That is normal after a crash, but not in a new database. */
+  /** Whether LevelDB deleted a table from before this opening: normal after a crash, but not in a new database. */
   readonly deletedOlderTables: boolean
-  /** It deleted or overwrote a table that was part of the database when that was last open. */
+  /** Whether LevelDB deleted or overwrote a table that was live when the database was last open. */
   readonly lostTables: boolean
-  /** How many bytes of its write-ahead log it skipped as damaged. */
+  /** The bytes of the write-ahead log that LevelDB skipped as damaged. */
   readonly droppedBytes: number
 }
 
 /**
- * Reads LevelDB's text file `LOG`, which each opening begins anew, and its predecessor `LOG.old`. `manifest`: the
- * number of this opening's MANIFEST, which is the first file number that the one before had not recorded as used.
+ * Reads LevelDB's text logs of this opening (`LOG`) and the previous one (`LOG.old`). `manifest` is the current
+ * MANIFEST's number: the first file number that the previous MANIFEST had not recorded as used.
  */
 export async function readOpening (location: string, manifest: number): Promise<Opening> {
   const log = await readPart(join(location, 'LOG'), 'beginning')

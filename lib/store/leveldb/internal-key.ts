@@ -16,7 +16,7 @@ export function isBefore (internal: Uint8Array, key: Uint8Array, sequence: numbe
   return (compareBytes(userKeyOf(internal), key) || sequence - sequenceOf(internal)) < 0
 }
 
-/** `length`: that of the internal key with which `bytes` begin. */
+/** Reads the sequence number of the internal key in the first `length` bytes. */
 export function sequenceOf (bytes: Uint8Array, length = bytes.length): number {
   let sequence = 0
   for (let at = length - 1; at > length - SUFFIX_BYTES; at--) sequence = sequence * 256 + (bytes[at] as number)

@@ -11,7 +11,7 @@ import type { ImageLayout } from './manifest-writer.ts'
 import { bytesOf } from './manifest-writer.ts'
 import { checkTable } from './table.ts'
 
-/** A flush nearly always rotates the write-ahead log, and each attempt to link keeps the links of those before. */
+/** Few attempts are needed: a flush nearly always rotates the write-ahead log, and retries keep earlier links. */
 const ATTEMPTS_MAX = 20
 
 /**
@@ -25,8 +25,8 @@ export class LinkedImage implements ImageLayout {
   readonly #checked = new Set<number>()
 
   /**
-   * Takes an image with every write that has ended by now. Null if the tables have less than `bytesMin`, are in
-   * another dialect, or keep changing. Throws a `Damage` if the MANIFEST is damaged, or a table is missing.
+   * Takes an image with every completed write. Null if the tables are below `bytesMin`, have an unknown format, or keep
+   * changing. Throws a `Damage` for a damaged MANIFEST or a missing table.
    */
   static async take (location: string, store: Store, bytesMin: number): Promise<LinkedImage | null> {
     const manifest = new Manifest(location)
@@ -52,8 +52,8 @@ export class LinkedImage implements ImageLayout {
   }
 
   /**
-   * At most `bytesMax` of a table, all of whose blocks have been checked. Throws a `Damage` if one fails. Null if there
-   * is no such place, or the table cannot be checked.
+   * Reads up to `bytesMax` of a table, after verifying all its blocks; throws a `Damage` if one fails. Null if out of
+   * range, or the table cannot be checked.
    */
   async read (index: number, offset: number, bytesMax: number): Promise<Uint8Array | null> {
     const table = this.tables[index]
@@ -98,7 +98,7 @@ export class LinkedImage implements ImageLayout {
     for (const name of [nameOf(number), nameOf(number).replace('.ldb', '.sst')]) {
       if (await unless(['ENOENT'], fs.link(join(location, name), this.#pathOf(number)).then(() => true))) return true
     }
-    // The same error would come if somebody had deleted the image's directory, which is no damage.
+    // ENOENT could also mean that the image's directory was deleted, which is not damage.
     await fs.access(this.#directory)
     return false
   }

@@ -18,9 +18,8 @@ export interface Split {
   readonly olderSequence: number
 }
 
-/** What the MANIFEST has gained since the last call of `read()`. */
 export interface ManifestChanges {
-  /** Without those whose two tables the next compaction of either has taken together. */
+  /** The new split keys, except those whose two tables were then compacted together. */
   readonly splits: Split[]
   /** Whether a compaction has ended. If not, a memtable was written to a table. */
   readonly hasCompaction: boolean
@@ -37,11 +36,10 @@ export interface TablesSummary {
 const probe = new Uint8Array(1)
 
 /**
- * Follows one MANIFEST with synchronous reads, so that the reads of a database can ask it. LevelDB appends a record
- * before it uses the tables that the record names.
+ * Tails a MANIFEST synchronously, so that database reads can consult it. LevelDB appends a record before it uses the
+ * tables named in it.
  */
 export class ManifestTail {
-  /** By number. */
   readonly tables = new Map<number, Table>()
   /** The number of the oldest write-ahead log that is not in a table yet. */
   log = 0
@@ -51,7 +49,7 @@ export class ManifestTail {
   replaced: readonly Table[] = []
   /** The tables that the database had when it was opened. Null until `read()` has found them. */
   atOpening: TablesSummary | null = null
-  /** False for a damaged file, which the table check reports, for another store's dialect, and after `close()`. */
+  /** False if the file is damaged (the table check reports that), has an unknown format, or is closed. */
   isReadable = true
   readonly #fd: number
   #isOpen = true
@@ -73,7 +71,7 @@ export class ManifestTail {
     this.#fd = fd
   }
 
-  /** Null if there is no new record, which takes one system call. */
+  /** Reads new records. Returns null, after one system call, if there are none. */
   read (): ManifestChanges | null {
     if (!this.isReadable || fs.readSync(this.#fd, probe, 0, 1, this.#end) === 0) return null
     const before = this.#end
@@ -102,7 +100,7 @@ export class ManifestTail {
     return this.#end === before ? null : { splits: [...splits.values()], hasCompaction }
   }
 
-  /** Whether the newer table is still where the split has put it. So long, every read of the key is right. */
+  /** Whether the newer table is still on its original LSM level. While it is, reads of the key are correct. */
   isInPlace ({ newer }: Split): boolean {
     return this.tables.get(newer.number)?.level === newer.level
   }

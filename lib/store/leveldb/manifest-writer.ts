@@ -12,7 +12,7 @@ export interface ImageTable {
 
 /** One state of a database, without a write-ahead log. */
 export interface ImageLayout {
-  /** In the order of their file numbers, which at level 0 tells the newer table from the older. */
+  /** Ordered by file number, which at LSM level 0 means oldest first. */
   readonly tables: readonly ImageTable[]
   /** No entry has a higher sequence number. */
   readonly sequence: number

@@ -22,7 +22,7 @@ export interface Table {
   readonly size: number
   readonly smallest: Uint8Array
   readonly largest: Uint8Array
-  /** The same two keys, each with its sequence number and type. */
+  /** `smallest` and `largest` as internal keys, with sequence number and type. */
   readonly bounds: readonly [Uint8Array, Uint8Array]
 }
 
@@ -37,7 +37,7 @@ export interface Edit {
 
 /** Follows a database's MANIFEST, in which LevelDB records each table that it adds or removes. Only reads. */
 export class Manifest {
-  /** By number. */
+  /** The live tables, by file number. */
   readonly tables = new Map<number, Table>()
   /** The file's name; empty if the directory has no CURRENT. */
   name = ''
@@ -45,7 +45,7 @@ export class Manifest {
   log = 0
   /** No entry in the tables has a higher sequence number. */
   sequence = 0
-  /** False for another store's dialect, of which nothing is assumed. */
+  /** Whether the file has LevelDB's own format, rather than a fork's. */
   isKnown = true
   readonly #location: string
   /** The end of the last record that was read. */
@@ -181,7 +181,7 @@ export function * recordsIn (bytes: Uint8Array, start: number): Generator<{ reco
     parts.push(fragment.subarray(HEADER_BYTES))
     at += length
     if (type !== fragments.full && type !== fragments.last) continue
-    // A copy that is no Buffer, whose slice() would keep all of it in memory.
+    // Not a Buffer, whose `slice()` would keep the whole record in memory.
     yield { record: new Uint8Array(Buffer.concat(parts)), end: start + at }
     parts = []
   }

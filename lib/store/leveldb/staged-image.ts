@@ -29,7 +29,7 @@ type Database = AbstractLevel<Uint8Array, Uint8Array, Uint8Array>
 /** classic-level's class. */
 export type LevelDbClass = new (location: string, options: object) => Database
 
-/** The records that belong to one node: all of the reserved space but the data, and the expiry index made of them. */
+/** The node-local key ranges: the reserved space without expiry records, their index, and hidden keys. */
 const LOCAL: readonly ByteRange[] =
   [{ gte: RESERVED, lt: expiryStart }, { gte: expiryIndexRange[1], lt: HIDDEN }, { gte: HIDDEN_END }]
 
@@ -38,7 +38,7 @@ const LOCAL: readonly ByteRange[] =
  * here, and `remove()` in any case. All file names are made here. See `spec/images.md`, "Installation".
  */
 export class StagedImage {
-  /** True from the moment at which the store may be the image. */
+  /** Whether the image may already have replaced the store. */
   isInstalled = false
   readonly #location: string
   readonly #directory: string
@@ -49,7 +49,7 @@ export class StagedImage {
   /** Whether the image had a split key while it was open, which a compaction may have displaced since its check. */
   #hadSplits = false
 
-  /** `location`: that of the store. Rejects if its disk has no room for the image. */
+  /** Rejects if the disk of the store at `location` has no room for the image. */
   static async create (location: string, Store: LevelDbClass, layout: ImageLayout): Promise<StagedImage> {
     const bytes = bytesOf(layout.tables)
     if (!await hasRoom(location, bytes)) throw new Error(`the disk has no room for ${bytes} more bytes`)
@@ -63,7 +63,7 @@ export class StagedImage {
     this.#layout = layout
   }
 
-  /** Adds bytes to a table. With its last, the table is checked and synced. Throws a `Damage` if a block fails. */
+  /** Appends to a table, and checks and syncs it when complete. Throws a `Damage` if a block fails. */
   async append (index: number, bytes: Uint8Array, isLast: boolean): Promise<void> {
     const file = await fs.open(this.#at(nameOf(index + 1)), 'a+')
     try {
@@ -97,8 +97,8 @@ export class StagedImage {
   }
 
   /**
-   * Writes this node's own records, which must not change until the installation. Its copy record then says that all
-   * keys are there, and right once `high` is applied.
+   * Copies this node's local records into the image; they must not change until the installation. Marks the snapshot
+   * transfer as fully received, and consistent once position `high` is applied.
    */
   async adopt (read: (range: ByteRange) => AsyncIterable<Entries>, high: number): Promise<void> {
     const [written, found] = [new Digest(), new Digest()]
@@ -122,8 +122,8 @@ export class StagedImage {
   }
 
   /**
-   * Makes the closed store this image, by one rename. When LevelDB opens, it deletes the files of the other state, so a
-   * crash needs no recovery.
+   * Atomically replaces the closed store by this image, with one rename. LevelDB deletes unreferenced files when it
+   * opens, so a crash needs no recovery.
    */
   async install (): Promise<void> {
     // An empty database holds the store's lock meanwhile: another process may be waiting for it.
@@ -153,7 +153,9 @@ export class StagedImage {
     }
   }
 
-  /** `isStoreOpen`: if not, what an unfinished installation has left stays for the next start. */
+  /**
+   * Deletes the staging files. If the store is closed, leaves those of an unfinished installation for the next start.
+   */
   async remove (isStoreOpen: boolean): Promise<void> {
     await this.#close()
     if (this.#hasMovedFiles && !isStoreOpen) return

@@ -14,7 +14,7 @@ const MAGIC = '57fb808b247547db'
 const TRAILER_BYTES = 5
 const UNCOMPRESSED = 0
 const SNAPPY = 1
-/** One read, and with it one turn of the event loop, takes this much: about a millisecond of checksums. */
+/** The size of one read. Checksumming it blocks the event loop for about a millisecond. */
 const READ_BYTES = 256 * 1024
 
 export type Pair = [key: Uint8Array, value: Uint8Array]
@@ -163,7 +163,7 @@ function parseFooter (footer: Uint8Array, size: number): { metaIndex: Block, ind
   return { metaIndex, index }
 }
 
-/** `stored`: a block and its compression type. Null if that is unknown. */
+/** Decompresses a block that is followed by its compression type. Null for an unknown type. */
 function decompressed (stored: Uint8Array): Uint8Array | null {
   const [bytes, compression] = [stored.subarray(0, -1), stored.at(-1)]
   return compression === UNCOMPRESSED ? bytes : compression === SNAPPY ? uncompress(bytes) : null

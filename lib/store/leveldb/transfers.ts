@@ -6,7 +6,7 @@ import type { Store } from '../store.ts'
 import type { TableChecker } from './checker.ts'
 import type { Table } from './manifest.ts'
 
-/** A transfer that is forgotten only checks some tables again. */
+/** The most transfers that are tracked. An evicted one merely rechecks some tables. */
 const TRANSFERS_MAX = 64
 
 interface Transfer {
@@ -16,8 +16,8 @@ interface Transfer {
 }
 
 /**
- * Reads the chunks of snapshot transfers. Each transfer checks a table when it reaches it: a check of all tables at the
- * beginning would outlast the receiver's patience, and be old by the end.
+ * Reads the chunks of snapshot transfers, and checks each table when a transfer reaches it. Checking all tables first
+ * would make the receiver time out, and be stale by the end.
  */
 export class CheckedTransfers {
   readonly #checker: TableChecker
@@ -41,7 +41,7 @@ export class CheckedTransfers {
     // First the tables that the read is likely to reach, because LevelDB may abort the process on a damaged block.
     await this.#check(tablesAhead(before, from), checked)
     const chunk = await readChunk(store, after, bytesMax)
-    // Then all that it can have reached, including those that were written meanwhile.
+    // Then check all tables that the read may have touched, including new ones.
     const through = rootKey(store, chunk.through ?? HIDDEN_END)
     const reached = [...before, ...await this.#checker.tables() ?? []].filter(table => overlaps(table, from, through))
     await this.#check(reached, checked)

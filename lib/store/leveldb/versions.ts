@@ -19,8 +19,8 @@ export interface Version {
 }
 
 /**
- * All versions of the keys from `first` to `last` in the tables that `list` gives, block by block. It is called again
- * if a compaction deletes one of them before it is open.
+ * Yields all versions of the keys from `first` to `last`, block by block. Calls `list` again if a compaction deletes a
+ * table before it is opened.
  */
 export function * tableVersions (
   location: string, list: () => Iterable<Table>, first: Uint8Array, last: Uint8Array

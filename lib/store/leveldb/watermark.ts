@@ -28,19 +28,17 @@ interface Origin {
 type Mark = Identity & Partial<Record<keyof KeptRecords, Epoch>> & { origin?: Origin | undefined, hasPeers?: boolean }
 
 /**
- * A file beside the store that says which state records the store has held. LevelDB can lose a record without any
- * error, and an absent record looks like one that was never written. The file is written after the records are
- * durable, and is not synced: it may say too little, but never too much.
+ * A file beside the store that records which metadata records the store has held, because LevelDB can lose one
+ * silently. It is written, unsynced, after the records are durable, so it may lag but is never ahead.
  */
 export class Watermark {
-  /** LevelDB's files were replaced after the loaded mark was written, as by a restore: it does not describe them. */
+  /** Whether LevelDB's files were replaced after the watermark was written, as by a restore. */
   isOfReplacedFiles = false
   readonly #directory: string
   readonly #path: string
   #mark: Mark | null = null
   #origin: Origin | undefined
 
-  /** `directory`: the node's own, inside that of the database. */
   constructor (directory: string) {
     this.#directory = directory
     this.#path = join(directory, 'watermark')
@@ -77,7 +75,7 @@ export class Watermark {
   /** The name of a record that is missing from the store, or older than it was; null if there is none. */
   findLost (identity: Identity | null, stored: KeptRecords): string | null {
     const mark = this.#mark
-    // The database may have been destroyed or purged, and begun anew.
+    // Another id means that the database was destroyed or purged.
     if (mark === null || mark.id !== identity?.id) return null
     if (identity.start < mark.start) return 'identity'
     return records.find(name => isOlder(stored[name], mark[name])) ?? null
@@ -109,7 +107,7 @@ export class Watermark {
     await unless(['ENOENT'], unlink(this.#path))
   }
 
-  /** A file that is missing or fails its checksum says nothing. */
+  /** Returns null if the file is missing or fails its checksum. */
   async #read (): Promise<Mark | null> {
     const [json = '', checksum] = (await unless(['ENOENT'], readFile(this.#path, 'utf8')) ?? '').split('\n')
     return checksum === checksumOf(json) ? JSON.parse(json) as Mark : null

@@ -16,7 +16,7 @@ import { secretWarning, secretFormsOf, secretHint, textOf } from './secret.ts'
 import { inFlagTerms, tlsOf, tlsOptions } from './tls.ts'
 
 const HOUR_MS = 3_600_000
-/** One of several nodes that keep an archive in a folder writes it. Who that is, they know sooner. */
+/** The delay before reporting that another node writes the archive. The writer's election ends sooner. */
 const STANDBY_NOTICE_MS = 5000
 /** How long the other nodes have to accept a secret that one has refused. */
 const REFUSAL_MS = 2000
@@ -40,14 +40,14 @@ export const archive = command({
     if (PEER.test(text)) {
       throw new UsageError(`The folder comes first, then the nodes. If '${text}' is a directory, call it ./${text}`)
     }
-    // All is checked before a database is made.
+    // Validate everything before creating a database.
     const [peers, tls] = [nodes.flatMap(readNodes), tlsOf(flags)]
     const retention = age === undefined ? {} : { keepMs: readAge(age) }
     const [key, forms, folder] = [keyOf(), await secretFormsOf(secretFile), await checkedFolderOf(text)]
     const doubt = forms[0] && secretWarning(textOf(forms[0]), secretFile ?? 'QUORUM_LEVEL_SECRET')
     if (doubt !== undefined) output.note(doubt)
     const stop = shutdownSignal()
-    // Node.js forgets that nohup has the process ignore this.
+    // Node.js resets the SIGHUP handling that nohup has set.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const plan = { text, data, peers, tls, folder, options: { key, ...retention } }
     for (let tries = 1; ; tries++) {
@@ -71,9 +71,9 @@ interface Plan {
 
 interface Attempt {
   readonly secret: Buffer | undefined
-  /** What a refusal advises. */
+  /** The advice shown if the secret is refused. */
   readonly hint: string
-  /** A form of the secret is still untried, so a refusal is no news. */
+  /** Whether to hide refusals, because another form of the secret is untried. */
   readonly isQuiet: boolean
   readonly hasOtherForm: boolean
 }
@@ -94,7 +94,7 @@ async function follow (
       role: 'observer',
       ...secret !== undefined && { secret },
       tls: tls?.asOption,
-      // It takes values as they are, whatever the program has made of them.
+      // Accept any schema version, since values are archived as bytes.
       schema: { newest: Number.MAX_SAFE_INTEGER, oldest: 1 }
     })
     closing.unshift(async () => { await replicator.close() })
@@ -102,7 +102,7 @@ async function follow (
     replicator.once('connect', () => { isAccepted = true })
     const failed = new Promise<never>((resolve, reject) => {
       replicator.on('error', (error: Error & { code?: unknown }) => {
-        // Nothing follows any more, so whoever has started this has to know.
+        // Archiving has stopped, so exit to alert the supervisor.
         if (replicator.status === 'failed') reject(error)
         else if (error.code !== codes.unauthorized) output.note(inFlagTerms(error.message))
         else if (isAccepted || !isQuiet) output.note(`${error.message}. ${hint}`)
@@ -117,14 +117,14 @@ async function follow (
         output.note(error.code === codes.archiveGap ? error.message : `Waiting: ${error.message}`)
       }
     })
-    // On the way out after another error, that one is the cause.
+    // A failure to close must not hide an earlier error.
     closing.unshift(async () => { await Promise.allSettled([kept.close()]) })
     const refused = hasOtherForm ? [refusalOf(replicator, () => isAccepted)] : []
     const flushed = await Promise.race([kept.flush().then(() => true), stopped, failed, ...refused])
     if (flushed === 'refused') return flushed
     const stats = kept.stats()
     if (flushed === true) {
-      // It goes on, whether or not anybody can read this.
+      // Keep archiving even if the output is closed.
       await output
         .print(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
         .catch(() => {})
@@ -135,7 +135,7 @@ async function follow (
       output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
     }, STANDBY_NOTICE_MS))
     await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
-    // An observer lags: what was acknowledged before the signal belongs into the archive.
+    // Observers lag, so sync to archive everything acknowledged before the signal.
     const doubt = replicator.status === 'ready'
       ? await replicator.sync().then(() => null, ({ message }: Error) => message)
       : replicator.stats().waitingFor
@@ -161,7 +161,7 @@ function refusalOf (replicator: Replicator<any>, isAccepted: () => boolean): Pro
   })
 }
 
-/** One node, or several with commas between them. */
+/** Parses comma-separated addresses. */
 function readNodes (word: string): Address[] {
   try {
     return word.split(',').map(text => readAddress(text, '', true, () => {}))

@@ -8,7 +8,7 @@ export function isAddress (text: string): boolean {
   return /^https?:\/\//i.test(text) || /^([^/\\]*@)?([^\s/\\:@]+|\[[\da-f:.]+\]):\d+(\/|$)/i.test(text)
 }
 
-/** Reads the address of a monitor as a person types it: by default HTTP, or HTTPS with `tls`. It may have a login. */
+/** Parses a monitor's address, which may include a login. The scheme defaults to HTTP, or HTTPS with `tls`. */
 export function monitorAt (text: string, tls: TlsSource | null = null): URL {
   const scheme = tls === null ? 'http' : 'https'
   const url = readUrl(isAddress(text) && !/^https?:\/\//i.test(text) ? `${scheme}://${text}` : text)
@@ -16,12 +16,12 @@ export function monitorAt (text: string, tls: TlsSource | null = null): URL {
   throw new UsageError(`An address is like db1:9000 or https://db1/monitor, not ${describeInvalidUrl(text)}`)
 }
 
-/** For requests to the `typed` addresses, and to those that their monitors name. */
+/** Returns the TLS settings for the given monitors, and any that they name. */
 export function requestTlsOf (tls: TlsSource | null, typed: readonly URL[]): RequestTls {
   return { tls, peers: typed.map(url => ({ host: hostOf(url), port: Number(url.port) })), discovery: [] }
 }
 
-/** Gets a file of a monitor, which has these fields, as all versions do. */
+/** Fetches a monitor's JSON file. `fields` must exist in all versions. */
 export async function askMonitor<Answer extends { name: string }> (
   url: URL,
   file: string,
@@ -31,7 +31,7 @@ export async function askMonitor<Answer extends { name: string }> (
 ): Promise<Answer> {
   try {
     const answer = await fetchFromMonitor(url, file, timeoutMs, tls)
-    // Each has the name of its node; but so may what something else tells.
+    // Other services may also return `name`, so check `fields` too.
     if (!['name', ...fields].every(field => Object.hasOwn(Object(answer), field))) {
       throw new Error('what answers there is no monitor')
     }

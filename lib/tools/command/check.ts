@@ -10,9 +10,9 @@ import { formatTable } from './text-table.ts'
 
 type Digest = ReplicaDigest & { id: string, name: string }
 
-/** While others write, it takes some luck to meet all nodes at one position. */
+/** Under writes, finding all nodes at one position may take many attempts. */
 const ATTEMPTS = 50
-/** Each reads all its data. */
+/** The timeout is long, because each node reads all its data to compute the digest. */
 const DIGEST_TIMEOUT_MS = 3_600_000
 
 export const check = command({
@@ -28,7 +28,7 @@ export const check = command({
     const [first, ...more] = words.map(word => monitorAt(word, source)) as [URL, ...URL[]]
     const tls = requestTlsOf(source, [first, ...more])
     const urls = more.length > 0 ? [first, ...more] : await membersAt(first, tls)
-    // One that is dead would not say so, and the others are not made to read for nothing.
+    // Detect dead nodes quickly, before the others read all their data.
     await Promise.all(urls.map(async url => await askMonitor(url, 'status.json', [], tls)))
     for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
       output.progress('reading', (attempt - 1) / ATTEMPTS)
@@ -57,11 +57,11 @@ export const check = command({
   }
 })
 
-/** The monitors of all members, as this one knows them. */
+/** Asks one monitor for all members' monitor URLs. */
 async function membersAt (url: URL, tls: RequestTls): Promise<URL[]> {
   const { id, nodes } = await askMonitor<Status>(url, 'status.json', ['id', 'nodes'], tls)
   const members = nodes.filter(({ role }) => role === 'member')
-  // It need not know its own.
+  // A monitor may not know its own URL.
   const others = members.filter(member => member.id !== id)
   if (members.length === 0) {
     throw new Error(`The node of ${withoutLogin(url).href} is in no cluster now: 'quorum-level status' says why`)
@@ -82,7 +82,10 @@ async function membersAt (url: URL, tls: RequestTls): Promise<URL[]> {
   return members.map(member => member.id === id ? url : withLoginOf(url, new URL(member.url)))
 }
 
-/** A monitor tells no logins, and most clusters have one for all. What was typed for HTTPS is not sent without it. */
+/**
+ * Reuses the given login, since monitors reveal none and most clusters share one. An HTTPS login is never sent over
+ * HTTP.
+ */
 function withLoginOf ({ protocol, username, password }: URL, url: URL): URL {
   return protocol === 'https:' && url.protocol !== 'https:' ? url : Object.assign(url, { username, password })
 }

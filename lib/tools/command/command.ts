@@ -5,11 +5,11 @@ import type { Output } from './output.ts'
 
 /** `--name`, or `--name VALUE` if it takes a value. */
 export interface Option {
-  /** What the value is, for people: `'DIR'`. */
+  /** The placeholder in the help, like `'DIR'`. */
   readonly value?: string
-  /** It may be given several times. */
+  /** Whether the option is repeatable. */
   readonly many?: true
-  /** Giving it twice is a mistake. By default, the last one counts. */
+  /** Whether repeating the option is an error. By default, the last one counts. */
   readonly once?: true
   readonly what: string
 }
@@ -23,40 +23,35 @@ export type ParsedOptions<O extends Options> = {
     : O[Name] extends { value: string } ? string | undefined : boolean
 }
 
-/** One of `npx quorum-level`. */
+/** A subcommand of `quorum-level`. */
 export interface Command<O extends Options = any> {
-  /** For the list of all commands. */
+  /** Shown in the list of commands. */
   readonly summary: string
-  /** What else its own help says. */
+  /** Extra text for the command's `--help`. */
   readonly notes?: string
-  /** What stands behind its name: `'URL…'`. A word in brackets may be left out, and `…` stands for more of them. */
+  /** The positional arguments, like `'URL…'`. Brackets mean optional, and `…` means repeatable. */
   readonly words: string
   readonly options: O
-  /** Whether `-1` is a word or the value of an option, and needs no `--` before it. */
+  /** Whether `-1` is accepted as an argument without a preceding `--`. */
   readonly takesNegativeNumbers?: boolean
-  /** For people, with what they do. */
   readonly examples: ReadonlyArray<readonly [command: string, what: string]>
-  /**
-   * Resolves with whether all is well: the exit code is 0 then, and else 1. An error is told in one line, and the exit
-   * code is 2.
-   */
+  /** Resolves with true for exit code 0, or false for 1. A rejection is printed, and gives exit code 2. */
   readonly run: (words: readonly string[], options: ParsedOptions<O>, output: Output) => Promise<boolean>
-  /** With `--json`, tells the error that ends it, in place of the plain line. */
+  /** Prints a fatal error under `--json`, replacing the plain message. */
   readonly report?: (message: string, code: string | undefined, output: Output) => void
 }
 
-/** Gives the options that `run` gets their types. */
+/** Infers the types of the options that `run` receives. */
 export function command<const O extends Options> (command: Command<O>): Command<O> {
   return command
 }
 
-/** The command line is wrong. */
 export class UsageError extends Error {}
 
-/** What became of a change that has failed. `partial`: some of its writes were made, and the others were not. */
+/** The outcome of a failed change. `partial`: only some writes were made. */
 export type Outcome = 'aborted' | 'partial' | 'unknown'
 
-/** An admin command has failed. If it was to change something, `outcome` says whether it has. */
+/** An admin command's failure. For mutating commands, `outcome` says whether anything changed. */
 export class AdminError extends Error {
   override readonly name = 'AdminError'
   readonly code: string | undefined
@@ -69,14 +64,14 @@ export class AdminError extends Error {
   }
 }
 
-/** The value of an option that counts something; undefined if it is not given. */
+/** Parses a positive integer option, if given. */
 export function wholeNumberOf (name: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   if (!/^[1-9]\d{0,14}$/.test(text)) throw new UsageError(`--${name} takes a whole number from 1, not '${text}'`)
   return Number(text)
 }
 
-/** The milliseconds of an option that is a duration; undefined if it is not given. */
+/** Parses a duration option into milliseconds, if given. */
 export function durationOf (name: string, text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   const ms = parseDuration(text)
@@ -84,12 +79,10 @@ export function durationOf (name: string, text: string | undefined): number | un
   throw new UsageError(`--${name} takes a time with its unit, like 90s, 15m, 1h30m, 30d or 8w, not ${quoted(text)}`)
 }
 
-/** npm passes on the signal that the terminal has already sent. */
+/** Repeats are ignored this long, because npm forwards a signal that the terminal already sent. */
 const SIGNAL_DEBOUNCE_MS = 500
 
-/**
- * For a command that has to end in order: aborts on SIGINT or SIGTERM. The same signal again ends the process at once.
- */
+/** Aborts on SIGINT or SIGTERM, for a graceful shutdown. Repeating the signal ends the process immediately. */
 export function shutdownSignal (): AbortSignal {
   const controller = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {

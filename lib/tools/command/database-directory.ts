@@ -10,19 +10,18 @@ import { readName } from '../../add-ons/archive/names.ts'
 import { RESTORE_MARKER } from '../../store/restore-marker.ts'
 import { UsageError } from './command.ts'
 
-/** What systems and tools leave in a directory that counts as empty. LevelDB touches none of it. */
+/** System files that an "empty" directory may contain. LevelDB never touches them. */
 const HARMLESS = /^(lost\+found|\.DS_Store|\._.*|\.nfs\w+|\.snapshot|Thumbs\.db|desktop\.ini|\.(git)?keep|\.gitignore)$/
 const NUMBER = '(\\d{6}|[1-9]\\d{6,})'
 const DATABASE_FILES = new RegExp(
   `^(CURRENT|LOCK|LOG(\\.old)?|MANIFEST-${NUMBER}|${NUMBER}\\.(log|ldb|sst|dbtmp)|lost|quorum-level(-.+)?)$`
 )
-/** What a crash leaves of a database that was being created. */
+/** The files left by a crash while creating a database. */
 const INITIAL_FILES = /^(LOCK|LOG(\.old)?|MANIFEST-000001|000001\.dbtmp)$/
 const NAMES_SHOWN = 3
-/** Not the group's bits: Kubernetes sets them on each volume of a pod with `fsGroup`. */
+/** Excludes the group bits, which Kubernetes sets on volumes with `fsGroup`. */
 const OTHERS_READ = 0o005
 
-/** The path of a directory, as it was typed. */
 export function directoryOf (text: string): string {
   try {
     return pathOf(text)
@@ -32,8 +31,8 @@ export function directoryOf (text: string): string {
 }
 
 /**
- * Rejects unless the directory is missing, empty, or holds a database and nothing else. Only reads. `forMember` also
- * accepts what autopilot looks after: its database may be damaged, or half set aside.
+ * Rejects unless the directory is missing, empty, or holds only a database. Changes nothing. `forMember` also accepts a
+ * directory managed by autopilot, whose database may be damaged or half set aside.
  */
 export async function checkDatabaseDirectory (directory: string, forMember = false): Promise<void> {
   const all = await namesIn(directory)
@@ -61,8 +60,8 @@ export async function checkDatabaseDirectory (directory: string, forMember = fal
 }
 
 /**
- * Call it before opening. The function that it returns removes the database again, with the directories that were made
- * for it. It does nothing if there was a database before.
+ * Returns a function that removes the new database and the directories created for it, but never a pre-existing
+ * database. Call it before opening.
  */
 export async function prepareUndo (directory: string): Promise<() => Promise<void>> {
   if ((await namesIn(directory)).includes('CURRENT')) return async () => {}
@@ -85,7 +84,7 @@ export async function permissionWarning (directory: string): Promise<{ message: 
   return { message, mode }
 }
 
-/** Autopilot makes its directory, and then its lock in it. */
+/** An empty directory counts, because autopilot creates it before its lock. */
 async function isOfAutopilot (directory: string): Promise<boolean> {
   const names = await namesIn(directory)
   return names.length === 0 || names.includes('lock')

@@ -15,7 +15,7 @@ export async function checkedFolderOf (text: string): Promise<Folder> {
   return folder
 }
 
-/** An empty one is wrong, too: whoever sets it wants the files to be encrypted. */
+/** Reads the encryption key. An empty variable is an error, since setting it asks for encryption. */
 export function keyOf ({ QUORUM_LEVEL_KEY: text } = process.env): Key | undefined {
   const key = text?.trim()
   if (key !== undefined && !/^[0-9a-f]{64}$/i.test(key)) {

@@ -30,7 +30,7 @@ export const log = command({
     const from = wholeNumberOf('from', options.from) ?? 1
     for await (const entry of readLog(directoryOf(directory), { from })) {
       if (last === Infinity) await print(entry)
-      // Many at a time, since each time moves all that are kept.
+      // Trim in bulk, since each splice moves all remaining entries.
       else if (kept.push(entry) >= 2 * last) kept.splice(0, last)
       if (++count >= first) break
     }
@@ -78,7 +78,7 @@ const reasons = {
   crowded: 'too many nodes own keys'
 }
 
-/** Keys are bytes. Those that are no text are told in hex digits. */
+/** Formats a key as UTF-8, or else as hex. */
 function textOf (key: Uint8Array): string {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(key)

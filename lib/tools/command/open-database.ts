@@ -10,8 +10,8 @@ import { loadClassicLevel } from './load-classic-level.ts'
 type Database = ClassicLevel<Uint8Array, Uint8Array>
 
 /**
- * Resolves with a function that constructs the database, with keys and values as they are. Refuses a directory that
- * holds other files, or would hold the archive in `folder`.
+ * Returns a factory for the database, with binary keys and values. Refuses a directory that holds other files, or would
+ * contain the archive `folder`.
  */
 export async function prepareDatabase (
   directory: string, folder: Folder | undefined, forMember = false

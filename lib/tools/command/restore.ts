@@ -46,7 +46,7 @@ export const restore = command({
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]
     const archive = { folder, key, branch, allowUnencrypted: isAllowed || undefined }
     try {
-      // Even opening a database changes its files, so all that the listing can tell is checked first.
+      // Check the archive's listing first, because even opening a database changes its files.
       const catalog = await new Reader(folder, readKey(key)).catalog()
       const options = { ...archive, to: to === undefined ? to : await momentOf(to, archive, catalog, output) }
       await checkMoment(options, catalog)
@@ -65,7 +65,7 @@ export interface Archive {
   readonly branch: string | undefined
 }
 
-/** Reads `--to`, and says how. A checkpoint may be called like a position or a time, and is meant then. */
+/** Parses `--to`, and prints its interpretation. A checkpoint's name takes precedence over a position or time. */
 export async function momentOf (
   text: string, { folder, key, branch }: Archive, catalog: Catalog, output: Output
 ): Promise<Date | number | string> {
@@ -75,7 +75,7 @@ export async function momentOf (
     return text
   }
   const moment = /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : readTime(text, new Date())
-  // A file that is only unavailable may be back at the next attempt, and name the checkpoint.
+  // A temporarily unavailable file may contain the checkpoint, so do not guess.
   if (found !== null && (moment === null || found.kind !== 'damaged')) throw found.error
   if (moment === null) {
     const all = (await branches(folder, { key })).filter(there => branch === undefined || there.branch === branch)
@@ -100,7 +100,7 @@ async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<v
   try {
     choose(catalog, request)
   } catch (error) {
-    // A restore that was interrupted knows its branch.
+    // Tolerate a fork, since an interrupted restore has recorded its branch.
     if ((error as { code?: unknown }).code === codes.archiveForked) return
     const { time = -Infinity } = request
     if (catalog.files.every(file => file.time < time)) {
@@ -137,12 +137,12 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
     throw error
   } finally {
     await records.close().finally(() => db.close())
-    // A service would begin with nothing there.
+    // Remove an empty database, or a service might start on it.
     if (isEmpty) await undo()
   }
 }
 
-/** The library's messages name its options. */
+/** Replaces the option names in a library message with flags. */
 export function withFlags (message: string): string {
   return message
     .replace(/(?:the option|(?<=with )) ?'(to|branch)'/g, '--$1')

@@ -10,9 +10,8 @@ import { TextSpool } from './text-spool.ts'
 import type { Cell } from './text-table.ts'
 import { fitTable } from './text-table.ts'
 
-/** Its values are those of JSON. For a table or CSV, a number may be an `ExactNumber`. */
+/** Holds JSON values. For a table or CSV, a number may be an `ExactNumber`. */
 export type Row = Readonly<Record<string, unknown>>
-/** Rows, some at a time. */
 export type Pages = AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>
 export type RowFormat = 'table' | 'json' | CsvWriter
 
@@ -21,7 +20,7 @@ type Write = (text: string) => Promise<void>
 /** The columns and their widths are chosen from a block of at most this many rows, and characters. */
 const BLOCK_ROWS = 1000
 const BLOCK_LENGTH = 2 ** 22
-/** A table for people shows this many characters of a value. */
+/** Table cells are truncated to this length. */
 const CELL_LENGTH = 1000
 const SEPARATORS = new Map<string, CsvOptions['separator']>([[',', ','], [';', ';'], ['tab', '\t'], ['\t', '\t']])
 
@@ -50,8 +49,8 @@ export function rowFormatOf (options: ParsedOptions<typeof csvOption>, output: O
 }
 
 /**
- * Prints rows as they arrive, and resolves with their number. Without `columns`, the columns are the fields of the
- * rows. A table without rows prints nothing. `isNumeric` tells the columns whose strings are numbers.
+ * Prints rows as they arrive, and returns their count. `columns` defaults to the rows' fields. An empty table prints
+ * nothing. `isNumeric` marks the columns whose strings are numbers.
  */
 export async function printRows (
   output: Output, format: RowFormat, pages: Pages, columns?: readonly string[], isNumeric?: readonly boolean[]
@@ -83,7 +82,7 @@ export async function printRows (
   return count
 }
 
-/** Says how many values the finished CSV has changed. */
+/** Warns of values that the CSV encoding has altered. */
 export function warnOfChanges (output: Output, csv: CsvWriter): void {
   const warnings = csv.warnings({
     formulas: 'For a file that a program reads, add --verbatim.', surrogates: 'To keep such text, export with --json.'
@@ -97,7 +96,7 @@ export async function writeCsv (
 ): Promise<number> {
   if (columns === undefined) return await writeAllFields(write, csv, pages)
   let count = 0
-  // The header waits for the first rows, so that a query that fails at once writes nothing.
+  // Delay the header, so that a query that fails immediately writes nothing.
   let header = csv.header(columns)
   for await (const rows of blocksOf(pages)) {
     await write(header + rows.map(row => csv.line(valuesOf(row, columns), isNumeric)).join(''))
@@ -135,7 +134,7 @@ async function writeAllFields (write: Write, csv: CsvWriter, pages: Pages): Prom
   }
 }
 
-/** At least one block, which is empty only if there are no rows. */
+/** Yields at least one block, which is empty only without rows. */
 async function * blocksOf (pages: Pages): AsyncGenerator<Row[]> {
   let rows: Row[] = []
   let length = 0

@@ -1,3 +1,8 @@
+/**
+ * The command line. `run()` parses the arguments, loads a `Command` listed in `bin/commands.ts`, and turns its result
+ * into an exit code. Commands print through `Output`. `admin/` calls running nodes, `serve/` runs one, and `sql/`
+ * queries tables.
+ */
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
 import { hintFor } from '../../base/options.ts'
@@ -22,7 +27,7 @@ const HELP = ['--help', '-h', 'help']
 /** Runs a command line of `quorum-level`. Resolves with the exit code. */
 export async function run (commands: Commands, typed: readonly string[], streams: Streams = process): Promise<number> {
   const [name = '--help', ...rest] = commandFirst(typed)
-  // As soon as the options are known, they say how the output is wanted.
+  // Plain text until the options are parsed.
   let output = new Output(false, streams)
   let report: Command['report']
   try {
@@ -47,7 +52,7 @@ export async function run (commands: Commands, typed: readonly string[], streams
       throw new UsageError(`There is no command '${name}'${hint} These are there: ${names.join(', ')}`)
     }
     const command = await load()
-    // Before the options are read, since they may be wrong.
+    // Detect `--json` before parsing, which may fail.
     if (rest.includes('--json')) report = command.report
     const { words, options: { json, help, ...options } } = parseArguments(name, command, rest)
     if (help === true) {
@@ -74,7 +79,6 @@ export async function run (commands: Commands, typed: readonly string[], streams
   }
 }
 
-/** The name of the command in a command line. */
 export function commandNameOf (typed: readonly string[]): string | undefined {
   return commandFirst(typed)[0]
 }
@@ -113,7 +117,7 @@ function parseArguments (
     const words = positionals.map(showSign)
     return { words, options: Object.fromEntries(given.filter(([, value]) => value !== undefined)) }
   } catch (error) {
-    // What follows its first sentence is about words that begin with a hyphen.
+    // Keep only the first sentence; the rest is about leading hyphens.
     const [message = ''] = (error as Error).message.split(/\.\s/)
     const hint = /^Unknown option '-[^-]/.test(message) ? 'Put -- before words that begin with a hyphen. ' : ''
     const [, unknown = ''] = /^Unknown option '--(.*)'$/.exec(message) ?? []
@@ -122,7 +126,7 @@ function parseArguments (
   }
 }
 
-/** `parseArgs()` takes a word that begins with a hyphen for an option. No word of a command line has a zero byte. */
+/** Hides a negative number from `parseArgs()` behind a zero byte, which no real argument contains. */
 function hideSign (word: string): string {
   return /^-\.?\d/.test(word) ? `\0${word}` : word
 }

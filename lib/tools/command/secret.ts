@@ -13,7 +13,7 @@ export function encodingOf (bytes: Buffer): TextEncoding | null {
   return isUtf8(bytes) ? 'utf-8' : null
 }
 
-/** All characters, a BOM too; null if the bytes are binary. */
+/** Decodes text, keeping any BOM; null for binary data. */
 export function decode (bytes: Buffer): string | null {
   const encoding = encodingOf(bytes)
   if (encoding !== 'utf-16be') return encoding && bytes.toString(encoding)
@@ -24,12 +24,12 @@ export function encode (text: string, encoding: TextEncoding): Buffer {
   return encoding === 'utf-16be' ? Buffer.from(text, 'utf-16le').swap16() : Buffer.from(text, encoding)
 }
 
-/** Without a BOM and the whitespace around it, and with the line ends of Unix; null if it is binary. */
+/** Decodes and trims text, dropping any BOM and converting CRLF; null for binary data. */
 export function textOf (bytes: Buffer): string | null {
   return decode(bytes)?.replaceAll('\r\n', '\n').trim() ?? null
 }
 
-/** Binary secrets have no whitespace. */
+/** Binary secrets are not trimmed. */
 export function trimmed (bytes: Buffer): Buffer {
   return Buffer.from(textOf(bytes) ?? bytes)
 }
@@ -47,7 +47,7 @@ export function isLongEnough (secret: Buffer): boolean {
   }
 }
 
-/** The syntax of configuration files, which is not removed from a secret. Padding of base64 is no assignment. */
+/** Configuration syntax that may be in a secret by mistake, but is never removed. Base64 padding is no assignment. */
 const CONFIG_SYNTAX: ReadonlyArray<readonly [name: string, pattern: RegExp]> = [
   ['a comment', /\s#|^#.*\s|(^|\s)(;|\/\/) |^[\da-f]{32,}#/i],
   ['a leading NAME=', /^(export |set |\$env:)?[a-z_][\w.-]{2,} *= *[^=\s]/i],
@@ -75,13 +75,13 @@ export async function secretFormsOf (
     return unique([exact, trimmed(exact)]).filter(isLongEnough)
   } catch (error) {
     const source = file === undefined ? 'QUORUM_LEVEL_SECRET' : '--secret-file'
-    // What is given in place of the path may be the secret itself.
+    // Do not print the path, which may be the secret itself.
     const { syscall, code, message } = error as NodeJS.ErrnoException
     throw new UsageError(`${source} is wrong: ${syscall === undefined ? message : `${code}. It takes a file's path`}`)
   }
 }
 
-/** What to try when a node refuses the command. */
+/** Returns the advice for a refused secret. */
 export function secretHint (file: string | undefined, secret: Uint8Array | undefined): string {
   if (secret === undefined) return 'Give the secret of the cluster with --secret-file FILE, or in QUORUM_LEVEL_SECRET'
   return file === undefined

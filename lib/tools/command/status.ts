@@ -28,7 +28,7 @@ export const status = command({
     const url = monitorAt(text, tls)
     const status =
       await askMonitor<Status>(url, 'status.json', ['health', 'summary', 'remarks', 'nodes'], requestTlsOf(tls, [url]))
-    // Monitors of earlier versions tell of no exchanges.
+    // Older monitors do not send `exchanges`.
     const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
     const columns = Number.isFinite(output.columns) ? output.columns : PIPE_COLUMNS
     const table = fitTable(
@@ -57,7 +57,7 @@ export const status = command({
   }
 })
 
-/** A line, if a node that was asked serves clients. */
+/** Summarizes the client counts, if any node serves clients. */
 function clientsOf (nodes: readonly NodeReport[]): string[] {
   const serving = nodes.flatMap(({ name, self }) => self?.clients === undefined ? [] : [{ name, count: self.clients }])
   const total = serving.reduce((sum, { count }) => sum + count, 0)
@@ -65,7 +65,7 @@ function clientsOf (nodes: readonly NodeReport[]): string[] {
   return serving.length === 0 ? [] : [`${counted(total, 'client')}: ${each.join(', ')}`]
 }
 
-/** Monitors of earlier versions do not tell the lags. */
+/** Older monitors do not send `observerLags`. */
 function observersOf ({ observers, observerLags }: Status): string {
   if (observerLags === undefined) return counted(observers.length, 'observer')
   return describeObservers(observerLags, 'observer')
@@ -75,7 +75,7 @@ function rowOf (node: NodeReport): Cell[] {
   const { name, state, behind, self } = node
   return [
     name,
-    // Why it has stopped is told above.
+    // The reason for stopping is printed above the table.
     isKnownToCoordinate(node) ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
     behind === 0 ? null : decimal(behind),
     ...(self === null

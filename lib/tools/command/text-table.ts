@@ -10,16 +10,16 @@ const WRAP_MIN = 14
 /** Where a line may break: at any space but that between a number and its unit. */
 const space = /(?<!\d) | (?!(?:m?s|min|h|[kMGT]?B|%)(?!\w))/
 
-/** Columns as wide as their widest cell; numbers to the right. Lines longer than `widthMax` are cut. */
+/** Formats a table with right-aligned numbers, truncating lines at `widthMax`. */
 export function formatTable (head: readonly string[], rows: Rows, widthMax = Infinity): string {
   const widths = measure(head, rows, widthOf)
   return [head, ...rows].flatMap(row => formatRow(row, widths)).map(line => cut(line, widthMax)).join('\n')
 }
 
 /**
- * A table that loses nothing in a narrow terminal. Its widest columns wrap between words; if that is not enough, each
- * row becomes a paragraph under its first cell, without the cells that are null. `isRight` tells the columns that are
- * aligned to the right as a whole, with their titles.
+ * Formats a table for a narrow terminal without truncating. The widest columns wrap between words; if that is not
+ * enough, each row becomes a paragraph without its null cells. `isRight` marks the columns to right-align, including
+ * their titles.
  */
 export function fitTable (
   head: readonly string[], rows: Rows, widthMax: number, isRight: readonly boolean[] = []
@@ -94,12 +94,12 @@ function formatParagraph (head: readonly string[], [first, ...rest]: readonly Ce
 
 const letters = new Intl.Segmenter()
 const wideScript = /^[\p{Script=Han}\p{Script=Hangul}\p{Script=Hiragana}\p{Script=Katakana}\p{Script=Bopomofo}]/u
-/** The punctuation and symbols of these scripts, and full-width forms. */
+/** CJK punctuation and symbols, and full-width forms. */
 const wideSign = /^[\u3000-\u3029\u3030-\u303e\u309b-\u30ff\u3190-\u33ff\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6]/
 const halfWidth = /^[\uff61-\uffdc]/
 const emoji = /\p{Emoji_Presentation}|\ufe0f/u
 
-/** Of a terminal, Chinese, Japanese and Korean letters and emoji take two columns, and an accent takes none. */
+/** Returns the width in terminal columns: two for CJK letters and emoji, and none for accents. */
 function widthOf (text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length
   let width = 0

@@ -20,7 +20,6 @@ export const tlsOptions = {
   ...shared
 } as const
 
-/** For `serve`. */
 export const serverTlsOptions = {
   ...shared,
   'tls-request-cert': { what: 'require a certificate from --tls-ca (default: QUORUM_LEVEL_TLS_REQUEST_CERT)' },
@@ -54,7 +53,7 @@ export function serverTlsOf (flags: Flags, env = process.env): TlsSource | null 
   return sourceOf(options)
 }
 
-/** The library's messages name its option. */
+/** Replaces the TLS option names in a library message with flags. */
 export function inFlagTerms (message: string): string {
   return message
     .replaceAll(/(?:[Tt]he option )?'tls\.(ca|cert|key)(?:File)?'/g, '--tls-$1')
@@ -69,7 +68,8 @@ function sharedOptionsOf (flags: Flags, env: NodeJS.ProcessEnv): TlsOptions {
   for (const name of ['ca', 'cert', 'key'] as const) {
     const value = valueOf(`tls-${name}`, flags, env)
     if (value === undefined) continue
-    // Some platforms have only variables, and some of these no line breaks. A list of processes shows flags.
+    // Variables may hold PEM text, even with escaped newlines, as some platforms require. Flags may not, since process
+    // lists show them.
     if (!value.includes('-----BEGIN')) options[`${name}File`] = value
     else if (flags[`tls-${name}`] === undefined) options[name] = value.replaceAll('\\n', '\n')
     else throw new UsageError(`--tls-${name} takes a path. The content may be in ${variableOf(`tls-${name}`)}`)

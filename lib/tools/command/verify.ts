@@ -65,7 +65,7 @@ function linesOf (found: readonly Branch[]): string[] {
   return isForked ? [...lines, 'Several histories are current: restore needs --branch'] : lines
 }
 
-/** An archive that has stopped growing is whole, too. Empty if nothing can be restored. */
+/** Describes the last restorable write's age, if any, because a stalled archive also passes verification. */
 function ageOf (found: readonly Branch[]): string {
   const ends = found.flatMap(({ moments }) => moments.slice(-1).map(({ to }) => to.getTime()))
   if (ends.length === 0) return ''
@@ -74,7 +74,7 @@ function ageOf (found: readonly Branch[]): string {
   return `. The last write that can be restored is ${age}`
 }
 
-/** For an archive that is not whole. */
+/** Summarizes an archive that failed verification. */
 function verdictOf (found: readonly Branch[]): string {
   const hasMoments = found.some(({ moments }) => moments.length > 0)
   return hasMoments ? 'Something is missing, or damaged' : 'Nothing can be restored'

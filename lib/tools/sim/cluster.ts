@@ -1,3 +1,7 @@
+/**
+ * A deterministic simulator that runs real replicators. `World` owns virtual time and the event queue. Each
+ * `SimMachine` runs a `SimProcess` on a `SimDisk`, and the `Fabric` connects their `SimNetwork`s.
+ */
 import type { ViewInfo } from '../../replicator/events.ts'
 import type { EventualOptions } from '../../add-ons/eventual/options.ts'
 import { EventualReplicator } from '../../add-ons/eventual/replicator.ts'
@@ -25,26 +29,26 @@ export type MachineOptions =
   Omit<ReplicatorOptions & Pick<EventualOptions, 'merge'>, 'host' | 'port' | 'peers' | 'transport' | 'secret'>
 
 export interface SimClusterOptions {
-  /** Decides everything that happens. */
+  /** The same seed reproduces the same run. */
   seed: number
   /** The machines' names. Default: a, b, c. */
   names?: readonly string[]
   /** Options of every replicator; addresses are filled in. */
   replicator?: MachineOptions
-  /** Options of single replicators, by the names of their machines. They go before those of all. */
+  /** Replicator options by machine name, overriding `replicator`. */
   replicators?: Readonly<Record<string, MachineOptions>>
   /**
-   * The peers of single machines, by their names; one that does not exist never answers. Default: all know all that are
-   * there from the beginning, but for observers, without which a cluster forms.
+   * Peers by machine name. A nonexistent peer never answers. Default: all initial machines except observers, since a
+   * cluster forms without them.
    */
   peers?: Readonly<Record<string, readonly string[]>>
   network?: Partial<NetworkBehaviour>
   disk?: Partial<DiskBehaviour>
-  /** How much clocks may run too fast or too slow. Default 0: not at all. */
+  /** The maximum relative clock drift. Default: 0. */
   driftMax?: number
   /**
-   * While all nodes are idle, leaves out their heartbeats and goes on to the next timer, so that a day takes seconds.
-   * The nodes see that as a pause of their processes.
+   * Skips heartbeats and jumps to the next timer while all nodes are idle, so that a day takes seconds. The nodes see a
+   * process pause.
    * @defaultValue `false`
    * @example
    * const cluster = new SimCluster({ seed: 1, skipIdleTime: true }).start()
@@ -57,31 +61,30 @@ const clusterOptions = new Set([
   'seed', 'names', 'replicator', 'replicators', 'peers', 'network', 'disk', 'driftMax', 'skipIdleTime'
 ])
 
-/** A machine, or its name. */
 type MachineRef = string | { readonly name: string }
 
-/** So small that also the state of a small database comes in several pieces. */
+/** Tiny, so that even a small database's snapshot takes several feed items. */
 const FEED_BYTES = 200
 
-/** A simulated disk has one process, and its syncs are true. */
+/** No directory lock is needed: a simulated disk has one process, and honest fsyncs. */
 const ownDirectory = { take: async () => {}, settle: () => null, release: async () => {} }
 
-/** A simulated machine: a disk that stays, and a process that comes and goes. */
+/** A simulated machine, whose disk survives restarts of its process. */
 export class SimMachine {
   readonly name: string
   readonly disk = new SimDisk()
   readonly behaviour: DiskBehaviour
-  /** Where the next start can be dialled. Default: the name of the machine. */
+  /** The address used from the next `start()`. Default: the machine's name. */
   address: string
-  /** The option `host` of the next start, if that is not its address: a name in the DNS, for example. */
+  /** The option `host` for the next `start()`, such as a DNS name; null uses `address`. */
   host: string | null = null
-  /** The hosts that the next start knows. */
+  /** The peer hosts for the next `start()`. */
   peers: readonly string[]
-  /** The peers that the next start looks up in the DNS. All machines listen on port 1. */
+  /** The DNS peers for the next `start()`. All machines listen on port 1. */
   discovery: readonly PeerName[] = []
-  /** Options of the next start. */
+  /** The options for the next `start()`. */
   options: MachineOptions
-  /** The class of the next start, if that is to run another version of this package. */
+  /** The replicator class for the next `start()`, to run another version of this package. */
   program: typeof DatabaseReplicator | null = null
   /** Called with each error that a replicator on this machine emits. */
   onError: ((error: Error) => void) | null = null
@@ -89,7 +92,7 @@ export class SimMachine {
   onView: ((view: ViewInfo) => void) | null = null
   readonly #cluster: SimCluster
   readonly #wallClock: WallClock = { aheadMs: 0 }
-  /** The address of the last start. */
+  /** The address of the latest process. */
   #runsAt = ''
   #process: SimProcess | null = null
   #db: SimLevel | null = null
@@ -173,19 +176,15 @@ export class SimMachine {
     })
   }
 
-  /**
-   * The process is killed. What it has written stays, and of what it was about to write to files, perhaps the first
-   * part.
-   */
+  /** Kills the process. Completed writes survive, and file writes in flight may be partly applied. */
   kill (): void {
     this.#stopProcess(`${this.name} is killed`, false)
   }
 
   /**
-   * The power is cut: of what was not synced, a suffix is lost, and of files, any sectors. No peer is told. With
-   * `tear`, the first batch that is lost is lost only in part, and its last value is cut short: a store that breaks its
-   * promise of atomic batches. The next start finds that, unless there was nothing to tear; `disk.mend()` removes the
-   * rest of the batch.
+   * Cuts the power without notifying peers. The store loses a suffix of its unsynced batches, and files lose arbitrary
+   * unsynced sectors. `tear` breaks batch atomicity: the first lost batch, if any, survives with its last value
+   * truncated. The next start detects that, and `disk.mend()` removes the batch.
    */
   cutPower (tear = false): void {
     const { random } = this.#cluster.world
@@ -202,14 +201,14 @@ export class SimMachine {
     if (tear && this.disk.torn) this.#cluster.world.say(`the last write of ${this.name} is torn`)
   }
 
-  /** The process stands still; the clocks run on. */
+  /** Pauses the process, while its clocks keep running. */
   pause (): void {
     if (this.#process === null) return
     this.#cluster.world.say(`${this.name} is paused`)
     this.#process.pause()
   }
 
-  /** The machine stands still, and its monotonic clock with it, as a virtual machine's does; the wall clock runs on. */
+  /** Freezes the machine and its monotonic clock, like a suspended VM. The wall clock keeps running. */
   suspend (): void {
     if (this.#process === null) return
     this.#cluster.world.say(`${this.name} is suspended`)
@@ -228,27 +227,25 @@ export class SimMachine {
     this.#process.resume()
   }
 
-  /** Leaves the cluster. The replicator is closed then; the process goes on until it is killed. */
+  /** Leaves the cluster and closes the replicator. The process runs until it is killed. */
   leave (options: { force?: boolean } = {}): Promise<void> {
     this.#cluster.world.say(`${this.name} is to leave`)
     return this.replicator.leave(options)
   }
 
-  /** This machine has another removed, named by its name or id. */
+  /** Removes another member, by name or id. */
   removePeer (member: string, options: { force?: boolean } = {}): Promise<void> {
     this.#cluster.world.say(`${this.name} is to remove ${member}`)
     return this.replicator.removePeer(member, options)
   }
 
-  /** The last resort: to be called on each survivor. */
+  /** Forms a new cluster after losing a majority. Call it on each survivor. */
   recover (members: readonly string[]): Promise<{ cluster: string, epoch: number }> {
     this.#cluster.world.say(`${this.name} is to go on with ${members.join(', ')} alone`)
     return this.replicator.recover(members)
   }
 
-  /**
-   * All that is on the disk, for `restore`, on this machine or another: then that runs with the identity of this one.
-   */
+  /** Captures the disk for `restore()`. Restoring it on another machine clones this node's identity. */
   image (): DiskImage {
     return this.disk.image()
   }
@@ -258,7 +255,7 @@ export class SimMachine {
     this.#replaceDisk(`the disk of ${this.name} is put back to an image`, image)
   }
 
-  /** The machine gets a new disk: what starts on it next is a new node. It must be down. */
+  /** Empties the disk, so the next start is a new node. The machine must be down. */
   wipe (): void {
     this.#replaceDisk(`${this.name} gets a new disk`, { store: [], files: [] })
   }
@@ -320,13 +317,13 @@ export class SimCluster {
   }
 
   /**
-   * One more machine, which is down, and knows these; the others hear of it when it reaches one of them. `options` go
-   * before those of all.
+   * Adds a stopped machine. The others discover it once it reaches one of its `peers`. `options` override the
+   * cluster's.
    */
   addMachine (name: string, peers: readonly string[], options: MachineOptions = {}): SimMachine {
     if (this.names.includes(name)) throw new RangeError(`there is a machine ${name} already`)
     const common = { ...this.options.replicator }
-    // What is meant for the members would be refused.
+    // An observer would refuse member-only options.
     if (options.role === 'observer') for (const option of memberOptions) delete common[option]
     const machine = new SimMachine(this, name, withDefaults(goodDisk, this.options.disk), peers, {
       ...common,
@@ -349,12 +346,12 @@ export class SimCluster {
     return this
   }
 
-  /** Every machine is up and its replicator is ready. */
+  /** Whether every machine is up and ready. */
   get ready (): boolean {
     return this.machines.every(machine => machine.up && machine.replicator.status === 'ready')
   }
 
-  /** Nothing from `from` reaches `to`, until `heal()`. */
+  /** Blocks traffic in one direction, until `heal()`. */
   cut (from: MachineRef, to: MachineRef): void {
     const [source, target] = [this.machine(from).name, this.machine(to).name]
     this.world.say(`nothing from ${source} reaches ${target}`)
@@ -367,7 +364,7 @@ export class SimCluster {
     this.fabric.slow(source, target, factor)
   }
 
-  /** All connections between two machines are lost. */
+  /** Drops all connections between two machines. */
   reset (a: MachineRef, b: MachineRef): void {
     const [one, other] = [this.machine(a).name, this.machine(b).name]
     this.world.say(`connections of ${one} and ${other} are reset`)

@@ -2,22 +2,21 @@ import type { FileImage } from './file.ts'
 import { SimFile } from './file.ts'
 import type { Random } from './random.ts'
 
-/** All that is in a directory. */
 export type DirectoryImage = ReadonlyArray<readonly [name: string, file: FileImage]>
 
-/** A file gets a name, changes it, or loses it. */
+/** A file's creation, renaming or removal. */
 export interface NameChange {
   readonly file: SimFile
   readonly from: string | null
   readonly to: string | null
 }
 
-/** A change that a process has begun. When the process ends, it is unknown how far it got. */
+/** A change in flight, which a crash may leave partly applied. */
 export class PendingChange<T> {
   readonly #land: (part: number) => T
   #landed = false
 
-  /** `land` makes the change, or so much of it. */
+  /** `land` applies the fraction `part` of the change. */
   constructor (land: (part: number) => T) {
     this.#land = land
   }
@@ -27,33 +26,33 @@ export class PendingChange<T> {
     return this.#land(part)
   }
 
-  /** It comes to nothing, or to something, unless all of it is there already. */
+  /** Randomly applies none, part or all of an unapplied change. */
   interrupt (random: Random): void {
     if (!this.#landed && random.chance(0.5)) this.land(random.chance(0.5) ? 1 : random.next())
   }
 }
 
 /**
- * The plain files on the disk of a simulated machine. What is written and synced stays. A process that is killed leaves
- * what it has written to the memory of the system, and perhaps the first part of what it was about to write; when the
- * power is cut, each sector and each change of names that is not on stable storage may be lost, and others stay.
+ * The plain files of a simulated machine. Synced writes are durable. A killed process leaves its writes in the page
+ * cache, and perhaps a prefix of a write in flight. A power cut may lose each unsynced sector and name change
+ * independently.
  */
 export class SimDirectory {
   #names = new Map<string, SimFile>()
   #stable = new Map<string, SimFile>()
-  /** Changes of names that need not be on stable storage, in order. */
+  /** The unsynced name changes, in order. */
   #changes: NameChange[] = []
   readonly #pending = new Set<PendingChange<unknown>>()
   #written = 0
   /** Called when anything has changed, or become durable. */
   onChange: (() => void) | null = null
 
-  /** As processes see them. */
+  /** The files that processes see. */
   get names (): ReadonlyMap<string, SimFile> {
     return this.#names
   }
 
-  /** As they are on stable storage, if a power cut takes all changes that it can. */
+  /** The files left if a power cut loses all unsynced changes. */
   get stable (): ReadonlyMap<string, SimFile> {
     return this.#stable
   }
@@ -63,12 +62,12 @@ export class SimDirectory {
     return this.#written
   }
 
-  /** Everything at this moment: what a killed process leaves behind. */
+  /** Captures all files, including unsynced writes. */
   image (): DirectoryImage {
     return [...this.#names].map(([name, file]) => [name, file.image()])
   }
 
-  /** Puts all files back to an image. All of it is on stable storage. */
+  /** Restores all files from an image, durably. */
   replace (image: DirectoryImage): void {
     this.#names = new Map(image.map(([name, file]) => [name, new SimFile(file, true)]))
     this.#stable = new Map(this.#names)
@@ -77,7 +76,7 @@ export class SimDirectory {
     this.onChange?.()
   }
 
-  /** `end()` has to be called when it is over. */
+  /** Registers a change in flight. Call `end()` when it finishes. */
   begin<T> (land: (part: number) => T): PendingChange<T> {
     const pending = new PendingChange((part) => {
       const landed = land(part)
@@ -93,26 +92,26 @@ export class SimDirectory {
     this.#pending.delete(pending)
   }
 
-  /** For every process at once. */
+  /** Makes a name change visible, but not yet durable. */
   change (change: NameChange): NameChange {
     apply(this.#names, change)
     this.#changes.push(change)
     return change
   }
 
-  /** A change is on stable storage, and those before it. */
+  /** Makes this change and all earlier ones durable. */
   settle (change: NameChange): void {
     for (const each of this.#changes.splice(0, this.#changes.indexOf(change) + 1)) apply(this.#stable, each)
     this.onChange?.()
   }
 
-  /** The process that had something under way is no more. */
+  /** Interrupts the changes in flight when their process dies. */
   interrupt (random: Random): void {
     for (const pending of this.#pending) pending.interrupt(random)
     this.#pending.clear()
   }
 
-  /** The power is cut; nothing is under way any more. Returns how many sectors and changes of names are lost. */
+  /** Simulates a power cut, after `interrupt()`. Returns how many sectors and name changes were lost. */
   cutPower (random: Random): number {
     let lost = 0
     for (const change of this.#changes) {
@@ -128,7 +127,7 @@ export class SimDirectory {
 }
 
 function apply (names: Map<string, SimFile>, { file, from, to }: NameChange): void {
-  // If the change before it is lost, it may be another's by now.
+  // If an earlier change was lost, the name may belong to another file.
   if (from !== null && names.get(from) === file) names.delete(from)
   if (to !== null) names.set(to, file)
 }

@@ -1,20 +1,17 @@
 import type { SimProcess } from './process.ts'
 import type { Random } from './random.ts'
 
-/** How a simulated disk behaves. Changes take effect at once. */
+/** How a simulated disk behaves. Changes take effect immediately. */
 export interface DiskBehaviour {
-  /** The most that a read takes, in milliseconds. */
+  /** The maximum read latency, in milliseconds. */
   readMs: number
-  /** The most that a write takes. */
+  /** The maximum write latency. */
   writeMs: number
-  /** The most that a sync adds. */
+  /** The maximum extra latency of an fsync. */
   syncMs: number
   /** The probability that the store begins a new log file with a write. */
   fileChanges: number
-  /**
-   * A power cut takes any of the store's unsynced writes, and leaves later ones; else only the last ones of each log
-   * file.
-   */
+  /** Whether a power cut may lose arbitrary unsynced writes, rather than a suffix of each log file. */
   holes: boolean
   /** Whether the store supports explicit snapshots. IndexedDB does not. */
   snapshots: boolean
@@ -31,13 +28,13 @@ export interface DiskBehaviour {
   /** The probability that a write fails; it may have reached the disk all the same. */
   failedWrites: number
   failedReads: number
-  /** No write succeeds, and none reaches the disk. */
+  /** Whether all writes fail without reaching the disk. */
   full: boolean
-  /** Nothing is answered, and nothing written, for as long as this lasts. */
+  /** Whether all disk calls hang. */
   hangs: boolean
 }
 
-/** What constructors take: without `holes` and `snapshots`, a disk has neither. */
+/** A constructor's disk settings. `holes` and `snapshots` are off if omitted. */
 export type GivenBehaviour =
   Omit<DiskBehaviour, 'holes' | 'snapshots'> & Partial<Pick<DiskBehaviour, 'holes' | 'snapshots'>>
 
@@ -56,15 +53,14 @@ export const goodDisk: DiskBehaviour = {
   hangs: false
 }
 
-/** How often a disk that hangs is looked at, in milliseconds. */
 const HANG_POLL_MS = 5
 
-/** What one process asks of its disk: how long each call takes, in which order they are answered, and which fail. */
+/** Simulates the latency, order and failures of one process's disk calls. */
 export class DiskCalls {
   readonly behaviour: DiskBehaviour
   readonly random: Random
   readonly #process: SimProcess
-  /** What goes on when the disk does, in order. */
+  /** The calls blocked by a hanging disk, in order. */
   #hanging: Array<() => void> = []
 
   constructor (process: SimProcess, random: Random, behaviour: DiskBehaviour) {
@@ -86,8 +82,8 @@ export class DiskCalls {
   }
 
   /**
-   * A write, when it is its turn: `land` puts it where every process sees it, `settle`, which is null if nothing is
-   * synced, puts it on stable storage. If it fails, it may have landed.
+   * Performs a write: `land` makes it visible, and `settle`, unless null, makes it durable. A failed write may still be
+   * visible.
    */
   async write<T> (land: () => T, settle: ((landed: T) => void) | null): Promise<void> {
     this.#checkSpace()
@@ -95,12 +91,12 @@ export class DiskCalls {
     if (fails && this.random.chance(0.5)) throw ioError('Input/output error')
     const landed = land()
     if (settle !== null) await this.wait(this.behaviour.syncMs)
-    // A failed sync says nothing of the disk.
+    // After a failed fsync, the write's durability is unknown.
     if (fails) throw ioError('Input/output error')
     settle?.(landed)
   }
 
-  /** A sync of what was written before. */
+  /** Simulates an fsync of earlier writes. */
   async sync (settle: () => void): Promise<void> {
     await this.wait(this.behaviour.syncMs)
     this.#checkSpace()
@@ -128,7 +124,7 @@ export class DiskCalls {
   }
 }
 
-/** As classic-level reports what LevelDB could not do. */
+/** Mimics classic-level's I/O errors. */
 function ioError (message: string): Error {
   return Object.assign(new Error(message), { code: 'LEVEL_IO_ERROR' })
 }

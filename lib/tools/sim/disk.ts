@@ -11,17 +11,17 @@ export interface DiskChange {
 
 /** All that a disk holds. */
 export interface DiskImage {
-  /** What is in the store, in order. */
+  /** The store's entries, sorted by key. */
   readonly store: ReadonlyArray<readonly [key: string, value: Uint8Array]>
   readonly files: DirectoryImage
   /** Absent if autopilot has stored nothing. */
   readonly autopilot?: AutopilotFiles
 }
 
-/** What autopilot keeps beside the store. */
+/** Autopilot's files beside the store. */
 export interface AutopilotFiles extends Partial<Record<AsideKind, DiskImage>> {
   readonly state?: AutopilotState | null
-  /** Data are being set aside. */
+  /** The kind of set-aside in progress. */
   readonly moving?: AsideKind | null
 }
 
@@ -29,18 +29,16 @@ export interface AutopilotFiles extends Partial<Record<AsideKind, DiskImage>> {
 interface Batch {
   readonly changes: readonly DiskChange[]
   readonly undo: readonly DiskChange[]
-  /** Numbers the batches. */
   readonly number: number
-  /** Numbers the log files of the store. */
+  /** The number of the batch's log file. */
   readonly file: number
   synced: boolean
 }
 
 /**
- * What the disk of a simulated machine holds: a store, and plain files beside it. Batches of the store are atomic, and
- * a crash of the machine loses a suffix of those that were not synced; unless it is told to break that promise, see
- * `cutPower`. Like LevelDB, the store begins a new log file now and then: a sync covers the newest only, and of the one
- * before, a suffix may be lost that was not synced, until yet another is begun.
+ * A simulated machine's disk: a store and plain files. Batches are atomic, and a power cut loses a suffix of the
+ * unsynced ones, unless `cutPower()` is asked to do worse. Like LevelDB, the store rotates log files. An fsync covers
+ * only the newest, so the previous one can lose its unsynced suffix until the next rotation.
  */
 export class SimDisk {
   readonly files = new SimDirectory()
@@ -48,18 +46,18 @@ export class SimDisk {
   /** All keys, sorted. */
   #keys: string[] = []
   readonly #values = new Map<string, Uint8Array>()
-  /** From the first one on that is not synced. */
+  /** The batches since the oldest unsynced one, inclusive. */
   #batches: Batch[] = []
   #written = 0
   #file = 0
   #torn: string | null = null
-  /** The number of the last batch that was written before one that failed. */
+  /** The number of the last batch before the first write error. */
   #lastBeforeFailure: number | null = null
-  /** Called with each batch that is written. */
+  /** Called with each written batch. */
   onBatch: ((changes: readonly DiskChange[]) => void) | null = null
-  /** Called when it has lost what was written behind a write that failed. */
+  /** Called when the batches after a failed write are discarded. */
   onForgotten: (() => void) | null = null
-  /** Called when it is put back to an image, or replaced. */
+  /** Called after `replace()`. */
   onReplace: (() => void) | null = null
 
   get (key: string): Uint8Array | undefined {
@@ -70,7 +68,7 @@ export class SimDisk {
     return this.#keys.length
   }
 
-  /** How many batches a power cut could take. */
+  /** How many batches a power cut could lose. */
   get unsynced (): number {
     return this.#batches.filter(({ synced }) => !synced).length
   }
@@ -80,40 +78,40 @@ export class SimDisk {
     return this.#written
   }
 
-  /** The last batch is there in part. */
+  /** Whether the last batch is only partly written. */
   get torn (): boolean {
     return this.#torn !== null
   }
 
-  /** The key whose value is cut short, if it is. */
+  /** The key whose value is truncated, if any. */
   get tornKey (): string | null {
     return this.#torn
   }
 
-  /** What the key would have if all that a power cut could take, and a torn batch, were gone. */
+  /** Returns the key's value without unsynced or torn batches. */
   durable (key: string): Uint8Array | undefined {
     const touching = this.#batches.filter(({ changes }) => changes.some(change => change.key === key))
     const last = touching.filter(({ synced }) => synced).pop()
     if (last !== undefined) return last.changes.filter(change => change.key === key).pop()?.value ?? undefined
     if (touching[0] === undefined) return this.#values.get(key)
-    // If a batch changes a key twice, what the key had before is undone last.
+    // If a batch changes a key twice, the last undo holds the original value.
     return touching[0].undo.filter(change => change.key === key).pop()?.value ?? undefined
   }
 
-  /** In order, from `from` (inclusive) to `to` (exclusive). A copy: a snapshot. */
+  /** Copies the sorted entries from `from` (inclusive) to `to` (exclusive). */
   range (from: string | null, to: string | null): Array<[string, Uint8Array]> {
     const start = from === null ? 0 : this.#find(from)
     const end = to === null ? this.#keys.length : this.#find(to)
     return this.#keys.slice(start, end).map(key => [key, this.#values.get(key) as Uint8Array])
   }
 
-  /** Everything at this moment: what a killed process leaves behind. */
+  /** Captures the disk, including unsynced writes. */
   image (): DiskImage {
     const image = { store: this.range(null, null), files: this.files.image() }
     return Object.keys(this.autopilot).length === 0 ? image : { ...image, autopilot: this.autopilot }
   }
 
-  /** The disk is put back to an image, or, if that is empty, replaced by a new one. Nothing of this is unsynced. */
+  /** Durably replaces the disk's contents with an image. */
   replace ({ store, files, autopilot = {} }: DiskImage): void {
     this.autopilot = autopilot
     this.#values.clear()
@@ -126,20 +124,19 @@ export class SimDisk {
     this.onReplace?.()
   }
 
-  /** The store is opened, and makes durable what it finds. */
+  /** Makes all batches durable, as opening the store does. */
   flush (): void {
     if (!this.torn) this.#batches = []
   }
 
   /**
-   * A write has failed, and where in its log file the store goes on is not where it will look: what is written from now
-   * on is lost when it is opened again, synced or not.
+   * Simulates a failed write that misaligns the log file: all later batches, even synced ones, are lost on reopening.
    */
   spoil (): void {
     this.#lastBeforeFailure ??= this.#written
   }
 
-  /** The store is not open any more: when it is opened, it does not find what is behind a write that failed. */
+  /** Discards the batches written after `spoil()`, as reopening the store does. */
   forgetSpoiled (): void {
     const last = this.#lastBeforeFailure ?? Infinity
     this.#lastBeforeFailure = null
@@ -149,19 +146,19 @@ export class SimDisk {
     this.onForgotten?.()
   }
 
-  /** All batches up to this one are in tables. */
+  /** Marks all batches up to `number` as flushed to table files. */
   flushed (number: number): void {
     for (const batch of this.#batches) batch.synced ||= batch.number <= number
     this.#forgetSynced()
   }
 
-  /** What is in all log files but the newest is in tables. */
+  /** Flushes all log files but the newest to table files. */
   flushOlder (): void {
     for (const batch of this.#batches) batch.synced ||= batch.file < this.#file
     this.#forgetSynced()
   }
 
-  /** The store begins a new log file. Before it does, it has flushed what was in the one before the last. */
+  /** Flushes the older log files, and begins a new one. */
   changeFile (): void {
     this.flushOlder()
     this.#file++
@@ -175,7 +172,7 @@ export class SimDisk {
     return this.#written
   }
 
-  /** All batches up to this one, of the same log file, are on stable storage. */
+  /** Makes this batch durable, with the earlier ones of its log file. */
   sync (number: number): void {
     if (number > (this.#lastBeforeFailure ?? Infinity)) return
     const file = this.#batches.find(batch => batch.number === number)?.file
@@ -184,17 +181,16 @@ export class SimDisk {
   }
 
   /**
-   * What a power cut does to the store: of the batches of each log file that were not synced, the first `kept` survive.
-   * With `tear`, the first of the newest that does not is lost only in part: its last value is there with so many of
-   * its bytes as `tear` says, which must be fewer than it has, and what comes before that is there as a whole. A batch
-   * that does not end with a value is lost as a whole. With `survives`, that is asked of each of the others.
+   * Simulates a power cut. Each log file keeps its first `kept` unsynced batches, and any others for which `survives`
+   * returns true. With `tear`, the newest file's first lost batch survives, but its last value is truncated to the
+   * length that `tear` returns, which must be shorter. A batch that ends without a value is lost whole.
    */
   cutPower (
     kept: number,
     tear: ((bytes: number) => number) | null = null,
     survives: () => boolean = () => false
   ): void {
-    // A second cut finds nothing that the first has left to lose.
+    // The previous power cut left nothing more to lose.
     if (this.torn) return
     const unsynced = [this.#file - 1, this.#file].flatMap(file =>
       this.#batches.filter(batch => batch.file === file && !batch.synced).slice(kept)
@@ -210,7 +206,7 @@ export class SimDisk {
     if (tear !== null && first !== undefined) this.#tear(first.changes, tear)
   }
 
-  /** A torn batch goes as a whole, as it should have. */
+  /** Removes a torn batch entirely. */
   mend (): void {
     if (!this.torn) return
     this.#torn = null
@@ -261,11 +257,11 @@ export class SimDisk {
   }
 }
 
-/** So many arguments any engine takes. */
+/** An argument count that every JavaScript engine accepts. */
 const ARGUMENTS_MAX = 8192
 
 export function toText (bytes: Uint8Array): string {
-  // One call for many: a text that grows by a character at a time is a tree of as many parts.
+  // Convert in bulk: appending single characters builds a rope with a node for each.
   if (bytes.length <= ARGUMENTS_MAX) return String.fromCharCode.apply(null, bytes as unknown as number[])
   const parts: string[] = []
   for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) {

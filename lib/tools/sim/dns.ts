@@ -1,14 +1,14 @@
 import type { Resolver } from '../../net/resolver.ts'
 import type { SimProcess } from './process.ts'
 
-/** The DNS server of all simulated machines. Changes take effect at once. */
+/** The DNS server of all simulated machines. Changes take effect immediately. */
 export class SimDns {
   /** The addresses of each name, or the error that its lookup fails with. Other names fail with ENOTFOUND. */
   readonly records = new Map<string, readonly string[] | Error>()
-  /** How long the lookup of a `dns` or `srv` peer takes. The answer is that of the moment of the query. */
+  /** The lookup latency for `dns` and `srv` peers. Answers reflect the records at query time. */
   delayMs = 1
 
-  /** Where a dial of this host goes: to the first address of a name, else to the host itself. */
+  /** Resolves a host to its first address, or else to itself. */
   addressOf (host: string): string {
     const record = this.records.get(host)
     return record instanceof Error ? host : record?.[0] ?? host

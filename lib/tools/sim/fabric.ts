@@ -10,18 +10,18 @@ import type { SimProcess } from './process.ts'
 import type { Random } from './random.ts'
 import type { World } from './world.ts'
 
-/** How the network between simulated machines behaves. Changes take effect at once. */
+/** How the simulated network behaves. Changes take effect immediately. */
 export interface NetworkBehaviour {
-  /** One way, in milliseconds: at least, and at most. */
+  /** The bounds of the one-way latency, in milliseconds. */
   delayMinMs: number
   delayMaxMs: number
-  /** Bytes a millisecond, of each direction of each pair. */
+  /** Bytes per millisecond, in each direction of each link. */
   bandwidth: number
 }
 
 export const goodNetwork: NetworkBehaviour = { delayMinMs: 0.05, delayMaxMs: 2, bandwidth: 100_000 }
 
-/** The wires between simulated machines. Cuts and delays are between machines, whatever their addresses. */
+/** The network between simulated machines. Partitions and delays apply to machines, whatever their addresses. */
 export class Fabric {
   readonly behaviour: NetworkBehaviour
   readonly random: Random
@@ -47,7 +47,7 @@ export class Fabric {
     return this.#world.now
   }
 
-  /** Plugs the process in that runs on a machine now. */
+  /** Attaches a machine's new process to the network. */
   plug (process: SimProcess, failAfter: number, failureTimeoutMs: number, address: string = process.name): SimNetwork {
     const network = new SimNetwork(this, process, failAfter, failureTimeoutMs)
     this.#networks.set(process.name, network)
@@ -65,7 +65,7 @@ export class Fabric {
     return this.#networks.get(name)?.dialled ?? []
   }
 
-  /** The process died with its sockets; with `silently`, so did its machine, and no peer is told. */
+  /** Closes a dead process's sockets. With `silently`, as after a power cut, peers are not notified. */
   unplug (name: string, silently: boolean): void {
     const network = this.#networks.get(name)
     this.#networks.delete(name)
@@ -75,7 +75,7 @@ export class Fabric {
     }
   }
 
-  /** Bytes a millisecond, by which a receiver sees how much of a frame has arrived. A test may override it by link. */
+  /** Bytes per millisecond, used to compute a frame's partial arrival. Tests may override it per link. */
   bandwidth (_from: string, _to: string): number {
     return this.behaviour.bandwidth
   }
@@ -89,10 +89,7 @@ export class Fabric {
     return this.#cuts.has(`${from}>${to}`)
   }
 
-  /**
-   * Nothing from one machine reaches the other; what is sent arrives when the cut is mended, unless the connection is
-   * given up before.
-   */
+  /** Blocks one direction. Sent frames arrive after `heal()`, unless the connection ends first. */
   cut (from: string, to: string): void {
     this.#cuts.add(`${from}>${to}`)
   }
@@ -101,20 +98,20 @@ export class Fabric {
     this.#slow.set(`${from}>${to}`, factor)
   }
 
-  /** All cuts are mended and all wires are as fast as they should be. */
+  /** Removes all partitions and slowdowns. */
   heal (): void {
     this.#cuts.clear()
     this.#slow.clear()
     for (const network of this.#networks.values()) for (const session of network.sessions) session.rearm()
   }
 
-  /** All connections between two machines are lost, with what is under way. */
+  /** Drops all connections between two machines, losing the frames in flight. */
   reset (a: string, b: string): void {
     this.#networks.get(a)?.reset(b)
     this.#networks.get(b)?.reset(a)
   }
 
-  /** A side has ended a connection: the other learns of it if the path is open. */
+  /** Notifies the other side of a closed connection, unless the link is cut. */
   tellEnd (session: SimSession): void {
     const { other } = session
     if (other === null || other.over) return
@@ -129,7 +126,9 @@ export class Fabric {
     return this.#networks.has(machine)
   }
 
-  /** True if a side cannot judge the other yet. The dialler's process then calls `resume`, unless a side dies. */
+  /**
+   * Whether either side postpones the handshake. If so, the dialler's process calls `resume` later, unless a side dies.
+   */
   defers (dialler: SimNetwork, address: Address, resume: () => void): boolean {
     const acceptor = this.#acceptorAt(dialler, address)
     if (acceptor === null) return false
@@ -185,7 +184,7 @@ export class Fabric {
       return refuse(refusalOfAcceptor)
     }
 
-    // Both have one already, and it is the same.
+    // Reuse a connection that both sides still consider live.
     const existing = dialler.sessionWith(theirs.id)
     if (existing?.live === true && existing.other?.live === true && acceptor.sessionWith(ours.id) === existing.other) {
       return { id: theirs.id, up: true }

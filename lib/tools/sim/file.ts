@@ -1,24 +1,23 @@
 import type { Random } from './random.ts'
 
-/** What a disk writes as a whole or not at all. */
+/** The unit of atomic disk writes. */
 export const SECTOR_BYTES = 512
 
-/** All that is in a file. Sectors that were never written to are zeros. */
+/** A file's contents. Unwritten sectors are zeros. */
 export interface FileImage {
   readonly size: number
   readonly sectors: ReadonlyMap<number, Uint8Array>
 }
 
-/** What is in a file, as processes see it or as it is on stable storage. */
+/** A file's contents, either in the page cache or on stable storage. */
 export class FileContent implements FileImage {
   size: number
   readonly sectors: Map<number, Uint8Array>
   /**
-   * Counts the writes that begin before the last one ended: a reader of the file from its beginning may have to begin
-   * anew.
+   * Counts the writes that start before the previous one's end offset, which may force a sequential reader to restart.
    */
   rewrites = 0
-  /** Counts what was written at all. */
+  /** Counts all writes. */
   writes = 0
   #end = 0
 
@@ -27,7 +26,7 @@ export class FileContent implements FileImage {
     this.sectors = new Map(sectors)
   }
 
-  /** Fewer bytes at the end of the file. */
+  /** Returns fewer bytes at the end of the file. */
   read (position: number, length: number): Uint8Array {
     const bytes = new Uint8Array(Math.max(0, Math.min(length, this.size - position)))
     for (let sector = sectorOf(position); sector * SECTOR_BYTES < position + bytes.length; sector++) {
@@ -39,7 +38,6 @@ export class FileContent implements FileImage {
     return bytes
   }
 
-  /** So much was written. */
   onWritten (position: number, length: number): void {
     this.writes++
     if (position < this.#end) this.rewrites++
@@ -47,22 +45,16 @@ export class FileContent implements FileImage {
   }
 }
 
-/**
- * A file on a simulated disk. What processes see need not be on stable storage: until it is, a power cut may leave, of
- * each sector, any content that it has had since.
- */
+/** A simulated file. After a power cut, each sector may hold any content that it has had since its last sync. */
 export class SimFile {
   readonly memory: FileContent
   readonly stable: FileContent
-  /** What else than `stable` says may be on the disk, for each sector that was written to, oldest first. */
+  /** The unsynced versions of each sector, oldest first. */
   readonly #unsynced = new Map<number, Uint8Array[]>()
-  /**
-   * Sectors that the system takes for written after a sync that failed: no later one brings them to the disk, unless
-   * they are written again.
-   */
+  /** Sectors marked clean after a failed fsync. Later fsyncs skip them unless they are rewritten. */
   readonly #falselyClean = new Set<number>()
 
-  /** `stable`: all of it is on stable storage. */
+  /** `stable`: whether the image is already durable. */
   constructor (image: FileImage, stable: boolean) {
     this.memory = new FileContent(image)
     this.stable = new FileContent(stable ? image : { size: 0, sectors: new Map() })
@@ -85,13 +77,13 @@ export class SimFile {
     this.memory.onWritten(position, bytes.length)
   }
 
-  /** The sectors of this place are on stable storage. */
+  /** Makes the sectors of this range durable. */
   settle (position: number, length: number): void {
     for (let sector = sectorOf(position); sector * SECTOR_BYTES < position + length; sector++) this.#settle(sector)
     this.stable.onWritten(position, length)
   }
 
-  /** All of it is on stable storage. */
+  /** Simulates a successful fsync. */
   sync (): void {
     for (const sector of this.#unsynced.keys()) if (!this.#falselyClean.has(sector)) this.#settle(sector)
     this.stable.size = this.memory.size
@@ -99,8 +91,8 @@ export class SimFile {
   }
 
   /**
-   * A sync has failed. Each sector that it should have brought to the disk may wait for the next one, or be taken for
-   * written, or be gone from the memory of the system, too, which holds what is on the disk again.
+   * Simulates a failed fsync. Each affected sector randomly stays dirty, is marked clean without being written, or
+   * reverts to its content on disk.
    */
   failSync (random: Random, position = 0, length = this.memory.size): void {
     for (const sector of [...this.#unsynced.keys()]) {
@@ -115,7 +107,7 @@ export class SimFile {
     this.memory.rewrites++
   }
 
-  /** The power is cut. Returns how many sectors have lost what was in them last. */
+  /** Simulates a power cut, and returns how many sectors lost their latest content. */
   cutPower (random: Random): number {
     let lost = 0
     for (const [sector, versions] of this.#unsynced) {
@@ -132,7 +124,7 @@ export class SimFile {
     return lost
   }
 
-  /** As processes see it now. */
+  /** Captures the file, including unsynced writes. */
   image (): FileImage {
     return { size: this.memory.size, sectors: new Map(this.memory.sectors) }
   }

@@ -4,8 +4,8 @@ import type { DiskCalls } from './disk-calls.ts'
 import { SimFile } from './file.ts'
 
 /**
- * Plain files on a simulated disk, for one process. They take no more care than `Files` promises: what is under way is
- * done in part, a file that is removed may be back after a power cut, and a caller that breaks the rules gets an error.
+ * One process's access to simulated files, with only the guarantees of `Files`: writes in flight may be partial,
+ * removed files may reappear after a power cut, and misuse throws.
  */
 export class SimFiles implements Files {
   readonly #directory: SimDirectory
@@ -29,7 +29,7 @@ export class SimFiles implements Files {
   async read (name: string, position: number, length: number): Promise<Uint8Array> {
     await this.#read()
     const { memory } = this.#file(name)
-    // What is written meanwhile may be there, or not.
+    // Read in two parts, so that concurrent writes may be partly visible.
     const half = this.#calls.random.below(length + 1)
     const first = memory.read(position, half)
     await this.#read()
@@ -119,7 +119,7 @@ export class SimFiles implements Files {
     if (position + length > file.memory.size) throw misuse('EINVAL', `a write beyond the end of ${name}`)
     await this.#change(
       part => {
-        // Not before: they have to stay as they are until the write is done.
+        // Copy the chunks only now: callers must not change them until the write finishes.
         file.write(position, joined(chunks, length).subarray(0, Math.ceil(length * part)))
       },
       () => {
@@ -138,7 +138,7 @@ export class SimFiles implements Files {
     this.#calls.checkRead()
   }
 
-  /** `fail`: what a sync that fails does beside. */
+  /** `fail` applies the side effects of a failed fsync. */
   async #change<T>(
     land: (part: number) => T,
     settle: ((landed: T) => void) | null,

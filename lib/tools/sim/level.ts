@@ -19,7 +19,7 @@ const manifest = {
   implicitSnapshots: true
 }
 
-/** With `reorders`, this share of a call's steps is delayed, by at most so many milliseconds. */
+/** With `reorders`, the probability and maximum length of a delay in each step of a call. */
 const STALL_CHANCE = 0.2
 const STALL_MS = 8
 
@@ -42,16 +42,16 @@ type Entry = [Uint8Array | undefined, Uint8Array | undefined]
  * after the other, and each is atomic.
  */
 export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
-  /** Of any database: otherwise TypeScript may not take this one for an AbstractLevel, which a program asks for. */
+  /** Typed loosely, so that TypeScript accepts this class as an `AbstractLevel`. */
   declare hooks: AbstractDatabaseHooks<any>
   readonly #disk: SimDisk
   readonly #process: SimProcess
   readonly #random: Random
   readonly #behaviour: DiskBehaviour
   readonly #calls: DiskCalls
-  /** When the last write that was begun will be done: writes queue. */
+  /** When the last queued write will finish. */
   #writesDone = 0
-  /** A table could not be written. */
+  /** The error of a failed flush, which fails all later writes. */
   #failure: { readonly error: unknown } | null = null
 
   constructor (
@@ -77,14 +77,14 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
   async _open (): Promise<void> {
     this.#failure = null
     this.#disk.forgetSpoiled()
-    // As LevelDB does with the log files that it finds.
+    // LevelDB flushes its log files when it opens.
     if (this.#behaviour.fileChanges > 0) this.#disk.flush()
     await this.#calls.wait(this.#behaviour.readMs)
   }
 
   /**
-   * Like LevelDB, which writes all that is in memory into a table; unless another write takes the call along: then
-   * it only waits until its older log files are in one. If that fails, it does not say so, but takes no more writes.
+   * Flushes the memtable, like LevelDB. If the call is merged with another write, only the older log files are flushed.
+   * A failure is not reported, but fails later writes.
    */
   async compactRange (): Promise<void> {
     const { written } = this.#disk
@@ -154,8 +154,8 @@ export class SimLevel<K = string, V = string> extends AbstractLevel<any, K, V> {
   }
 
   /**
-   * A replicator puts methods of its own in the place of those above. As in classic-level, `getMany()` and `hasMany()`
-   * take a snapshot when they are called, unless the disk has `lateReads`. A read of one key may see a later state.
+   * Private, because a replicator replaces the methods above. As in classic-level, `getMany()` and `hasMany()` take a
+   * snapshot when called, unless the disk has `lateReads`. A single-key read may see later writes.
    */
   async #getMany (keys: Uint8Array[], options: Options, hasSnapshot = false): Promise<Array<Uint8Array | undefined>> {
     const texts = keys.map(toText)
@@ -210,7 +210,7 @@ class SimSnapshot extends AbstractSnapshot {
   readonly #map: Map<string, Uint8Array>
 
   constructor (options: object, entries: Array<[string, Uint8Array]>) {
-    // Its constructor takes options that its public types do not tell.
+    // The base constructor takes options that its types omit.
     const owned = [options] as unknown as []
     super(...owned)
     this.entries = entries

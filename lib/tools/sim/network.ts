@@ -9,7 +9,7 @@ import type { ServedNetwork } from '../../replicator/internals.ts'
 import type { SimProcess } from './process.ts'
 import type { Random } from './random.ts'
 
-/** What connections need of the fabric between the machines. */
+/** The part of `Fabric` that connections use. */
 export interface Wires {
   readonly now: number
   readonly random: Random
@@ -35,7 +35,7 @@ export class SimChannel {
   readonly #fabric: Wires
   readonly #from: string
   readonly #to: SimProcess
-  /** Without a body: the end. */
+  /** A null body marks the end of the stream. */
   readonly #queue: Array<{ readonly body: Uint8Array | null, readonly at: number }> = []
   #bytes = 0
   #armed = false
@@ -68,24 +68,23 @@ export class SimChannel {
     return Math.max(0, Math.floor(next.body.length - left))
   }
 
-  /** What was sent arrives, and then the end. */
+  /** Ends the stream after the frames already sent. */
   end (): void {
     this.#ended = true
     this.#push(null)
   }
 
-  /** What is under way is lost. */
+  /** Discards the frames in flight. */
   close (): void {
     this.#closed = true
     this.#queue.length = 0
   }
 
-  /** Nothing is under way. */
   get isEmpty (): boolean {
     return this.#queue.length === 0
   }
 
-  /** The path may be open again. */
+  /** Retries delivery after a partition. */
   arm (): void {
     this.#arm()
   }
@@ -127,7 +126,7 @@ export class SimSession implements Session {
   readonly outbound: boolean
   readonly version: number
   readonly owner: SimNetwork
-  /** Diallers that go on when it is over. */
+  /** Callbacks that resume dialling when the session ends. */
   readonly onceOver = new Set<() => void>()
   other: SimSession | null = null
   readonly #out: SimChannel
@@ -164,17 +163,17 @@ export class SimSession implements Session {
     return this.other?.sending ?? 0
   }
 
-  /** How much of what this side sends next has arrived there. */
+  /** How many bytes of the next outgoing frame have arrived. */
   get sending (): number {
     return this.#out.partial
   }
 
-  /** It is over, and nothing of it is under way any more. */
+  /** Whether the session has ended, with no frames in flight. */
   get gone (): boolean {
     return this.#over && this.#out.isEmpty
   }
 
-  /** The other side runs and is open, and what it sends arrives here. */
+  /** Whether the other side is running, open, and able to reach this one. */
   get hearsPeer (): boolean {
     const { other, owner: { fabric, process } } = this
     return other?.over === false && other.owner.process.running && !fabric.isCut(other.owner.process.name, process.name)
@@ -192,7 +191,7 @@ export class SimSession implements Session {
     }
   }
 
-  /** The path may be open again. */
+  /** Retries delivery after a partition. */
   rearm (): void {
     this.#out.arm()
   }
@@ -222,7 +221,7 @@ export class SimSession implements Session {
     } else if (fabric.isUp(there.name)) reply(() => { this.end(codes.connectionLost) })
   }
 
-  /** The connection is up, as seen from here. */
+  /** Marks this side as connected. */
   begin (): void {
     if (this.#over || this.#open) return
     this.#open = true
@@ -241,8 +240,8 @@ export class SimSession implements Session {
   }
 
   /**
-   * The connection is over, as seen from here. The other side learns of it only if the path is open, or not at all.
-   * Where it ends in order, what was sent before arrives first; else that is lost.
+   * Ends this side. `'in order'` delivers the frames in flight first; the other modes drop them. The peer is notified
+   * unless `how` is `'silently'` or the link is cut.
    */
   end (reason: ErrorCode, how: 'in order' | 'told' | 'silently' = 'told'): void {
     if (this.#over) return
@@ -257,13 +256,13 @@ export class SimSession implements Session {
     }
   }
 
-  /** Heartbeats: a peer that is cut off, paused or gone falls silent; one that has ended the connection says so. */
+  /** Simulates heartbeats: times out on a partitioned, paused or dead peer, and detects a closed connection. */
   watch (now: number): void {
     const { process, fabric, failureTimeoutMs } = this.owner
     const { other } = this
     if (other?.owner.process.running === true && !fabric.isCut(other.owner.process.name, process.name)) {
       if (other.gone) return this.end(codes.connectionLost)
-      // The path was cut while the last of it was under way.
+      // Deliver the final frames, which a partition delayed.
       if (other.over) other.rearm()
       this.#lastHeardAt = now
     } else if (now - this.#lastHeardAt > failureTimeoutMs) this.end(codes.timeout)
@@ -277,7 +276,7 @@ export class SimNetwork implements ServedNetwork {
   readonly failureTimeoutMs: number
   readonly #failAfter: number
   readonly #sessions = new Map<string, SimSession>()
-  /** Those that are not up yet, too. */
+  /** All sessions, including those still connecting. */
   readonly #all = new Set<SimSession>()
   readonly #dialled = new Map<string, Dialled>()
   #watching = false
@@ -341,7 +340,7 @@ export class SimNetwork implements ServedNetwork {
     }
   }
 
-  /** Every connection of this process, for a fabric whose paths are open again. */
+  /** All connections, which the fabric resumes after a partition. */
   get sessions (): Iterable<SimSession> {
     return this.#all
   }
@@ -383,7 +382,7 @@ export class SimNetwork implements ServedNetwork {
     }, this.failureTimeoutMs / 5, true, idleMs)
   }
 
-  /** Follows `Dialler`. `lastId`: the node that answered there last. */
+  /** Mirrors the retries of `Dialler`. `lastId` is the node that last answered at this address. */
   #attempt (dialled: Dialled, lastId: string | null, attempt: number, failures: number): void {
     const delay =
       attempt === 0 ? 0 : Math.min(5000, 100 * 2 ** Math.min(failures, 6)) * (0.5 + this.fabric.random.next())

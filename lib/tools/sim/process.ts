@@ -2,14 +2,13 @@ import type { Environment, Timer } from '../../base/env.ts'
 import type { Random } from './random.ts'
 import type { World } from './world.ts'
 
-/** What the wall clock of every machine shows at the beginning. */
 const START_TIME = Date.UTC(2026, 0, 1)
 /** The error of clock arithmetic, in milliseconds. */
 const ROUNDING = 1e-6
 
-/** The wall clock of a machine, which may be set. It stays when processes come and go. */
+/** A machine's adjustable wall clock, which survives process restarts. */
 export interface WallClock {
-  /** How far it is ahead of true time, in milliseconds. */
+  /** The offset from true time, in milliseconds. */
   aheadMs: number
 }
 
@@ -19,7 +18,7 @@ export interface WallClock {
  */
 export class SimProcess implements Environment {
   readonly name: string
-  /** How fast its clocks run: 1 is true time. */
+  /** The clock rate: 1 is true time. */
   readonly drift: number
   readonly #world: World
   readonly #random: Random
@@ -28,7 +27,7 @@ export class SimProcess implements Environment {
   #paused = false
   /** Since when the machine is suspended, in true time; null if it is not. */
   #suspendedAt: number | null = null
-  /** How long it was suspended before, altogether. */
+  /** The total duration of earlier suspensions. */
   #suspendedMs = 0
   #deferred: Array<() => void> = []
 
@@ -48,7 +47,7 @@ export class SimProcess implements Environment {
     return this.#alive && !this.#paused
   }
 
-  /** Something happens to this process after a delay of true time. */
+  /** Runs a callback in this process after `delayMs` of true time. */
   schedule (delayMs: number, label: string, run: () => void, idleMs?: () => number): void {
     this.#world.schedule(delayMs, label, () => { this.#enter(run) }, idleMs)
   }
@@ -86,18 +85,18 @@ export class SimProcess implements Environment {
     return Uint8Array.from({ length }, () => this.#random.below(256))
   }
 
-  /** The process is gone: nothing of it runs any more. */
+  /** Stops all timers and callbacks for good. */
   kill (): void {
     this.#alive = false
     this.#deferred = []
   }
 
-  /** The process stands still; its clocks run on. */
+  /** Pauses the process, while its clocks keep running. */
   pause (): void {
     this.#paused = true
   }
 
-  /** The machine stands still, and its monotonic clock with it; the wall clock runs on. */
+  /** Freezes the process and its monotonic clock. The wall clock keeps running. */
   suspend (): void {
     this.#paused = true
     this.#suspendedAt ??= this.#world.now

@@ -3,11 +3,11 @@ export class Random {
   #state: number
 
   constructor (seed: number) {
-    // That of Math.random() has nothing before its point.
+    // Scale fractional seeds, as from Math.random(), which would truncate to 0.
     this.#state = (seed % 1 === 0 ? seed : seed * 0x100000000) >>> 0
   }
 
-  /** From 0 up to, not including, 1. */
+  /** Returns a number in [0, 1). */
   next (): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
     let t = this.#state
@@ -16,7 +16,7 @@ export class Random {
     return ((t ^ (t >>> 14)) >>> 0) / 0x100000000
   }
 
-  /** An integer from 0 up to, not including, `below`. */
+  /** Returns an integer in [0, `below`). */
   below (below: number): number {
     return Math.floor(this.next() * below)
   }
@@ -35,7 +35,7 @@ export class Random {
     return items[this.below(items.length)] as T
   }
 
-  /** An independent generator, so that what one part draws does not change what another gets. */
+  /** Creates an independent generator, so that one component's draws do not affect another's. */
   fork (): Random {
     return new Random(Math.floor(this.next() * 0x100000000))
   }

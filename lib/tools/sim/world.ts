@@ -22,7 +22,7 @@ const WAKE_MS = 100
  */
 export class World {
   readonly random: Random
-  /** Where `transcript` goes, line by line; null for speed. */
+  /** Receives each transcript line. Leave it null for speed. */
   onLine: ((line: string) => void) | null = null
 
   readonly #skipsIdleTime: boolean
@@ -53,7 +53,7 @@ export class World {
     return (this.#hash >>> 0).toString(16).padStart(8, '0')
   }
 
-  /** A number larger than all before: the one clock of a recorded history. */
+  /** Returns the next logical timestamp, for ordering a recorded history. */
   stamp (): number {
     return ++this.#stamps
   }
@@ -63,7 +63,7 @@ export class World {
     this.#push({ at: this.#now + Math.max(0, delayMs), order: ++this.#orders, label, run, idleMs })
   }
 
-  /** A line of the transcript. */
+  /** Adds a line to the transcript. */
   say (line: string): void {
     this.#mix(line)
     if (this.onLine !== null) this.onLine(`${this.#now.toFixed(3).padStart(12)}  ${line}`)
@@ -71,7 +71,7 @@ export class World {
 
   /** Runs events until `done()` or until `untilMs` of virtual time. Returns whether it is done. */
   async run (done: () => boolean, untilMs: number): Promise<boolean> {
-    // What was called before may have scheduled nothing yet.
+    // Let earlier calls schedule their events.
     await drainMicrotasks()
     for (;;) {
       if (done()) return true
@@ -86,7 +86,7 @@ export class World {
       this.#events++
       this.#hash = Math.imul(this.#hash ^ Math.floor(next.at * 1024) ^ next.label.length, 0x01000193)
       next.run()
-      // All promises that this event has settled, and those that they settle, before the next.
+      // Run all promise callbacks before the next event.
       await drainMicrotasks()
     }
   }
@@ -151,19 +151,14 @@ function before (a: Event, b: Event): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order)
 }
 
-/**
- * How many turns of the event loop's immediates are asked for at once: asking for one at a time costs a system call for
- * each.
- */
+/** Immediates are scheduled in batches, because scheduling them singly costs a system call each. */
 const IMMEDIATES_PER_BATCH = 64
 const onTurn: typeof setImmediate | typeof setTimeout = typeof setImmediate === 'function' ? setImmediate : setTimeout
 
 let waiting: Array<() => void> = []
 let turnsLeft = 0
 
-/**
- * Resolves when nothing is left to run in the queues of microtasks and ticks: they are emptied between any two turns.
- */
+/** Waits for the next immediate, before which the microtask and tick queues are emptied. */
 function drainMicrotasks (): Promise<void> {
   return new Promise(resolve => {
     waiting.push(resolve)

@@ -3,10 +3,10 @@ import { realEnvironment } from '../../base/env.ts'
 
 const { nextTurn } = realEnvironment
 
-/** How many turns of the event loop a writer has to wait before the reader takes it for stuck. */
+/** A writer blocked for this many event loop turns counts as stalled. */
 const STALL_TURNS = 50
 
-/** The bytes that every test sends: what is at the wrong place shows. */
+/** Generates the test pattern, which depends on the position to expose misplaced bytes. */
 export function bytesAt (position: number, length: number): Uint8Array {
   const bytes = new Uint8Array(length)
   for (let i = 0; i < length; i++) bytes[i] = byteAt(position + i)
@@ -17,13 +17,13 @@ function byteAt (position: number): number {
   return Math.imul(position + 1, 0x9e3779b1) >>> 24
 }
 
-/** Reads these bytes from a stream, and compares them. */
+/** Verifies that a stream delivers the test pattern. */
 export class PatternReader {
-  /** How many have arrived. */
+  /** The number of bytes received. */
   count = 0
-  /** Null as long as all were right. */
+  /** Describes the first mismatch, if any. */
   wrong: string | null = null
-  /** Resolves with the end of the stream. Rejects if it fails, or is closed without one. */
+  /** Resolves when the stream ends. Rejects on an error or a premature close. */
   readonly ended: Promise<void>
   #due = Infinity
   #onDue: (() => void) | null = null
@@ -38,7 +38,7 @@ export class PatternReader {
     this.ended.catch(() => {})
   }
 
-  /** Resolves when so many have arrived, or one that is wrong. */
+  /** Resolves after `count` bytes, or the first mismatch. */
   async until (count: number): Promise<void> {
     await Promise.race([this.ended, new Promise<void>((resolve) => {
       this.#due = count
@@ -58,7 +58,6 @@ export class PatternReader {
   }
 }
 
-/** Resolves when the stream takes more. Rejects if it fails, or is closed. */
 function drained (stream: Duplex): Promise<void> {
   return new Promise((resolve, reject) => {
     const settle = (error: Error | null): void => {
@@ -72,7 +71,7 @@ function drained (stream: Duplex): Promise<void> {
   })
 }
 
-/** Writes those bytes in chunks of these sizes, over and over, and waits whenever it is told to. */
+/** Writes `count` bytes of the pattern, cycling through the chunk `sizes` and respecting backpressure. */
 export async function writeBytes (stream: Duplex, count: number, sizes: readonly number[]): Promise<void> {
   let position = 0
   for (let i = 0; position < count; i++) {
@@ -82,7 +81,7 @@ export async function writeBytes (stream: Duplex, count: number, sizes: readonly
   }
 }
 
-/** Resolves when the stream tells in any way that the other side is gone. */
+/** Resolves on the stream's end, error or close. */
 export function disconnected (stream: Duplex): Promise<void> {
   return new Promise((resolve) => {
     if (stream.destroyed) return resolve()
@@ -99,8 +98,8 @@ export function closed (stream: Duplex): Promise<void> {
 }
 
 /**
- * Writes as much and as fast as the one stream allows. At the other one, takes no more than it has to for this to go
- * on. Resolves with the most bytes that were on the way, and how often the writer was stuck.
+ * Writes as fast as possible, and reads only when the writer stalls. Returns the peak bytes in flight, and the number
+ * of stalls.
  */
 export async function writeToLazyReader (
   writer: Duplex,

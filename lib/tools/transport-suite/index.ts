@@ -1,3 +1,7 @@
+/**
+ * A conformance suite for transports. It tests their streams with the helpers of `bytes.ts`, and then runs two
+ * replicators over them.
+ */
 import type { Duplex } from 'node:stream'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Address } from '../../net/network.ts'
@@ -6,7 +10,7 @@ import { Replicator } from '../../factory.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import { bytesAt, closed, disconnected, PatternReader, writeBytes, writeToLazyReader } from './bytes.ts'
 
-/** What is used of the `t` of tape. */
+/** The needed subset of tape's `t`. */
 export interface Assertions {
   ok (value: unknown, message?: string): void
   equal (actual: unknown, expected: unknown, message?: string): void
@@ -15,28 +19,25 @@ export interface Assertions {
 }
 
 export interface TransportListener {
-  /** Where `transport` finds it. */
+  /** The address that `transport` dials. */
   address: Address
-  /** Accepts no more; from then on, nothing listens there. Connections that are there may stay. */
+  /** Stops listening. Existing connections may stay open. */
   close (): Promise<void>
 }
 
 export interface TransportTestOptions {
   /** The `test` of tape. */
   test: (name: string, options: { timeout: number }, body: (t: Assertions) => Promise<void>) => void
-  /**
-   * Accepts connections, at an address of its own each time, and hands each one over as it would be piped to
-   * `createServer()`.
-   */
+  /** Listens at a new address, and passes each connection to `onStream`, ready to be piped to `createServer()`. */
   listen: (onStream: (stream: Duplex) => void) => Promise<TransportListener>
   /** The value of the option `transport`. */
   transport: Transport
   /** Gives an empty database, such as `new MemoryLevel()`. */
   database: () => AnyLevel<string, string>
-  /** What the names of the tests begin with. Default: `transport`. */
+  /** The prefix of the test names. Default: `transport`. */
   name?: string | undefined
   /**
-   * How many bytes may be on the way in one direction while the other side does not read. Twice as many are sent.
+   * The maximum bytes in flight in one direction while the receiver does not read. The test sends twice as many.
    * Default: 32 MiB.
    */
   bufferBytesMax?: number | undefined
@@ -56,7 +57,7 @@ interface Peer {
   dialled: Duplex[]
 }
 
-/** Neither more nor less than what is usual for a buffer somewhere on the way, and what may be taken for an end. */
+/** Chunk sizes around common buffer limits, and empty chunks, which may be mistaken for the end. */
 const sizes = [1, 2, 0, 3, 1000, 0, 0, 16383, 16384, 16385, 65535, 1, 65536, 65537, 7, 300_000, 1_200_000]
 
 /** Tests what a replicator needs of a transport. */
@@ -73,7 +74,7 @@ export function suite (options: TransportTestOptions): void {
     options.test(`${name}: ${what}`, { timeout }, body)
   }
 
-  /** Both directions of one test, from fresh connections: the one who does something, and the other. */
+  /** Registers a test twice, on fresh connections, with each side as the `doer`. */
   const bothWays = (what: string, body: (t: Assertions, doer: Duplex, other: Duplex) => Promise<void>): void => {
     for (const who of ['dialled', 'accepted'] as const) {
       test(`${what}, by the side that ${who}`, async (t) => {
@@ -212,7 +213,7 @@ export function suite (options: TransportTestOptions): void {
   })
 
   test('a stream may be destroyed before it is connected', async (t) => {
-    // It is told of it, or has never heard of it.
+    // The listener may or may not see this connection.
     const address = await open(t, (stream) => { stream.resume() })
     const dialled = await dial(t, address)
     dialled.write(bytesAt(0, 10), () => {})
@@ -229,7 +230,7 @@ export function suite (options: TransportTestOptions): void {
     })
     const connections = Array.from({ length: 20 }, async (_, i) => {
       const stream = await dial(t, address)
-      // Each has bytes of its own: those of another would be wrong.
+      // Each connection sends distinct bytes, to expose mix-ups.
       const mine = bytesAt(i * 1000, 100_000)
       stream.write(mine)
       return await isEcho(stream, mine)
@@ -281,7 +282,7 @@ export function suite (options: TransportTestOptions): void {
     const replicator = Replicator(db, {
       ...address,
       peers: [other],
-      // The transport has to notice: heartbeats would take longer than the test may.
+      // Make heartbeats too slow for this test, so the transport itself must detect the disconnect.
       failureTimeoutMs: timeout * 2,
       writeTimeoutMs: timeout * 2,
       readTimeoutMs: timeout * 2,
@@ -326,7 +327,7 @@ async function isEcho (stream: Duplex, mine: Uint8Array): Promise<boolean> {
   })
 }
 
-/** What goes wrong is seen in other ways. */
+/** The tests detect failures by other means. */
 function ignoreErrors (stream: Duplex): Duplex {
   return stream.on('error', () => {})
 }

@@ -48,7 +48,7 @@ export const feedMutants: readonly Mutant[] = [
   {
     name: 'a copy that skips what it holds',
     file: 'lib/replicator/feeds/follow.ts',
-    find: '        // Where the log was replaced, it may still reach back to here.\n        if (place !== null && !isKnown(place)) place = null',
+    find: '        // A replaced log may still contain the cursor.\n        if (place !== null && !isKnown(place)) place = null',
     replace: '        if (place !== null && !isKnown(place)) place = at(hub.applied + 1, 0, place.next)',
     focus: forgetting
   },

@@ -13,7 +13,7 @@ export interface Named {
 export interface ListedTable extends Named {
   readonly key: readonly string[] | null
   readonly indexes: ReadonlyArray<Pick<IndexReport, 'name' | 'fields' | 'ready' | 'where' | 'failure'>>
-  /** Only a table with a description has them. */
+  /** Present only for tables with a description. */
   readonly fields?: readonly DescribedField[]
 }
 
@@ -81,7 +81,7 @@ export async function call<Line, End = unknown> (
 
 async function post (route: string, body: object, signal?: AbortSignal): Promise<any[]> {
   const type = 'application/x-ndjson'
-  // Unlike a relative URL, this one has no login of a proxy in it, which fetch() would refuse.
+  // A relative URL would inherit a proxy's login, which fetch() refuses.
   const response = await fetch(location.origin + location.pathname + route, {
     method: 'POST',
     headers: { 'content-type': type, 'quorum-level-token': token },
@@ -104,14 +104,14 @@ export async function commit (operations: readonly object[]): Promise<void> {
 }
 
 /**
- * Whether an error of `commit()` proves that nothing was changed. The browser may have sent the request twice, and any
- * other refusal speaks only for the last copy.
+ * Whether an error of `commit()` proves that nothing changed. The browser may have resent the request, and other errors
+ * describe only the last attempt.
  */
 export function isRefused ({ code }: RouteError): boolean {
   return code === 'LEVEL_CONDITION_FAILED' || code === 'LEVEL_INVALID_ROW'
 }
 
-/** Runs one operation, and says in its error what the person can do next. */
+/** Commits one operation, adding advice for the user to any error. */
 export async function write (operation: object): Promise<void> {
   await commit([operation]).catch((error: RouteError) => { throw explained(error, operation, isRefused(error)) })
 }

@@ -85,7 +85,7 @@ export async function withProgress<Result> (
   return await action(report, stop.signal).finally(() => { progress.remove() })
 }
 
-/** Runs one action at a time, so that a double click changes nothing twice, and shows its error. */
+/** Wraps an action to show its errors, and to ignore clicks while it runs, such as double clicks. */
 function handler (action: () => unknown): (event: Event) => void {
   return event => {
     event.preventDefault()

@@ -9,7 +9,7 @@ import { textOf } from './view.ts'
 
 export interface Draft {
   readonly row: Row
-  /** The texts that the node has to read by the description. `row` has them as far as the page can read them. */
+  /** The inputs that the node must convert to their declared types. `row` holds the page's approximations. */
   readonly typed: TypedField[]
 }
 
@@ -26,11 +26,11 @@ export interface FieldRules {
 
 interface FieldInput {
   readonly content: Content
-  /** The value is undefined if the row is to lack the field. */
+  /** An undefined value omits the field. */
   readonly read: () => { value: unknown, text?: string }
 }
 
-/** How an input is read. The node reads a `number`, and a string with a `format`, such as a time. */
+/** How an input is parsed. The node parses `number`, and strings with a `format`, such as times. */
 type Syntax = 'text' | 'json' | 'number' | 'format'
 
 const PLAIN_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/
@@ -85,7 +85,7 @@ function choicesOf ({ choices, types = [] }: DescribedField): readonly unknown[]
   return choices ?? (isFlag ? [true, false, ...types.includes('null') ? [null] : []] : undefined)
 }
 
-/** An old row may have a value that is no choice, and keeps it until another one is chosen. */
+/** Builds a dropdown. A stored value outside `choices` is kept until the user picks another. */
 function choiceField (value: unknown, { name, required }: DescribedField, choices: readonly unknown[]): FieldInput {
   const values = [...new Set([...required ? [] : [undefined], ...choices, value])]
   const isPlain = new Set(choices.map(String)).size === choices.length && !choices.includes('')
@@ -98,7 +98,7 @@ function choiceField (value: unknown, { name, required }: DescribedField, choice
   return { content: labelled(name, input), read: () => ({ value: values[input.selectedIndex] }) }
 }
 
-/** The description decides, or else the stored value, so a string stays a string. Only JSON tells types apart. */
+/** Chooses the syntax by the description, or else the stored value, so strings stay strings. Mixed types need JSON. */
 function syntaxOf (value: unknown, field: DescribedField | undefined): Syntax {
   const [type, other] = field?.types?.filter(type => type !== 'null') ?? []
   if (type === undefined) return typeof value === 'string' ? 'text' : 'json'
@@ -113,7 +113,7 @@ function textField (name: string, value: unknown, field: DescribedField | undefi
   const text = isEmpty ? '' : syntax === 'json' ? stringifyExact(value, 2) as string : textOf(value)
   const { input, content } = textarea(text, syntax === 'json' || syntax === 'number', readOnly)
   if (isEmpty) input.placeholder = value === null ? 'null' : '(absent)'
-  // A textarea turns each line break into \n, so only a comparison with its own text tells an edit.
+  // A textarea normalizes line breaks, so detect edits against its own initial text.
   const shown = input.value
   const read: FieldInput['read'] = () => {
     const edited = input.value

@@ -15,7 +15,7 @@ interface ShownJob {
   readonly version: string
 }
 
-/** So many schedules are shown above the jobs. */
+/** The number of schedules shown above the jobs. */
 const FIRST_SCHEDULES = 5
 
 const states = [['waiting', 'Waiting'], ['running', 'Running'], ['dead', 'Dead'], ['done', 'Done']] as const
@@ -125,7 +125,7 @@ function actionButton (view: View, queue: QueueReport, type: keyof typeof action
   return view.canWrite && button(verb, async () => {
     if (!await confirmed(type === 'runNow' ? `Run ${subject} now?` : `${verb} ${subject}?`, verb, note(effect))) return
     await write({ type, ...targetOf('queue', queue), ...job })
-    // Without the state in the address, other jobs would appear under the pointer after the last dead one.
+    // Keep the state in the URL, or waiting jobs would appear under the pointer once no dead job remains.
     await view.show({ address: `#${view.params}`, message: `${done} ${subject}.` })
   }, type === 'discard' ? 'danger' : '')
 }

@@ -9,7 +9,7 @@ import { confirmed, note, showMessage, withProgress } from './dom.ts'
 import type { View } from './view.ts'
 import { addressOf, titleOf } from './view.ts'
 
-/** So many jobs of 512 KiB fit into one transaction. */
+/** This many jobs of 512 KiB fit into one transaction. */
 const BATCH_JOBS = 16
 
 interface Tally {
@@ -35,12 +35,14 @@ export async function retryAll (view: View, queue: Named): Promise<void> {
     }
     return summary()
   }).catch(({ message }: Error) => new Error(`${summary()} Then it failed: ${sentence(message)}`))
-  // The person may have gone on to another view.
+  // The user may have navigated away.
   if (view.signal.aborted) showMessage(message)
   else await view.show({ address: addressOf('queue', queue, ['state', 'dead']), message })
 }
 
-/** Yields the last death of each id when the list has passed that id, so once, even if its job dies again meanwhile. */
+/**
+ * Yields each id's latest dead letter after the listing has passed that id, so a job that fails again is not repeated.
+ */
 async function * latestDeadLetters (queue: Named): AsyncGenerator<LatestDeath[]> {
   const latest = new Map<string, LatestDeath>()
   let after: string | null = null
@@ -55,7 +57,7 @@ async function * latestDeadLetters (queue: Named): AsyncGenerator<LatestDeath[]>
   } while (after !== null)
 }
 
-/** A job that cannot be retried is left out, and the others are sent again. An id stands for its latest death. */
+/** Retries each id's latest dead letter. If one is refused, the others are resent without it. */
 async function retry (queue: Named, ids: string[], tally: Tally): Promise<void> {
   while (ids.length > 0) {
     try {

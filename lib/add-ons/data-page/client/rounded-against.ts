@@ -1,8 +1,8 @@
 import { ExactNumber } from '../../../base/exact-number.ts'
 
 /**
- * The value with doubles, as a request has it. The node gives a number its digits back where the stored value has it.
- * Anywhere else it would be stored with other digits, so this throws.
+ * Converts each `ExactNumber` to a double for a request. The node restores the digits only if `stored` has that number
+ * at the same path, so this throws otherwise.
  */
 export function roundedAgainst (value: unknown, stored: unknown): unknown {
   if (value instanceof ExactNumber) {

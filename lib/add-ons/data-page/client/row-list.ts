@@ -37,7 +37,7 @@ export class RowList {
   async read (): Promise<void> {
     this.#stop = new AbortController()
     const signal = AbortSignal.any([this.#view.signal, this.#stop.signal])
-    // These stay while rows arrive, so that the button keeps the focus.
+    // Reuse these elements while rows arrive, so that the button keeps the focus.
     const status = element('p', { role: 'status' })
     const found = box('stack', this.#found())
     fill(this.content, box('heading', status, button('Stop', () => { this.#stop.abort() })), found)
@@ -61,7 +61,7 @@ export class RowList {
     }
   }
 
-  /** Shows the error in place of the rows, which are no answer to the search that the form now has. */
+  /** Replaces the rows, which no longer match the search form, with the error. */
   fail ({ message, typed, choices }: RouteError): void {
     this.#hasFailed = true
     this.#stop.abort()

@@ -51,7 +51,7 @@ export async function newRowView (view: View, table: ListedTable): Promise<Conte
   return [heading(breadcrumb(table, ['New row'])), rowForm(blank, rules, insert, key && labelled('(key)', key))]
 }
 
-/** A required field begins as null if it may, and plain text as empty. All others begin absent. */
+/** Builds a new row: required fields start as null if nullable, or empty if plain text. Others are absent. */
 function describedBlank ({ fields = [], key }: ListedTable): Row {
   return Object.fromEntries(fields.map(({ name, required, types = [], format, choices }) => {
     if (!required || key?.includes(name) === true) return [name, undefined]

@@ -61,7 +61,7 @@ function searchForm ({ params, show }: View, table: ListedTable, current: string
     showRange()
   }
 
-  /** The range is for the first field without a value. Of a key, only the last field takes one. */
+  /** Shows range inputs for the first empty field. In a primary key, only the last field supports them. */
   function showRange (): void {
     const open = values.find(({ input }) => input.value === '')
     const hasRange = open !== undefined && (index.value !== 'primary' || open === values.at(-1)) &&

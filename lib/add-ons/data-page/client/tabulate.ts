@@ -8,7 +8,7 @@ type Shape = Pick<ListedTable, 'key' | 'fields'>
 
 export interface Download {
   readonly parts: string[]
-  /** They say which values the file has changed. */
+  /** Warnings about values that the export altered. */
   readonly warnings: readonly string[]
 }
 

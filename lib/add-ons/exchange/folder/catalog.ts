@@ -1,4 +1,4 @@
-/** The deltas of a folder, as of its last listing. Files never change, so each header is read once. */
+/** The catalog of a folder's deltas, as of the last listing. Files are immutable, so each header is read once. */
 import type { Replica } from '../delta-transport.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
@@ -11,19 +11,19 @@ import { HeaderPacker } from './packed-vector.ts'
 import type { DeliveryTimeout } from './delivery-timeout.ts'
 import { reachOf } from './plan.ts'
 
-/** Pieces that came with their headers are kept for the import of the same round, up to this many bytes. */
+/** Limits the cache of pieces read from head files, which lasts for one round. */
 const CACHED_BYTES_MAX = 16 * 2 ** 20
 /** A file that has failed is read again after 1, 2, 4 and at most this many intervals. */
 const RETRY_INTERVALS_MAX = 16
 /** A round stops retrying after this many files that are still unreadable: the connection is probably down. */
 const UNREADABLE_RETRIES_MAX = 3
-/** The sites that were heard longest ago are forgotten beyond this number. */
+/** Limits `heard`. The least recently heard site is evicted. */
 const SITES_MAX = 1000
 
-/** What follows from the entries. It is the same object until one of them changes. */
+/** State derived from the entries, cached until one changes. */
 export interface CatalogView {
   readonly entries: readonly CatalogEntry[]
-  /** The entries that are anything but a sound delta that nothing replaces. A round has work only with these. */
+  /** The entries that need attention: unread, failed, incomplete, refused, marked or replaceable. */
   readonly irregular: readonly CatalogEntry[]
   /** The listed deltas that this site does not refuse. */
   readonly deltas: readonly StoredDelta[]
@@ -34,19 +34,19 @@ export interface CatalogView {
 }
 
 export class DeltaCatalog {
-  /** How many listings there have been, and when the last was. */
+  /** The number of refreshes so far. */
   listings = 0
   listedAt = 0
   /** The union of the vectors of all deltas that this node has seen in the folder, and not refused. */
   published: Vector = EMPTY
-  /** When each other site last brought news, by the wall clock; null if that was before the first listing. */
+  /** The wall-clock time when each other site's new data last appeared; null if before the first listing. */
   readonly heard = new Map<string, number | null>()
   readonly #folder: EncryptedFolder
   readonly #replica: Replica
   readonly #timeout: DeliveryTimeout
   readonly #packer = new HeaderPacker()
   readonly #entries = new Map<string, CatalogEntry>()
-  /** Deltas of this site that have vanished, until the folder has their data again. */
+  /** This site's deltas whose files have disappeared. They are tracked until the folder has their data again. */
   readonly #vanished = new Set<StoredDelta>()
   /** Deltas that are not yet part of `published`, because they are new or refused. */
   readonly #unpublished = new Set<StoredDelta>()
@@ -94,7 +94,7 @@ export class DeltaCatalog {
     if (this.view !== this.#measured) this.#measureDelays()
   }
 
-  /** Reads the headers that are new, and asks the replica about all: its schema may have changed. */
+  /** Reads new headers, and rechecks all headers because the site's schema may have changed. */
   async readHeads (): Promise<void> {
     for (const entry of this.#entries.values()) {
       if (entry.isUnread && entry.failure === null) await this.read(entry, 'head')
@@ -103,27 +103,27 @@ export class DeltaCatalog {
     this.#publish()
   }
 
-  /** Whether it has not failed, or its pause after a failure is over. */
+  /** Whether the entry has no failure, or its retry backoff has elapsed. */
   isDue ({ failure }: CatalogEntry): boolean {
     if (failure === null) return true
     const pauseMs = this.#timeout.intervalMs * Math.min(RETRY_INTERVALS_MAX, 2 ** (failure.count - 1))
     return failure.kind !== 'refused' && this.#replica.env.now() >= failure.failedAt + pauseMs
   }
 
-  /** Null if it cannot be read: then the entry has a failure, or the file is gone. */
+  /** Returns null if the file is gone or unusable. A failure is recorded on the entry. */
   async readPiece ({ entry, pieces }: StoredDelta, number: number): Promise<Uint8Array | null> {
     const piece = this.#cachedPieces.get(entry) ?? await this.read(entry, pieces === 0 ? 'head' : number)
     return piece instanceof Uint8Array ? piece : null
   }
 
-  /** Reads one file, and notes whether it is whole. Resolves with a piece, the body of a head file, or null. */
+  /** Reads one file, and records whether it is intact. Returns a piece, a head file's body, or null on failure. */
   async read (entry: CatalogEntry, part: FilePart): Promise<HeadFile['body'] | null> {
     let body: HeadFile['body']
     try {
       const content = await this.#folder.read(fileNameOf(entry.id, part))
       body = part === 'head' ? this.#onHead(entry, content) : content
     } catch (error) {
-      // Another site may have deleted it. If the whole folder is away, this ends the round.
+      // Another site may have deleted the file. If the folder is unreachable, listing throws and ends the round.
       if (!isDeltaError(error) && entry.failure === null) await this.list()
       if (entry.parts.has(part)) this.onFailed(entry, part, error as Error)
       return null
@@ -175,7 +175,7 @@ export class DeltaCatalog {
     this.#failed.delete(entry)
   }
 
-  /** `attempt` may call its argument several times. */
+  /** Writes a piece file. `attempt` wraps the upload, and may retry it. */
   async createPiece (
     id: string, number: number, piece: Uint8Array, attempt: (create: () => Promise<void>) => Promise<void>
   ): Promise<void> {
@@ -220,7 +220,7 @@ export class DeltaCatalog {
     }
   }
 
-  /** Notes that a file has appeared or gone. Returns null for a file that is not of an exchange. */
+  /** Records that a file has appeared or disappeared. Returns null for unrelated files. */
   #setListed (name: string, isListed: boolean): CatalogEntry | null {
     if (isListed) this.#names.add(name)
     else this.#names.delete(name)
@@ -261,7 +261,7 @@ export class DeltaCatalog {
     return body
   }
 
-  /** `isWrittenHere`: this node has just written it, so it is later than all listed deltas. */
+  /** Registers a delta. If `isWrittenHere`, it is newer than all listed deltas. */
   #add (entry: CatalogEntry, head: HeadFile, headBytes: number, isWrittenHere: boolean): StoredDelta {
     const [header, { body }] = [this.#packer.pack(head.header), head]
     const { pieces, bytes } = body instanceof Uint8Array ? { pieces: 0, bytes: 0 } : body
@@ -307,7 +307,7 @@ export class DeltaCatalog {
       this.published = union(this.published, delta.vector)
       this.#replica.observe?.(delta.vector)
       const { site } = delta.header
-      // Files that come back after an outage are no news.
+      // Files that reappear after an outage do not show that their site is active.
       const isNews = delta.listing > 1 && !covers(before, delta.vector)
       if (delta.entry.isOwn || site === this.#replica.site || (heard.has(site) && !isNews)) continue
       heard.delete(site)
@@ -316,7 +316,7 @@ export class DeltaCatalog {
     }
   }
 
-  /** A delta that was blocked, and has become reachable without being replaced, shows that other files were late. */
+  /** Measures delivery delays: how long a delta waited for missing files before it became usable. */
   #measureDelays (): void {
     const { deltas, reach } = this.#measured = this.view
     for (const delta of deltas) {

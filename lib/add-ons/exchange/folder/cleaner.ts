@@ -1,4 +1,4 @@
-/** Writes and withdraws markers, and deletes deltas that are replaced and the leftovers of this site. */
+/** Manages damage markers, and deletes replaced deltas and this site's unfinished uploads. */
 import type { Replica } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
@@ -8,13 +8,13 @@ import type { FilePart } from './files.ts'
 import type { DeliveryTimeout } from './delivery-timeout.ts'
 import { DELIVERY_MS_MAX } from './delivery-timeout.ts'
 
-/** Pieces that another process of this site has left without a head file are deleted after at least this time. */
+/** The minimum age at which this site's pieces without a head file are deleted. */
 export const LEFTOVER_MS = 3_600_000
 /** A replaced delta stays for this many listings, so that sites which keep up need not read its replacement. */
 const GRACE_LISTINGS = 30
-/** Other sites get this many intervals to delete their own replaced deltas, if the folder is not synchronised. */
+/** Other sites get this many intervals to delete their own replaced deltas, unless a sync tool delays files. */
 const FOREIGN_INTERVALS = 300
-/** A round stops deleting after this many files. Some synchronisers ask their user about more at once. */
+/** Limits deletions per round, because some sync tools ask their user to confirm more. */
 const DELETIONS_MAX = 100
 
 export class Cleaner {
@@ -30,13 +30,13 @@ export class Cleaner {
     this.#timeout = timeout
   }
 
-  /** The replacements that must be read whole before this site deletes anything for them. */
+  /** The deltas that must be verified before this site deletes those they replace. */
   get unverified (): Set<StoredDelta> {
     const replacements = this.#catalog.view.irregular.map(({ delta }) => delta && this.#replacementOf(delta))
     return new Set(replacements.filter((delta): delta is StoredDelta => delta?.isVerified === false))
   }
 
-  /** Asks for the data of damaged files, and withdraws the request when a file has turned out whole or is gone. */
+  /** Writes markers that request a rewrite of damaged deltas, and removes them once the failure has cleared. */
   async mark (): Promise<void> {
     const catalog = this.#catalog
     const entries = catalog.view.irregular.filter(({ failure, isMarked }) => isMarked || failure !== null)
@@ -50,7 +50,7 @@ export class Cleaner {
     })
   }
 
-  /** `vector`: of the site. `abandoned`: the ids that this node has failed to write. */
+  /** Deletes obsolete files. `vector` is the site's; `abandoned` holds the ids of failed uploads. */
   async sweep (vector: Vector, abandoned: Set<string>): Promise<void> {
     const catalog = this.#catalog
     const entries = catalog.view.irregular
@@ -60,29 +60,29 @@ export class Cleaner {
       : !entry.isRefused && this.#replacementOf(entry.delta)?.isVerified === true
     await forEach(entries.filter(isGarbage), async entry => {
       if (deletions >= DELETIONS_MAX) return
-      // The head file goes after the pieces, so that what a crash leaves is still known to be replaced.
+      // Delete the head file after the pieces, so that leftovers of a crash are still recognisable as replaced.
       const parts: FilePart[] = [...[...entry.parts].filter(part => typeof part === 'number'), 'head', 'damaged']
       for (const part of parts.filter(part => entry.parts.has(part))) {
         await catalog.delete(entry, part)
         deletions++
       }
     })
-    // A file whose creation has failed may be in the next listing.
+    // Keep the newest id: a failed upload may still appear in the next listing.
     for (const id of [...abandoned].slice(0, -1)) if (!entries.some(entry => entry.id === id)) abandoned.delete(id)
   }
 
-  /** The delta for which it is this site's turn to delete `old`, once that delta is verified; null if there is none. */
+  /** Returns a replacement that, once verified, lets this site delete `old` now; otherwise null. */
   #replacementOf (old: StoredDelta): StoredDelta | null {
     const { listings, listedAt } = this.#catalog
     const { hasLateFiles, intervalMs } = this.#timeout
-    // By its label, so that it includes the deltas of earlier releases and installations.
+    // Compare site labels, to include the deltas of earlier releases and installations.
     const isOurs = old.header.site === this.#replica.site
     const foreignMs = hasLateFiles ? DELIVERY_MS_MAX : FOREIGN_INTERVALS * intervalMs
     const isBad = old.entry.isMarked || old.entry.failure?.isDamage === true
     let best: StoredDelta | null = null
     for (const next of old.replacements) {
       if (!next.isSound || !(isOurs || next.entry.isOwn)) continue
-      // A site that sees its file vanish before the replacement arrives takes it for lost. So it deletes that itself.
+      // Prefer deletion by the author, which would think its file lost if that vanished before the replacement arrived.
       const isTurn = isOurs
         ? listings - next.listing >= GRACE_LISTINGS || next.listing === 1
         : listedAt - Math.max(old.seenAt, next.seenAt) >= foreignMs
@@ -93,7 +93,7 @@ export class Cleaner {
     return best
   }
 
-  /** Whether these files without a header are this site's own, and of no use to anybody. */
+  /** Whether the entry is an unfinished or damaged upload of this site that can be deleted. */
   #isLeftover (entry: CatalogEntry, vector: Vector, abandoned: ReadonlySet<string>): boolean {
     const { id, parts, failure, isOwn, isMarked, changedAt } = entry
     if (!isOwn) return false
@@ -106,7 +106,7 @@ export class Cleaner {
   }
 }
 
-/** One failure does not stop the rest. Two are no matter of one file. */
+/** Continues after one failure, but stops at the second, which suggests a folder-wide problem. Rethrows the first. */
 async function forEach (entries: readonly CatalogEntry[], work: (entry: CatalogEntry) => Promise<void>): Promise<void> {
   let failure: Error | null = null
   for (const entry of entries) {

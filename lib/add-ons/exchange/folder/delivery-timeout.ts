@@ -1,9 +1,9 @@
-/** How long a node waits before it takes a late file for a lost one. It learns that from the files that were late. */
+/** The timeout after which a missing file counts as lost. It adapts to observed delays. */
 import type { Environment } from '../../../base/env.ts'
 
-/** A synchroniser is expected to deliver a file within this time. */
+/** A file sync tool is expected to deliver within this time. */
 export const DELIVERY_MS_MAX = 4 * 86_400_000
-/** A node waits for this many times the longest delay that it has seen. */
+/** The timeout is this multiple of the longest observed delay. */
 const SAFETY_FACTOR = 20
 
 export class DeliveryTimeout {
@@ -17,14 +17,14 @@ export class DeliveryTimeout {
     this.intervalMs = intervalMs
   }
 
-  /** Whether files have arrived half-written or out of order, as in no shared directory or bucket. */
+  /** Whether files have arrived half-written or out of order, which indicates a sync tool. */
   get hasLateFiles (): boolean { return this.#longestMs > 0 }
 
   onLateFile (delayMs: number): void {
     this.#longestMs = Math.max(this.#longestMs, delayMs, 1)
   }
 
-  /** At least `minMs`, and longer if files have been late. */
+  /** Returns the timeout: at least `minMs`, and longer if files have been late. */
   waitMs (minMs: number): number {
     return Math.max(minMs, Math.min(DELIVERY_MS_MAX, SAFETY_FACTOR * this.#longestMs))
   }

@@ -1,4 +1,4 @@
-/** A folder whose files are sealed, whose listings include this node's new files, and whose calls cannot hang. */
+/** Wraps a folder with checksums, optional encryption, timeouts, and listings that reflect this node's own writes. */
 import type { Folder } from '../../folders/folder.ts'
 import { seal } from '../../folders/seal.ts'
 import type { Environment } from '../../../base/env.ts'
@@ -11,30 +11,32 @@ import { contentOf, FILE_BYTES_MAX } from './files.ts'
 const HANG_INTERVALS = 10
 const [HANG_MS_MIN, HANG_MS_MAX] = [5000, 30_000]
 const SLOWEST_BYTES_PER_MS = 64
-/** A call is given up after three times that. The factor doubles each time, so that a very slow folder still works. */
+/**
+ * A call times out at this multiple of the hang threshold. Each timeout doubles it, so very slow folders still work.
+ */
 const [TIMEOUT_FACTOR_MIN, TIMEOUT_FACTOR_MAX] = [3, 300]
 
 export interface EncryptedFolderOptions {
   readonly key: Uint8Array | null
   readonly env: Environment
   readonly intervalMs: number
-  /** No call begins after it has aborted. */
+  /** Aborting prevents new calls. */
   readonly stop: AbortSignal
-  /** No call is awaited after it has aborted. */
+  /** Aborting rejects the call in flight. */
   readonly abandon: AbortSignal
   /** Called when a call takes too long. The call may still succeed. */
   readonly onHang: (error: Error) => void
 }
 
-/** Make one call at a time. */
+/** Calls must not overlap. */
 export class EncryptedFolder {
   /** Set while the running call takes too long. */
   hang: Error | null = null
   readonly #folder: Folder
   readonly #options: EncryptedFolderOptions
-  /** Written here, and in no listing yet. */
+  /** Files that this node created, but no listing has shown yet. */
   readonly #unlisted = new Set<string>()
-  /** Deleted here, and in every listing so far. */
+  /** Files that this node deleted, but listings still show. */
   readonly #deleted = new Set<string>()
   readonly #timeoutFactors = { list: TIMEOUT_FACTOR_MIN, read: TIMEOUT_FACTOR_MIN, write: TIMEOUT_FACTOR_MIN }
 
@@ -73,7 +75,7 @@ export class EncryptedFolder {
     this.#deleted.delete(name)
   }
 
-  /** Only the name of a marker counts. It has no key, so that all sites write the same bytes. */
+  /** Creates an empty marker file, unencrypted so that all sites write the same bytes. */
   async createMarker (name: string): Promise<void> {
     await this.create(name, await seal(name, new Uint8Array(0), null))
   }

@@ -1,4 +1,4 @@
-/** What a node knows of the files of one delta. */
+/** The catalog's record of one delta's files. */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { Header } from '../model/delta.ts'
 import type { FilePart } from './files.ts'
@@ -8,45 +8,45 @@ import { dotCount, replaces } from './plan.ts'
 
 export interface Fault {
   /**
-   * `'torn'`: its bytes are wrong. `'unreadable'`: the folder lists it, but does not give it. `'invalid'`: it has the
-   * bytes that were written, and they make no sense. `'refused'`: it is not for this site as that is configured.
+   * - `'torn'`: the file is truncated or corrupt.
+   * - `'unreadable'`: it is listed, but reading fails.
+   * - `'invalid'`: its checksum is right, but its content is malformed.
+   * - `'refused'`: it does not match this site's configuration.
    */
   readonly kind: 'torn' | 'unreadable' | 'invalid' | 'refused'
-  /** Names the file. */
   readonly error: Error
-  /** Equal for faults that the program is told of only once. */
+  /** Faults with the same topic are reported only once. */
   readonly topic: string
 }
 
 /** A fault of one file, and its history. */
 export interface Failure extends Fault {
   readonly part: FilePart
-  /** When the file first failed, and when it last failed in a new way, for example with more bytes. */
+  /** When this kind of failure began. `changedAt` is when `fingerprint` last changed. */
   readonly since: number
   readonly changedAt: number
   readonly fingerprint: string
-  /** How often it has failed in a row. */
+  /** The number of consecutive identical failures. */
   readonly count: number
   readonly failedAt: number
-  /** The failure is taken to be permanent, so the data must be written again. */
+  /** Whether the failure is considered permanent, so the data must be rewritten. */
   isDamage: boolean
 }
 
 export class CatalogEntry {
   readonly id: string
-  /** The files that are listed. */
   readonly parts = new Set<FilePart>()
-  /** The files that this node has written or read whole, since it last saw a marker appear. */
+  /** The files known to be intact. Cleared when a damage marker appears. */
   readonly verified = new Set<FilePart>()
-  /** Whether a node of this site has written it. */
+  /** Whether this site wrote the delta. */
   isOwn: boolean
-  /** When the last of its files appeared or went. */
+  /** When a file of this delta last appeared or disappeared. */
   changedAt = 0
-  /** Since when its head file has been listed without the delta being of use to an empty site; null if it is. */
+  /** Since when the delta has lacked pieces, or deltas that it depends on; otherwise null. */
   blockedSince: number | null = null
   delta: StoredDelta | null = null
   failure: Failure | null = null
-  /** What the replica has against its header at present. */
+  /** Why the replica currently refuses the header. */
   headerFault: Fault | null = null
 
   constructor (id: string, isOwn: boolean) {
@@ -56,14 +56,14 @@ export class CatalogEntry {
 
   get isRefused (): boolean { return this.headerFault !== null || this.failure?.kind === 'refused' }
 
-  /** Whether some site has asked for its data to be written again. */
+  /** Whether some site has marked the delta as damaged. */
   get isMarked (): boolean { return this.parts.has('damaged') }
 
   get hasTornHead (): boolean {
     return this.delta === null && this.failure?.part === 'head' && this.failure.kind === 'torn'
   }
 
-  /** Whether it has a head file whose header is not known, so that it may hold anything. */
+  /** Whether the head file is listed, but its header is still unknown. */
   get isUnread (): boolean { return this.delta === null && this.parts.has('head') && !this.isRefused }
 }
 
@@ -73,13 +73,13 @@ export class StoredDelta implements Delta {
   readonly header: Header
   readonly since: Header['since']
   readonly vector: Header['vector']
-  /** How many piece files it has; 0 if its only piece is in the head file. */
+  /** The number of piece files; 0 if the only piece is in the head file. */
   readonly pieces: number
   readonly bytes: number
-  /** The number of the listing after which its header was read, and the time. */
+  /** The catalog's `listings` count when the header was read. */
   readonly listing: number
   readonly seenAt: number
-  /** The deltas for which this one may be deleted. */
+  /** The deltas that supersede this one. */
   readonly replacements = new Set<StoredDelta>()
   readonly #dots: { readonly since: number, readonly vector: number }
 
@@ -95,10 +95,10 @@ export class StoredDelta implements Delta {
     this.#dots = { since: dotCount(this.since), vector: dotCount(this.vector) }
   }
 
-  /** Its files, the head file last. */
+  /** The delta's files, with the head file last. */
   get parts (): FilePart[] { return [...Array.from({ length: this.pieces }, (_, number) => number), 'head'] }
 
-  /** Whether all its files are listed. */
+  /** Whether all the delta's files are listed. */
   get isComplete (): boolean {
     if (this.entry.delta !== this) return false
     for (let number = 0; number < this.pieces; number++) if (!this.entry.parts.has(number)) return false
@@ -107,14 +107,14 @@ export class StoredDelta implements Delta {
 
   get isVerified (): boolean { return this.entry.verified.size > this.pieces && this.entry.failure === null }
 
-  /** Whether it counts for the folder's vector. A read that fails says nothing about the file, at first. */
+  /** Whether the delta counts towards the folder's vector. Read errors are presumed transient at first. */
   get isUsable (): boolean {
     const { failure, isRefused, isMarked } = this.entry
     if (!this.isComplete || isRefused || (isMarked && !this.isVerified)) return false
     return failure === null || (failure.kind === 'unreadable' && !failure.isDamage)
   }
 
-  /** Whether it is usable here, and no site has said otherwise. */
+  /** Whether the delta is usable, and has no damage marker. */
   get isSound (): boolean { return this.isUsable && !this.entry.isMarked }
 
   get isReplaced (): boolean {
@@ -123,8 +123,8 @@ export class StoredDelta implements Delta {
   }
 
   /**
-   * Of two deltas with the same span, only the one that was written after the other was listed replaces it. So no two
-   * sites ever delete each one for the other.
+   * Whether this delta supersedes `old`. With equal spans, it must have been written after `old` was listed
+   * (`isLater`), so two sites never delete both.
    */
   replaces (old: StoredDelta, isLater: boolean): boolean {
     const [since, vector] = [old.#dots.since - this.#dots.since, this.#dots.vector - old.#dots.vector]
@@ -134,7 +134,7 @@ export class StoredDelta implements Delta {
 
 const REFUSALS: readonly unknown[] = [codes.exchangeMismatch, codes.upgrade, codes.tooLarge]
 
-/** Whether an error of the replica is about the delta that it was given, rather than about the site. */
+/** Whether the error is caused by the delta, rather than by this site. */
 export function isDeltaError (error: unknown): boolean {
   const { code } = error as { code?: unknown }
   return code === codes.exchangeDamaged || REFUSALS.includes(code)
@@ -152,7 +152,7 @@ export function faultOf (folder: string, name: string, cause: Error & { code?: u
   return { kind: cause instanceof TornFileError ? 'torn' : 'invalid', error, topic: name }
 }
 
-/** Messages of the system name files, which differ with each attempt. */
+/** Returns a key for deduplicating errors. Prefers the code, because system messages contain varying file names. */
 export function topicOf (error: Error & { code?: unknown }): string {
   return typeof error.code === 'string' ? error.code : error.message
 }

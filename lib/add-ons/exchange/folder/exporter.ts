@@ -1,4 +1,4 @@
-/** Writes a site's new data to a folder, and the repairs and compactions that are its turn. */
+/** Writes a site's new data, repairs and compactions to a folder. */
 import { backoff, retry } from '../../../base/wait.ts'
 import type { OutgoingDelta, Replica, SiteSummary } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
@@ -13,13 +13,13 @@ import { Repairs } from './repairs.ts'
 import type { DeltaSpool } from './spool.ts'
 import { DeltaUploader } from './uploader.ts'
 
-/** A delta is arriving if it has got a file within this many intervals. */
+/** An incomplete delta counts as still arriving if its files changed within this many intervals. */
 const ARRIVING_INTERVALS = 10
 const YIELD_MS_MAX = 600_000
 const PIECE_ATTEMPTS = 4
 
 export class Exporter {
-  /** The ids of the deltas that this node has failed to write. */
+  /** The delta ids of this node's failed uploads. */
   readonly abandoned = new Set<string>()
   readonly repairs: Repairs
   readonly #catalog: DeltaCatalog
@@ -27,7 +27,7 @@ export class Exporter {
   readonly #timeout: DeliveryTimeout
   readonly #stop: AbortSignal
   readonly #uploader: DeltaUploader
-  /** The deltas that were arriving when this node first had a large one to write. */
+  /** Uploads in progress that this node awaits before writing a large delta. */
   #awaited: { readonly entries: readonly CatalogEntry[], readonly until: number } | null = null
   readonly #covers = memo(covers)
 
@@ -60,14 +60,14 @@ export class Exporter {
     }
     const news = await this.#write(catalog.published, isUrgent, true)
     if (news === null) return
-    // Only new data pay for a compaction, so a folder in which nobody writes stays as it is.
+    // Only new data earn a compaction budget, so an idle folder never changes.
     const allowance = allowanceFor(news.bytes, this.#timeout.random())
     const deltas = catalog.view.deltas.filter(({ isUsable, isReplaced }) => isUsable && !isReplaced)
     const since = nextCompaction({ vector: news.vector, bytes, deltas, writers: catalog.published.size }, allowance)
     if (since !== null) await this.#write(since, false)
   }
 
-  /** Null if the site has nothing beyond `since`, or waits for a delta that is arriving. */
+  /** Writes a delta. Returns null if nothing is newer than `since`, or another upload is awaited. */
   async #write (since: Vector, isUrgent: boolean, maySpool = false): Promise<StoredDelta | null> {
     if (!isUrgent && this.#isWaiting()) return null
     const id = newId(this.#replica.cluster, this.#replica.env)
@@ -90,7 +90,7 @@ export class Exporter {
     return await this.#uploader.resume()
   }
 
-  /** A large delta that is arriving may be the same data, from another node of this site or from a compaction. */
+  /** Whether to wait for an upload in progress, which may hold the same data. */
   #yields (): boolean {
     this.#awaited ??= {
       entries: this.#catalog.view.irregular.filter(entry => this.#isArriving(entry)),
@@ -107,7 +107,7 @@ export class Exporter {
   #isArriving ({ id, parts, delta, isOwn, isMarked, isRefused, changedAt }: CatalogEntry): boolean {
     if (parts.size === 0 || delta?.isComplete === true || delta?.isReplaced === true) return false
     if (isMarked || isRefused || this.abandoned.has(id)) return false
-    // In a site of one node, its own pieces are those of an earlier run.
+    // On a single-node site, own incomplete uploads are leftovers of an earlier run.
     if (isOwn && this.#replica.members === 1) return false
     return this.#catalog.listedAt - changedAt < ARRIVING_INTERVALS * this.#timeout.intervalMs
   }
@@ -123,7 +123,7 @@ export class Exporter {
 
   async #writePiece (id: string, number: number, piece: Uint8Array): Promise<void> {
     const pause = backoff(this.#replica.env, this.#timeout.intervalMs, Infinity)
-    // One failure on a bad line must not cost all earlier pieces.
+    // Retry, so that one network failure does not waste all earlier pieces.
     await this.#catalog.createPiece(id, number, piece, async create => {
       let attempts = 0
       await retry(create, { when: () => ++attempts < PIECE_ATTEMPTS, pause, signal: this.#stop })

@@ -1,4 +1,4 @@
-/** The names and the bytes of the files of an exchange. See `spec/exchange-folder.md`. */
+/** The names and formats of an exchange's files. See `spec/exchange-folder.md`. */
 import { createHash } from 'node:crypto'
 import type { Flaw } from '../../folders/seal.ts'
 import { isEncrypted, unseal } from '../../folders/seal.ts'
@@ -12,19 +12,19 @@ import { damagedError, decodeHeader, encodeHeader, HEADER_BYTES_MAX, PIECE_BYTES
 
 const FORMAT = 1
 const CONTENT_BYTES_MAX = HEADER_BYTES_MAX + PIECE_BYTES_MAX + 32
-/** Sealing adds a little to what cannot be compressed. */
+/** Leaves room for the overhead of `seal()` on incompressible content. */
 export const FILE_BYTES_MAX = HEADER_BYTES_MAX + PIECE_BYTES_MAX + 2 ** 20
 const RANDOM_DIGITS = 12
 const NAME = /^([0-9a-f]{16})(?:-(0|[1-9]\d{0,8}|damaged))?\.qlx$/
 
-/** Which file of a delta: that with its header, that of a piece, or the marker that says that one is damaged. */
+/** Identifies a file of a delta: the head file, a numbered piece, or the damage marker. */
 export type FilePart = 'head' | number | 'damaged'
 
 export function fileNameOf (id: string, part: FilePart): string {
   return part === 'head' ? `${id}.qlx` : `${id}-${part}.qlx`
 }
 
-/** Null for any other file. */
+/** Returns null for unrelated files. */
 export function parseName (name: string): { id: string, part: FilePart } | null {
   const [, id, part] = NAME.exec(name) ?? []
   if (id === undefined) return null
@@ -45,7 +45,7 @@ function signed (random: string, cluster: string): string {
   return random + createHash('sha256').update(random + cluster).digest('hex').slice(0, 16 - RANDOM_DIGITS)
 }
 
-/** The content of a head file: the only piece of a small delta, or the count and the bytes of the piece files. */
+/** `body` is the only piece of a small delta, or the count and total size of the piece files. */
 export interface HeadFile {
   readonly header: Header
   readonly body: Uint8Array | { readonly pieces: number, readonly bytes: number }
@@ -84,16 +84,16 @@ export function decodeHead (content: Uint8Array): HeadFile {
   }
 }
 
-/** The file is whole, but not sealed with the key of this site. */
+/** The file is intact, but its encryption does not match this site's key. */
 export class WrongKeyError extends ReplicatorError {
   constructor (why: string, cause?: unknown) {
     super(codes.exchangeDamaged, `${why}: all sites need the same option 'key'`, { cause })
   }
 }
 
-/** The file does not have the bytes that were written. It may still be being copied. */
+/** The file is truncated or corrupt, possibly because it is still being copied. */
 export class TornFileError extends ReplicatorError {
-  /** Changes while a copy makes progress. */
+  /** Length and checksum, which change while the file is being copied. */
   readonly fingerprint: string
 
   constructor (why: string, bytes: Uint8Array, cause?: unknown) {
@@ -111,7 +111,7 @@ export async function contentOf (name: string, bytes: Uint8Array, key: Uint8Arra
   }
   if (bytes.length > FILE_BYTES_MAX) throw errorOf('large', `it has more than ${FILE_BYTES_MAX} bytes`)
   const content = await unseal(name, bytes, key, { contentBytesMax: CONTENT_BYTES_MAX, formatMax: 1, errorOf })
-  // Anyone who can write to the folder could have made it.
+  // Reject plaintext, which anyone with write access could have forged.
   if (key !== null && !isEncrypted(bytes)) throw new WrongKeyError('it is not encrypted')
   return content
 }

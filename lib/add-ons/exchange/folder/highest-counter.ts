@@ -1,7 +1,7 @@
 import type { Folder } from '../../folders/folder.ts'
 import { contentOf, decodeHead, FILE_BYTES_MAX, parseName } from './files.ts'
 
-/** So many headers are read at once: a write may be waiting. */
+/** Headers are read concurrently, because a write may be waiting. */
 const READERS = 16
 
 /** The highest counter of a writer in the headers of a folder. Rejects if one of them cannot be read. */

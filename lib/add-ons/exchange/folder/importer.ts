@@ -1,4 +1,4 @@
-/** Takes the deltas of a folder to the replica. */
+/** Imports a folder's deltas into the replica. */
 import type { Replica } from '../delta-transport.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Dot, Vector } from '../model/vector.ts'
@@ -13,7 +13,7 @@ export class Importer {
   readonly #catalog: DeltaCatalog
   readonly #replica: Replica
   readonly #stop: AbortSignal
-  /** Also those with a marker: the copy at this site may be whole, and their writer gone. */
+  /** Includes deltas marked as damaged: this site's copy may be intact, and their author gone. */
   readonly #candidates = memo((vector: Vector, deltas: readonly StoredDelta[]) => {
     return importsFor(vector, deltas.filter(({ isComplete }) => isComplete))
   })
@@ -24,26 +24,26 @@ export class Importer {
     this.#stop = stop
   }
 
-  /** Tries each delta that is of use once. Returns what the site has then, at least. */
+  /** Tries each useful delta once. Returns a lower bound on the site's new vector. */
   async run (vector: Vector): Promise<Vector> {
     const tried = new Set<StoredDelta>()
     const isUseful = usefulnessFilter()
     for (;;) {
       const { deltas } = this.#catalog.view
-      // The first pass gives the list itself, so that an idle round compares no vectors.
+      // The first pass uses the unfiltered array, so that an idle round hits the memo.
       const due = this.#candidates(vector, tried.size === 0 ? deltas : deltas.filter(delta => isUseful(delta, vector)))
         .filter(delta => !tried.has(delta) && this.#isWorthTrying(delta))
       if (due[0] === undefined) return vector
       const { delta, stored } = await this.#choose(due[0], due)
       tried.add(delta)
-      // If all pieces are stored, the last one is given again: its receipt tells when they are applied.
+      // If all pieces are stored, pass the last again to learn when they are applied.
       const first = Math.max(0, Math.min(stored, delta.pieces - 1))
       if (await this.#import(delta, first)) vector = union(vector, delta.vector)
       else await this.#catalog.readHeads()
     }
   }
 
-  /** Prefers a delta that has arrived in part to a large `best`. `stored`: how many of its pieces are in the inbox. */
+  /** Prefers a partly received delta to a multi-piece `best`. `stored` counts its pieces in the inbox. */
   async #choose (best: StoredDelta, due: readonly StoredDelta[]): Promise<{ delta: StoredDelta, stored: number }> {
     if (best.pieces === 0) return { delta: best, stored: 0 }
     const { inbox, parked = [] } = await this.#replica.summary()
@@ -59,7 +59,7 @@ export class Importer {
     return entry.failure === null || (entry.failure.kind === 'invalid' && this.#catalog.isDue(entry))
   }
 
-  /** Whether the site has all of it now. */
+  /** Imports from piece `first` on. Returns whether the site now has the whole delta. */
   async #import (delta: StoredDelta, first: number): Promise<boolean> {
     const { entry, header, pieces } = delta
     for (let number = first; ; number++) {
@@ -81,8 +81,8 @@ export class Importer {
 }
 
 /**
- * Tells whether a site can apply a delta and gains from it. The site's vector must only grow between calls: a delta is
- * compared again only when the site has the dot that it lacked for it.
+ * Returns a test for whether a delta is applicable and has new versions. It caches the dot that blocks each delta, so
+ * the site's vector must only grow between calls.
  */
 function usefulnessFilter (): (delta: StoredDelta, vector: Vector) => boolean {
   const obstacles = new Map<StoredDelta, Dot | 'covered' | undefined>()

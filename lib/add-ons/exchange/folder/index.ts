@@ -1,4 +1,8 @@
-/** The courier that carries deltas through a directory or a bucket. */
+/**
+ * Carries deltas through a directory or a bucket. `transport.ts` schedules rounds (`rounds.ts`). Each round refreshes
+ * the catalog of files, and runs the importer, verifier, exporter and cleaner. `plan.ts` has their pure decisions. See
+ * `spec/exchange-folder.md`.
+ */
 import type { Folder } from '../../folders/folder.ts'
 import { DirectoryFolder, folderOf } from '../../folders/folder.ts'
 import type { Key } from '../../folders/seal.ts'
@@ -14,7 +18,7 @@ export type { Folder, Key }
 export interface FolderOptions {
   /** The path of a directory, `s3://bucket/prefix`, `s3(…)`, or a `Folder` of your own. It holds one exchange. */
   readonly folder: Folder | string
-  /** Encrypts the files. All sites need the same. */
+  /** Encrypts the files. All sites need the same key. */
   readonly key?: Key | undefined
   /** The pause between two rounds of reading and writing. Default: 1000 for a directory, otherwise 5000. */
   readonly intervalMs?: number | undefined

@@ -1,4 +1,4 @@
-/** Calls `compute` again only if an argument is not the same as last time. */
+/** Caches the last result, comparing arguments by identity. */
 export function memo<Args extends readonly unknown[], Result> (
   compute: (...args: Args) => Result
 ): (...args: Args) => Result {

@@ -5,7 +5,7 @@
 import type { Header } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
 
-/** Numbers the writers of similar vectors. It only grows, so a writer keeps its number. */
+/** Assigns stable array indexes to the writers of similar vectors. */
 interface WriterTable {
   readonly writers: string[]
   readonly numbers: Map<string, number>
@@ -14,7 +14,10 @@ interface WriterTable {
 type Entries = ReturnType<Vector['entries']>
 
 export class HeaderPacker {
-  /** By the least writer of a header, which seldom changes. Sites that only push share no writer, and so no table. */
+  /**
+   * Keyed by a header's lowest writer id, which seldom changes. Push-only sites share no writers, so each gets its own
+   * table.
+   */
   readonly #tables = new Map<string, WriterTable>()
 
   /** Returns an equal header, whose vectors may list their writers in another order. */
@@ -31,7 +34,7 @@ export class HeaderPacker {
 class PackedVector implements Vector {
   readonly size: number
   readonly #table: WriterTable
-  /** By the numbers of the writers; 0 for one that this vector lacks. */
+  /** Indexed by writer number; 0 for an absent writer. */
   readonly #counters: Float64Array
 
   constructor (vector: Vector, table: WriterTable) {
@@ -49,7 +52,7 @@ class PackedVector implements Vector {
 
   has (writer: string): boolean { return this.get(writer) !== undefined }
 
-  /** Each comparison of vectors runs through this, and a generator would be slower. */
+  /** Hand-written, because every vector comparison iterates, and a generator is slower. */
   [Symbol.iterator] (): Entries {
     const [{ writers }, counters] = [this.#table, this.#counters]
     let number = -1

@@ -1,34 +1,34 @@
-/** What to read from a folder, write to it and delete from it. Pure. See `spec/exchange-folder.md`. */
+/** Pure decisions on which deltas to import, compact and delete. See `spec/exchange-folder.md`. */
 import type { Vector } from '../model/vector.ts'
 import { countBeyond, covers, EMPTY, intersection } from '../model/vector.ts'
 
-/** A delta takes a site that has `since` to `vector`. */
+/** A range of versions: importing the delta advances a site from the vector `since` to `vector`. */
 export interface Span {
   readonly since: Vector
   readonly vector: Vector
 }
 
 export interface Delta extends Span {
-  /** Before compression. */
+  /** The uncompressed size. */
   readonly bytes: number
 }
 
 /** A compaction is due when a site's vector covers this many deltas. */
 export const DELTAS_MAX = 200
-/** Fewer if vectors are long, because every node keeps all headers in memory. */
+/** Compaction starts earlier if deltas × writers reaches this, because nodes keep all headers in memory. */
 const CACHED_WRITERS_MAX = 500_000
 const DELTAS_MIN = 20
-/** A compaction from nothing is due when the deltas have this many times the bytes of the state, and some more. */
+/** A full compaction is due when the deltas exceed this multiple of the site's size, plus `WASTE_BYTES`. */
 const WASTE_FACTOR = 4
 const WASTE_BYTES = 2 ** 20
 const ALLOWANCE_FACTOR = 3
-/** In the three vectors of a header. */
+/** One writer's size across a header's three vectors. */
 const BYTES_PER_WRITER = 36
 
-/** The vector that an empty site would reach. */
+/** Returns the vector that an empty site would reach by importing these deltas. */
 export function reachOf (deltas: readonly Span[]): Vector {
   const reach = new Map<string, number>()
-  // In this order, one pass nearly always does it.
+  // Sorted by `since`, one pass nearly always suffices.
   let left = sortedBy(deltas, ({ since }) => dotCount(since))
   for (let count = Infinity; left.length < count;) {
     count = left.length
@@ -41,7 +41,7 @@ export function reachOf (deltas: readonly Span[]): Vector {
   return reach
 }
 
-/** The deltas that a site with this vector can apply and gains from; first those with the fewest bytes per new dot. */
+/** Returns the applicable deltas with new versions, sorted by bytes per new version. */
 export function importsFor<Item extends Delta> (vector: Vector, deltas: readonly Item[]): Item[] {
   const useful = deltas.filter(delta => !covers(vector, delta.vector) && covers(vector, delta.since))
   return sortedBy(useful, delta => delta.bytes / countBeyond(delta.vector, vector))
@@ -58,11 +58,11 @@ export function replaces (next: Span, old: Span): boolean {
 export interface CompactionInput {
   /** The site's vector. */
   readonly vector: Vector
-  /** About the size of a delta from nothing. */
+  /** The approximate size of a delta with all the site's data. */
   readonly bytes: number
   /** The usable deltas that no other replaces. */
   readonly deltas: readonly Delta[]
-  /** How many writers the folder has, if the site's vector lacks some: a site that only pushes has only its own. */
+  /** The number of writers in the folder. A push-only site's vector has only its own. */
   readonly writers?: number
 }
 
@@ -84,7 +84,7 @@ export function nextCompaction (situation: CompactionInput, allowance: number): 
   const limit = Math.max(DELTAS_MIN, Math.min(DELTAS_MAX, Math.floor(CACHED_WRITERS_MAX / writers)))
   if (known.length < limit) return null
   const sorted = sortedBy(known, ({ vector }) => dotCount(vector))
-  // The second choice keeps small files from piling up while small writes cannot afford to merge large deltas.
+  // The fallback merges only the newest deltas, so small files do not pile up while the allowance is low.
   for (const merged of [newestTier(sorted, limit), sorted.slice(-Math.ceil(limit / 2))]) {
     const since = commonSince(vector, merged)
     if (Math.min(stateBytes, bytesOf(known.filter(delta => !covers(since, delta.vector)))) <= allowance) return since
@@ -92,14 +92,14 @@ export function nextCompaction (situation: CompactionInput, allowance: number): 
   return null
 }
 
-/** The highest `since`, up to `vector`, with which a new delta replaces all of these. */
+/** Returns the highest starting vector, at most `vector`, from which a new delta supersedes all of `deltas`. */
 export function commonSince (vector: Vector, deltas: readonly Span[]): Vector {
   return deltas.reduce((since, delta) => intersection(since, delta.since), vector)
 }
 
 /**
- * All but a prefix that ends with a delta larger than all later ones together. So a byte is written again only when
- * the size of its delta doubles. A few small deltas before a much larger one stay too: they are not worth its bytes.
+ * Selects deltas for size-tiered compaction: those after a delta larger than all later ones together. So a byte is
+ * rewritten only when its delta's size doubles. A few small deltas before a much larger one are skipped too.
  */
 function newestTier (sorted: readonly Delta[], limit: number): Delta[] {
   let [kept, passed, later] = [0, 0, bytesOf(sorted)]
@@ -113,7 +113,6 @@ function newestTier (sorted: readonly Delta[], limit: number): Delta[] {
 
 const dotCounts = new WeakMap<Vector, number>()
 
-/** How many dots a vector has. */
 export function dotCount (vector: Vector): number {
   if (!dotCounts.has(vector)) dotCounts.set(vector, countBeyond(vector, EMPTY))
   return dotCounts.get(vector) as number

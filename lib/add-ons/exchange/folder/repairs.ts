@@ -1,6 +1,6 @@
 /**
- * Decides when a site writes again what the folder has had. A missing file may only be late, and every site sees the
- * same gap, so the site that wrote the file goes first, and the others wait much longer.
+ * Decides when a site rewrites data that the folder has lost. A missing file may only be late, and every site sees the
+ * same gap, so its author goes first, and the others wait much longer.
  */
 import type { Vector } from '../model/vector.ts'
 import { covers, intersection } from '../model/vector.ts'
@@ -13,18 +13,18 @@ import { commonSince, reachOf } from './plan.ts'
 
 /** The writer of a lost or damaged file waits for one to five times this many intervals. */
 const WRITER_INTERVALS = 5
-/** So do the other sites, in a folder that is not synchronised. */
+/** Other sites wait one to five times this many intervals, unless a sync tool delays files. */
 const TAKEOVER_INTERVALS = 60
 /** `flush()` waits this long for late files, at most. */
 const [FLUSH_INTERVALS, FLUSH_MS_MAX] = [10, 10_000]
-/** A repair that may have been needless makes the wait for the next one this many times longer. */
+/** A repair may have been needless if files were only late, so the wait before the next is multiplied by this. */
 const BACKOFF = 8
 
-/** What is wrong with the folder, of the data that a site has. */
+/** The folder's problems that this site has the data to repair. */
 interface Damage {
-  /** The site's writes that the folder has had. */
+  /** The versions at this site that have ever been in the folder. */
   readonly published: Vector
-  /** The deltas that another site has marked, and that are whole here or leave no gap. */
+  /** Deltas marked as damaged that are intact here, or covered by other deltas. */
   readonly marked: readonly StoredDelta[]
   /** The `since` of a delta that repairs everything. */
   readonly since: Vector
@@ -33,16 +33,16 @@ interface Damage {
 export class Repairs {
   readonly #catalog: DeltaCatalog
   readonly #timeout: DeliveryTimeout
-  /** When each problem was first seen: a delta that is lost or marked, or the vector that the folder falls short of. */
+  /** When each lost or marked delta was first noticed. */
   #noticed = new Map<StoredDelta, number>()
   #gap: { readonly vector: Vector, readonly since: number } | null = null
-  /** Spreads the waits of different sites. It is drawn again after each repair. */
+  /** Staggers the waits of different sites. Redrawn after each repair. */
   #jitter: number
   #backoff = { factor: 1, until: 0 }
   readonly #damage = memo((vector: Vector, { deltas, reach }: CatalogView, published: Vector): Damage => {
     const isMarked = deltas.some(({ entry }) => entry.isMarked)
     const soundReach = isMarked ? reachOf(deltas.filter(({ isSound }) => isSound)) : reach
-    // A site that cannot read a header does not know that other deltas have its data. It needs the file to go.
+    // Replace even a redundant marked delta: a site that cannot read its header cannot know that it is redundant.
     const isNeeded = (delta: StoredDelta): boolean => delta.entry.isMarked || !covers(soundReach, delta.vector)
     const unsound = deltas.filter(delta =>
       !delta.isSound && !delta.isReplaced && covers(vector, delta.vector) && isNeeded(delta))
@@ -70,7 +70,7 @@ export class Repairs {
     const { published, marked, since } = this.#damage(vector, view, this.#catalog.published)
     const lost = view.lost.filter(delta => covers(vector, delta.vector))
     this.#noticed = new Map([...lost, ...marked].map(delta => [delta, this.#noticed.get(delta) ?? now]))
-    // A gap that closes while another opens is not one long gap.
+    // Restart the timer if the old gap has closed and another has opened.
     if (this.#covers(view.reach, published)) this.#gap = null
     else if (this.#gap === null || covers(view.reach, this.#gap.vector)) this.#gap = { vector: published, since: now }
     if (this.#gap === null && this.#noticed.size === 0) return null
@@ -92,7 +92,7 @@ export class Repairs {
     return isDue ? since : null
   }
 
-  /** Call it when the delta that `next()` has asked for is written. `wasLost`: a file of this site was lost. */
+  /** Records a finished repair. Backs off unless a file of this site was lost (`wasLost`). */
   onRepaired (wasLost: boolean): void {
     const { listedAt: now } = this.#catalog
     this.#gap = null

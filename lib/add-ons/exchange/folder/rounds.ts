@@ -1,4 +1,4 @@
-/** One round with a folder: list, import, verify, export, clean up, and say what is wrong. */
+/** One sync round with a folder: list, import, verify, export, clean up, and report faults. */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { FolderHost, SiteSummary } from '../delta-transport.ts'
 import type { Vector } from '../model/vector.ts'
@@ -18,7 +18,7 @@ import { Verifier } from './verifier.ts'
 
 /** Files arrive in any order, so one that is missing is reported only after this many intervals. */
 const GAP_INTERVALS = 300
-/** After a start, a site waits for so many listings for headers that it cannot read: some of them, or all. */
+/** For how many listings after startup unreadable headers delay writing, if some or all are unreadable. */
 const [SOME_UNREAD_LISTINGS, ALL_UNREAD_LISTINGS] = [2, 60]
 
 export interface RoundOutcome {
@@ -26,13 +26,13 @@ export interface RoundOutcome {
   readonly reach: Vector | null
   /** The site's vector after the import. */
   readonly vector: Vector
-  /** Whether nothing has kept the round from its end. */
+  /** Whether import and export finished without throwing. */
   readonly isDone: boolean
   /** The folder has had files, and lists none: it may be an empty mount point. */
   readonly hasVanished: boolean
-  /** The listed deltas that the site is to import and lacks, by id, with their vectors; null for an unread header. */
+  /** The vectors of the deltas still to import, by id; null for an unread header. */
   readonly lacking: ReadonlyMap<string, Vector | null>
-  /** The worst first. */
+  /** Sorted by severity, worst first. */
   readonly faults: readonly Fault[]
 }
 
@@ -46,7 +46,7 @@ export class FolderRounds {
   readonly #exporter: Exporter
   readonly #cleaner: Cleaner
   #known: { readonly revision: number, readonly standing: SiteSummary } | null = null
-  /** It remembers, so that an idle round compares no vectors. */
+  /** Memoised, so that an idle round compares no vectors. */
   readonly #lacking = memo((vector: Vector, entries: readonly CatalogEntry[]) => entries.filter(entry =>
     entry.delta === null ? entry.isUnread : !entry.isRefused && !covers(vector, entry.delta.vector)))
 
@@ -64,7 +64,7 @@ export class FolderRounds {
 
   get heard (): DeltaCatalog['heard'] { return this.#catalog.heard }
 
-  /** Never rejects. `isUrgent`: somebody waits for it. */
+  /** Runs one round, and never rejects. `isUrgent` means that a `flush()` is waiting. */
   async run (isUrgent: boolean): Promise<RoundOutcome> {
     const { direction } = this.#host
     const catalog = this.#catalog
@@ -75,7 +75,7 @@ export class FolderRounds {
     let [isListed, isDone, vector] = [false, false, EMPTY]
     try {
       if (isUrgent) this.#known = null
-      // First: it may take minutes at a first start, and until then a node does not know the schema of its site.
+      // Do this before listing: it can take minutes on first startup, and the site's schema is unknown until then.
       let summary = await this.#summary()
       ;({ vector } = summary)
       await catalog.refresh(isUrgent)
@@ -94,7 +94,7 @@ export class FolderRounds {
     catalog.dropPieces()
     if (!isListed) return { reach: null, vector, isDone, hasVanished: false, lacking: new Map(), faults: failures }
 
-    // A pull-only site may have no right to write, and reports the damaged file in any case.
+    // A pull-only site may lack write permission. The damaged file is reported anyway.
     await this.#cleaner.mark().catch((error: unknown) => { if (direction !== 'pull') onFailure(error) })
     if (direction !== 'pull') await this.#sweep(vector, isUrgent).catch(onFailure)
     const { entries, irregular, reach } = catalog.view
@@ -123,7 +123,7 @@ export class FolderRounds {
     const marked = this.#catalog.view.irregular
       .flatMap(({ delta, isMarked, isRefused }) => isMarked && !isRefused ? delta ?? [] : [])
     await this.#verifier.verify(marked.filter(({ vector }) => covers(summary.vector, vector)), isUrgent)
-    // A torn head file of this site may be the last file of the upload that is to be finished.
+    // Ignore this site's torn head files: one may belong to the upload being resumed.
     if (this.#mayWrite(isUrgent, ({ isOwn, hasTornHead }) => isOwn && hasTornHead)) await this.#exporter.resume()
     if (this.#mayWrite(isUrgent)) await this.#exporter.run(summary, isUrgent)
     await this.#verifier.scrub(summary.vector)
@@ -136,10 +136,10 @@ export class FolderRounds {
 
   #mayWrite (isUrgent: boolean, isIgnored = (_entry: CatalogEntry): boolean => false): boolean {
     const { listings, view: { irregular: entries, deltas } } = this.#catalog
-    // A site whose key was forgotten must not put its data in the clear where all others are encrypted.
+    // A site configured without its key must not write plaintext into an encrypted folder.
     const isEncrypted = ({ failure }: CatalogEntry): boolean => failure?.error.cause instanceof WrongKeyError
     if (!this.#folder.hasKey && deltas.length === 0 && entries.some(isEncrypted)) return false
-    // Without one header, the folder may seem to lack everything.
+    // One unread header can make the folder seem to lack all data.
     const limit = deltas.length === 0 && !isUrgent ? ALL_UNREAD_LISTINGS : SOME_UNREAD_LISTINGS
     return listings > limit || !entries.some(entry => entry.isUnread && !isIgnored(entry))
   }
@@ -149,14 +149,14 @@ export class FolderRounds {
     if (headerFault !== null && (headerFault.error as ReplicatorError).code === codes.exchangeMismatch) {
       return headerFault
     }
-    // What this site does not need is not its problem.
+    // Ignore faults in deltas that this site does not need.
     if (delta !== null && (this.#host.direction === 'push' || covers(vector, delta.vector))) return null
-    // A torn file may be one that is being copied, and a first failure to read a listing that lags behind a deletion.
+    // Do not report yet: a torn file may still be copying, and a first read error may come from a stale listing.
     const isCopying = failure?.kind === 'torn' && !failure.isDamage
     return headerFault ?? (isCopying || (failure?.kind === 'unreadable' && failure.count === 1) ? null : failure)
   }
 
-  /** Data that this site lacks and cannot import, and data that it has and the folder has lost. */
+  /** Returns faults for deltas that stay blocked, and for data that the folder has lost. */
   #gaps (lacking: readonly CatalogEntry[], hasVanished: boolean): Fault[] {
     const folder = String(this.#folder)
     const { listedAt } = this.#catalog

@@ -5,11 +5,10 @@ import type { OutgoingDelta, SpoolRecords } from '../delta-transport.ts'
 import type { Header } from '../model/delta.ts'
 import { decodeHeader, encodeHeader } from '../model/delta.ts'
 
-/** A larger delta is not copied. */
+/** Larger deltas are uploaded without spooling. */
 const SPOOL_BYTES_MAX = 2 ** 30
 const CHECKSUM_BYTES = 4
 
-/** A delta in the spool, with the count and the bytes of its pieces. */
 export interface Spooled {
   readonly header: Header
   readonly pieces: number
@@ -32,7 +31,7 @@ export class DeltaSpool {
     return { header: decodeHeader(reader.bytes()), pieces: reader.varint(), bytes: reader.varint() }
   }
 
-  /** The spool must be empty. False if the delta is too large: then a part of it is stored. */
+  /** Copies a delta into the empty spool. Returns false, leaving a partial copy, if it is too large. */
   async store (outgoing: OutgoingDelta): Promise<boolean> {
     let [pieces, bytes] = [0, 0]
     for (let isLast = false; !isLast;) {
@@ -50,7 +49,7 @@ export class DeltaSpool {
     return true
   }
 
-  /** Null if it is damaged, or gone, as after a reset. The site then sends its data in a new delta. */
+  /** Returns null if the piece is damaged or gone, as after a reset. The site then sends a new delta. */
   piece (id: string, number: number): Promise<Uint8Array | null> { return this.#get(number + 1, id) }
 
   clear (): Promise<void> { return this.#records.clear() }
@@ -70,7 +69,7 @@ export class DeltaSpool {
   }
 }
 
-/** With the id, so that the piece of another delta does not pass. */
+/** Includes the delta's id, so that another delta's piece fails the check. */
 function checksumOf (id: string, content: Uint8Array): number {
   return crc32c(content, crc32c(new TextEncoder().encode(id)))
 }

@@ -1,4 +1,4 @@
-/** Runs the rounds with a folder: in intervals, and at once for `flush()`. */
+/** Schedules sync rounds with a folder: periodically, and immediately for `flush()`. */
 import type { Folder } from '../../folders/folder.ts'
 import { ErrorReporter } from '../../../base/error-reporter.ts'
 import { closedError } from '../../../base/errors.ts'
@@ -14,7 +14,7 @@ import { highestCounterIn } from './highest-counter.ts'
 
 /** After rounds that fail, the pause doubles up to this many intervals. */
 const PAUSE_INTERVALS_MAX = 8
-/** A pause is longer by up to this part, so that the nodes of a site do not write the same delta at once. */
+/** Pauses grow randomly by up to this fraction, so that a site's nodes do not write the same delta concurrently. */
 const JITTER = 0.25
 /** A site is idle when it has not changed for this many rounds. */
 const IDLE_ROUNDS = 6
@@ -37,7 +37,6 @@ export class FolderTransport implements DeltaTransport {
   readonly #running: Promise<void>
   #link: Link
   #roundsStarted = 0
-  /** The round that the latest `flush()` needs. */
   #flushRound = 0
   #last: { readonly number: number, readonly outcome: RoundOutcome } | null = null
 
@@ -75,7 +74,7 @@ export class FolderTransport implements DeltaTransport {
 
   async flush (vector: Vector, signal: AbortSignal): Promise<void> {
     const first = this.#flushRound = this.#roundsStarted + 1
-    // What the folder showed in the first round after the call. Later deltas do not count, or it might never end.
+    // The versions to import are fixed by the first round after the call, or a busy folder would never flush.
     let offered = EMPTY
     let unread: string[] | null = null
     this.#pauses.check()
@@ -123,7 +122,7 @@ export class FolderTransport implements DeltaTransport {
       const intervalMs = Math.min(flushMs, this.#intervalMs)
       const jitter = 1 + JITTER * (replica.env.randomBytes(1)[0] as number) / 256
       const timeoutMs = intervalMs * Math.min(PAUSE_INTERVALS_MAX, 2 ** Math.max(0, failures - 1)) * jitter
-      // What one node imports, its whole site has. So idle nodes together list less often than one would.
+      // One node's import serves its whole site, so idle nodes can poll less often.
       const isSharing = replica.members > 1 && idleRounds >= IDLE_ROUNDS && failures === 0 && !isAwaited
       for (let left = isSharing ? replica.members + 1 : 1; left > 0; left--) {
         const isWanted = await this.#pauses.until(() => isStopped() || this.#flushRound > number, { timeoutMs })
@@ -137,7 +136,7 @@ export class FolderTransport implements DeltaTransport {
     const vector = reach ?? this.#link.vector
     this.#link = { ...this.#link, connected: isDone, lastContact, vector, error: faults[0]?.error ?? null }
     for (const { topic, error } of faults) this.#errors.report(error, topic)
-    // A round that has failed has not seen whether the older faults are over.
+    // Only a completed round shows that earlier faults have cleared.
     if (isDone) this.#errors.clearAll(faults.map(({ topic }) => topic))
   }
 }

@@ -17,12 +17,11 @@ export class DeltaUploader {
   readonly #spool: DeltaSpool
   readonly #abandoned: Set<string>
   readonly #writePiece: PieceWriter
-  /** Whether the spool may have records. */
   #mayHaveRecords = true
-  /** Whether the folder has shown an upload of this site that an earlier run did not finish. */
+  /** Whether the folder held an unfinished upload from an earlier run; null until checked. */
   #wasInterrupted: boolean | null = null
 
-  /** `abandoned`: gets the ids of the uploads that are given up. */
+  /** The ids of uploads that are given up are added to `abandoned`. */
   constructor (
     catalog: DeltaCatalog, replica: Replica, spool: DeltaSpool, abandoned: Set<string>, writePiece: PieceWriter
   ) {
@@ -33,7 +32,7 @@ export class DeltaUploader {
     this.#writePiece = writePiece
   }
 
-  /** Finishes the upload that is in the spool, if it is still of use, and empties the spool. */
+  /** Finishes the spooled upload if it is still needed, and empties the spool. */
   async resume (): Promise<StoredDelta | null> {
     this.#wasInterrupted ??= this.#catalog.view.irregular.some(({ isOwn, parts }) =>
       isOwn && parts.has(0) && !parts.has('head'))
@@ -45,7 +44,7 @@ export class DeltaUploader {
     return delta
   }
 
-  /** Copies a large delta for `resume()`, if this site's uploads get interrupted. False: upload it directly. */
+  /** Spools a large delta if an earlier upload was interrupted. Returns false if the caller must upload it directly. */
   async spool (outgoing: OutgoingDelta): Promise<boolean> {
     if (this.#wasInterrupted !== true || this.#replica.members > 1) return false
     this.#mayHaveRecords = true
@@ -68,7 +67,7 @@ export class DeltaUploader {
     return covers(published, header.since) && !covers(published, header.vector)
   }
 
-  /** Null if it cannot be finished. */
+  /** Uploads the missing files. Returns null if the upload is abandoned. */
   async #upload ({ header, pieces, bytes }: Spooled): Promise<StoredDelta | null> {
     const { id } = header
     try {
@@ -84,7 +83,7 @@ export class DeltaUploader {
       }
       return await this.#catalog.createHead({ header, body: { pieces, bytes } })
     } catch (error) {
-      // After any other error, the pieces stay for the next round.
+      // Only a full disk abandons the upload. Otherwise the next round continues it.
       if (FULL_DISK.includes((error as { code?: unknown }).code)) {
         this.#abandon(id)
         this.#wasInterrupted = false
@@ -93,7 +92,7 @@ export class DeltaUploader {
     }
   }
 
-  /** Deletes the last pieces while they are torn. False if the one before them is sealed with another key. */
+  /** Deletes trailing torn pieces. Returns false if the piece before them has another encryption key. */
   async #checkLastPieces (id: string): Promise<boolean> {
     const catalog = this.#catalog
     const entry = this.#entryOf(id)

@@ -1,4 +1,4 @@
-/** Reads files that this site need not import, to learn whether they are whole, and decides when one is damaged. */
+/** Verifies files that this site need not import, and decides when a file counts as damaged. */
 import type { Vector } from '../model/vector.ts'
 import { covers } from '../model/vector.ts'
 import type { DeltaCatalog } from './catalog.ts'
@@ -8,18 +8,20 @@ import type { DeliveryTimeout } from './delivery-timeout.ts'
 
 /** A file is damaged if it has failed in the same way for at least this many intervals. */
 const DAMAGE_INTERVALS = 60
-/** Markers and deletions make a round read at most this many files, unless somebody waits for it. */
+/** The most files that one `verify()` reads, unless a `flush()` is waiting. */
 const READS_MAX = 16
 /** The scrub reads one file in this many intervals. */
 const SCRUB_PAUSE_INTERVALS = 10
-/** It reads a delta at the age of 60 intervals, again whenever that age has grown eightfold, and at least daily. */
+/**
+ * A delta is scrubbed at the age of 60 intervals, then whenever its age has grown eightfold, and at least every 86,400
+ * intervals.
+ */
 const [SCRUB_INTERVALS_MIN, SCRUB_GROWTH, SCRUB_INTERVALS_MAX] = [60, 8, 86_400]
 
 export class Verifier {
   readonly #catalog: DeltaCatalog
   readonly #timeout: DeliveryTimeout
   readonly #scrubbedAt = new WeakMap<StoredDelta, number>()
-  /** The delta that is being scrubbed, and its files that are left. */
   #scrubbing: { readonly delta: StoredDelta, readonly parts: FilePart[] } | null = null
   #nextScrubAt = 0
 
@@ -43,7 +45,7 @@ export class Verifier {
     }
   }
 
-  /** Reads the files of these deltas that are not known to be whole. */
+  /** Reads the unverified files of these deltas. */
   async verify (deltas: Iterable<StoredDelta>, isUrgent: boolean): Promise<void> {
     let reads = 0
     for (const delta of deltas) {
@@ -57,7 +59,7 @@ export class Verifier {
     }
   }
 
-  /** Slowly reads all deltas that a site with this vector could write again. Some readers cannot report damage. */
+  /** Gradually reads all deltas that this site could rewrite, because read-only sites cannot mark damage. */
   async scrub (vector: Vector): Promise<void> {
     const { listedAt: now } = this.#catalog
     if (now < this.#nextScrubAt) return
@@ -69,7 +71,7 @@ export class Verifier {
     if (this.#scrubbing === null) return
     const { delta, parts } = this.#scrubbing
     this.#scrubbedAt.set(delta, now)
-    // In random order, so that processes that do not live long read all files between them.
+    // Pick at random, so that short-lived processes together cover all files.
     const [part] = parts.splice(Math.ceil(this.#timeout.random() * parts.length) - 1, 1)
     await this.#catalog.read(delta.entry, part as FilePart)
   }
@@ -91,7 +93,7 @@ export class Verifier {
     return other !== undefined && await this.#catalog.read(other.entry, 'head') !== null
   }
 
-  /** The connection may have come back just before the probe. */
+  /** Rereads the failed file, since the connection may have recovered just before the probe. */
   async #failsAgain (entry: CatalogEntry): Promise<boolean> {
     if (entry.failure !== null) await this.#catalog.read(entry, entry.failure.part)
     return entry.failure?.kind === 'unreadable'

@@ -1,4 +1,4 @@
-/** What a site checks of a delta before it stores any of it. */
+/** Validates a delta before any of it is stored. */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { KeyRange } from '../../../core/model/read-set.ts'
 import { compareBytes } from '../../../wire/bytes.ts'
@@ -40,7 +40,7 @@ export function checkHeader (header: Header, { name, range, schema }: AdmissionR
   }
 }
 
-/** `isExcluded`: keys in the range that are never exchanged. */
+/** Throws on an invalid piece. `isExcluded` identifies keys that are never exchanged. */
 export function checkPiece (
   header: Header, { id, items }: Piece, rules: AdmissionRules, isExcluded: (key: Uint8Array) => boolean
 ): void {

@@ -1,4 +1,4 @@
-/** The one data message of an exchange: a header, and pieces of items. See `spec/exchange.md`, "Delta". */
+/** The format of a delta: a header, and pieces that contain items. See `spec/exchange.md`, "Delta". */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { KeyRange } from '../../../core/model/read-set.ts'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.ts'
@@ -9,14 +9,14 @@ import { covers, EMPTY, readDot, readVector, writeDot, writeVector } from './vec
 
 export const FORMAT = 1
 export const ID_BYTES = 8
-/** Of the name of an exchange or a site, in UTF-8. */
+/** Limits exchange and site names, in UTF-8. */
 export const NAME_BYTES_MAX = 256
-/** A piece has about this many bytes and at most this many items, or one larger item. */
+/** The size limit of a piece, unless it holds a single larger item. */
 export const PIECE_BYTES = 2 ** 20
 export const PIECE_ITEMS = 2000
-/** The largest legal value and key, with their dots. */
+/** Fits the largest legal key and value, with their dots. */
 export const PIECE_BYTES_MAX = 27 * 2 ** 20
-/** Three vectors of the most writers, and two of the longest keys. */
+/** Fits three vectors and two keys of maximum size. */
 export const HEADER_BYTES_MAX = 24 * 2 ** 20
 
 export interface Header {
@@ -28,10 +28,10 @@ export interface Header {
   readonly schema: number
   /** The sender. */
   readonly site: string
-  /** What the receiver must have already. `vector` covers it. */
+  /** The versions that the receiver must already have. `vector` covers them. */
   readonly since: Vector
   readonly vector: Vector
-  /** Covers the tombstones that the sender has collected. */
+  /** Covers the tombstones that the sender has garbage-collected. */
   readonly horizon: Vector
 }
 
@@ -40,16 +40,15 @@ export type HeaderBase = Pick<Header, 'vector' | 'horizon'>
 
 export const NO_BASE: HeaderBase = { vector: EMPTY, horizon: EMPTY }
 
-/** One write of one key. */
 export interface Write {
-  /** Index of its dot in the `dots` of its item. */
+  /** The index of this write's dot in `Item.dots`. */
   readonly index: number
-  /** In milliseconds since 1970; 0: adopted. */
+  /** Milliseconds since 1970; 0 if the value predates the exchange. */
   readonly time: number
   readonly site: string
   /** Null: a tombstone. */
   readonly value: Uint8Array | null
-  /** The time that is left, 0 if it has expired; null if it never does. */
+  /** The remaining TTL: 0 if expired, null if there is none. */
   readonly ttlMs: number | null
 }
 
@@ -62,25 +61,24 @@ export interface Item {
 }
 
 export interface Piece {
-  /** That of its delta. */
+  /** The delta's id. */
   readonly id: string
-  /** From 0. */
   readonly number: number
   readonly isLast: boolean
   readonly items: readonly Item[]
 }
 
-/** What a site still lacks of an interrupted delta. */
+/** The missing part of an interrupted delta. */
 export interface Remainder {
-  /** The id of its last segment, and the number that follows its last stored piece. */
+  /** The id of the last received segment. `end` is the next piece number. */
   readonly id: string
   readonly end: number
-  /** A sender must cover this: the vector of the last segment. */
+  /** The last segment's vector, which a sender must cover. */
   readonly needs: Vector
-  /** What the next segment must be like. */
+  /** The next segment must match `since` and `isFull`. */
   readonly since: Vector
   readonly isFull: boolean
-  /** Null: an ordinary delta follows. Else only versions that `until` covers, from `key` on, but for those `sent`. */
+  /** Requests the versions that `until` covers, from `key` on, except those `sent`. Null requests an ordinary delta. */
   readonly rest: { readonly until: Vector, readonly key: Uint8Array, readonly sent: readonly Dot[] } | null
 }
 
@@ -184,7 +182,7 @@ export function decodePiece (bytes: Uint8Array): Piece {
   })
 }
 
-/** About what an item takes in a piece. */
+/** Estimates an item's encoded size. */
 export function itemBytes ({ key, dots, write }: Item): number {
   return key.length + 12 * dots.length + (write?.value?.length ?? 0) + 24
 }

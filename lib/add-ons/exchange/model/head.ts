@@ -1,4 +1,7 @@
-/** The record that every step reads and writes, which is how steps exclude each other on all nodes of a site. */
+/**
+ * The head record holds the site's version vector, its log cursor, and any unfinished work. Every step reads and writes
+ * it, so steps on different nodes of a site exclude each other.
+ */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
 import { fromHex, toHex } from '../../../wire/hex.ts'
@@ -9,80 +12,80 @@ import { LISTS, NUMBER_MAX } from './records.ts'
 import type { Vector } from './vector.ts'
 import { changesOf, EMPTY, readVector, writeVector } from './vector.ts'
 
-/** Where in the log the local writes begin that have no version yet. */
+/** The point in the log from which local writes have no versions yet. */
 export interface LogCursor {
-  /** The name of the log just before `first`. */
+  /** The log's history id just before `first`. */
   readonly line: string
   /** The first position of a group. */
   readonly first: number
-  /** How many changes of that group have their versions. */
+  /** The number of changes already versioned in the group at `first`. */
   readonly done: number
 }
 
-/** A delta of several pieces. Its header and pieces are records of their own. */
+/** The delta being staged. Its header and pieces are separate records. */
 export interface Inbox {
   readonly id: string
   readonly pieces: number
-  /** When the last piece came. */
+  /** When the last piece arrived. */
   readonly at: number
-  /** For so long after that, no other delta takes its place. */
+  /** How long after `at` no other delta may take over the inbox. */
   readonly patienceMs: number
-  /** In a full delta: while it arrives, its last key so far; while it is applied, the first key that is not. */
+  /** For a full delta: the last key received or, while applying, the first unapplied key. */
   readonly key: Uint8Array
-  /** Null while it arrives; else the next item to apply. */
+  /** The next item to apply; null while pieces are still arriving. */
   readonly next: { readonly piece: number, readonly item: number } | null
-  /** The number under which its first piece is stored. Earlier segments come before it. Absent: 0. */
+  /** The record number of the current segment's first piece; 0 if absent. */
   readonly first?: number
-  /** The first piece of the earliest segment with the same `since`. Absent with `first`. */
+  /** The first piece of the earliest segment with the same `since`. Absent if `first` is. */
   readonly phase?: number
 }
 
-/** An interrupted delta that has left the inbox. `end`: the number that follows its last piece. */
+/** An interrupted delta, moved out of the inbox to be continued later. `end` is its next piece number. */
 export interface Parked extends Required<Pick<Inbox, 'id' | 'at' | 'key' | 'phase'>> {
   readonly end: number
 }
 
 export interface Head {
-  /** Tells all heads of one exchange apart. */
+  /** A random id that changes with every write of the head. */
   stamp: string
   place: LogCursor
-  /** The time of the log at `place`. */
+  /** The log's timestamp at the cursor `place`. */
   time: number
-  /** The site's clock is the age of its log plus `offset`, and was `now` at `place`. */
+  /** The site's clock at the cursor `place`. That clock is the log's age plus `offset`. */
   now: number
   offset: number
   vector: Vector
   horizon: Vector
-  /** The keys from `from` on are yet to be compared with their rows. Differences are dated at `time`. */
+  /** A rescan in progress: the next key to compare, and the timestamp for the changes it finds. */
   scan: { readonly from: Uint8Array, readonly time: number } | null
-  /** While a start or a comparison catches up: how many keys there were at `time`, and how many of them are deleted. */
+  /** Detects mass deletion during startup or a rescan: the key count at `time`, and how many were deleted since. */
   audit: { readonly keys: number, readonly deleted: number, readonly time: number } | null
   isHeld: boolean
-  /** The state is being deleted; for `'reset'` the data, too. */
+  /** Set while the exchange's records are being deleted. `'reset'` deletes the user's data too. */
   wiping: 'reset' | 'purge' | null
   inbox: Inbox | null
   /** The oldest first. */
   parked?: readonly Parked[]
-  /** How many keys have a value, and the bytes of all keys and values that are stored. */
+  /** The number of user keys with a value. `bytes` totals the keys and values of all versions. */
   keys: number
   bytes: number
-  /** How many rows each list has, and a time that none of them is before. */
+  /** Each work list's row count, and a lower bound on its times. */
   lists: Record<List, { readonly count: number, readonly first: number }>
 }
 
 /** Vectors are stored as differences from this record, so that a step writes little however many writers there are. */
 export interface Base extends HeaderBase {
-  /** The stamp of the head that it was written with; zeros: there is no record. */
+  /** The stamp of the head written with this base; zeros if none is stored. */
   readonly id: string
 }
 
 export const FIRST_BASE: Base = { id: '0'.repeat(2 * ID_BYTES), vector: EMPTY, horizon: EMPTY }
 const DIFFERENCES_MAX = 64
-/** No exchange is held for fewer deletions. */
+/** Up to this many deletions never suspend an exchange. */
 const HELD_KEYS_MIN = 100
 const WIPING = [null, 'reset', 'purge'] as const
 
-/** That of a site that begins to adopt its data, from this key on. */
+/** Creates the head of a new site, which must scan its existing data starting at `from`. */
 export function firstHead (place: LogCursor, time: number, now: number, from: Uint8Array): Head {
   const none = { count: 0, first: NUMBER_MAX }
   return {
@@ -104,7 +107,7 @@ export function firstHead (place: LogCursor, time: number, now: number, from: Ui
   }
 }
 
-/** The rows and the vector describe one state of the site, with no part of a write or a delta. */
+/** Whether the rows match the vector: nothing is partly processed, and the exchange is not suspended. */
 export function isConsistent ({ place, scan, audit, isHeld, wiping, inbox }: Head): boolean {
   return place.done === 0 && scan === null && audit === null && !isHeld && wiping === null && inbox?.next == null
 }
@@ -113,12 +116,12 @@ export function beginAudit (head: Head): void {
   head.audit ??= { keys: head.keys, deleted: 0, time: head.time }
 }
 
-/** So much is deleted that it may be an accident. */
+/** Whether so many keys were deleted that it may be an accident. */
 export function isMassDeletion ({ keys, deleted }: NonNullable<Head['audit']>): boolean {
   return deleted > HELD_KEYS_MIN && 2 * deleted > keys
 }
 
-/** The base for this head: the same one, or one that has to be stored with it. */
+/** Returns `base`, or a new base to store if the head differs from it too much. */
 export function baseFor (head: Head, base: Base): Base {
   const differences = changesOf(head.vector, base.vector).length + changesOf(head.horizon, base.horizon).length
   return differences <= DIFFERENCES_MAX ? base : { id: head.stamp, vector: head.vector, horizon: head.horizon }
@@ -165,7 +168,7 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
     if (inbox.next !== null) for (const number of [inbox.next.piece, inbox.next.item]) out.varint(number)
   }
   const { parked = [] } = head
-  // Without these, it is a head that 0.3.0 reads.
+  // Omit the remaining fields if unused, so that 0.3.0 can read the head.
   if (inbox?.first === undefined && parked.length === 0) return out.finish()
   for (const number of [inbox?.first ?? 0, inbox?.phase ?? 0, parked.length]) out.varint(number)
   for (const { id, key, at, phase, end } of parked) {
@@ -217,7 +220,7 @@ export function decodeHead (bytes: Uint8Array, base: Base): Head {
   return { ...head, inbox: inbox && first > 0 ? { ...inbox, first, phase } : inbox, parked }
 }
 
-/** Whatever a site has stored, it can read: the limit of writers is for deltas. */
+/** Reads a stored vector without the writer limit, which applies only to deltas. */
 function readOwn (reader: ByteReader, base: Vector): Vector {
   return readVector(reader, base, Infinity)
 }

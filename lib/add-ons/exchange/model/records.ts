@@ -9,15 +9,15 @@ import { isLive } from './row.ts'
 import type { Dot } from './vector.ts'
 import { bytesOfWriter, readDot, WRITER_BYTES, writeDot } from './vector.ts'
 
-/** Rows that need work later, each ordered by a time and then by key. */
+/** Work lists: indexes of rows that need later attention, ordered by time and then key. */
 export const LISTS = ['pending', 'ended', 'ephemeral', 'conflicts', 'expiring'] as const
 export type List = typeof LISTS[number]
 
-/** The time under which a row is in a list; null if it is not. */
+/** Returns the row's sort time in the list; null if it does not belong there. */
 export function timeIn (list: List, { versions, isPending, isConflict }: Row): number | null {
   if (list === 'pending') return isPending ? 0 : null
   if (list === 'conflicts') return isConflict ? 0 : null
-  // The database tells when the visible value expires, but not when one that has lost does.
+  // Only rows with several versions need this list: the database itself expires the visible value.
   if (list === 'expiring' && (versions.length < 2 || isPending)) return null
   let first: number | null = null
   for (const version of versions) {
@@ -38,24 +38,24 @@ export const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1
 const SLAB_BYTES = 32 * 1024
 const NOTHING = new Uint8Array(0)
 
-/** The keys of one exchange. */
+/** Builds the keys of one exchange's records. */
 export class RecordKeys {
-  /** That of every exchange of the database has a key in this range. */
+  /** The range with the registrations of all exchanges. */
   readonly registry: KeyRange
   readonly registration: Uint8Array
   readonly head: Uint8Array
   readonly base: Uint8Array
   readonly inbox: Uint8Array
   readonly confirmations: KeyRange
-  /** All but the registration. */
+  /** The range of this exchange's records, except its registration. */
   readonly state: KeyRange
   readonly #prefix: Uint8Array
-  /** Keys are views on this: a buffer for each would cost more than the rest of a row. */
+  /** Keys are slices of this buffer, because allocating each separately is too slow. */
   #slab = new ArrayBuffer(0)
   #size = 0
   #used = 0
 
-  /** `prefix`: of the records of all exchanges. */
+  /** `prefix` is common to all exchanges. */
   constructor (prefix: Uint8Array, name: string) {
     const space = sha256(new TextEncoder().encode(name)).subarray(0, SPACE_BYTES)
     this.#prefix = Uint8Array.of(...prefix, STATE, ...space)
@@ -176,7 +176,7 @@ export function decodeRow (bytes: Uint8Array): Row {
   return { versions, shown, isPending: (flags & PENDING) !== 0, isConflict: (flags & CONFLICT) !== 0 }
 }
 
-/** The record of a dot has its key, so that it serves as the index, too. */
+/** Stores the key with the value, so the record also maps a dot to its key. */
 export function writeValue (out: ByteWriter, key: Uint8Array, value: Uint8Array): void {
   out.bytes(key)
   out.raw(value)

@@ -1,6 +1,9 @@
 /**
- * What a site knows of one key, and every rule by which that changes: a multi-value register. Times named `at`, `ends`
- * and `now` are by the site's own clock, which is that of its TTLs. See `spec/exchange.md`, "Rules".
+ * A row holds one key's concurrent versions: a multi-value register. This file has every rule that changes a row. To
+ * *show* a row is to write its winning or merged value to the user's key. `at`, `ends` and `now` use the site's TTL
+ * clock. See `spec/exchange.md`, "Rules".
+ *
+ * The rest of this folder is pure too: version vectors, deltas and their validation, and the stored records.
  */
 import { hashKey } from '../../../core/model/operations.ts'
 import { compareBytes } from '../../../wire/bytes.ts'
@@ -9,27 +12,30 @@ import type { Write } from './delta.ts'
 import type { Dot, Vector } from './vector.ts'
 import { hasDot, sameDot } from './vector.ts'
 
-/** A write that no other has replaced. Its value is stored apart. */
+/** A write that no other has replaced. Its value is stored separately. */
 export interface Version extends Dot {
   /** `'ephemeral'`: a put that a node of this site owns. `'expired'`: a put whose TTL has ended here. */
   readonly kind: 'put' | 'ephemeral' | 'expired' | 'tombstone'
-  /** By the clock of the site that wrote it; 0: it was there before the exchange ("adopted"). */
+  /** The write time by its site's clock; 0 if the value predates the exchange ("adopted"). */
   readonly time: number
   readonly site: string
-  /** Of its value. */
+  /** The value's size. */
   readonly bytes: number
-  /** A put: when it expires, 0 if never. Ephemeral: when it was last renewed. Else: since when it is so. */
+  /**
+   * For a put, its expiry time (0 if none). If ephemeral, its last renewal. Otherwise, when it expired or was deleted
+   * here.
+   */
   readonly at: number
-  /** This site wrote it. */
+  /** Whether this site wrote the version. */
   readonly isOwn: boolean
-  /** It went into the key's visible value, so a local write replaces it. */
+  /** Whether the user's key reflects this version, so that a local write replaces it. */
   readonly isShown: boolean
 }
 
-/** The visible value of a key. */
+/** Describes the value under the user's key. `print` is its fingerprint. */
 export interface Shown {
   readonly print: number
-  /** When it expires; 0 if never, or with its owner. */
+  /** The expiry time; 0 if permanent or ephemeral. */
   readonly ends: number
 }
 
@@ -37,21 +43,22 @@ export interface Row {
   readonly versions: readonly Version[]
   /** Null: the key is absent. */
   readonly shown: Shown | null
-  /** The visible value may not be that of the versions. */
+  /** Whether the user's key may not reflect the versions yet. */
   readonly isPending: boolean
   readonly isConflict: boolean
 }
 
 export const NO_ROW: Row = { versions: [], shown: null, isPending: false, isConflict: false }
 
-/** The time of a tombstone that the exchange writes itself: it is dated, and conflicts with nothing. */
+/**
+ * The timestamp of tombstones that the exchange generates. They beat pre-existing data (time 0), but cause no conflict.
+ */
 const SYNTHETIC_TIME = 1
 
-/** The `site` of a revocation begins with this. */
 const REVOCATION_PREFIX = '\0'
 const REVOCATIONS_MAX = 8
 
-/** The site, in one step. */
+/** The local site's label, clock and settings during one step, and its source of new version ids. */
 export interface Author {
   readonly site: string
   readonly now: number
@@ -60,13 +67,13 @@ export interface Author {
   newDot (): Dot
 }
 
-/** A put on this site. `lasts`: when it expires, 0 if never. */
+/** `lasts` is the expiry time, 0 for none, or `'owned'` for an ephemeral key. */
 export interface LocalPut {
   readonly value: Uint8Array
   readonly lasts: number | 'owned'
 }
 
-/** 53 bits that tell values apart. */
+/** Returns a 53-bit hash. */
 export function fingerprintOf (value: Uint8Array): number {
   return crc32c(value) * 2 ** 21 + (hashKey(value) >>> 11)
 }
@@ -79,7 +86,7 @@ export function isDeletion ({ kind, time }: Version): boolean {
   return kind === 'tombstone' && time > SYNTHETIC_TIME
 }
 
-/** A local write replaces the versions that it could see. Its version is the last of the row. `put`: null deletes. */
+/** Applies a local put, or a deletion if null. The new version replaces the visible ones, and comes last. */
 export function afterWrite (row: Row, put: LocalPut | null, time: number, author: Author): Row {
   const unseen = row.versions.length === 0 ? [] : row.versions.filter(({ isShown }) => !isShown)
   const isPending = unseen.length > 0
@@ -97,19 +104,23 @@ export function afterWrite (row: Row, put: LocalPut | null, time: number, author
 }
 
 /**
- * A version of another site that has a TTL may be ephemeral, and its renewal may be under way. A write that replaces it
- * leaves a revocation: a tombstone whose `site` names that write by its site and time, which renewals keep.
+ * Returns the row's revocations after a local write. A replaced remote version with a TTL may be ephemeral, with a
+ * renewal in flight. A revocation cancels such renewals: it is a tombstone whose `site` encodes the original write's
+ * site and time.
  */
 function revocationsAfterWrite ({ versions }: Row, author: Author): Version[] {
   const replaced = versions.filter(version => version.isShown && !version.isOwn && isRevocable(version))
   const added = [...new Set(replaced.map(revocationOf))].slice(-REVOCATIONS_MAX)
-  // A site's later write has replaced its earlier one.
+  // A new revocation supersedes earlier ones for the same site.
   const isNeeded = ({ site }: Version): boolean => !added.some(label => label.split(' ')[0] === site.split(' ')[0])
   const earlier = versions.filter(version => version.isShown && isRevocation(version) && isNeeded(version))
   return [...earlier, ...added.map(site => revocation(author, site))].slice(-REVOCATIONS_MAX)
 }
 
-/** Removes the renewals of revoked writes. Their revocations get new dots, so that older releases learn of that. */
+/**
+ * Removes the renewals of writes that a revocation cancels. The revocations get new dots, so that they are sent again
+ * and older releases drop the renewals too.
+ */
 function withoutRevoked (versions: Version[], author: Author): Version[] {
   const labels = versions.length < 2 ? [] : versions.filter(isRevocation).map(({ site }) => site)
   if (labels.length === 0) return versions
@@ -119,7 +130,7 @@ function withoutRevoked (versions: Version[], author: Author): Version[] {
   return [...[...used].map(site => revocation(author, site)), ...kept]
 }
 
-/** Adopted versions need no revocation: they lose to any write. */
+/** Versions that predate the exchange need no revocation: they lose to any write. */
 function isRevocable ({ kind, at, time }: Version): boolean {
   return time > 0 && (kind === 'ephemeral' || kind === 'expired' || (kind === 'put' && at > 0))
 }
@@ -137,8 +148,8 @@ function revocation (author: Author, site: string): Version {
 }
 
 /**
- * The time for a local write. It differs from that of the site's last write of this key, even within one millisecond,
- * because a revocation tells the two apart by it. `stored`: the row before this step.
+ * Adjusts `time` to differ from this site's last write of the key, because revocations identify writes by time.
+ * `stored` is the row before this step.
  */
 export function distinctTime (stored: Row, time: number): number {
   for (const { isOwn, time: last } of stored.versions) {
@@ -152,7 +163,7 @@ export function isDeletable ({ versions, shown }: Row): boolean {
   return shown !== null || versions.some(({ kind, isShown }) => isShown && kind !== 'tombstone')
 }
 
-/** The database has removed the key: its TTL has ended, or its owner. */
+/** Updates the row after the database has expired the key, by TTL or because its owner ended. */
 export function afterExpiry (row: Row, author: Author): Row {
   const ends = row.shown?.ends ?? 0
   const isOver = ({ kind, at, isShown }: Version): boolean =>
@@ -161,7 +172,7 @@ export function afterExpiry (row: Row, author: Author): Row {
   return { versions, shown: null, isPending: versions.some(isLive), isConflict: false }
 }
 
-/** What has happened to a key while the site was not looking, from what it holds now. Null: nothing. */
+/** Classifies how the value `found` by a rescan differs from the row; null if unchanged. */
 export function differenceOf (row: Row, found: LocalPut | null, now: number): 'write' | 'expiry' | null {
   const { shown, versions } = row
   if (shown === null) return found === null ? null : 'write'
@@ -172,8 +183,8 @@ export function differenceOf (row: Row, found: LocalPut | null, now: number): 'w
 }
 
 /**
- * Joins the row with that of another site, which has `dots` and has seen `theirs`: a version stays if both have it, or
- * if the other has not seen it. `write` is added unless this site has seen it, by `ours`.
+ * Joins the row with a remote row that has `dots`. A version stays if both have it, or if the remote vector `theirs`
+ * does not cover it. `write` is added unless the local vector `ours` covers it.
  */
 export function afterRemoteRow (
   row: Row, dots: readonly Dot[], write: Write | null, theirs: Vector, ours: Vector, now: number
@@ -187,23 +198,23 @@ export function afterRemoteRow (
   return { versions, shown: row.shown, isPending: true, isConflict: false }
 }
 
-/** What the key is to hold. */
+/** A write to the user's key. */
 export interface Visible {
   readonly value: Uint8Array | null
-  /** When it expires; 0 if never. */
+  /** The expiry time; 0 if none. */
   readonly ends: number
-  /** Of the latest version that went into it; null if there is none. */
+  /** The site of the winning version, if any. */
   readonly site: string | null
 }
 
 export interface Values {
-  /** Of a live version. */
+  /** Returns a live version's value. */
   of (version: Version): Uint8Array
-  /** Of several different values, the oldest first. Null: the last one wins. */
+  /** Merges distinct values, given oldest first. Returns null to let the last win. */
   merge (values: readonly Uint8Array[]): Uint8Array | null
 }
 
-/** Makes the visible value that of the versions. `write`: null if the key has it already. */
+/** Computes the user-visible value from the versions. `write` is null if the key already has it. */
 export function afterShow (row: Row, values: Values, author: Author): { row: Row, write: Visible | null } {
   const current = row.versions.map(version => hasEnded(version, author) ? ended(version, author) : version)
   const versions = withoutOutdated(withoutRevoked(current, author), author)
@@ -220,11 +231,11 @@ export function afterShow (row: Row, values: Values, author: Author): { row: Row
   const shown = value === null ? null : { print: fingerprintOf(value), ends }
 
   const isOwned = live.some(({ kind }) => kind === 'ephemeral')
-  // The common case compares no prints, which could be alike by chance.
+  // Always write a single new version, since fingerprints could collide.
   const isOverwritten = shown !== null && versions.length === 1 && winner?.isShown === false
   const isThere = !isOverwritten && shown?.print === row.shown?.print && (isOwned || shown?.ends === row.shown?.ends)
   const next = versions.map((version): Version => {
-    // Any write to the key ends the ownership, so the version is renewed no more.
+    // Any write to an ephemeral key ends its ownership, so stop renewing the version.
     if (!isThere && version.kind === 'ephemeral') return changed(version, 'put', endOf(version, author))
     return version.isShown ? version : changed(version, version.kind, version.at)
   })
@@ -235,7 +246,10 @@ export function afterShow (row: Row, values: Values, author: Author): { row: Row
   }
 }
 
-/** After `keepMs`, a tombstone goes, and an expired version gets one. The horizon must cover `collected`. */
+/**
+ * After `keepMs`, drops tombstones and turns expired versions into tombstones. The caller must add `collected` to the
+ * horizon.
+ */
 export function afterCollection (row: Row, author: Author): { row: Row, collected: Dot[] } {
   const isOld = (version: Version): boolean => !isLive(version) && version.at + author.keepMs <= author.now
   const collected = row.versions.filter(version => isOld(version) && version.kind === 'tombstone')
@@ -245,13 +259,16 @@ export function afterCollection (row: Row, author: Author): { row: Row, collecte
   return { row: { ...row, versions, isPending: row.isPending || row.isConflict }, collected }
 }
 
-/** Replaces an ephemeral version by a copy with a new dot, which other sites keep for another lease. */
+/**
+ * Renews an ephemeral version by giving it a new dot, so that other sites import it again and keep it for another
+ * `leaseMs`.
+ */
 export function afterRenewal (row: Row, version: Version, author: Author): { row: Row, renewed: Version } {
   const renewed = { ...own(author, 'ephemeral', version.time, version.bytes, author.now), site: version.site }
   return { row: { ...row, versions: row.versions.map(each => each === version ? renewed : each) }, renewed }
 }
 
-/** A version as it travels. `value`: its stored one. */
+/** Converts a stored version to its form in a delta. */
 export function writeOf (row: Row, index: number, value: Uint8Array, now: number, leaseMs: number): Write {
   const { kind, time, site, at } = row.versions[index] as Version
   if (kind === 'tombstone') return { index, time, site, value: null, ttlMs: null }
@@ -259,7 +276,7 @@ export function writeOf (row: Row, index: number, value: Uint8Array, now: number
   return { index, time, site, value: ttlMs === 0 ? new Uint8Array(0) : value, ttlMs }
 }
 
-/** The order in which the last write wins. */
+/** Orders versions for last-write-wins: by time, then dot. */
 export function compareVersions (a: Version, b: Version): number {
   return a.time - b.time || (a.writer < b.writer ? -1 : a.writer > b.writer ? 1 : a.counter - b.counter)
 }
@@ -273,8 +290,8 @@ export function distinct (live: readonly Version[], values: Pick<Values, 'of'>):
 }
 
 /**
- * Adopted values lose to a deletion or an expiry, too. They get a tombstone of their own: the one that they lose to may
- * have been collected at other sites.
+ * Drops values that predate the exchange if a deletion or expiry beats them. They get a new tombstone, because other
+ * sites may have garbage-collected the winning one.
  */
 function withoutOutdated (versions: Version[], author: Author): Version[] {
   const isAdopted = (version: Version): boolean => version.time === 0 && isLive(version)
@@ -287,7 +304,7 @@ function hasEnded ({ kind, at }: Version, { now }: Author): boolean {
   return kind === 'put' && at > 0 && at <= now
 }
 
-/** Only the site that wrote a version ends it for all: the clock of another site may be wrong. */
+/** Expires a version. Only its own site writes a tombstone, because another site's clock may be wrong. */
 function ended (version: Version, author: Author): Version {
   return version.isOwn ? tombstone(author, SYNTHETIC_TIME) : changed(version, 'expired', author.now)
 }
@@ -325,7 +342,7 @@ function imported ({ writer, counter }: Dot, { time, site, value, ttlMs }: Write
   return { writer, counter, kind, time, site, bytes, at, isOwn: false, isShown: false }
 }
 
-/** Nearly all rows have one version, but a crowd of pages may write one key. */
+/** Returns a membership test. Uses a set for the rare rows with many versions. */
 export function dotLookup (dots: readonly Dot[]): (dot: Dot) => boolean {
   if (dots.length <= 8) return dot => dots.some(other => sameDot(dot, other))
   const names = new Set(dots.map(({ writer, counter }) => writer + counter))

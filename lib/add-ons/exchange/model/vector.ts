@@ -1,13 +1,13 @@
 import type { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
 import { fromHex, toHex } from '../../../wire/hex.ts'
 
-/** Names one version of one key: the `counter`th that this writer made. A writer is 16 hex digits. */
+/** Identifies a version by its writer's id (16 hex digits) and that writer's sequence number. */
 export interface Dot {
   readonly writer: string
   readonly counter: number
 }
 
-/** A version vector: for each writer, all its dots up to a counter. Never changed once it is shared. */
+/** A version vector: the highest counter seen from each writer. Immutable once shared. */
 export type Vector = ReadonlyMap<string, number>
 
 export const EMPTY: Vector = new Map()
@@ -30,14 +30,13 @@ export function covers (a: Vector, b: Vector): boolean {
   return true
 }
 
-/** The dots that either has. Returns `a` itself if `b` adds nothing. */
+/** Returns `a` itself if `b` adds nothing. */
 export function union (a: Vector, b: Vector): Vector {
   let all: Map<string, number> | null = null
   for (const [writer, counter] of b) if (counter > (a.get(writer) ?? 0)) (all ??= new Map(a)).set(writer, counter)
   return all ?? a
 }
 
-/** The dots that both have. */
 export function intersection (a: Vector, b: Vector): Vector {
   const both = new Map<string, number>()
   for (const [writer, counter] of a) {
@@ -83,7 +82,7 @@ export function readVector (reader: ByteReader, base: Vector = EMPTY, writersMax
   return vector
 }
 
-/** Dots come in long runs of one writer, and converting it each time would cost more than the rest of a row. */
+/** Caches the last writer id's hex conversion, which is costly. Consecutive dots usually share a writer. */
 let last = { writer: '0'.repeat(2 * WRITER_BYTES), bytes: new Uint8Array(WRITER_BYTES) as Uint8Array, high: 0, low: 0 }
 
 function remember (bytes: Uint8Array): void {

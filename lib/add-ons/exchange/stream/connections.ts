@@ -13,20 +13,19 @@ import { SiteSession } from './site-session.ts'
 import type { SitePeers } from './peers.ts'
 import { codeOf, reported } from './problems.ts'
 
-/** As the replicator's events of these names. */
+/** Callbacks that mirror the replicator's connection events. */
 export interface StreamEvents {
   readonly onConnect?: ((address: Address) => void) | undefined
   readonly onDisconnect?: ((address: Address) => void) | undefined
   readonly onReconnect?: ((address: Address) => void) | undefined
   readonly onFail?: ((address: Address) => void) | undefined
-  /** A session has begun, or has ended with this knowledge of the other side. */
   readonly onSession?: (() => void) | undefined
   readonly onSessionEnd?: ((link: SiteSession['link']) => void) | undefined
-  /** A setting that is no error, but has no effect. */
+  /** Reports an option that is valid, but has no effect. */
   readonly onWarning?: ((warning: string) => void) | undefined
 }
 
-/** The network's handler: admits nodes of the same exchange, and keeps a conversation for each session. */
+/** Handles network events: admits nodes of the same exchange, and keeps a `SiteSession` for each. */
 export class Connections implements NetworkHandler {
   readonly versions = ownVersions
   /** By node id. */
@@ -40,7 +39,7 @@ export class Connections implements NetworkHandler {
   readonly #stopping = new Set<Promise<unknown>>()
   #isClosed = false
 
-  /** `onChange`: a session has begun or ended, or more is known of an address. */
+  /** `onChange` is called when a session or a peer's status changes. */
   constructor (
     parts: SiteSessionParts, peers: SitePeers, address: Address | null, events: StreamEvents, onChange: () => void
   ) {
@@ -60,7 +59,7 @@ export class Connections implements NetworkHandler {
     }
   }
 
-  /** Resolves when no conversation uses the replica any more. The network has to be closed, too. */
+  /** Resolves when no session uses the replica any more. The caller must also close the network. */
   async close (): Promise<void> {
     this.#isClosed = true
     for (const siteSession of this.sessions.values()) siteSession.end()
@@ -69,10 +68,10 @@ export class Connections implements NetworkHandler {
 
   identify (): Identity { return this.#identity }
 
-  /** The handshake has refused other exchanges, and nodes of clusters. */
+  /** Enforces the session limit. The handshake has already refused other exchanges and cluster nodes. */
   judge (peer: Identity): ErrorCode | null {
     const isFull = this.sessions.size >= fixedLimits.exchangeSessions.value && !this.sessions.has(peer.id)
-    // Those that others open shall not keep this node from its own peers.
+    // Exempt dialled peers, so that inbound connections cannot crowd them out.
     return isFull && !this.#peers.all.some(({ id }) => id === peer.id) ? codes.queueFull : null
   }
 
@@ -110,7 +109,7 @@ export class Connections implements NetworkHandler {
     this.#stopping.add(stopped)
     void stopped.then(() => this.#stopping.delete(stopped))
 
-    // Pages come and go. If a peer stays away, dialling it fails, and that is reported.
+    // Ordinary disconnects, as of browser pages, are not reported. A failed redial is.
     const isFault = error.code === codes.protocol || error.code === codes.queueFull
     const problem = isFault ? reported(this.#parts.errors, error) : { error }
     for (const peer of this.#peers.all) {
@@ -134,7 +133,7 @@ export class Connections implements NetworkHandler {
   onError (error: Error, address: Address | null): void {
     const peer = address === null ? undefined : this.#peers.at(address)
     if (peer === undefined || this.#isConnected(peer.address)) {
-      // A health check, or one of two crossing connections.
+      // Ignore a lost connection: it is a health check, or a duplicate from simultaneous dialling.
       if (codeOf(error) !== codes.connectionLost) reported(this.#parts.errors, error)
       return
     }
@@ -149,10 +148,10 @@ export class Connections implements NetworkHandler {
 
   onFail (address: Address): void { this.#events.onFail?.(address) }
 
-  /** `onError` follows. */
+  /** Refusals are handled in `onError()`, which is called next. */
   onRefused (): void {}
 
-  /** A courier advertises no addresses, so it need not learn its own. */
+  /** An exchange advertises no addresses, so it need not learn its own. */
   onDialledAs (): void {}
 
   #onLocated (siteSession: SiteSession): void {

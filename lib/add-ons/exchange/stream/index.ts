@@ -1,4 +1,8 @@
-/** Carries deltas over streams: TCP, TLS, WebSocket, MessagePort. See `spec/exchange-stream.md`. */
+/**
+ * Carries deltas over streams: TCP, TLS, WebSocket, MessagePort. `SitePeers` dials, and `Connections` keeps a
+ * `SiteSession` per peer, whose `Sender` and `Receiver` share a `SiteChannel`. All sessions share `SiteState` and
+ * `OpenTransfers`. See `spec/exchange-stream.md`.
+ */
 import { ErrorReporter } from '../../../base/error-reporter.ts'
 import type { ListenOptions } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -31,7 +35,7 @@ export type { StreamEvents }
 export type StreamOptions =
   Pick<ReplicatorOptions, 'peers' | 'transport' | 'secret' | 'host' | 'port' | 'failAfter' | 'failureTimeoutMs' | 'tls'>
 
-/** How often `highestCounter()` looks whether all other sides have sent their vectors. */
+/** The interval at which `highestCounter()` polls for the peers' vectors. */
 const POLL_MS = 5
 
 export class StreamTransport implements DeltaTransport {
@@ -41,11 +45,11 @@ export class StreamTransport implements DeltaTransport {
   readonly #transfers: OpenTransfers
   readonly #peers: SitePeers
   readonly #connections: Connections
-  /** For changes of sessions and addresses. */
+  /** Woken when sessions or addresses change. */
   readonly #waits: Conditions
   readonly #stop = new AbortController()
   readonly #readAddress: (peer: PeerAddress) => Address
-  /** What is known of a peer before it has answered. */
+  /** A peer's status before it has answered. */
   readonly #initialLink: Omit<Link, 'to'>
   #closing: Promise<void> | null = null
 
@@ -54,7 +58,7 @@ export class StreamTransport implements DeltaTransport {
     const { replica, replica: { env }, direction } = host
     const { peers, transport, secret, port, failAfter, failureTimeoutMs, tls } = options
     const warn = (warning: string): void => { events.onWarning?.(warning) }
-    // A secret that is present and undefined gets a warning.
+    // Preserve an explicit `secret: undefined`, which triggers a warning.
     const given = 'secret' in options && { secret }
     const settings =
       readOptions({ peers, transport, ...given, host: options.host, port, failAfter, failureTimeoutMs, tls }, warn)
@@ -112,7 +116,7 @@ export class StreamTransport implements DeltaTransport {
 
   createServer (): Duplex { return this.#network.createServer() }
 
-  /** Returns the address as it was read. */
+  /** Returns the parsed address. */
   addPeer (peer: PeerAddress): Address {
     const address = this.#readAddress(peer)
     if (this.#closing !== null) throw closedError('replicator')
@@ -156,7 +160,7 @@ export class StreamTransport implements DeltaTransport {
     await this.#transfers.close()
   }
 
-  /** Waits for each dialled address, over as many sessions as it takes. */
+  /** Flushes each dialled peer, across reconnections. */
   async #flushPeers (flush: (session: SiteSession) => Promise<boolean>, signal: AbortSignal): Promise<void> {
     const peers = this.#peers
     const earlier = new Set(peers.all.map(({ problem }) => problem))
@@ -177,7 +181,7 @@ export class StreamTransport implements DeltaTransport {
       }
     }
 
-    // A name may lead to other addresses meanwhile.
+    // Loop, because DNS names may resolve to new addresses meanwhile.
     for (const done = new Set<Peer>(); ;) {
       await this.#waits.until(() => {
         if (peers.lookUpError !== null && isPermanent(peers.lookUpError)) throw peers.lookUpError
@@ -192,7 +196,7 @@ export class StreamTransport implements DeltaTransport {
 
   get #sessions (): Iterable<SiteSession> { return this.#connections.sessions.values() }
 
-  /** The dialled addresses, but those that lead to this node. */
+  /** The dialled peers, excluding this node itself. */
   get #others (): Peer[] { return this.#peers.all.filter(({ id }) => id !== this.#connections.identify().id) }
 
   #sessionAt ({ id }: Peer): SiteSession | undefined { return this.#connections.sessions.get(id ?? '') }

@@ -10,13 +10,13 @@ import type { Dot, Vector } from '../model/vector.ts'
 import { covers, readDot, readVector, writeDot, writeVector } from '../model/vector.ts'
 
 export const VERSIONS: VersionRange = { min: 1, max: 2 }
-/** From this version on, there are the messages `remainder` and `continuation`. */
+/** The first version with the messages `remainder` and `continuation`. */
 export const CONTINUING_VERSION = 2
 export const CODE_BYTES_MAX = 64
 export const REASON_BYTES_MAX = 2048
 const MESSAGES_MAX = 8
 
-/** What a site can fail at. */
+/** The operations whose failures are reported to the peer. */
 export const TASKS = ['read', 'import', 'export'] as const
 export type Task = typeof TASKS[number]
 
@@ -32,24 +32,24 @@ export type Message =
   /** The site's vector. Like the horizon, it travels as a difference from the last one. */
   | { readonly type: 'have', readonly vector: Vector }
   | { readonly type: 'horizon', readonly vector: Vector }
-  /** Asks for one delta from the last `have` on, or for the rest of the one in the inbox. */
+  /** Requests a delta since the last announced vector, or the rest of the delta in the inbox. */
   | { readonly type: 'want', readonly request: number, readonly resume: SiteSummary['inbox'] }
-  /** Answers a `want`. The header's base is the last `have` and `horizon`. */
+  /** Answers a `want`. The header is encoded relative to the last `have` and `horizon`. */
   | { readonly type: 'delta', readonly request: number, readonly header: Uint8Array }
-  /** Precedes a `want`: the receiver has a part of a delta. */
+  /** Precedes a `want`, and describes the missing part of an interrupted delta. */
   | { readonly type: 'remainder', readonly remainder: Remainder }
   /** Like `delta`, for the remainder that came with the `want`. */
   | { readonly type: 'continuation', readonly request: number, readonly header: Uint8Array }
   | { readonly type: 'piece', readonly isLast: boolean, readonly bytes: Uint8Array }
-  /** The oldest unacknowledged piece is in the inbox. */
+  /** Acknowledges the oldest unacknowledged piece. */
   | { readonly type: 'stored' }
   /** The receiver takes no more pieces of this delta. `mayResume`: it may ask for the rest later. */
   | { readonly type: 'stop', readonly mayResume: boolean }
-  /** The sender sends no more for this request: ask again. */
+  /** The sender has abandoned this request, so the receiver must ask again. */
   | { readonly type: 'abort', readonly request: number }
   /** Asks for a vector that is read after this message has arrived. */
   | { readonly type: 'sync', readonly round: number }
-  /** The last `have` is such a vector. */
+  /** Answers a `sync`: the last `have` was read after that arrived. */
   | { readonly type: 'synced', readonly round: number }
   | { readonly type: 'failed', readonly task: Task, readonly code: string, readonly reason: string }
   | { readonly type: 'recovered', readonly task: Task }
@@ -68,7 +68,7 @@ export function encodeHello ({ site, direction }: Hello, versions: VersionRange 
   return out.finish()
 }
 
-/** Null if the other side speaks no version that this one does. Later versions may append fields. */
+/** Returns null if there is no common protocol version. Later versions may append fields. */
 export function decodeHello (bytes: Uint8Array): Hello & { readonly version: number } | null {
   const reader = new ByteReader(bytes)
   const versions = { min: reader.varint(), max: reader.varint() }
@@ -78,7 +78,7 @@ export function decodeHello (bytes: Uint8Array): Hello & { readonly version: num
   return { version, site: reader.text(NAME_BYTES_MAX), direction: readOneOf(reader, DIRECTIONS) }
 }
 
-/** The vectors that both sides know of one of them after this message. */
+/** Returns the vector and horizon against which the sender's next message is encoded. */
 export function baseAfter (base: HeaderBase, message: Message): HeaderBase {
   if (message.type === 'have') return { ...base, vector: message.vector }
   return message.type === 'horizon' ? { ...base, horizon: message.vector } : base

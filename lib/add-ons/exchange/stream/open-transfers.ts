@@ -2,18 +2,17 @@ import type { Environment, Timer } from '../../../base/env.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import type { OutgoingDelta } from '../delta-transport.ts'
 
-/** A delta, and how far it has been read. */
 export interface Transfer {
   readonly outgoing: OutgoingDelta
   /** The highest piece that a receiver may resume at. */
   resumeMax: number
 }
 
-/** The deltas that a courier has open: those that a connection is sending, and those that wait to be resumed. */
+/** The open outgoing deltas: those being sent, and those parked to be resumed. */
 export class OpenTransfers {
   readonly #env: Environment
   readonly #onError: (error: unknown) => void
-  /** By id, each with the callbacks of those who wait for it. */
+  /** The callbacks to run on release, by delta id. */
   readonly #sending = new Map<string, Set<() => void>>()
   /** By id, oldest first. */
   readonly #parked = new Map<string, { transfer: Transfer, timer: Timer }>()
@@ -24,13 +23,13 @@ export class OpenTransfers {
     this.#onError = onError
   }
 
-  /** The caller sends it, until `release()`. */
+  /** Marks a new delta as being sent, until `release()`. */
   add (outgoing: OutgoingDelta): Transfer {
     this.#sending.set(outgoing.header.id, new Set())
     return { outgoing, resumeMax: 0 }
   }
 
-  /** The same for a parked one; null if there is none. */
+  /** Marks a parked delta as being sent again; null if unknown. */
   take (id: string): Transfer | null {
     const parked = this.#parked.get(id)
     if (parked === undefined) return null
@@ -66,7 +65,7 @@ export class OpenTransfers {
     if (transfer !== null) this.release(transfer, false)
   }
 
-  /** To be called when no connection sends any more. */
+  /** Call only after all senders have stopped. */
   async close (): Promise<void> {
     for (const id of [...this.#parked.keys()]) this.drop(id)
     await Promise.all(this.#closing)

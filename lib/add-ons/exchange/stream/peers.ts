@@ -9,18 +9,18 @@ import type { Link } from '../delta-transport.ts'
 import type { Problem } from './problems.ts'
 import { isPermanent, reported } from './problems.ts'
 
-/** An address that is dialled, and what that has shown. */
+/** A dialled address and its status. */
 export interface Peer {
   readonly address: Address
-  /** The node that answered there last, which may be this one. */
+  /** The id of the node that last answered, possibly this node. */
   id: string | null
   /** Why there is no session. */
   problem: Problem | null
-  /** What the last session knew when it ended. */
+  /** The link's status when its last session ended. */
   last: Omit<Link, 'kind' | 'to'> | null
 }
 
-/** The addresses that a courier dials: the configured ones, and those behind `dns` and `srv` names. */
+/** The addresses to dial: those configured, and those resolved from `dns` and `srv` names. */
 export class SitePeers {
   readonly #network: Network
   readonly #discovery: Discovery
@@ -59,10 +59,10 @@ export class SitePeers {
 
   get all (): Peer[] { return [...this.#peers.values()] }
 
-  /** The names that lead nowhere, or were not looked up yet. */
+  /** The DNS names that have no addresses yet. */
   get missing (): string[] { return this.#discovery.missing }
 
-  /** Why names lead nowhere. In a browser, they never will. */
+  /** Why DNS names do not resolve. In a browser, they never do. */
   get lookUpError (): Error | null {
     const error = this.#lookUpError
     return error !== null && (isPermanent(error) || this.missing.length > 0) ? error : null
@@ -77,7 +77,7 @@ export class SitePeers {
     this.#update()
   }
 
-  /** If a name led there, it may lead elsewhere by now. */
+  /** Repeats the DNS lookup if the address came from one. */
   onUnreachable (address: Address): void {
     if (this.#found.some(found => keyOf(found) === keyOf(address))) this.#discovery.refresh()
   }

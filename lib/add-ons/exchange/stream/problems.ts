@@ -1,4 +1,4 @@
-/** The errors of a stream courier: which of them last, and how they cross the wire. */
+/** Classifies the stream transport's errors, and converts them to and from messages. */
 import type { ErrorReporter } from '../../../base/error-reporter.ts'
 import type { ErrorCode } from '../../../base/errors.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
@@ -7,7 +7,7 @@ import { CODE_BYTES_MAX, REASON_BYTES_MAX } from './messages.ts'
 
 type Failed = Extract<Message, { type: 'failed' }>
 
-/** One occurrence of an error: each retry that fails makes a new one, so `flush()` can tell it from an earlier one. */
+/** One occurrence of an error. Each failed retry creates another, so `flush()` can recognise new failures. */
 export interface Problem {
   readonly error: Error
 }
@@ -28,12 +28,12 @@ export function asError (thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
 }
 
-/** No retry fixes it before someone changes one of the sites. */
+/** Whether the error persists until someone changes one of the sites. */
 export function isPermanent (error: Error): boolean {
   return PERMANENT_CODES.some(code => code === codeOf(error))
 }
 
-/** The same delta would fail again. */
+/** Whether the same delta would fail again. */
 export function isRefusal (error: Error): boolean {
   return isPermanent(error) || codeOf(error) === codes.exchangeDamaged
 }
@@ -44,7 +44,10 @@ export function failedMessage (task: Task, error: Error): Failed {
   return { type: 'failed', task, code, reason: cut(error.message, REASON_BYTES_MAX) }
 }
 
-/** Only refusals keep their code: LEVEL_REPLICATOR_CLOSED, say, would be taken to mean this site. */
+/**
+ * Converts a peer's failure. Only refusals keep their code: LEVEL_REPLICATOR_CLOSED, for example, would seem to mean
+ * this site.
+ */
 export function remoteError (site: string, { task, code, reason }: Failed): ReplicatorError {
   const kept = [...PERMANENT_CODES, codes.exchangeDamaged].find(known => known === code)
   const aside = kept === undefined && code !== '' ? ` (${code})` : ''

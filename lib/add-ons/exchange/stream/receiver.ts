@@ -10,27 +10,27 @@ import { costOf, retryPlanOf } from './pacing.ts'
 import { asError, isRefusal } from './problems.ts'
 import type { SiteState } from './site-state.ts'
 
-/** One `want`, and what has arrived for it. */
+/** A request for a delta, and the response so far. */
 interface Request {
   readonly number: number
-  /** What it has offered to have continued; null again if the answer is a new delta. */
+  /** The continuation requested; reset to null if the answer is a new delta. */
   remainder: Remainder | null
-  /** With the vectors that were its base when it arrived. */
+  /** The encoded header, and the base vectors needed to decode it. */
   header: { readonly bytes: Uint8Array, readonly base: HeaderBase } | null
-  /** Not stored yet, oldest first. */
+  /** Pieces not yet stored, oldest first. */
   readonly pieces: Array<{ readonly bytes: Uint8Array, readonly isLast: boolean }>
-  /** Of the pieces that were given to the replica. */
+  /** The bytes passed to the replica so far. */
   bytes: number
   isAborted: boolean
 }
 
-/** Asks the other side for one delta after the other, and gives their pieces to the replica. */
+/** Requests deltas one at a time, and passes their pieces to the replica. */
 export class Receiver {
   readonly #replica: Replica
   readonly #site: SiteState
   readonly #channel: SiteChannel
   #requestCount = 0
-  /** Null between requests: pieces that were under way then are dropped. */
+  /** Null between requests, when late pieces are dropped. */
   #request: Request | null = null
 
   constructor ({ replica, site }: { replica: Replica, site: SiteState }, channel: SiteChannel) {
@@ -60,12 +60,12 @@ export class Receiver {
     if (this.#request?.number === number) this.#request.isAborted = true
   }
 
-  /** Resolves when the line has ended, and the replica is not used any more. */
+  /** Resolves once the channel has closed and the replica is no longer used. */
   async run (): Promise<void> {
     const [channel, site] = [this.#channel, this.#site]
     let last: DeltaOutcome | null = null
     let repeats = 0
-    // After a delta that was applied, its header says all that is new.
+    // An applied delta's header has already updated the vector, so skip the refresh.
     while (last === 'applied' ? !channel.isClosed : await channel.until(site.refresh())) {
       const mayContinue = last !== 'applied' && this.#replica.hasInterrupted === true
       const remainder = mayContinue ? await this.#remainder() : null
@@ -85,10 +85,10 @@ export class Receiver {
     }
   }
 
-  /** Which one the other side can continue depends on its vector. */
+  /** Waits for the peer's vector, and finds an interrupted delta that it can continue. */
   async #remainder (): Promise<Remainder | null> {
     const channel = this.#channel
-    // The other side may be waiting in the same way.
+    // Send our vector first, since the peer may be waiting for it too.
     channel.sendWithVector()
     if (!await channel.until(() => channel.version > 0) || channel.version < CONTINUING_VERSION) return null
     return await this.#replica.remainder?.(channel.theirs.vector).catch((thrown: unknown) => {
@@ -124,7 +124,7 @@ export class Receiver {
       if (receipt !== 'stored') return receipt
       if (piece.isLast) throw damagedError('it ends before its last piece')
       const problem = channel.problems.get('import')
-      // A refusal may be for a later piece.
+      // Do not clear a refusal, which may concern a later piece.
       if (problem !== undefined && !isRefusal(problem.error)) channel.recover('import')
       channel.send({ type: 'stored' })
     }
@@ -136,7 +136,7 @@ export class Receiver {
     return isRefusal(error) ? 'refused' : 'failed'
   }
 
-  /** Waits until the delta that is in the way has left the inbox. If none is there, it has just left. */
+  /** Waits until the blocking delta leaves the inbox or, if it already has, until the vector changes. */
   async #awaitInbox (timeoutMs: number, flushCount: number): Promise<void> {
     const [channel, site] = [this.#channel, this.#site]
     if (!await channel.until(site.refresh())) return

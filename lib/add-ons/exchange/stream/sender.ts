@@ -12,7 +12,7 @@ import type { OpenTransfers, Transfer } from './open-transfers.ts'
 import type { SiteState } from './site-state.ts'
 import type { Semaphore } from '../../../base/semaphore.ts'
 
-/** A delta of no more writes needs no turn, so first copies over slow lines do not hold up live writes. */
+/** Deltas of at most this many writes start without a permit, so slow initial syncs do not delay fresh writes. */
 const LIVE_WRITES_MAX = 64
 
 export interface SenderParts {
@@ -22,31 +22,31 @@ export interface SenderParts {
   readonly permits: Semaphore
 }
 
-/** One `want`, and what the receiver has said about its delta. */
+/** A peer's request for a delta, and its flow-control state. */
 interface Request {
   readonly number: number
   readonly resume: SiteSummary['inbox']
   readonly remainder: Remainder | null
-  /** The answer is the next segment of the remainder. */
+  /** Whether the answer continues `remainder`. */
   isContinuation: boolean
   /** The costs of the pieces that are not acknowledged, oldest first. */
   readonly unacknowledged: number[]
   acknowledgements: number
-  /** Null while the receiver takes pieces. */
+  /** Set once the receiver wants no more pieces. */
   stop: { readonly mayResume: boolean } | null
 }
 
-/** Answers each request of the other side with one delta, as soon as there is one. */
+/** Answers each request with one delta, as soon as the peer lacks something. */
 export class Sender {
   readonly #parts: SenderParts
   readonly #channel: SiteChannel
   readonly #wake = (): void => { this.#channel.wake() }
   #request: Request | null = null
-  /** For the next `want`. */
+  /** Held until the `want` message that it precedes. */
   #remainder: Remainder | null = null
-  /** While the replica has this revision, a receiver with this vector lacks nothing. */
+  /** The result of the last export. Until the revision changes, a peer that covers this vector needs no new export. */
   #exported: { readonly revision: number, readonly vector: Vector } | null = null
-  /** The delta that this line has parked last. */
+  /** The id of the delta that this sender last kept open for resuming. */
   #parked: string | null = null
 
   constructor (parts: SenderParts, channel: SiteChannel) {
@@ -73,7 +73,7 @@ export class Sender {
     if (this.#request !== null) this.#request.stop ??= { mayResume }
   }
 
-  /** Resolves when the line has ended, and the replica is not used any more. */
+  /** Resolves once the channel has closed and the replica is no longer used. */
   async run (): Promise<void> {
     const channel = this.#channel
     let served: Request | null = null
@@ -100,7 +100,7 @@ export class Sender {
     this.#parked = null
 
     if (resume !== null) {
-      // Another node of that site gets it, or a connection that is dead and not known to be.
+      // The delta is being sent to another node of that site, or over an undetected dead connection.
       if (transfers.isSending(resume.id, this.#wake)) {
         await this.#until(request, () => !transfers.isSending(resume.id, this.#wake))
         return this.#channel.send({ type: 'abort', request: request.number })
@@ -130,7 +130,7 @@ export class Sender {
       this.#exported = { revision, vector: outgoing?.header.vector ?? since }
       if (outgoing !== null) {
         const transfer = transfers.add(outgoing)
-        // The receiver may have told of the same writes meanwhile, or have sent them here itself.
+        // The receiver's vector may have caught up during the export.
         if (!covers(channel.theirs.vector, outgoing.header.vector)) return transfer
         transfers.release(transfer, false)
       }
@@ -152,7 +152,7 @@ export class Sender {
         }
         await (isLive && number === 0 ? send() : this.#withPermit(request, send))
       }
-      // A delta of one piece is not worth its snapshot.
+      // A one-piece delta is not worth holding a snapshot for resuming.
       if (transfer.resumeMax === 0) return
       await this.#until(request, () => false)
       mayResume = request.stop?.mayResume ?? true
@@ -162,7 +162,7 @@ export class Sender {
     }
   }
 
-  /** Holds a turn until the transport has taken what `send` gives it. */
+  /** Runs `send`, holding a permit until the connection has drained. */
   async #withPermit (request: Request, send: () => Promise<void>): Promise<void> {
     let isDue = false
     const end = this.#parts.permits.acquire(() => {
@@ -177,7 +177,7 @@ export class Sender {
     }
   }
 
-  /** Returns whether it was the last. */
+  /** Returns whether the piece was the last. */
   async #sendPiece (request: Request, transfer: Transfer, number: number, isFirst: boolean): Promise<boolean> {
     const channel = this.#channel
     const { bytes, isLast } = await transfer.outgoing.piece(number)
@@ -185,7 +185,7 @@ export class Sender {
     if (request.stop !== null) return isLast
 
     const problem = channel.problems.get('export')
-    // A refusal may be for a later piece.
+    // A refusal may concern a later piece, so only the last piece clears it.
     if (problem !== undefined && (isLast || !isRefusal(problem.error))) channel.recover('export')
     request.unacknowledged.push(costOf(bytes))
     const piece: Message = { type: 'piece', isLast, bytes }
@@ -201,7 +201,7 @@ export class Sender {
     return isLast
   }
 
-  /** The messages that begin a delta. They must follow the site's vector, which is the base of the header. */
+  /** Builds a delta's opening messages. They must follow the site's vector, against which the header is encoded. */
   #headerMessages (request: Request, header: Header): Message[] {
     const { site } = this.#parts
     const { horizon } = header
@@ -212,7 +212,7 @@ export class Sender {
     return horizon === this.#channel.announced.horizon ? [delta] : [{ type: 'horizon', vector: horizon }, delta]
   }
 
-  /** Resolves with false if the request or the line ends first. */
+  /** Returns false if the request or the channel ends first. */
   async #until (request: Request, condition: () => boolean): Promise<boolean> {
     return await this.#channel.until(() => request.stop !== null || condition()) && request.stop === null
   }

@@ -13,25 +13,25 @@ import type { Problem } from './problems.ts'
 import { failedMessage, reported } from './problems.ts'
 import type { SiteState } from './site-state.ts'
 
-/** What the two directions of one session share: its output, the vectors of both sides, errors, and waiting. */
+/** The state shared by a session's sender and receiver: output, both sides' vectors, errors and waits. */
 export class SiteChannel {
-  /** The other side's last `have` and `horizon`. */
+  /** The vector and horizon that the peer last announced. */
   theirs: HeaderBase = NO_BASE
-  /** The common version of the messages, once the other side has sent its first vector; else 0. */
+  /** The negotiated protocol version; 0 until the peer's first vector arrives. */
   version = 0
-  /** What this side fails at on this line. */
+  /** This side's current failures, by task. */
   readonly problems = new Map<Task, Problem>()
   isClosed = false
-  /** False while the transport wants a pause. */
+  /** False while the connection applies backpressure. */
   isWritable = true
 
   readonly #session: Session
   readonly #site: SiteState
   readonly #errors: ErrorReporter
   readonly #waits: Conditions
-  /** This side's last `have` and `horizon`; null before the first. */
+  /** The vector and horizon last sent; null before the first. */
   #announced: HeaderBase | null = null
-  /** Frames sent since the transport asked for a pause. */
+  /** Frames sent since backpressure began. */
   #unread = 0
   #flushCount = 0
 
@@ -55,7 +55,7 @@ export class SiteChannel {
     else if (!this.#session.send(frame)) this.isWritable = false
   }
 
-  /** The same, after the site's vector if the other side does not have that yet. */
+  /** Sends one frame, prefixed with the site's vector if that has changed. */
   sendWithVector (...messages: Message[]): void {
     const { vector } = this.#site
     if (vector === this.#announced?.vector) this.send(...messages)
@@ -67,7 +67,7 @@ export class SiteChannel {
     this.#unread = 0
   }
 
-  /** Tells the program and the other side. */
+  /** Reports a failure to the application and the peer. */
   fail (task: Task, error: Error): void {
     if (this.isClosed) return
     this.problems.set(task, reported(this.#errors, error))
@@ -83,18 +83,17 @@ export class SiteChannel {
     this.send({ type: 'recovered', task })
   }
 
-  /** Resolves when the condition holds at a `wake()`, with a timeout also after that; with false once the line ends. */
+  /** Waits for the condition, checked at each `wake()`, or the timeout. Returns false if the channel has closed. */
   async until (condition: () => boolean, options?: WaitOptions): Promise<boolean> {
     await this.#waits.until(() => this.isClosed || condition(), options)
     return !this.isClosed
   }
 
-  /** A pause that a `flush()` on either side cuts short, if it comes after `since`. */
+  /** Pauses until the timeout, the condition, or a flush on either side. `since` is an earlier `flushCount`. */
   async pause (timeoutMs: number, since: number, condition: () => boolean = () => false): Promise<void> {
     if (timeoutMs > 0) await this.until(() => this.#flushCount !== since || condition(), { timeoutMs })
   }
 
-  /** Counts the calls of `hurry()`. */
   get flushCount (): number { return this.#flushCount }
 
   onFlush (): void {

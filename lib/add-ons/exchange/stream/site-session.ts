@@ -19,10 +19,10 @@ export interface SiteSessionParts extends SenderParts {
   readonly errors: ErrorReporter
 }
 
-/** One session with a node of another site: turns its frames into calls of the two directions, and flushes it. */
+/** A session with another site's node. Dispatches frames to the sender and receiver, and implements `flush()`. */
 export class SiteSession {
   readonly session: Session
-  /** Where the other side is, for events; null while that is not known. */
+  /** The peer's address, for events; null while unknown. */
   address: Address | null = null
   /** Resolves after `end()`, when the replica is not used any more. */
   readonly stopped: Promise<unknown>
@@ -33,11 +33,11 @@ export class SiteSession {
   readonly #receiver: Receiver | null
   readonly #theirProblems = new Map<Task, Problem>()
   #hello: ReturnType<typeof decodeHello> = null
-  /** Set if the two sides share no version. The session stays, or the dialler would come back at once. */
+  /** Set if the sides share no protocol version. The session stays open to prevent immediate redialling. */
   #incompatible: Error | null = null
   #hasVector = false
   #lastContact: number
-  /** Rounds of `sync`: the last that this side has asked and got, and that the other side has asked. */
+  /** The latest `sync` round requested by this side, answered by the peer, and requested by the peer. */
   readonly #rounds = { asked: 0, answered: 0, theirs: 0 }
 
   constructor (session: Session, parts: SiteSessionParts) {
@@ -82,7 +82,7 @@ export class SiteSession {
 
   onChange (): void { this.#channel.wake() }
 
-  /** The state of this site was read, or could not be. */
+  /** Called after each attempt to read the local site's summary. */
   onRead (error: Error | null): void {
     const channel = this.#channel
     if (error !== null) return channel.fail('read', error)
@@ -94,10 +94,10 @@ export class SiteSession {
 
   end (): void { this.#channel.end() }
 
-  /** As in `Courier`. Resolves with false if the session ends first. */
+  /** Like `DeltaTransport.flush()`, but returns false if the session ends first. */
   async flush (vector: Vector, signal: AbortSignal): Promise<boolean> {
     const [channel, { site }] = [this.#channel, this.#parts]
-    // These may be over: the call makes both sides try again at once.
+    // Ignore earlier errors: a flush makes both sides retry immediately.
     const earlier = new Set(this.#problems)
     const until = async (condition: () => boolean): Promise<boolean> => await channel.until(() => {
       if (condition()) return true
@@ -115,7 +115,7 @@ export class SiteSession {
     const target = channel.theirs.vector
     return await until(() =>
       (!this.#sends || covers(channel.theirs.vector, vector)) &&
-      // What the other side has lost in a reset() will never come.
+      // Do not wait for versions that the peer has lost in a reset().
       (!this.#receives || covers(site.vector, intersection(target, channel.theirs.vector))))
   }
 
@@ -144,7 +144,7 @@ export class SiteSession {
       case 'horizon':
         channel.theirs = baseAfter(channel.theirs, message)
         return
-      // It may have asked before it heard that this site only pulls.
+      // The peer may ask before it learns that this site is pull-only.
       case 'want': return this.#sender?.onWant(message.request, message.resume)
       case 'remainder': return this.#sender?.onRemainder(message.remainder)
       case 'stored': return this.#sender?.onStored()
@@ -173,7 +173,7 @@ export class SiteSession {
     }
   }
 
-  /** What could not be imported here may have come another way, and then no delta follows to show that all is well. */
+  /** Clears an import error if the data arrived by another route, since no delta would follow to clear it. */
   #recoverIfCaughtUp (): void {
     const channel = this.#channel
     if (channel.problems.has('import') && covers(this.#parts.site.vector, channel.theirs.vector)) {

@@ -5,21 +5,21 @@ import { covers, EMPTY, union } from '../model/vector.ts'
 import { retryMs } from './pacing.ts'
 import { asError } from './problems.ts'
 
-/** How long after a change the state is read. Deltas do not wait for this. */
+/** The delay between a change and rereading the summary. Deltas are not delayed. */
 const REFRESH_DELAY_MS = 200
 
 export interface SiteEvents {
-  /** Whether there is a connection. Without one, the replica is left alone. */
+  /** Whether any connection exists. Otherwise the summary is not read. */
   isNeeded (): boolean
   /** The replica's revision has changed. */
   onChange (): void
-  /** The state was read, or could not be. */
+  /** Called after each attempt to read the summary. */
   onRead (error: Error | null): void
 }
 
-/** What all connections of a courier know of their own site, for one wait and one `standing()` at a time. */
+/** Caches the local site's summary, so that all connections share one watcher and one `summary()` call. */
 export class SiteState {
-  /** May lag behind the site. After a `reset()` it is ahead, until the next read. */
+  /** The site's cached version vector. It may lag or, after a `reset()`, be ahead until the next read. */
   vector: Vector = EMPTY
   inbox: SiteSummary['inbox'] = null
   readonly stopped: Promise<unknown>
@@ -31,7 +31,7 @@ export class SiteState {
   #asked = 0
   #read = 0
   #isDirty = false
-  /** What was learned since the last read began. */
+  /** The vectors passed to `learn()` since the last read began. */
   #learned: Vector = EMPTY
 
   constructor (replica: Replica, signal: AbortSignal, events: SiteEvents) {
@@ -50,7 +50,7 @@ export class SiteState {
     return () => this.#read >= ticket
   }
 
-  /** A header has shown that the site has all of this, which saves a read for each live write. */
+  /** Advances the cached vector from a sent or applied header, which saves a read per write. */
   learn (vector: Vector): void {
     this.#learned = covers(vector, this.#learned) ? vector : union(this.#learned, vector)
     if (covers(this.vector, vector)) return
@@ -103,7 +103,7 @@ export class SiteState {
     this.#learned = EMPTY
     const summary = await this.#replica.summary()
     const vector = union(summary.vector, this.#learned)
-    // Connections compare by identity.
+    // Keep the object if equal, because connections compare vectors by identity.
     if (!covers(vector, this.vector) || !covers(this.vector, vector)) this.vector = vector
     this.inbox = summary.inbox
     this.#read = ticket

@@ -12,7 +12,7 @@ import { Rows } from './rows.ts'
 
 /** A state that the range has had in `copy.db`. All readers share it, so do not modify it. */
 export interface CollectionSnapshot<K = string, V = string> {
-  /** The copy is complete, and its rows are loaded. While this is false, there are no rows. */
+  /** Whether the copy is complete and its rows are loaded. Until then, there are no rows. */
   readonly ready: boolean
   readonly keys: readonly K[]
   /** In the order of `keys`. */
@@ -21,15 +21,15 @@ export interface CollectionSnapshot<K = string, V = string> {
   readonly error: (CopyError & { readonly key?: unknown }) | null
 }
 
-/** Its functions need no `this`. */
+/** A live view of a range. Its functions need no `this`. */
 export interface Collection<K = string, V = string> {
   /** Calls the listener after each new snapshot, until the returned function is called. */
   readonly subscribe: (listener: (changes: CollectionChanges<K, V>) => void) => () => void
-  /** The same object until something in it changes. */
+  /** Returns the same object until the snapshot changes. */
   readonly getSnapshot: () => CollectionSnapshot<K, V>
   /** The value of a key in the present snapshot. */
   readonly get: (key: K) => V | undefined
-  /** Drops the listeners, and then the rows. The copy goes on. */
+  /** Drops the listeners, and then the rows. The copy keeps running. */
   readonly close: () => void
 }
 
@@ -44,7 +44,7 @@ export function collection<K = string, V = string> (
   copy: Copy<K, V, any>,
   range?: CollectionRange<K, V> & { db?: undefined, keyEncoding?: undefined, valueEncoding?: undefined }
 ): Collection<K, V>
-/** With a sublevel or encodings of its own, its types are not those of the copy. */
+/** With a sublevel or custom encodings, the collection's types differ from the copy's. */
 export function collection<K = string, V = unknown> (
   copy: Copy<any, any, any>, range?: CollectionRange<K, V>
 ): Collection<K, V>

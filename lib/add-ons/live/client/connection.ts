@@ -19,16 +19,16 @@ const STREAM = 'text/event-stream'
 const READ_AHEAD = { highWaterMark: 8 * 2 ** 20 }
 /** Chunks that have already arrived are joined up to this size, so that a burst of changes is stored in one batch. */
 const JOINED_BYTES = 2 ** 18
-/** What a route answers to an `Accept` that it does not know: another representation, or a refusal. */
+/** The statuses with which a route may answer an unknown `Accept` header. */
 const UNMATCHED = [200, 400, 404, 406, 415]
 const AWAY = ': the server is away, or a proxy buffers the stream'
 /** The server sends its first event together with the headers. */
 const BUFFERED = ' after the headers: a proxy buffers the stream'
 
 /**
- * The whole events of one request as they arrive, from `open` on; none for a heartbeat. It never ends but by throwing,
- * and aborts `attempt` then. LEVEL_UNAUTHORIZED means that the user is logged out, not just that a token has expired.
- * `watched`: a device whose progress the stream is to tell.
+ * Yields one request's events as they arrive, starting with `open`; a heartbeat yields an empty array. Ends only by
+ * throwing, and then aborts `attempt`. LEVEL_UNAUTHORIZED means a logout, not just an expired token. `watched` is a
+ * device whose progress the stream should report.
  */
 export async function * connect (
   url: string, position: string, { user, fetch, renew, timeoutMs }: Settings, attempt: AbortController,
@@ -36,7 +36,7 @@ export async function * connect (
 ): AsyncGenerator<LiveEvent[], never, void> {
   const { signal } = attempt
   let silenceMs = timeoutMs
-  /** `silence`: what it means if this takes too long. */
+  /** `silence` explains a timeout in the error message. */
   const wait = async <T>(promise: () => Promise<T>, silence: string): Promise<T> => {
     const timer = setTimeout(() => { attempt.abort(new Error(`No answer for ${silenceMs} ms${silence}`)) }, silenceMs)
     try {
@@ -60,12 +60,12 @@ export async function * connect (
     let response = await request()
     // Only the request right after a renewal is final: during an outage, the new token may expire as well.
     if (isDenied(response) && await wait(async () => renew(), ' from renew()') !== false) response = await request()
-    // A route may compare the whole header. Its stream then tells no progress, and the page repeats its push.
+    // A route may compare the whole header. Its stream then reports no progress, and the page repeats its push.
     if (watched && !push && !isStream(response) && UNMATCHED.includes(response.status)) {
       void Promise.allSettled([response.body?.cancel()])
       accept = STREAM
       const plain = await request()
-      // This request follows no renewal, so its refusal is no logout.
+      // No `renew()` preceded this request, so a refusal does not mean a logout.
       if (isStream(plain)) response = plain
     }
     let unread = 0
@@ -77,7 +77,7 @@ export async function * connect (
       }
     }, {}, new ByteLengthQueuingStrategy(READ_AHEAD))
     const reader = bodyOf(response, push).pipeThrough(buffer).getReader()
-    // For a `fetch` that ignores its signal. This rejects if the stream has failed, which a read has told.
+    // For a `fetch` that ignores its signal. `cancel()` rejects only with an error that a read has already reported.
     onAbort(signal, () => { reader.cancel().catch(() => {}) })
     const decoder = new TextDecoder()
     let isOpen = false
@@ -130,7 +130,7 @@ function bodyOf (response: Response, push: Push | undefined): ReadableStream<Uin
   throw Object.assign(errorOf(isAway ? 'LEVEL_CONNECTION_LOST' : refusal, message), { status })
 }
 
-/** Whether `connect()` has thrown because its request was turned away, and so has run nothing. */
+/** Whether the server refused the request, and so ran no mutation. */
 export function isRefused ({ status = 0 }: CopyError): boolean {
   return status >= 400 && status < 500 && status !== 408
 }

@@ -15,13 +15,13 @@ export interface CopyStateSnapshot {
   readonly rejected: Readonly<OutboxContents['rejected']>
 }
 
-/** Its functions need no `this`. */
+/** A live view of a copy's status. Its functions need no `this`. */
 export interface CopyState {
   /** Calls the listener after each new snapshot, until the returned function is called. */
   readonly subscribe: (listener: () => void) => () => void
-  /** The same object until something in it changes. */
+  /** Returns the same object until the snapshot changes. */
   readonly getSnapshot: () => CopyStateSnapshot
-  /** Drops the listeners, and keeps the last snapshot. The copy goes on. */
+  /** Drops the listeners, and keeps the last snapshot. The copy keeps running. */
   readonly close: () => void
 }
 
@@ -38,7 +38,7 @@ export function copyState (copy: Copy<any, any, any>): CopyState {
   let snapshot: CopyStateSnapshot = { status: copy.status, error: copy.error, pending: [], rejected: [] }
   let failure: Error | null = null
   let [isReading, isReadDue, isPurged] = [false, false, false]
-  /** Hears of a purge after the mirror has ended, for as long as there are mutations to hide then. */
+  /** Listens for a purge after the mirror has ended, while there are mutations to hide. */
   let tabs: { close (): void } | undefined
   const hasEnded = (): boolean => copy.status === 'failed' || copy.status === 'closed'
   const unlisten = (): void => {
@@ -79,7 +79,7 @@ export function copyState (copy: Copy<any, any, any>): CopyState {
   }
   const watcher: Watcher = delta => {
     if (delta !== undefined) return
-    // This comes first, because a listener may purge as soon as it hears of the end.
+    // Subscribe before publishing, because a listener may purge as soon as the mirror ends.
     if (hasEnded() && db.status === 'open') {
       db.attachResource((tabs ??= mirrorsOf(db, (message: { owner?: string }) => {
         isPurged ||= 'asks' in message && message.owner !== owner

@@ -12,7 +12,7 @@ type Writes = Map<string, Change>
 
 export interface Codec { encode (data: any): Uint8Array, decode (bytes: Uint8Array): unknown }
 
-/** The next batch of a copy with mutators. It is used under the writers' lock. */
+/** Builds the next batch for a copy with mutators, under the `Store.writers` lock. */
 export class Draft {
   readonly #store: Store
   readonly #settings: Settings
@@ -25,7 +25,7 @@ export class Draft {
     this.#settings = settings
   }
 
-  /** Goes back to the server's data, and applies its changes. */
+  /** Undoes the pending mutations, and applies the server's changes. */
   async rebase (changes: Change[], isReplacement: boolean): Promise<void> {
     const { data, undo } = this.#store
     for (const [id, change] of await undo.iterator().all()) {
@@ -48,7 +48,7 @@ export class Draft {
       view.valueEncoding(options.valueEncoding).createViewTranscoder()
     const reject = (reason: string): never => { throw errorOf('LEVEL_CONDITION_FAILED', reason) }
     const own: Writes = new Map()
-    /** The key, its own earlier write, and the value that it must have had. */
+    /** Each holds a key, this mutation's earlier write to it, and the expected value. */
     const conditions: Array<[string, Change | undefined, string | undefined]> = []
     const write = (key: unknown, options: MutatorDelOptions, value?: string): void => {
       const id = encode(keys(options), key)
@@ -91,7 +91,7 @@ export class Draft {
     }
   }
 
-  /** `rows`: of the outbox. */
+  /** `rows` are written to the outbox. */
   async commit (held: AbortSignal, rows: Row[], state?: State): Promise<void> {
     await this.#store.write(held, [...this.#writes.values()], state, rows, [...this.#undo])
   }

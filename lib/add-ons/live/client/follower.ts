@@ -1,7 +1,7 @@
 /**
- * Follows the stored copy for one collection, while that copy is complete. It loads the range once, and then applies
- * each delta that starts at its revision. Any other news makes it read the stored revision, and it loads again unless
- * deltas lead there. So a message that is lost or late costs only time. It takes no lock, and writes nothing.
+ * Follows a complete stored copy for one collection. It loads the range once, and then applies each delta that starts
+ * at its revision. After any other notification it reads the stored revision, and reloads unless deltas lead there. So
+ * a lost or late message costs only time. It takes no lock, and writes nothing.
  */
 import { withStoreCode } from '../../../base/page/error.ts'
 import { pageResumed, pageRunning } from '../../../base/page/suspension.ts'
@@ -17,7 +17,7 @@ export interface Sink {
   onWrites (writes: readonly Write[], isReplacement: boolean): void
   /** The store has no complete copy of this owner. */
   onIncomplete (): void
-  /** A read has failed. The next news starts another load. */
+  /** A read has failed. The next update starts another load. */
   onError (error: Error): void
 }
 
@@ -27,13 +27,13 @@ const LATE_MS = 250
 export class Follower {
   readonly #copy: CopyInternals
   readonly #range: Range<any, unknown>
-  /** Null once it has stopped. */
+  /** Null after `stop()`. */
   #sink: Sink | null
-  /** Of what the sink has. Undefined while no delta may be applied. */
+  /** The sink's revision. Undefined while no delta may be applied. */
   #revision: string | undefined
   /** The deltas that could not be applied yet, by the revision at which they start. */
   readonly #waiting = new Map<string, Delta>()
-  /** The revisions that it has had during the present check. Null between checks. */
+  /** The revisions reached during the current check. Null between checks. */
   #seenRevisions: Set<string | undefined> | null = null
   #isCheckDue = false
   #timer: ReturnType<typeof setTimeout> | undefined
@@ -101,7 +101,7 @@ export class Follower {
     if (!passed.has(stored) && this.#revision !== undefined && isSealed(records) && this.#sink) {
       await new Promise(resolve => { this.#timer = setTimeout(resolve, LATE_MS) })
     }
-    // These were committed before the read, so the stored revision includes them.
+    // These deltas were committed before the read, so the stored revision includes them.
     for (const from of earlier) this.#waiting.delete(from)
     if (!passed.has(stored) && this.#sink) await this.#load()
   }

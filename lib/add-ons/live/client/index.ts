@@ -1,4 +1,8 @@
-/** The page's side of a live copy. See `docs/live.md`. */
+/**
+ * The page's side of a live copy. Each tab has a `Copy` (`mirror.ts`). One tab runs the `Leader`, which writes the
+ * server's stream to the `Store`, and pushes mutations from the `Outbox`. `tabs.ts` provides locks and messages between
+ * tabs. See `docs/live.md`.
+ */
 export type { CopyError } from '../../../base/page/error.ts'
 export type { Mutators } from '../format.ts'
 export type {

@@ -1,4 +1,4 @@
-/** What `collection()` and `copyState()` need of a copy. They are no methods, so that a bundler can leave them out. */
+/** The internals for `collection()` and `copyState()`, which are free functions so that bundlers can drop them. */
 import type { AnyLevel } from '../../../base/any-level.ts'
 import type { Delta } from './revision.ts'
 import type { Store } from './store.ts'

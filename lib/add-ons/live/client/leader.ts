@@ -7,41 +7,43 @@ import type { Outbox, OutgoingRequest } from './outbox.ts'
 import type { State, Store } from './store.ts'
 import { PushPolicy } from './push-policy.ts'
 
-/** What the leader tells every mirror of its database, its own included. */
+/** The status that the leader sends to every mirror of its database, including its own. */
 export interface Report {
-  /** Of this leader. */
+  /** Whether this is the leader's first report. */
   readonly isFirst: boolean
   readonly isLive: boolean
   readonly complete: boolean
-  /** The data have changed since the last report. */
+  /** Whether the data have changed since the last report. */
   readonly changed: boolean
-  /** The calls of `sync()` that are done. */
+  /** The ids of completed `sync()` calls. */
   readonly synced: readonly string[]
-  /** While it is live, the next report comes within this time. */
+  /** While the copy is live, the next report arrives within this time. */
   readonly withinMs: number
   /** Why the last attempt failed, until one succeeds; or why mutations wait. */
   readonly error: CopyError | null
 }
 
-/** A push whose answer has not come at once. It waits beside the requests that read. */
+/** A push that awaits its answer in the background, while other requests read. */
 interface SlowPush {
   readonly sending: OutgoingRequest
-  /** Resolves when it has an `answer` or an `error`. */
+  /** Resolves once `answer` or `error` is set. */
   readonly ended: Promise<void>
   answer?: Answer
   error?: CopyError
 }
 
-/** A push whose answer takes longer is slow. Until then, its own stream is expected to go on with the reading. */
+/** A push unanswered for this long becomes a `SlowPush`. A faster push's response becomes the next stream. */
 const SLOW_MS = 500
 const PAUSE_FIRST_MS = 500
 const PAUSE_MAX_MS = 15_000
-/** After so many failed pushes, the copy follows even a server that cannot tell which mutations its data include. */
+/**
+ * After this many failed pushes, the copy follows even a server that cannot report which mutations its data include.
+ */
 const BLIND_AFTER = 3
 /** The codes of errors that end one attempt. Any other is a failure of the store. */
 const ATTEMPT_ERRORS = /^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/
 
-/** Random, so that the clients of a dead node do not all arrive at the next one together. */
+/** Adds jitter, so a dead node's clients do not all reconnect together. */
 function pauseOf (failures: number): number {
   return Math.random() * Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** failures)
 }
@@ -69,12 +71,12 @@ export class Leader {
   readonly #policy = new PushPolicy()
   /** The push of the present request, until its answer is stored. */
   #unanswered: OutgoingRequest | undefined
-  /** Until its answer is stored, or its failure noted. There is no other push meanwhile. */
+  /** Set until the push's answer is stored or its failure handled. No other push starts meanwhile. */
   #slow: SlowPush | undefined
   /** Ends the wait after a failed push. */
   #pushTimer: ReturnType<typeof setTimeout> | undefined
   #state: State
-  /** The store holds nothing of another owner. */
+  /** Whether the store is free of other owners' data. */
   #isClaimed = false
   #reports = 0
   #isLive = false
@@ -82,9 +84,9 @@ export class Leader {
   #error: Error | null = null
   #heartbeatMs = 0
   #failures = 0
-  /** A server has streamed to this copy, in this page or an earlier one, so its URL is right. */
+  /** Whether a server has ever streamed to this copy, which shows that the URL is right. */
   #hasWorked = false
-  /** Begins the next request now, unless one is still catching up. */
+  /** Starts the next request immediately, unless the current one is still catching up. */
   #startNextRequest = (): void => {}
 
   constructor (
@@ -99,20 +101,25 @@ export class Leader {
     this.#state = { owner, position: '', complete: false }
   }
 
-  /** Only a request that begins after the call tells what was acknowledged before it, in the range or not. */
+  /**
+   * Registers `sync()` calls. Only a request that starts afterwards covers all writes acknowledged before them, in any
+   * range.
+   */
   requestSync (ids: readonly string[]): void {
     for (const id of ids) this.#pendingSyncs.add(id)
     if (ids.length > 0) this.#startNextRequest()
     else this.#report()
   }
 
-  /** Sends a new mutation as soon as the copy is live. That shortens no pause. */
+  /** Sends a new mutation once the copy is live, without shortening any backoff. */
   onMutation (): void {
     this.#hasPending = true
     this.#continue()
   }
 
-  /** Until its term ends. Rejects after a logout, if the store fails, or if all URLs are gone or none has worked. */
+  /**
+   * Runs until `#term` aborts. Rejects after a logout, if the store fails, or if all URLs are gone or none has worked.
+   */
   async run (urls: readonly string[]): Promise<void> {
     const stop = this.#term
     onAbort(stop, () => { clearTimeout(this.#pushTimer) })
@@ -129,7 +136,7 @@ export class Leader {
       const url = urls[turn % urls.length] as string
       const isBesidePush = this.#isPushWaiting()
       try {
-        // The server of a slow push may be away.
+        // After a slow push, switch URLs: its server may be down.
         if (await this.#follow(url, attempt) === true) turn++
         else attempt.abort()
       } catch (error) {
@@ -141,11 +148,11 @@ export class Leader {
         if (attempt.signal.reason === this) continue
         turn++
         if (sending !== undefined) {
-          // The failure of a push says nothing about reading: the next request is a GET, and tells.
+          // Reads may work although a push failed. The next request, a GET, will show.
           await this.#onPushFailure(sending, failure)
           if (isRefused(failure) && status !== 429) continue
         } else if (isBesidePush && code === 'LEVEL_CONNECTION_LOST') {
-          // The server ends this stream whenever the push advances. If the server is away, the push will tell.
+          // The server ends this stream whenever the push advances. If the server is down, the push will fail.
           if (this.#isPushWaiting()) await this.#pause(stop)
           continue
         } else if (code === 'LEVEL_UNAUTHORIZED') {
@@ -166,14 +173,16 @@ export class Leader {
     }
   }
 
-  /** Returns if the next request is to begin at once: true if this one is a slow push, which goes on. */
+  /**
+   * Runs one request. Resolves when the next should start immediately, with true if this one continues as a slow push.
+   */
   async #follow (url: string, attempt: AbortController): Promise<true | void> {
     const asked = [...this.#pendingSyncs]
     const [outbox, policy, term, settings] = [this.#outbox, this.#policy, this.#term, this.#settings]
     ;[this.#startNextRequest, this.#unanswered] = [() => {}, undefined]
     const slow = { ...this.#slow } as Partial<SlowPush>
     if (slow.error) await this.#onPushFailure(slow.sending as OutgoingRequest, slow.error)
-    // The stream of a slow push starts at an old position, so a GET takes its place, with its answer.
+    // A slow push's stream starts at an old position, so a GET replaces it and reuses its answer.
     const sending = slow.answer
       ? slow.sending
       : await outbox?.next(this.#isLive, { ...policy.plan(settings.timeoutMs), ...slow.ended && { limit: 0 } }, term)
@@ -198,7 +207,7 @@ export class Leader {
           [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
           const { receipt, progress } = answer = { ...slow.answer, ...event }
           if (!receipt && !progress) answer = undefined
-          // A server of 0.5.0 tells what it has decided only in answer to a push with all that is in doubt.
+          // A 0.5.0 server reports outcomes only in answer to a push of all in-doubt mutations.
           const lacksProgress = watched && !progress && (push ? receipt === 'unknown' : policy.failures < BLIND_AFTER)
           if (lacksProgress || sending?.isProbe) {
             attempt.abort()
@@ -208,7 +217,7 @@ export class Leader {
           }
         }
         if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
-          // Emptying a copy with mutators would hide what is pending.
+          // Emptying a copy with mutators would hide its pending mutations.
           isReplacement = outbox !== null && this.#state.complete
           if (isReplacement) this.#suspend()
           else await this.#reset()
@@ -226,7 +235,7 @@ export class Leader {
           this.#store.write(term, changes, state))
       }
       ;[this.#state, changes, isReplacement] = [state, [], false]
-      // Also at each heartbeat: a tab may have died before it could announce its mutation.
+      // Checked at each heartbeat too: a tab may have died before announcing its mutation.
       if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
       if (!this.#hasPending || (isReady && push)) policy.onSuccess(this.#hasPending)
       const synced = isReady ? asked.splice(0) : []
@@ -248,7 +257,7 @@ export class Leader {
     if (this.#isLive && (isPushDue || this.#pendingSyncs.size > 0)) this.#startNextRequest()
   }
 
-  /** Lets a push wait for its first events, which begin with its answer, while other requests read. */
+  /** Awaits a push's answer in the background, while other requests read. */
   #detachSlowPush (
     sending: OutgoingRequest, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController
   ): void {
@@ -271,11 +280,11 @@ export class Leader {
     if (isRefused(failure)) await this.#outbox?.unsend(sending, this.#term)
   }
 
-  /** The copy has been read since a push has failed, so the pause before the next one can begin. */
+  /** Starts the backoff after a failed push, once a read has succeeded. */
   #schedulePush (isUrgent: boolean): void {
     if (isUrgent || this.#term.aborted) this.#policy.isWaiting = false
     else {
-      // The pause runs on through new requests, or streams that end early would keep pushes waiting for ever.
+      // The timer survives new requests, or short-lived streams would postpone pushes forever.
       this.#pushTimer ??= setTimeout(() => {
         [this.#policy.isWaiting, this.#pushTimer] = [false, undefined]
         this.#continue()
@@ -283,7 +292,7 @@ export class Leader {
     }
   }
 
-  /** The copy is not up to date until the next `ready`, and the present request must go on until then. */
+  /** Marks the copy as stale, and keeps the current request running until the next `ready`. */
   #suspend (): void {
     this.#isLive = false
     this.#startNextRequest = () => {}

@@ -1,4 +1,4 @@
-/** The subscribers of a snapshot. Each gets its calls in order, whatever the others do in theirs. */
+/** The subscribers of a snapshot. Each is called in order, even if another throws or emits. */
 export class Listeners<Args extends unknown[]> {
   readonly #subscriptions = new Set<(args: Args) => void>()
   readonly #calls: Array<[subscription: (args: Args) => void, args: Args]> = []

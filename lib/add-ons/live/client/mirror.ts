@@ -48,8 +48,8 @@ type ArgsOf<Mutator extends Mutators[string]> = Parameters<Mutator> extends [unk
   : undefined extends Parameters<Mutator>[1] ? [args?: Parameters<Mutator>[1]] : [args: Parameters<Mutator>[1]]
 
 /**
- * Between the mirrors of one database. The owner '' is nobody: the copy is being purged. A delta has no `owner`, so
- * tabs of 0.9.0 and earlier ignore it.
+ * A message between the mirrors of one database. The owner '' announces a purge. A delta has no `owner`, so tabs of
+ * 0.9.0 and earlier ignore it.
  */
 type Message = Delta | { readonly owner: string } & (
   | { readonly asks: readonly string[] }
@@ -96,9 +96,9 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   readonly db: AnyLevel<K, V>
   /** 'live': up to date, and following. 'syncing': connecting, or catching up. The other two are final. */
   status: 'syncing' | 'live' | 'failed' | 'closed' = 'syncing'
-  /** The copy is the whole range as it was at some moment, though perhaps an old one. */
+  /** Whether the copy holds the whole range as of some moment, perhaps an old one. */
   complete = false
-  /** Why it has failed, or why the last attempt to connect did. While it is 'live': why its mutations wait. */
+  /** Why the copy, or its last attempt to connect, failed. While it is 'live': why its mutations wait. */
   error: CopyError | null = null
 
   readonly #owner: string
@@ -149,14 +149,14 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
       }
     })
     this.#ended = this.#run(urls.map(String), settings).finally(() => { db.detachResource(resource) })
-    // Without effect if it has opened before.
+    // `onFail` has no effect once `mirror()` has resolved.
     const reported = this.#ended.then(() => { onFail(this.#stop.signal.reason) }, onFail)
     if (!this.#isShared) return
     this.#awaitReport()
     onAbort(this.#stop.signal, onPageResume(() => { void this.#onResume() }))
     unlessBlocked(Promise.race([opened, reported]), waitMs).catch((error: Error) => {
       this.#end('failed', error)
-      // The read that is blocked keeps the mirror from ending.
+      // Reject now, because the blocked read keeps the mirror from ending.
       onFail(error)
     })
   }
@@ -208,7 +208,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
       const isInTime = await this.#requireOutbox().cancel(id)
       if (isFirst && !this.#stop.signal.aborted) {
         this.#announce(false)
-        // Like `sync()`, this ends a pause: the mutation may be what has held up the others.
+        // Like `sync()`, this ends the backoff: the mutation may have blocked the others.
         this.#requestSync([id])
       }
       if (isInTime !== undefined) return isInTime
@@ -237,7 +237,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         term.throwIfAborted()
         const leader = this.#leader = new Leader(this.#store, this.#outbox, this.#owner, settings, term, report => {
           const { code, status, message } = report.error ?? {}
-          // Its cause may be something that cannot be cloned.
+          // The error's `cause` may not be cloneable.
           const error = report.error && new Error(message)
           this.#tabs.post({ owner: this.#owner, report: { ...report, error }, code, status })
           this.#onReport(report)
@@ -251,14 +251,14 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
         })
         leader.requestSync([...this.#syncs.keys()])
         await leader.run(urls)
-        // After the loss of the lock, it asks for the lock again.
+        // Throwing makes `lead()` request a lost lock again.
         term.throwIfAborted()
       }, signal, () => this.#checking)
     } catch (error) {
       this.#end('failed', withStoreCode(error) as Error)
     }
     this.#tabs.close()
-    // A mutation that is under way finishes first. If the lock cannot be had, that mutation reports it.
+    // Let a running mutation finish. If the lock is unavailable, that mutation reports the error.
     if (this.#outbox !== null) await Promise.allSettled([this.#store.writers.lead(async () => {})])
     await this.#store.close()
   }
@@ -272,7 +272,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     }
   }
 
-  /** Other tabs may have changed the copy meanwhile. */
+  /** Other tabs may have changed the copy while this page was suspended. */
   async #onResume (): Promise<void> {
     await (this.#checking = this.#checkOwner())
     if (this.#stop.signal.aborted) return
@@ -325,7 +325,7 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.#onOpen()
     this.#unwatch()
     if (this.#leader === null || (isLive && this.#isShared)) this.#watch(withinMs)
-    // A new leader knows nothing of earlier calls.
+    // A new leader does not know the earlier `sync()` calls.
     if (this.#leader === null && isFirst && this.#syncs.size > 0) this.#requestSync([...this.#syncs.keys()])
     this.#setStatus(isLive ? 'live' : 'syncing', complete, error, changed)
     for (const id of synced) this.#syncs.get(id)?.[0]()
@@ -337,14 +337,14 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
       if (this.status === 'live') this.#setStatus('syncing', this.complete, null)
       if (!this.#isShared || this.#stop.signal.aborted) return
       this.#awaitReport()
-      // This page may be the one that was stopped. Its question would end the mirrors of a later login.
+      // This page may itself have been frozen. Its request would end the mirrors of a later login.
       await this.#checkOwner()
       if (this.#leader === null && !this.#stop.signal.aborted) this.#requestSync([])
     }, ms)
     this.#unwatch = () => { clearTimeout(timer) }
   }
 
-  /** Without a report, another tab has stopped with a lock that cannot be taken, or with an open transaction. */
+  /** Shows an error if no report arrives: another tab is then frozen, holding a lock or an open transaction. */
   #awaitReport (): void {
     const reported = new Promise<void>(resolve => { this.#unwatch = resolve })
     unlessBlocked(reported, PAGE_WAIT_MS).catch((error: Error) => { this.#setStatus('syncing', this.complete, error) })
@@ -354,14 +354,14 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     if (this.#stop.signal.aborted) return
     this.#stop.abort(error)
     this.#unwatch()
-    // At once: from here on, the data may become another user's. If it fails, so does the close of the store.
+    // Close immediately, because the data may now become another user's. `Store.close()` reports any failure.
     this.db.close().catch(() => {})
     for (const [, reject] of this.#syncs.values()) reject(error)
     this.#setStatus(status, false, status === 'failed' ? error : null)
   }
 
   #setStatus (status: Copy['status'], complete: boolean, error: Error | null, changed = false): void {
-    // Watchers also hear of a report without news: a tab may have died before it could announce its batch.
+    // Notify watchers even without a change: a tab may have died before announcing its batch.
     if (!changed && status === this.status && complete === this.complete && error === this.error) return this.#notify()
     Object.assign(this, { status, complete, error })
     this.dispatchEvent(new Event('change'))
@@ -382,7 +382,7 @@ export async function purge (db: AnyLevel): Promise<void> {
   const store = new Store(db)
   tabs.post({ owner: '', asks: [] })
   const running = pageRunning()
-  // A head that cannot be read is no reason to keep the copy. Null: the read was interrupted.
+  // An unreadable outbox must not prevent the purge. Null means that the read was interrupted.
   const reading = store.lastMutation().then(last => running.aborted ? null : last, () => undefined)
   const purging = tabs.lead(async (held, hasLost) => {
     const before = await reading

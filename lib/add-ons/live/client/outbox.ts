@@ -7,7 +7,7 @@ import { errorOf, withStoreCode } from '../../../base/page/error.ts'
 import type { OutboxHead, Row, State, Store } from './store.ts'
 import { fromBytes, HEAD, outboxOf } from './store.ts'
 
-/** A call of `mutate()`. `id` is what that has resolved with. */
+/** A call of `mutate()`, with the `id` that it returned. */
 export interface Mutation { id: string, name: string, args: any }
 
 export interface OutboxContents {
@@ -17,42 +17,40 @@ export interface OutboxContents {
   rejected: Array<Mutation & { reason: string }>
 }
 
-/** What the next request may carry. */
 export interface PushPlan {
-  /** Of its mutations. With 0, it only reads. */
+  /** The maximum number of mutations. With 0, the request only reads. */
   readonly limit: number
-  /** The id of a mutation that the server is to reject unseen. */
+  /** The id of a mutation to replace by `SKIP`, which the server rejects. */
   readonly skip: string | undefined
-  /** It only tests whether pushes reach a server. */
+  /** Whether the request only tests that pushes reach a server. */
   readonly isProbe: boolean
 }
 
-/** What one request carries. */
 export interface OutgoingRequest {
   readonly push?: Push
   readonly isProbe?: boolean
-  /** `sent` of the head before this request. */
+  /** `OutboxHead.sent` before this request. */
   readonly sentBefore: number
   /** The device, if an earlier request had undecided mutations that this one lacks. */
   readonly watched: string | null
 }
 
-/** What the leader stores at once. */
+/** Server data that the leader stores atomically. */
 export interface Update {
   readonly changes: Change[]
-  /** The changes replace all data. */
+  /** Whether the changes replace all data. */
   readonly isReplacement: boolean
-  /** The changes have the effects of the mutations that this tells of. */
+  /** Identifies the mutations whose effects `changes` include. */
   readonly answer?: Answer | undefined
 }
 
-/** `at`: when it was made; 0.5.0 has not stored that. A cancelled mutation has the name `SKIP`. */
+/** `at` is the creation time, which 0.5.0 did not store. A cancelled mutation has the name `SKIP`. */
 type Entry = Call & { at?: number, reason?: string }
 
 const PENDING_MAX = 1000
-/** More than can be in doubt at once. */
+/** How many cancelled ids are remembered: more than can be in doubt at the same time. */
 const CANCELLED_MAX = 200
-/** Of a push, beside its user and mutations. */
+/** A push's size without its user and mutations. */
 const ENVELOPE_BYTES = 100
 
 const keyOf = (n: number): string => String(n).padStart(16, '0')
@@ -118,13 +116,13 @@ export class Outbox {
     })
   }
 
-  /** Resolves with whether it was in time, or with undefined while only a server can tell. */
+  /** Resolves with whether the mutation was cancelled in time, or undefined while only a server knows. */
   cancel (id: string): Promise<boolean | undefined> {
     return this.#locked(async (head, held) => {
       const pending = await this.#entries(head.done, head.last)
       const entry = pending.find(each => each.id === id)
       if (entry !== undefined && entry.name !== SKIP) {
-        // It keeps its number, because a server or a backup may know it.
+        // The entry keeps its number, which a server or a backup may know.
         Object.assign(entry, { name: SKIP, args: undefined })
         if (entry.n > head.sent) noteCancelled(head, id)
         const [rows, state]: [Row[], State | undefined] = [[[keyOf(entry.n), entry]], await this.#store.read()]
@@ -137,13 +135,13 @@ export class Outbox {
 
   hasPending (term: AbortSignal): Promise<boolean> { return this.#locked(async ({ done, last }) => last > done, term) }
 
-  /** What the next request carries. Its mutations are marked as sent first. `term`: of the leader. */
+  /** Builds the next request, and first marks its mutations as sent. `term` aborts when leadership ends. */
   next (isLive: boolean, { limit, skip, isProbe }: PushPlan, term: AbortSignal): Promise<OutgoingRequest> {
     return this.#locked(async (head, held) => {
       const { device, done, sent, last } = head
       const { user } = this.#settings
       const reading = { sentBefore: sent, watched: sent > done ? device : null }
-      // What is written offline stays out of doubt until a server has answered.
+      // Offline mutations stay unsent, and so never in doubt, until a server has answered.
       if (limit === 0 || last === done || (sent === done && !isLive)) return reading
       // No server has a record of this device, so it runs nothing.
       const probe = { user, device: '-', mutations: [{ n: 1, id: '-', name: SKIP }] }
@@ -162,7 +160,7 @@ export class Outbox {
     }, term)
   }
 
-  /** The request was turned away, so it has put nothing in doubt. */
+  /** Marks a refused request's mutations as unsent again. */
   unsend ({ sentBefore }: OutgoingRequest, term: AbortSignal): Promise<void> {
     return this.#locked(async (head, held) => {
       const sent = Math.max(sentBefore, head.done)
@@ -188,11 +186,11 @@ export class Outbox {
     for (const entry of entries.filter(({ n }) => n > head.done)) {
       if (head.device === null) head.claim ??= entry.id
       if (entry.name === SKIP && entry.n === head.done + 1 && entry.n > head.sent) {
-        // No server has to hear of it.
+        // This mutation was cancelled before being sent, so drop it.
         head.done = head.sent = entry.n
         rows.push([keyOf(entry.n), undefined])
       } else if (state?.complete) {
-        // A mutation that throws now shows nothing, and the server still decides it.
+        // A mutation that throws on replay has no local effect, but the server still decides it.
         await draft.run(entry).catch(() => {})
       }
     }
@@ -242,11 +240,11 @@ function settle (head: OutboxHead, pending: Entry[], answer: Answer, { push, sen
     }
   } else if (receipt === 'unknown') [end, head.isShared] = [head.last, true]
   else if (remembersMs !== undefined) {
-    // A copy of this profile may have sent the older ones.
+    // A copy of this browser profile may have sent the older mutations.
     for (const entry of pending) if (ageOf(entry) >= remembersMs) end = entry.n
     head.claim = push?.claim?.device
   } else if (receipt === 'forgotten') {
-    // What only this request has carried goes out again, once the device has a new record.
+    // Mutations first sent in this request are resent once the device has a new record.
     end = head.sent = Math.max(sentBefore, head.done)
     Object.assign(head, { device: null, claim: head.device })
   }

@@ -3,25 +3,25 @@ import { isRefused } from './connection.ts'
 import type { CopyError } from '../../../base/page/error.ts'
 import type { PushPlan, OutgoingRequest } from './outbox.ts'
 
-/** A lone mutation is given up after so many refusals in a row, each right after a probe that has passed. */
+/** A lone mutation is abandoned after this many consecutive refusals, each right after a successful probe. */
 const STRIKES_MAX = 5
 
-/** What the leader has learned from failed pushes: when to send the next one, and what it may carry. */
+/** Decides, from failed pushes, when to send the next one and what it may carry. */
 export class PushPolicy {
   /** Why the last push has failed, until one succeeds or nothing is pending. */
   error: CopyError | null = null
-  /** Of pushes, in a row. */
+  /** Counts consecutive failed pushes. */
   failures = 0
   /** The exponent of the next pause. */
   backoff = 0
-  /** A push has failed, and requests only read for now. */
+  /** Whether pushes are backing off, so requests only read. */
   isWaiting = false
   #limit = PUSH_MUTATIONS_MAX
   /** A mutation that was refused alone. */
   #suspect: { id: string, since: number, strikes: number } | undefined
   #isProbed = false
 
-  /** `patienceMs`: for how long a mutation must have been refused before it is given up. */
+  /** A mutation must have been refused for `giveUpMs` before it is abandoned. */
   plan (giveUpMs: number): PushPlan {
     const suspect = this.#suspect
     const isLost = suspect !== undefined && suspect.strikes >= STRIKES_MAX && Date.now() - suspect.since >= giveUpMs
@@ -32,10 +32,10 @@ export class PushPolicy {
     }
   }
 
-  /** A push that is as small as can be, and runs nothing, has reached a server. */
+  /** Records that a minimal no-op push has reached a server. */
   onProbe (): void { this.#isProbed = true }
 
-  /** The next request is a push with all that is in doubt. */
+  /** Makes the next request push all in-doubt mutations. */
   repeatAll (): void { [this.#limit, this.isWaiting] = [PUSH_MUTATIONS_MAX, false] }
 
   onFailure ({ push, isProbe }: OutgoingRequest, error: CopyError): void {

@@ -50,7 +50,7 @@ export class Range<K, V> {
     this.#lt = lte === undefined ? lt ?? (end || undefined) : lte + '\0'
   }
 
-  /** For an iterator over the bytes of the copy. */
+  /** The iterator bounds for `Store.data`. */
   get bounds (): { gte: Uint8Array, lt?: Uint8Array } {
     return { gte: fromBytes([btoa(this.#gte)]), ...this.#lt !== undefined && { lt: fromBytes([btoa(this.#lt)]) } }
   }
@@ -62,7 +62,7 @@ export class Range<K, V> {
     return this.#prefix + toBinary(this.#keys.encode(key))
   }
 
-  /** Throws LEVEL_DECODE_ERROR. Its `key` is in bytes if that is what cannot be decoded. */
+  /** Throws LEVEL_DECODE_ERROR, whose `key` is in bytes if the key itself cannot be decoded. */
   decode (storedKey: Uint8Array, storedValue: Uint8Array): [K, V] {
     const bytes = this.#prefix === '' ? storedKey : storedKey.subarray(this.#prefix.length)
     let key: unknown = bytes

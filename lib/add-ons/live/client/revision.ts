@@ -14,17 +14,17 @@ export type Records = [state: string | undefined, head: { readonly done: number,
 /** A tab of 0.9.0 or earlier keeps unknown fields when it stores the state again, but drops this white space. */
 const SEAL = '\n'
 
-/** The text to store for a state. It differs at each call. A copy that only reads must work without `crypto`. */
+/** Serialises a state with a new nonce. Avoids `crypto`, which a read-only copy must not require. */
 export function seal (state: object): string {
   return JSON.stringify({ ...state, nonce: String(Math.random()) }) + SEAL
 }
 
 export function isSealed ([state]: Records): boolean { return state?.endsWith(SEAL) === true }
 
-/** The head counts because `mutate()` of 0.9.0 or earlier leaves the state alone. */
+/** Includes the outbox head, because `mutate()` of 0.9.0 or earlier leaves the state unchanged. */
 export function revisionOf ([state, head]: Records): string { return [state, head?.done, head?.last].join() }
 
-/** Whether a tab of 0.9.0 or earlier could change the data, and leave this revision. */
+/** Whether a tab of 0.9.0 or earlier could change the data without changing this revision. */
 export function isAmbiguous (records: Records, { position }: { readonly position: string }): boolean {
   const [, head] = records
   return !isSealed(records) && (position === '' || head?.done !== head?.last)

@@ -6,7 +6,7 @@ import { toBinary } from './store.ts'
 export interface CollectionChanges<K = string, V = string> {
   readonly inserted: Array<[key: K, value: V]>
   readonly updated: Array<[key: K, value: V]>
-  /** With the values that they had. */
+  /** The deleted rows, with their last values. */
   readonly deleted: Array<[key: K, value: V]>
 }
 
@@ -48,7 +48,7 @@ function edited<K, V, Item> (items: Item[], edits: Array<Edit<K, V>>, itemOf: (r
 
 /** The decoded rows of a range, in key order. A row is decoded again only when its bytes change. */
 export class Rows<K, V> {
-  /** These two are replaced when they change, and never modified. */
+  /** `keys` and `values` are replaced on change, never modified. */
   keys: readonly K[] = []
   values: readonly V[] = []
   readonly #range: Range<K, V>

@@ -8,12 +8,12 @@ import { revisionOf, seal } from './revision.ts'
 import type { Tabs } from './tabs.ts'
 import { tabsOf } from './tabs.ts'
 
-/** Stored in the same batch as the data. Without it, the data are nobody's. */
+/** The copy's metadata, stored in the same batch as its data. Data without it have no owner. */
 export interface State {
   /** The user and the path of the URL. */
   readonly owner: string
   readonly position: string
-  /** The data are the whole range, as it was at the position. */
+  /** Whether the data are the whole range as of `position`. */
   readonly complete: boolean
 }
 
@@ -21,9 +21,11 @@ export interface State {
 export interface OutboxHead {
   readonly owner: string
   device: string | null
-  /** Without a device: the id to ask for. It is fixed before a mutation leaves, so that a backup asks for the same. */
+  /** The device id to request. Fixed before any mutation leaves the outbox, so that a backup requests the same id. */
   claim?: string | undefined
-  /** Another copy of this profile has used the device. It is given up when no mutation is pending. */
+  /**
+   * Whether another copy of this browser profile has used the device, which is then dropped once nothing is pending.
+   */
   isShared?: boolean
   /** The ids of the last mutations that were cancelled in time. */
   cancelled?: string[]
@@ -37,7 +39,7 @@ export interface OutboxHead {
 export interface LastMutation {
   readonly owner: string
   readonly n: number
-  /** Only while it is pending. */
+  /** Undefined unless the mutation is pending. */
   readonly id: string | undefined
 }
 
@@ -54,7 +56,7 @@ const STATE = 'state'
 const LEADER = 'leader'
 const WRITER = 'writer'
 export const HEAD = 'head'
-/** Ends the owner of a copy with mutators. A mirror that cannot undo mutations takes that copy for somebody else's. */
+/** The suffix of `owner` for a copy with mutators. A mirror that cannot undo mutations treats that copy as foreign. */
 export const WRITABLE = '+'
 
 function isOwnOutbox (ofOutbox: string | undefined, owner: string): boolean {
@@ -90,9 +92,12 @@ export class Store {
   readonly data: Sublevel<Uint8Array, Uint8Array>
   /** Mutations by their number, and the head. */
   readonly outbox: Sublevel<string, any>
-  /** What the server has for each key that a pending mutation has written. */
+  /** The server's value of each key that a pending mutation has written. */
   readonly undo: Sublevel<string, Change>
-  /** A short lock for all that mutations touch. Its message says that the outbox has changed; true: it has grown. */
+  /**
+   * A briefly held lock for everything that mutations touch. Its messages announce outbox changes; true means a new
+   * mutation.
+   */
   readonly writers: Tabs<boolean>
   /** Called after each batch of this tab that leaves the copy complete. */
   onDelta: ((delta: Delta) => void) | undefined
@@ -158,8 +163,8 @@ export class Store {
   }
 
   /**
-   * Hands the outbox to the same user at another URL. That may select another range, so all that is pending is
-   * rejected. The device is given up, because a push to the old URL may still arrive.
+   * Hands the outbox to the same user at another URL. That URL may select another range, so all pending mutations are
+   * rejected. The device is dropped, because a push to the old URL may still arrive.
    */
   async #rejectedRows ({ done, sent, last, cancelled }: OutboxHead, owner: string): Promise<Row[]> {
     const entries: Array<[string, Call]> = await this.outbox.iterator({ lt: HEAD }).all()
@@ -170,7 +175,7 @@ export class Store {
     ]
   }
 
-  /** `held`: of the lock that allows the write. A change of a complete copy needs its `state`, for the revision. */
+  /** `held` is the lock's signal. Changing a complete copy requires `state`, to advance the revision. */
   async write (
     held: AbortSignal, changes: readonly Change[], state?: State, outbox: Row[] = [], undo: Row[] = []
   ): Promise<void> {

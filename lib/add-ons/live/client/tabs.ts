@@ -7,20 +7,19 @@ import { browserStoreOf, guardKeys } from '../../../base/page/shared-store.ts'
 import { requestWebLock } from '../../../base/page/web-lock.ts'
 import { abortable } from '../../../base/wait.ts'
 
-/** The mirrors that share a database: one at a time writes, and they can tell each other things. */
+/** A lock and a message channel for the mirrors that share a database. */
 export interface Tabs<Message> {
   /**
-   * Runs `fn` when those that asked before have finished. Rejects if `signal` aborts before that. `fn` must not write
-   * once `held` has aborted: with `signal`, or because the lock was lost. If it rejects after a loss, it runs again.
-   * `hasLost`: this call has lost the lock before, so later calls may have had it. A fencing token is stored only after
-   * `prepare()`.
+   * Runs `fn` under the lock, in call order. Rejects if `signal` aborts first. `fn` must not write once `held` has
+   * aborted, through `signal` or a lost lock. If `fn` rejects after a loss, it runs again. `hasLost` means that later
+   * calls may have held the lock meanwhile. A fencing token is stored only after `prepare()`.
    */
   lead<Result> (
     fn: (held: AbortSignal, hasLost: boolean) => Promise<Result>, signal?: AbortSignal, prepare?: () => unknown
   ): Promise<Result>
   /** Calls `write()`, whose writes commit only under the lock with the signal `held`. */
   write (held: AbortSignal, write: () => Promise<void>): Promise<void>
-  /** To all others. */
+  /** Broadcasts to all other mirrors. */
   post (message: Message): void
   close (): void
 }
@@ -45,7 +44,7 @@ function enqueue<Result> (queue: Queue, signal: AbortSignal | undefined, fn: () 
 
 /** The IndexedDB of a page or worker, which all tabs and workers of its site share. */
 export function sharedStoreOf (db: AnyLevel): BrowserStore | undefined {
-  // A test environment such as happy-dom has null there, and no other tabs.
+  // In test environments such as happy-dom, `locks` is null, and no other tabs exist.
   return 'isSecureContext' in globalThis && globalThis.navigator?.locks !== null ? browserStoreOf(db) : undefined
 }
 
@@ -69,7 +68,7 @@ export function tabsOf<Message> (
     channel.onmessage = ({ data }) => { onMessage(data) }
     /** One call at a time asks for the lock. So calls keep their order after a loss, and other tabs get their turn. */
     const queue = { last: Promise.resolve() }
-    /** Why the lock could not be had, the last time. The calls that were waiting then have waited for the same. */
+    /** The last failure to acquire the lock. Calls queued at that time waited too, and so share it. */
     let refusal: unknown
     return {
       lead (fn, signal, prepare) {

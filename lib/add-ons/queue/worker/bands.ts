@@ -8,22 +8,22 @@ import { isPlain } from '../storage.ts'
 
 export interface Choice {
   readonly places: string[]
-  /** If there are no places: when to ask again, unless the worker is woken first. */
+  /** If no job was chosen: the delay before asking again, unless woken earlier. */
   readonly waitMs: number
-  /** The lock to take before the claim, if some places are those of suspects. */
+  /** The lock to take before claiming, if some jobs are crash suspects. */
   readonly lock?: SuspectLock | undefined
 }
 
-/** What a worker can do for suspects. */
+/** A worker's capacity for jobs suspected of causing crashes. */
 export interface SuspectCapacity {
-  /** The strongest lock that it can take. */
+  /** The strongest lock available to the worker. */
   readonly lock: SuspectLock
   readonly slots: number
-  /** Asked for the place of the first suspect that has to run alone. */
+  /** Returns how soon the worker could run this suspect alone. */
   isolation (place: string): Isolation
 }
 
-/** A worker that lets its jobs end asks this often whether that is still worth it. */
+/** How often a draining worker checks whether draining is still worthwhile. */
 const DRAIN_CHECK_MS = 1000
 
 /** Chooses the jobs that one worker claims next, from a `Finder` for each band that the queue uses. */
@@ -36,11 +36,11 @@ export class Bands {
   readonly #finders = new Map<string, Finder>()
   /** The bands of each priority, from the highest. */
   #ranks: string[][] = []
-  /** True also until the feed has shown which bands there are. */
+  /** Initially true, until the feed has listed the bands. */
   #isPaused = true
-  /** By the monotonic clock. */
+  /** The earliest time for another claim, by the monotonic clock. */
   #notBefore = 0
-  /** A suspect waits for the exclusive lock, so no further ones take the shared lock. */
+  /** Whether a suspect awaits the exclusive lock, which blocks new shared locks. */
   #needsExclusive = false
 
   constructor (
@@ -67,7 +67,7 @@ export class Bands {
     this.#wake()
   }
 
-  /** Up to `count` places. With `suspects`, the first may be those of suspects. */
+  /** Chooses up to `count` job keys. With `suspects`, crash suspects come first. */
   next (count: number, suspects?: SuspectCapacity): Choice {
     const blockedMs = this.#isPaused ? Infinity : Math.ceil(this.#notBefore - this.#storage.env.now())
     if (blockedMs > 0) return { places: [], waitMs: blockedMs }

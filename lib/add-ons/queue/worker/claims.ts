@@ -23,67 +23,66 @@ import type { Operation, OperationSink, Storage } from '../storage.ts'
 import { BATCH_CHARS, digitsOf, isPlain, parseObject, within } from '../storage.ts'
 import type { Rate, Results } from '../types.ts'
 
-/** What one transaction of a worker has done. */
 export interface BatchResult {
-  /** For each recorded run. */
+  /** One verdict per recorded run. */
   readonly verdicts: readonly Verdict[]
-  /** For each ending that had room, whether its claim was still there. */
+  /** For each ending that fitted into the transaction, whether its claim still existed. */
   readonly ended: boolean[]
-  /** The places of the jobs that went back without having begun. */
+  /** The keys of jobs that were requeued without starting. */
   readonly returned: string[]
   readonly claims: Claim[]
-  /** The wanted places that are empty now. */
+  /** The requested job keys that no longer exist. */
   readonly gone: string[]
-  /** Another worker has wanted some of the same jobs. */
+  /** Whether another worker took some of the requested jobs. */
   wasRace: boolean
-  /** A wanted suspect has to wait until no other suspect runs. */
+  /** Whether a requested suspect must wait until no other suspect runs. */
   needsExclusive?: boolean
-  /** For so long, the rate or a pause lets no claim succeed. */
+  /** How long the rate limit or a pause blocks further claims. */
   waitMs: number
 }
 
-/** What a worker tells in its lease. */
+/** Supplies the status stored in a worker's lease. */
 export interface LeaseSource {
   notes (): LeaseNotes
-  /** One of the notes, which each claim compares with the stored one. */
+  /** Whether colocated workers may run jobs. Each claim compares this with the stored lease. */
   hasNeighbours (): boolean
 }
 
-/** The wanted places that a rate leaves room for. */
+/** The requested jobs that the rate limit admits. */
 interface Admitted {
   readonly window: RateWindow
   readonly places: readonly string[]
   readonly empty: readonly string[]
 }
 
-/** A worker that does not know the size of its jobs yet asks for so many. */
+/** How many jobs a worker requests before it knows their size. */
 const FIRST_CLAIMS = 16
-/** A claim that finds the queue paused is repeated after this time, unless the feed has shown the pause by then. */
+/** The retry delay after a claim finds the queue paused, unless the feed reports the pause first. */
 const PAUSED_MS = 100
-/** One in so many claims writes the fences. */
+/** `Storage.fences` are written once per this many claims. */
 const FENCE_CLAIMS = 4096
 
 /** The writes of one worker. Apart from renewals and `complete()`, one runs at a time. */
 export class Claims {
   readonly worker: string
-  /** The lease may be stored. */
+  /** Whether this worker's lease may be stored. */
   hasLease = false
-  /** The lease that was last stored says that neighbours may run jobs. */
+  /** The value of `hasNeighbours` in the last stored lease. */
   hasNotedNeighbours = false
-  /** How many jobs fit into a transaction, judging by the last ones. Any more would be downloaded in vain. */
+  /** How many jobs fit into a transaction, estimated from recent ones. Reading more would be wasted. */
   jobsPerBatch = FIRST_CLAIMS
   readonly #storage: Storage
   readonly #policy: Policy
   readonly #rules: EndingRules
   readonly #lease: LeaseSource
   readonly #prefixes: [plain: string, other: string]
-  /** The places of jobs that are claimed without their error. */
+  /** The keys of jobs to claim without their error text, to save space. */
   readonly #shrunk = new Set<string>()
-  /** Has the second key from the first claim outside of the plain band on. */
+  /** Includes the second lease key after the first claim outside the plain band. */
   #leaseKeys: string[]
   #count = 0
   #renewals = 0
-  /** The first number that a transaction with an unknown outcome may have given to a claim. */
+  /** The lowest claim number used by a transaction with an unknown outcome. */
   #firstInDoubt: number | null = null
 
   constructor (storage: Storage, policy: Policy, rules: EndingRules, lease: LeaseSource) {
@@ -96,10 +95,10 @@ export class Claims {
     this.#prefixes = runningPrefixes(storage, this.worker)
   }
 
-  /** Call `recover()` before claiming more. */
+  /** Whether a claim's outcome is unknown. If so, call `recover()` before claiming more. */
   get isInDoubt (): boolean { return this.#firstInDoubt !== null }
 
-  /** The database may have claims of this worker that it has ended before, as after a restore. */
+  /** Makes `recover()` reread all claims, since a restore may have brought finished ones back. */
   markAllInDoubt (): void {
     this.#firstInDoubt = 0
     this.hasLease = true
@@ -113,9 +112,9 @@ export class Claims {
   }
 
   /**
-   * Commits runs, ends jobs and claims others, in one transaction and in that order. Only `slots` of the claimed jobs
-   * start at once, which counts on all runs committing. Suspects need a `lock`. With runs, it rejects with
-   * LEVEL_CONFLICT where it would queue for a key, because all of the worker's jobs would wait there for one of them.
+   * Commits recorded runs, ends jobs and claims others, in that order, in one transaction. Only `slots` claimed jobs
+   * start immediately, assuming all runs commit. Suspects need a `lock`. With runs, it rejects with LEVEL_CONFLICT
+   * instead of queuing for a contended key, which would stall all the worker's jobs.
    */
   endAndClaim (
     runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,
@@ -127,7 +126,9 @@ export class Claims {
     return ending !== undefined && isAlone ? this.#commitOrSplit(ending, commit) : commit()
   }
 
-  /** A death also moves the previous one of its id. If both are too large for one transaction, they get one each. */
+  /**
+   * Runs `commit`. If a death is too large, moves the id's previous dead letter in a separate transaction, and retries.
+   */
   async #commitOrSplit<Result>({ to, job }: JobEnding, commit: () => Promise<Result>): Promise<Result> {
     const storage = this.#storage
     try {
@@ -149,7 +150,7 @@ export class Claims {
     const first = this.#count
     this.#count += places.length
     if (!places.every(isPlain)) this.#leaseKeys = leaseKeys(storage, this.worker)
-    // One call costs less than two, although it brings the values of the jobs that end.
+    // One read is cheaper than two, although it needlessly fetches the ending jobs' values.
     const keys = endings.map(({ key }) => key)
     const rate = places.length > 0 ? this.#policy.rate : undefined
     const hasNeighbours = this.#lease.hasNeighbours()
@@ -160,7 +161,7 @@ export class Claims {
     try {
       const result = await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
         const load = (): Promise<void> => loadEndings(draft, endings, keys, jobs)
-        // All read in the same round trip. After that, `load()` has only the writes of the runs to look up.
+        // These reads share one round trip. The second `load()` only rereads keys that the runs wrote.
         const [verdicts = [], admitted] = runs.length === 0 && rate === undefined
           ? []
           : await Promise.all([
@@ -208,7 +209,7 @@ export class Claims {
     }
   }
 
-  /** Finds the claims that are in doubt. Their transaction has read the lease, so it cannot commit after this. */
+  /** Finds the claims in doubt. Rewriting the lease fences their transaction, which read it, from committing later. */
   async recover (): Promise<Claim[]> {
     const storage = this.#storage
     const ranges =
@@ -237,14 +238,14 @@ export class Claims {
     const draft = new QueueDraft(this.#storage, tx)
     const [isHeld] = await Promise.all([holding, loadEndings(draft, [ending], [])])
     if (isHeld !== true) return false
-    // First, so that the results can add a job with the same id.
+    // End the job first, so that `results` can reuse its id.
     await this.#rules.write(draft, ending)
     await draft.flush()
     await results(tx)
     return true
   }
 
-  /** A plain write, which no challenge can make conflict. An idle worker does not register a removed queue again. */
+  /** Renews the lease with a plain write, which cannot conflict. Only a busy worker re-registers a removed queue. */
   async renew (isBusy: boolean): Promise<void> {
     const hasNeighbours = this.#lease.hasNeighbours()
     const operations = this.#putLease<Operation[]>([])
@@ -266,7 +267,7 @@ export class Claims {
     return this.#storage.read(tx => this.#storage.has(tx, keys))
   }
 
-  /** Gives back all claims, with their attempts, and deletes the lease. */
+  /** Requeues all claimed jobs, refunds their attempts, and deletes the lease. */
   async release (): Promise<void> {
     const storage = this.#storage
     while (this.hasLease) {
@@ -276,7 +277,9 @@ export class Claims {
     this.#firstInDoubt = null
   }
 
-  /** Reads no job. There is no room for prefetched ones, which would start later than the rate has counted them. */
+  /**
+   * Applies the rate limit without reading payloads. Admits no prefetched jobs, which would start later than counted.
+   */
   async #admit (draft: QueueDraft, rate: Rate, places: readonly string[], slots: number): Promise<Admitted> {
     const storage = this.#storage
     const [window, areThere] = await Promise.all([
@@ -290,7 +293,7 @@ export class Claims {
     }
   }
 
-  /** It stops at the first place whose job is not loaded. */
+  /** Claims jobs in order, stopping at the first that is not loaded. */
   #claim (
     draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number,
     lock: SuspectLock | undefined
@@ -310,7 +313,7 @@ export class Claims {
       else {
         if (!draft.hasRoom(found.length)) break
         const waiting = parseWaiting(place, found)
-        // A worker of 0.6.0 that revokes the lease counts the attempt of a prefetched job too.
+        // Do not prefetch retries: if 0.6.0 revokes the lease, prefetched jobs lose an attempt too.
         if (claims.length >= slots && waiting.attempts > 0) break
         const key = isPlain(place)
           ? this.#prefixes[0] + digitsOf(first + i) + idMark(waiting.id)
@@ -331,7 +334,7 @@ export class Claims {
     }
   }
 
-  /** Writes what goes with claims. No job runs without a stored lease: that is how other workers find it. */
+  /** Writes the lease and fences when needed. Other workers find running jobs only through their lease. */
   #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
     const storage = this.#storage
     if (first % FENCE_CLAIMS + count >= FENCE_CLAIMS) for (const key of storage.fences) draft.put(key, '')
@@ -347,9 +350,9 @@ export class Claims {
     const { attempts } = this.#policy
     const { excused = 0 } = job
     if (isDying(job) || spentAttempts(job) >= attempts) return { onDeadFailures: 0, ...job, dueKey }
-    // Programs recognise the last attempt by its number, so those that make up for crashes repeat the previous one.
+    // Programs recognise the last attempt by its number, so extra attempts after crashes repeat the previous number.
     if (excused > 0 && job.attempts + 1 >= attempts) return { ...job, excused: excused - 1, dueKey }
-    // The job was just parsed. In V8, a spread copy with a further field is slow to make and to read.
+    // Mutate the freshly parsed job: in V8, a spread with an added field is slow to create and read.
     return Object.assign(job, { attempts: job.attempts + 1, dueKey })
   }
 

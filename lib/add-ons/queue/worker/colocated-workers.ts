@@ -1,21 +1,21 @@
-/** What a worker can do for a job that has to run alone: start it, let its other jobs end first, or neither. */
+/** When a worker can run a job alone: now, after draining its other jobs, or never. */
 export type Isolation = 'now' | 'soon' | 'never'
 
-/** How a worker holds suspects: beside other suspects, or as the only one. */
+/** Whether a crash suspect may run beside other suspects. */
 export type SuspectLock = 'shared' | 'exclusive'
 
-/** Why a worker lets its neighbours claim nothing: a suspect waits until their jobs have ended, or runs alone. */
+/** Why a worker blocks colocated workers' claims: a suspect is waiting for their jobs, or running alone. */
 export type ClaimStop = 'draining' | 'alone'
 
 interface ColocatedHost {
   /** The monotonic clock. */
   now (): number
   wake (): void
-  /** How soon the worker can be without jobs, if nobody waits for one that has run for so many leases. */
+  /** Returns how soon the worker can be idle: 'never' if a job has exceeded `leases` lease periods. */
   isolation (leases: number): Isolation
   /** Whether all of the worker's suspects have run for so long that other workers no longer wait for them. */
   hasOnlyLongSuspects (): boolean
-  /** Without it, the crash of another job spends an attempt of this worker's suspects, which may be their last. */
+  /** If false, another job's crash costs this worker's suspects an attempt, possibly their last. */
   readonly retrySharedCrashes: boolean
 }
 
@@ -64,7 +64,9 @@ export class ColocatedWorkers {
     return stop?.of === this ? stop.kind : undefined
   }
 
-  /** After a stop, the others may claim for as long as they had to wait, so that none starves. */
+  /**
+   * The time until claims may be blocked again. The break lasts as long as the previous block, to prevent starvation.
+   */
   get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
 
   /** How soon all other workers can be without jobs. */
@@ -74,7 +76,7 @@ export class ColocatedWorkers {
     return all.includes('never') ? 'never' : all.includes('soon') ? 'soon' : 'now'
   }
 
-  /** Whether another worker stops this one's claims. If so, that one learns when this one has no jobs left. */
+  /** Whether another worker blocks this one's claims. Wakes that worker once this one has drained. */
   mustYield (): boolean {
     const { stop } = this.#shared
     if (stop === undefined || stop.of === this) return false
@@ -82,7 +84,7 @@ export class ColocatedWorkers {
     return true
   }
 
-  /** Begins, changes or ends this worker's stop of the others' claims. It must not begin one while it makes way. */
+  /** Sets or clears this worker's block on the others' claims. Never start one while `mustYield()`. */
   setClaimStop (kind: ClaimStop | undefined): void {
     if (this.claimStop === kind) return
     const now = this.#host.now()

@@ -7,32 +7,32 @@ import type { Storage } from '../storage.ts'
 import { digitsOf, parseObject, TEXT, timeOf, timingOf, within } from '../storage.ts'
 import { WALL_CHECK_MS } from './supervisor.ts'
 
-/** With more due jobs than this, and than twice its concurrency, a worker leaves the feed. */
+/** The minimum backlog of due jobs at which a worker switches from the feed to reservations. */
 const BACKLOG_MIN = 256
 const RESERVED_MAX = 1000
-/** A reservation should last this long, judging by the previous one. */
+/** Reservations are sized to last about this long. */
 const RESERVATION_MS = 1000
 const GROWTH_MAX = 6
 /** The cursor returns to the head this often, for jobs that were reserved and not taken, or were committed late. */
 const CURSOR_MS = 10_000
 const YIELD_MS_MIN = 10
 const YIELD_MS_MAX = 400
-/** How long a job is left alone whose claim the database has refused. */
+/** How long to skip a job after the database refused its claim. */
 const REFUSED_MS = 60_000
 
 /**
- * Tells one worker which due keys of a band to claim, so that workers rarely want the same. Its answers are only hints:
- * a claim checks them. See `spec/queues.md`, "Finding jobs".
+ * Suggests which keys of a band a worker should claim, so that workers rarely collide. Claims verify these hints. See
+ * `spec/queues.md`, "Finding jobs".
  *
- * While few jobs are due, it follows the head of the queue in a feed, and a worker that has lost a race leaves new jobs
- * to the others for a moment. Under a backlog, workers reserve stretches of keys by advancing a shared cursor.
+ * - Following: while few jobs are due, a feed mirrors the queue's head. A worker that loses a race briefly backs off.
+ * - Reserving: under a backlog, workers reserve key ranges by advancing a shared cursor.
  *
- * Under a rate, a stretch could take any time, and all claims contend anyway. So each worker always follows the head.
+ * With a rate limit, workers always follow: a range could take arbitrarily long, and all claims contend anyway.
  */
 export class Finder {
-  /** The band may have due jobs that `next()` does not know yet, so lower priorities have to wait. */
+  /** Whether the band may have unseen due jobs, which lower priorities must wait for. */
   mayHaveMore = true
-  /** Under a rate: the last `next()` has left a due job to other workers, so lower priorities have to wait too. */
+  /** Whether the last rate-limited `next()` left a due job to other workers. Lower priorities must then wait. */
   isYielding = false
   readonly #storage: Storage
   readonly #hasRate: boolean
@@ -42,13 +42,13 @@ export class Finder {
   readonly #backlog: number
   readonly #onKeys: () => void
   readonly #wanted: Conditions
-  /** Sorted: the head of the queue, or a reservation. */
+  /** The sorted candidate keys: the queue's head, or a reservation. */
   #keys: string[] = []
   /** When the feed showed each key, by the monotonic clock. Reserved keys have no entry. */
   readonly #seenAt = new Map<string, number>()
-  /** The due keys with the mark of a suspect, which must hold up no others, and from when on each may be claimed. */
+  /** The earliest claim time of each crash suspect. Kept separately, so suspects block no other jobs. */
   readonly #suspects = new Map<string, number>()
-  /** How long this worker leaves a job to others. */
+  /** The backoff before claiming a job, after a lost race. */
   #yieldMs = 0
   #isWanted = false
 
@@ -63,7 +63,7 @@ export class Finder {
     this.#wanted = new Conditions(storage.env)
   }
 
-  /** Up to `count` keys to claim now. If there are none, `waitMs` tells when to ask again, unless `onKeys` is first. */
+  /** Returns up to `count` keys to claim. If there are none, ask again after `waitMs` or `onKeys`. */
   next (count: number): { keys: string[], waitMs: number | undefined } {
     const clocks = { wall: this.#storage.env.wall(), corrected: this.#storage.clock.now(), immediate: Infinity }
     const now = this.#storage.env.now()
@@ -88,7 +88,7 @@ export class Finder {
     return { keys: this.#pickRange(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
   }
 
-  /** Like `next()`, for the keys that have this mark. */
+  /** Like `next()`, for crash suspects of this class. */
   nextSuspects (mark: SuspectClass, count: number): { keys: string[], waitMs: number | undefined } {
     const now = this.#storage.env.now()
     const marked = [...this.#suspects].filter(([key]) => suspectClassAt(key) === mark)
@@ -96,14 +96,14 @@ export class Finder {
     return { keys: keys.sort().slice(0, count), waitMs: keys.length < marked.length ? REFUSED_MS : undefined }
   }
 
-  /** These keys are gone. `wasRace`: another worker wanted some of them too. */
+  /** Forgets claimed keys, and backs off if another worker competed for them. */
   onClaimed (keys: readonly string[], wasRace: boolean, tookMs: number): void {
     for (const key of keys) this.#remove(key)
     const longer = Math.min(YIELD_MS_MAX, Math.max(YIELD_MS_MIN, 2 * tookMs, this.#yieldMs))
     this.#yieldMs = wasRace ? longer * (1 + this.#storage.random()) : 0
   }
 
-  /** This worker has given a job back. That keeps its turn, although the feed is late or the cursor has passed it. */
+  /** Reinserts a job that this worker requeued, even if the feed is late or the cursor has passed it. */
   onReturned (key: string): void {
     this.#insert(key, -Infinity)
   }
@@ -131,7 +131,7 @@ export class Finder {
     }
   }
 
-  /** Mirrors the keys before `bound`, until there is a backlog or another bound is needed. Resolves with that one. */
+  /** Mirrors the keys before `bound`, until a backlog forms or the bound must change. Returns the new bound. */
   async #follow (bound: string | undefined, stop: AbortSignal): Promise<string | undefined> {
     const { owner, handle, env, clock } = this.#storage
     const prefix = this.#prefix
@@ -166,7 +166,7 @@ export class Finder {
         : Promise.race([mirror(signal), reach(timeOf(bound), signal)]))
   }
 
-  /** Resolves when the cursor has reached the jobs that are not due. */
+  /** Reserves key ranges until no due jobs remain after the cursor. */
   async #reserveAll (signal: AbortSignal): Promise<void> {
     const { env } = this.#storage
     let size = this.#concurrency
@@ -211,7 +211,7 @@ export class Finder {
     return !this.#hasRate && key !== undefined && timeOf(key) <= this.#storage.clock.now()
   }
 
-  /** The first keys; after a lost race, a random stretch. */
+  /** Picks the first `count` keys, or a random range after a lost race. */
   #pickRange (keys: string[], count: number): string[] {
     if (keys.length <= count) return keys
     const from = this.#yieldMs === 0 ? 0 : count * Math.floor(this.#storage.random() * keys.length / count)
@@ -224,7 +224,7 @@ export class Finder {
     this.#seenAt.clear()
   }
 
-  /** False unless the key has the mark of a suspect. */
+  /** Records the key if it is a suspect's, and returns whether it is. */
   #insertSuspect (key: string): boolean {
     if (suspectClassAt(key) === undefined) return false
     if (!this.#suspects.has(key)) this.#suspects.set(key, -Infinity)
@@ -246,7 +246,6 @@ export class Finder {
     this.#seenAt.delete(key)
   }
 
-  /** Where the key is, or belongs. */
   #indexOf (key: string): number {
     return countWhile(this.#keys, each => each < key)
   }

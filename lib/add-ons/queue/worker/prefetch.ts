@@ -2,7 +2,7 @@ import type { Environment, Timer } from '../../../base/env.ts'
 import type { Claim } from '../endings.ts'
 
 const JOBS_PER_SLOT = 3
-/** Claims that have not started after this time go back. */
+/** Prefetched jobs are requeued unless they start within this time. */
 const HOLD_MS = 200
 
 /**
@@ -32,7 +32,7 @@ export class PrefetchedClaims {
     this.#isWorthwhile &&= !hasResults
   }
 
-  /** Returns a function to call with the transaction's time, if it has ended jobs. */
+  /** Call when a transaction starts. If it ends jobs, pass its duration to the returned function. */
   onTransaction (): (tookMs: number) => void {
     const slowestMs = this.#slowestMs
     this.#slowestMs = 0

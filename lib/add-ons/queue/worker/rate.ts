@@ -2,7 +2,7 @@ import type { QueueDraft } from '../draft.ts'
 import { STOPWATCH_MS } from '../storage.ts'
 import type { Rate } from '../types.ts'
 
-/** Claims within one such part of the window are stored as one entry, with the time of the last. */
+/** Buckets per rate window. Each is stored as one entry, with its last claim's time. */
 const BUCKETS = 64
 
 type Claimed = [time: number, count: number]
@@ -33,7 +33,7 @@ export class RateWindow {
     return this.#claims.reduce((room, [, count]) => room - count, this.#rate.max)
   }
 
-  /** How long there is no room. */
+  /** The time until another job may be claimed. */
   get waitMs (): number {
     return this.room > 0 ? 0 : (this.#claims[0] as Claimed)[0] + this.#rate.perMs - this.#now
   }

@@ -1,7 +1,7 @@
 /**
- * A recorded run is one run of a function whose writes a later transaction commits. That transaction reads again what
- * the run has read, and takes the writes only if it finds the same. So the run takes effect as if it had happened
- * there, and the function need not run again when that transaction does. See `spec/queues.md`, "Results".
+ * A recorded run is one execution of a function, whose writes a later transaction commits. That transaction repeats the
+ * reads, and adopts the writes only if nothing changed. It can therefore retry without calling the function again. See
+ * `spec/queues.md`, "Results".
  */
 import { joined, splitLike } from '../../../base/batcher.ts'
 import { assert, codes, ReplicatorError } from '../../../base/errors.ts'
@@ -16,12 +16,12 @@ import { compareBytes } from '../../../wire/bytes.ts'
 import type { Storage } from '../storage.ts'
 
 /**
- * What a transaction has done with a run:
+ * The outcome of committing a recorded run:
  *
- *   committed  It has taken the writes.
- *   lost       The job's claim is gone.
- *   conflict   What the run has read has changed, so the function has to run again.
- *   apart      The run may still hold, and needs a transaction of its own.
+ * - `committed`: the writes were adopted.
+ * - `lost`: the job's claim is gone.
+ * - `conflict`: the reads are stale, so the function must run again.
+ * - `apart`: the run may still be valid, but needs its own transaction.
  */
 export type Verdict = 'committed' | 'lost' | 'conflict' | 'apart'
 
@@ -76,21 +76,21 @@ export class RecordedRun {
     this.#view = Transaction.viewOf(this.#tx)
   }
 
-  /** That of `tx`. Most functions do not ask for it. */
+  /** The transaction's abort signal, created lazily because few functions use it. */
   get signal (): AbortSignal { return (this.#controller ??= new AbortController()).signal }
 
   /** Whether a later transaction can check its reads. */
   get isRecorded (): boolean { return this.#observed !== null }
 
-  /** It has called a write that depends on what it has read. */
+  /** Whether the function called a write that depends on its reads. */
   get isWrite (): boolean { return this.#view.isWrite || this.#view.isEnsuring }
 
-  /** What it adds to the reads and writes of a transaction. */
+  /** The size of the run's reads and writes. */
   get bytes (): number { return this.#view.bytes + this.#observedBytes }
 
   get isSmall (): boolean { return isSmall(this.#view) && this.bytes <= SMALL_BYTES_MAX }
 
-  /** Runs the function, and records what `reading` has under the keys that it has read. */
+  /** Runs the function, and records the values that it read from `reading`. */
   async execute (storage: Storage, reading: Transaction, fn: (tx: Transaction) => Promise<unknown>): Promise<void> {
     try {
       const value = await fn(this.#tx)
@@ -112,14 +112,14 @@ export class RecordedRun {
     }
   }
 
-  /** Nobody waits for the function any more. */
+  /** Discards the run, and aborts its signal. */
   interrupt (error: unknown): void {
     this.#view.end()
     this.discard(error)
     ;(this.#controller ??= new AbortController()).abort(error)
   }
 
-  /** Its writes emit no events. It does nothing after the first call, or after `onCommitted()`. */
+  /** Drops the run's writes without emitting events. Does nothing once discarded or committed. */
   discard (error?: unknown): void {
     if (this.#isSettled) return
     this.#isSettled = true
@@ -135,7 +135,7 @@ export class RecordedRun {
     return this.#tx.settled()
   }
 
-  /** Adds the writes of the runs that still hold to `tx`, in their order. The verdicts count if `tx` commits. */
+  /** Adds the writes of still-valid runs to `tx`, in order. The verdicts apply only if `tx` commits. */
   static async adopt (
     storage: Storage, tx: Transaction, runs: readonly RecordedRun[], isBatch: boolean
   ): Promise<Verdict[]> {
@@ -154,13 +154,13 @@ export class RecordedRun {
       if (areHeld[i] !== true) return 'lost'
       const now = observations[i] ?? null
       if (now === null || !areSame(observed, now) || [...run.#reads.keys.values()].some(isWritten)) return 'conflict'
-      // A commit has one value for each key, and a feed has to show both.
+      // Two writes to one key need separate commits, so that feeds show both.
       if ([...run.#view.writes.operations].some(({ key }) => isWritten(key))) return 'apart'
       writes.take(run.#view.writes)
       return 'committed'
     })
     view.write(writes.operations, 0, false)
-    // The events of these writes come before those of the transaction's later ones. If it fails, its caller is told.
+    // Emit these writes' events before those of later writes. A failure reaches the transaction's caller.
     view.settled.then(() => {
       runs.forEach((run, i) => { if (verdicts[i] === 'committed') void run.onCommitted() })
     }, () => {})
@@ -168,7 +168,7 @@ export class RecordedRun {
   }
 }
 
-/** What `tx` finds for each of these reads; null if that is too much. */
+/** Repeats each run's reads in `tx`; null for a run that read too much. */
 async function observe (
   storage: Storage, tx: Transaction, reads: readonly KeyRecorder[]
 ): Promise<Array<Observation | null>> {
@@ -181,7 +181,7 @@ async function observe (
     stored.ttls(view, joined(ttlKeys)),
     ...reads.map(read => read.size === read.hashes.size ? [] : observeRanges(storage, tx, read))
   ])
-  // A TTL that starts with a pending commit has no deadline yet, and equals none.
+  // A TTL from a pending commit has no deadline yet. NaN makes it compare unequal.
   const deadlines = splitLike(ttlKeys, ttls.map(ttl => ttl === null ? null : ttl.deadline ?? NaN))
   return splitLike(keys, values).map((values, i) =>
     entries[i] == null ? null : [...values, ...deadlines[i] ?? [], ...entries[i]])

@@ -16,12 +16,12 @@ interface RenewerHost {
   onReleaseDue (): void
 }
 
-/** Renews a worker's lease. That outlasts the last job by a moment, so a trickle of jobs does not write it for each. */
+/** Renews a worker's lease. The lease briefly outlasts the last job, so that sporadic jobs do not each rewrite it. */
 export class LeaseRenewer {
-  /** The worker should delete its lease, between two of its transactions. */
+  /** Whether the worker should delete its lease between transactions. */
   isReleaseDue = false
   readonly #host: RenewerHost
-  /** No job was claimed since the last renewal was due. */
+  /** Whether no job was claimed during this renewal interval. */
   #isIdle = false
   /** When the last successful write of the lease began. */
   #renewedAt = -Infinity
@@ -34,7 +34,7 @@ export class LeaseRenewer {
     this.#isIdle = this.isReleaseDue = false
   }
 
-  /** Rejects when `signal` aborts, or a renewal fails. The next call then renews at once. */
+  /** Renews until `signal` aborts or a renewal fails, then rejects. The next call renews immediately. */
   async run (signal: AbortSignal): Promise<void> {
     const { env, claims, leaseMs, changed, isBusy, onRenewed, onReleaseDue } = this.#host
     for (let began = -Infinity; ;) {

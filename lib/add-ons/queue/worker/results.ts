@@ -1,4 +1,4 @@
-/** Commits a function of the user with the end of a job, and tells its errors from those of the database. */
+/** Commits the user's function together with a job's completion, and distinguishes its errors from the database's. */
 import type { ReplicatorError } from '../../../base/errors.ts'
 import { codes } from '../../../base/errors.ts'
 import type { Claims } from './claims.ts'
@@ -10,18 +10,19 @@ import type { Results } from '../types.ts'
 interface FunctionRun {
   readonly began: number
   ended?: number
-  /** What the function has thrown while its transaction could still read. */
+  /** The error that the function threw while its transaction was still healthy. */
   ownError?: unknown
 }
 
-/** The function has failed when it was the likely cause of so many failed transactions in a row. */
+/** The function fails after probably causing this many consecutive transaction failures. */
 const STRIKES_MAX = 3
-/** The database is not to blame for a timeout if a read takes less than this share of that time. */
+/** The database counts as responsive if a read takes less than this share of the write timeout. */
 const READ_SHARE = 0.05
 
 /**
- * Resolves with whether the claim was still there. Rejects if the function is to blame, or `signal` has aborted. After
- * an error of the database, it awaits `onRetry`, and tries again. `firstTry` replaces `claims.complete()` once.
+ * Commits `results` with the job's ending, and returns whether the claim still existed. Rejects if the function fails,
+ * or `signal` aborts. After a database error, awaits `onRetry`, and retries. `firstTry` replaces `claims.complete()`
+ * once.
  */
 export async function commitResults (
   storage: Storage, claims: Claims, ending: JobEnding, results: Results, signal: AbortSignal,
@@ -35,10 +36,10 @@ export async function commitResults (
     const observed: Results = async tx => {
       const run: FunctionRun = lastRun = { began: env.now() }
       try {
-        // The function may have run in other transactions before, and `attempt` tells it that.
+        // Include runs in earlier transactions in `tx.attempt`.
         await results(Object.assign(tx, { attempt: Math.max(tx.attempt, ++runs) }))
       } catch (error) {
-        // Another database has the same codes.
+        // The error may come from another database, so probe whether this one works.
         if (isTransient(error) && await succeeds(storage.has(tx, [storage.newProbeKey()]))) run.ownError = error
         throw error
       } finally {

@@ -8,7 +8,7 @@ import { Transaction } from '../../../replicator/transactions/transaction.ts'
 import { RecordedRun } from './recorded-run.ts'
 import type { Storage } from '../storage.ts'
 
-/** Ends a job in `tx`. `isHeld` tells whether its claim is stored. */
+/** Ends a job in `tx`. `isHeld`: whether its claim still exists. */
 type Body = (tx: Transaction, isHeld: Promise<boolean | undefined>) => Promise<boolean>
 
 interface Member {
@@ -25,17 +25,17 @@ interface Member {
 const WAIT_MS = 10
 
 /**
- * Runs the results of several jobs side by side, in one transaction that only reads. No run sees the writes of another.
- * A slow function keeps that transaction for its whole timeout, and the finished runs go on without it.
+ * Runs several jobs' result functions concurrently in one read-only transaction, isolated from each other's writes. A
+ * slow function may use the whole timeout; finished runs proceed without it.
  */
 export class RunGroup {
   readonly #storage: Storage
-  /** Those that have no answer yet. */
+  /** The members whose `add()` is still pending. */
   readonly #members = new Set<Member>()
   #hasBegun = false
   #running = 0
   #timer: Timer | undefined
-  /** Whether the state that the runs read is a snapshot. It is known only once a slow function has made it matter. */
+  /** Whether the runs read from a snapshot. Determined only when a function is slow. */
   #isSnapshot: boolean | undefined
 
   constructor (storage: Storage) {
@@ -45,8 +45,8 @@ export class RunGroup {
   get size (): number { return this.#members.size }
 
   /**
-   * Resolves with the finished run, or with null if it may not have read one state. Rejects with the error of the
-   * group's transaction, if that fails first.
+   * Resolves with the finished run, or null if its reads may be inconsistent. Rejects if the group's transaction fails
+   * first.
    */
   add (key: string, body: Body): Promise<RecordedRun | null> {
     assert(!this.#hasBegun, 'no run reads a state from before its handler has returned')
@@ -59,7 +59,7 @@ export class RunGroup {
   async run (signal: AbortSignal): Promise<void> {
     const options = { signal, [UNTRACED]: true }
     try {
-      // If the transaction runs again, the reads of its first run do not count.
+      // A retry of the transaction invalidates the first attempt's reads.
       this.#release(await this.#storage.transaction(async tx => !this.#hasBegun && await this.#runAll(tx), options))
       assert(this.#members.size === 0, 'the transaction of a group outlasts its functions')
     } catch (error) {
@@ -98,7 +98,7 @@ export class RunGroup {
     if (this.#running > 0) this.#releaseEarly(tx)
   }
 
-  /** A function may have caught the error of a read that the node is to blame for. */
+  /** Releases finished runs. A node's read failure invalidates them, since a function may have swallowed it. */
   #releaseEarly (tx: Transaction): void {
     if (tx.signal.aborted) return
     this.#release(this.#isSnapshot === true && Transaction.viewOf(tx).snapshot?.failure == null)

@@ -1,13 +1,13 @@
 /**
- * The steps by which the results of a job commit with the worker's batch:
+ * Commits a job's results with the worker's batch, through these states:
  *
- *   running   The function runs in a `RunGroup`. If it throws, the job fails, and no batch hears of it.
- *   waiting   Its recorded run waits for the next batch.
- *   apart     The batch has conflicted, failed or cannot take the run, so a transaction of its own commits it.
- *   again     The run does not hold, so the function runs again, in a transaction of its own.
+ * - running: the function runs in a `RunGroup`. If it throws, only its job fails.
+ * - waiting: the recorded run waits for the next batch.
+ * - apart: the batch conflicted, failed or declined the run, so the run commits separately.
+ * - again: the reads are stale, so the function reruns in its own transaction.
  *
- * A batch calls no function of the user and queues for none of its keys, so no job waits for another. In return, what a
- * function has read is read again. That pays only for small runs that seldom conflict, so others are not shared.
+ * A batch never calls user functions or queues for their keys, so no job waits for another. The cost is repeating the
+ * reads, so only small runs that seldom conflict are batched.
  */
 import { assert } from '../../../base/errors.ts'
 import { UNTRACED } from '../../../replicator/transactions/call.ts'
@@ -25,9 +25,9 @@ import type { Results } from '../types.ts'
 export type Offer = (run: RecordedRun) => Promise<Verdict>
 
 const GROUP_MAX = 256
-/** After a run that is not small, so many have to be small before results are shared again. */
+/** After a large run, batching resumes after this many small runs. */
 const PAUSE_AFTER_LARGE = 64
-/** The same, once the runs that missed their batch outnumber the others by `MISSES_MAX`. */
+/** Batching pauses for this many small runs once misses outnumber batched runs by `MISSES_MAX`. */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
 
@@ -37,11 +37,11 @@ export class SharedResults {
   readonly #signal: AbortSignal
   /** The group that begins in the next turn. */
   #group: RunGroup | null = null
-  /** Results get transactions of their own until so many more runs were small. */
+  /** The number of small runs left before batching resumes. */
   #pause = 1
   #misses = 0
 
-  /** `signal` ends all that is not submitted. */
+  /** `signal` aborts all transactions not yet submitted. */
   constructor (storage: Storage, claims: Claims, signal: AbortSignal) {
     this.#storage = storage
     this.#claims = claims
@@ -77,7 +77,7 @@ export class SharedResults {
     const { result } = run
     assert(result !== null, 'a group hands over only finished runs')
     try {
-      // A write may have failed on an observer's stale state, which only a transaction of its own finds out.
+      // The error may stem from an observer's stale data, so retry in a separate transaction.
       if ('error' in result && run.isWrite && storage.handle.isObserver) return 'conflict'
       if ('error' in result) throw result.error
       if (result.value === false) return 'lost'

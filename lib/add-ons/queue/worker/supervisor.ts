@@ -17,13 +17,13 @@ interface SupervisorHost {
   readonly policy: Policy
   readonly bands: { open (band: string): void, setPaused (isPaused: boolean): void }
   report (error: unknown): void
-  /** The feed has begun anew, as it does after a restore, and has this worker's lease. */
+  /** Called when a restarted feed contains this worker's lease, as after a restore. */
   onOwnLease (): void
-  /** A job has spent an attempt in the crash of another worker. */
+  /** Called when another worker's crash has cost a job an attempt. */
   onFailed (job: StoredJob): void
 }
 
-/** What is to be done about one key, unless that changes first. */
+/** A scheduled action for one control key, cancelled if the key changes. */
 interface Duty {
   waitMs (): number
   /** Resolves with the key's new value, or with how long to wait before the next try. */
@@ -33,12 +33,12 @@ interface Duty {
 
 /** A timer for a time of the wall clock is checked this often, because that clock may be set. */
 export const WALL_CHECK_MS = 60_000
-/** Spreads the workers that wait for the same moment, so that most of them hear of the first one's write. */
+/** Staggers workers with the same deadline, so that most see the first one's write. */
 const JITTER_MS = 50
 const RETRY_MS = 1000
 const TICK_CONCURRENCY = 8
 
-/** The part of each worker that follows `control`: it revokes silent leases, adds due ticks, and tells of bands. */
+/** Follows the sublevel `control` for one worker: revokes expired leases, adds scheduled jobs, and reports bands. */
 export class Supervisor {
   readonly #storage: Storage
   readonly #host: SupervisorHost
@@ -46,7 +46,7 @@ export class Supervisor {
   readonly #ticking: Array<Promise<unknown>> = []
   readonly #changed: Conditions
   #ticks = 0
-  /** The time of the log, as far as the feed has shown it. */
+  /** The latest log time seen in the feed. */
   #logTime = 0
 
   constructor (storage: Storage, host: SupervisorHost) {
@@ -81,7 +81,7 @@ export class Supervisor {
     }
   }
 
-  /** `isOld`: the value was written at some unknown time before. */
+  /** `isInitial`: the value comes from the feed's snapshot, so its age is unknown. */
   #set (key: string, text: string | undefined, isInitial = false): void {
     const band = this.#storage.bandAt(key)
     const watch = this.#storage.watchKey('')
@@ -116,7 +116,7 @@ export class Supervisor {
     const { policy, onFailed } = this.#host
     const lease = parseObject(text) as Lease | null
     if (typeof lease?.leaseMs !== 'number') return null
-    // A wall clock may hasten only the first miss, which a live worker undoes.
+    // Trust wall clocks only for the first missed renewal, which a live worker resets.
     const silentMs = isInitial && lease.misses === 0 ? Math.abs(env.wall() - lease.renewedAt) : 0
     let at = env.now() + challengeDelayOf(lease) - silentMs
     let needsAge = isInitial && lease.misses > 0
@@ -133,11 +133,11 @@ export class Supervisor {
     }
   }
 
-  /** Checks at once that no wrong clock has computed the next tick, and then waits for that. */
+  /** Checks the schedule's next tick for clock errors, then waits for that tick. */
   #scheduleDuty (key: string, text: string): Duty | null {
     const storage = this.#storage
     const { clock } = storage
-    // A duty lasts until its tick, so it keeps neither the payload nor the text.
+    // Drop the payload, since this closure lives until the tick.
     const { payload, ...schedule } = parseSchedule(text)
     const { next } = schedule
     if (typeof next !== 'number') return null
@@ -157,7 +157,7 @@ export class Supervisor {
     return duty
   }
 
-  /** A worker whose own clock is behind cannot tell when the schedule was stored, so it leaves that for later. */
+  /** Checks a new schedule's first tick. Postponed while this worker's clock is behind the log. */
   #stopwatchDuty (key: string): Duty {
     const storage = this.#storage
     const check = async (): ReturnType<Duty['run']> => {
@@ -171,7 +171,7 @@ export class Supervisor {
     return duty
   }
 
-  /** The worker's clock, as far as the log confirms it. */
+  /** Returns the worker's time, capped at log time plus `SKEW_MS_MAX`. */
   #checkedNow (): number {
     return Math.min(this.#storage.clock.now(), this.#logTime + SKEW_MS_MAX)
   }
@@ -201,7 +201,7 @@ export class Supervisor {
     else this.#set(key, next)
   }
 
-  /** Thousands of schedules may tick at midnight, and must leave room for the worker's other transactions. */
+  /** Limits concurrent duties, so that thousands of midnight ticks cannot starve the worker's other transactions. */
   #throttled (key: string, duty: Duty, run: Duty['run']): ReturnType<Duty['run']> {
     const turn = this.#ticks++ % TICK_CONCURRENCY
     const ticked = Promise.allSettled([this.#ticking[turn]])
@@ -210,7 +210,7 @@ export class Supervisor {
     return ticked
   }
 
-  /** A clock that jumps a year ahead must not use up a year of ticks, so they need the log's time too. */
+  /** Adds due ticks, bounded by log time, so that a clock jumping ahead cannot consume future ticks. */
   async #tick (key: string, next: number): ReturnType<Duty['run']> {
     const storage = this.#storage
     let until = storage.clock.now()
@@ -220,7 +220,7 @@ export class Supervisor {
     return await addTicks(storage, key.slice(storage.scheduleKey('').length), until, () => this.#checkedNow())
   }
 
-  /** The time of a quiet log is that of its last write, so this writes first. Undefined if the feed is late. */
+  /** Returns the current log time, after a write to advance it. Undefined if the feed is late. */
   async #askLogTime (): Promise<number | undefined> {
     const known = this.#logTime
     await this.#writeClock()

@@ -7,7 +7,7 @@ import type { Term } from '../types.ts'
 
 /** The most UTF-16 code units of a stored description. */
 export const DESCRIPTION_LENGTH_MAX = 65_536
-/** A schema that lies within more schemas than this becomes `{}`. */
+/** Schemas nested deeper than this become `{}`. */
 export const DESCRIPTION_DEPTH_MAX = 16
 
 const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object'] as const
@@ -26,13 +26,13 @@ export type DescribedType = typeof TYPES[number]
 export interface Description extends Partial<Record<typeof NUMBERS[number], number>> {
   type?: DescribedType | DescribedType[]
   format?: typeof FORMATS[number]
-  /** The choices. A `const` becomes the only choice. */
+  /** A `const` becomes an `enum` with one value. */
   enum?: Term[]
   readOnly?: true
   /** Look a name up with `Object.hasOwn()`. */
   properties?: Record<string, Description>
   required?: string[]
-  /** The values of the fields that `properties` does not name, as in a record. */
+  /** The schema of fields not listed in `properties`. */
   additionalProperties?: Description
   prefixItems?: Description[]
   items?: Description

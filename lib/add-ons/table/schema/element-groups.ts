@@ -1,10 +1,10 @@
-/** Tells by their values which elements of an array a schema can have made of which. It never calls the schema. */
+/** Matches the elements of a schema's input and output arrays by their values, without calling the schema. */
 import type { ValuePath } from '../json.ts'
 import { fieldNameOf, isPlain, leavesOf, valuesByName } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { isObject } from '../keys.ts'
 
-/** The schema has made the `outputs` of the `inputs`, and nothing shows which of which. Both are array positions. */
+/** Positions of input and output elements that correspond as sets, but cannot be paired further. */
 export interface Group {
   readonly inputs: number[]
   readonly outputs: number[]
@@ -19,7 +19,7 @@ export function pairOf ({ inputs, outputs }: Group): [input: number, output: num
   return inputs.length === 1 && outputs.length === 1 ? [inputs[0] as number, outputs[0] as number] : undefined
 }
 
-/** Divides the array at `path` and its output into the smallest groups that their values show. */
+/** Splits an array and the schema's output for it into the smallest matching groups. */
 export function groupElements (
   input: unknown[], output: unknown[], path: ValuePath, stamps: readonly string[]
 ): Group[] {
@@ -37,7 +37,8 @@ export function groupElements (
   const groups = divideWithout(defaults)
   if (defaults.size === 0) return groups
   const anywhere = new Set(output.flatMap(valuesOf))
-  // A default moves no value. If a pair has lost one to another, it may rest on a number that the schema has set.
+  // Adding a default never moves a value between elements. If a value seems to have moved, the elements may have been
+  // paired wrongly, by a number that the schema assigned.
   const keepsValues = ({ inputs, outputs }: Group): boolean => {
     const made = new Set(outputs.flatMap(at => valuesOf(output[at])))
     return outputs.length < inputs.length ||
@@ -56,8 +57,8 @@ function isStrippedFrom (input: unknown, output: unknown): boolean {
 }
 
 /**
- * The fields of objects within the elements that may have got a default: an input lacks them, and no output does.
- * `evidenceOf()` cannot tell those by counting, because an element can have several such objects, or none.
+ * Yields nested fields that may have received a default: some input lacks them, and no output does. `evidenceOf()`
+ * cannot find these by counting, because an element can have any number of nested objects.
  */
 function * innerDefaults (inputs: unknown[], outputs: unknown[], path: ValuePath, depth: number): Generator<string> {
   const [from, to] = [inputs, outputs].map(values => values.flat(Infinity).filter(isPlain)) as [Row[], Row[]]
@@ -91,7 +92,7 @@ const sidesOf = ({ inputs, outputs }: Group, all: Sides): Sides =>
 const folded = (fields: Array<[string, string]>): Fields =>
   new Map(fields.map(([name, text]) => [name, text.replace(/\s|\\[nrt]/g, '').toLowerCase()]))
 
-/** Gives a stripped field of the `inputs` the name under which one of its texts has come out. */
+/** Renames each stripped input field to the output field that holds one of its strings. */
 function renamed ({ inputs, outputs }: Sides): Fields[] {
   const made = outputs.flatMap(fields => [...fields])
   const [known, names] = [new Map(made), new Map(made.map(([name, text]) => [text, name]))]
@@ -102,7 +103,7 @@ function renamed ({ inputs, outputs }: Sides): Fields[] {
     new Map([...[...fields].map(([name, text]) => [aliases.get(name) ?? name, text] as const), ...fields]))
 }
 
-/** Splits a group by its best evidence, and then each part by its own. The first try ignores changed fields. */
+/** Splits a group recursively by the values that identify its elements, trying unchanged fields first. */
 function divide (group: Group, loose: Sides[], exact: Sides): Group[] {
   const { inputs, outputs } = sidesOf(group, exact)
   if (inputs.length < 1 || outputs.length < 1 || pairOf(group)) return [group]
@@ -118,7 +119,8 @@ function divide (group: Group, loose: Sides[], exact: Sides): Group[] {
         parts.get(key)?.[side].push(group[side][i] as number)
       }
     }
-    // The fields contradict each other if a part has lost or gained elements, and the group has not.
+    // If a subgroup grows or shrinks while the whole group does not, the fields contradict each other, so do not split
+    // by them.
     const growthOf = (part: Group): number => Math.sign(part.outputs.length - part.inputs.length)
     if ([...parts.values()].some(part => growthOf(part) !== 0 && growthOf(part) !== growthOf(group))) break
     if (parts.size > 1) return [...parts.values()].flatMap(part => divide(part, loose, exact))
@@ -127,7 +129,10 @@ function divide (group: Group, loose: Sides[], exact: Sides): Group[] {
   return isAnyOrderRight ? inOrder(group) : [group]
 }
 
-/** Tells the values that the schema has given to no further element. `withChanged`: also in a field that it changes. */
+/**
+ * Returns a test for values that identify elements, because the schema gave them to no additional element.
+ * `withChanged` includes fields that it changes.
+ */
 function evidenceOf ({ inputs, outputs }: Sides, withChanged: boolean): (value: [string, string]) => boolean {
   const [from, to] = [countValues(inputs), countValues(outputs)]
   const hasDrops = inputs.length > outputs.length
@@ -138,7 +143,7 @@ function evidenceOf ({ inputs, outputs }: Sides, withChanged: boolean): (value: 
     const defaults = lack === 0 ? lacked : 0
     const added = sum([lack - lacked, ...[...after].map(([text, n]) => n - (before.get(text) ?? 0))].filter(n => n > 0))
     const isChanged = added !== defaults
-    // A default that does not show as an added value may have taken the place of a dropped element's value.
+    // A default may go unnoticed if it equals a dropped element's value.
     if (isChanged && (!withChanged || (hasDrops && lacked > 0))) continue
     const isKept = (had: number, has = 0): boolean => hasDrops ? has <= had && (has > 0 || !isChanged) : has === had
     evidence.set(name, new Set([...before].filter(([text, n]) => isKept(n, after.get(text))).map(([text]) => text)))

@@ -1,6 +1,6 @@
 /**
- * Tells which element of an array a schema has made of which. It may have sorted, dropped and changed them, and
- * Standard Schema does not say how. See `spec/tables.md`, "Elements of arrays".
+ * Pairs a schema's input and output array elements. The schema may have sorted, dropped or changed them, which Standard
+ * Schema does not report. See `spec/tables.md`, "Elements of arrays".
  */
 import type { Fields, Group } from './element-groups.ts'
 import { areEqual, fieldsOf, groupElements, inOrder, pairOf, textOf } from './element-groups.ts'
@@ -34,12 +34,11 @@ function changeBetween (first: unknown[], second: unknown[]): Change {
   return String(first.sort()) === String(second.sort()) ? 'shuffled' : 'other values'
 }
 
-/** Groups the arrays of one input, and asks the schema about their order where the values leave a doubt. */
+/** Pairs array elements by value, and probes the schema where that is ambiguous. */
 export class ElementPairs {
   readonly #validate: Validate
   readonly #input: unknown
   readonly stamps: readonly string[]
-  /** By the name of an array's field. */
   readonly #orders = new Map<string, Order>()
   readonly #areNumbered = new Map<string, boolean>()
 
@@ -55,14 +54,14 @@ export class ElementPairs {
     if (!hasMoved && groups.every(pairOf)) return groups
     const all = { inputs: [...input.keys()], outputs: [...output.keys()] }
     const [name, to] = [fieldNameOf(paths.input), fieldsOf(output, paths.input, this.stamps)]
-    // Elements only seem to have moved if the schema has given one the old value of another, as when it numbers them.
+    // A schema that renumbers elements makes them look moved, so probe whether it keeps their order.
     if (input.length === output.length) {
       if (!this.#orders.has(name)) this.#orders.set(name, await this.#orderOf(to, paths))
       const order = this.#orders.get(name)
       if (order === 'kept' || (order === 'required' && !hasMoved)) return inOrder(all)
     }
     if (!hasMoved) return groups
-    // If the schema sets all that tells the elements apart, nothing shows whether it has also sorted them.
+    // If the schema assigns every distinguishing value, sorting cannot be detected.
     if (!this.#areNumbered.has(name)) this.#areNumbered.set(name, await this.#isSetByPosition(to, paths))
     return this.#areNumbered.get(name) === true ? [all] : groups
   }
@@ -83,7 +82,8 @@ export class ElementPairs {
       const hasTies = new Set(output.map(fields => fields.get(name))).size < output.length
       if (change === 'reversed' || (change === 'none' && hasTies)) compared.add(name)
     }
-    // Those parts can add up to a whole field, as with the same shifts on each day of a list that is sorted by day.
+    // Reversing only the ties of a sort can reverse a whole field, as in a list sorted by day with the same shifts on
+    // each day. So compare the fields together, too.
     const together = changeOf(fields => textOf([...fields].filter(([name]) => compared.has(name))))
     return together === 'shuffled' ? 'unknown' : order
   }
@@ -95,7 +95,7 @@ export class ElementPairs {
     return String(other?.map(textOf)) === String(output.map(textOf))
   }
 
-  /** What the schema makes of the array after `change`; undefined if it refuses that. */
+  /** Returns the schema's output for the array after `change`; undefined if rejected. */
   async #outputAfter (paths: PathPair, change: (array: unknown[]) => unknown): Promise<Fields[] | undefined> {
     const input = copyOf(this.#input) as Row
     change(valueAt(input, paths.input) as unknown[])

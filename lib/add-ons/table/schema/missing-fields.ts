@@ -27,7 +27,9 @@ export function addMissingFields (
   }
 }
 
-/** Whether each element has all its values at its position in `output`. Stripped fields do not count beside an id. */
+/**
+ * Whether each element keeps its values and position in `output`. Stripped fields are ignored if the elements have ids.
+ */
 function staysInPlace (stored: unknown[], output: unknown[], isStamp: (name: string) => boolean): boolean {
   if (!stored.every(isObject) || !output.every(isObject)) return isWithin(stored, output)
   const known = new Set<string>()
@@ -54,7 +56,6 @@ function agree (element: unknown, output: unknown, isStamp: (name: string) => bo
     Object.keys(element).every(name => !isTerm(output[name]) || output[name] === element[name] || isStamp(name))
 }
 
-/** The fields in which all these elements are equal. */
 function commonFields ([first, ...others]: unknown[]): unknown {
   if (others.length === 0) return first
   const isCommon = ([name, value]: [string, unknown]): boolean =>

@@ -1,13 +1,13 @@
 /**
- * A schema shows which fields it knows only for a row that it accepts. If it refuses the stored row, it is asked about
- * that row with some of the update's values. See `spec/tables.md`, "Unknown fields".
+ * A schema reveals which fields it knows only for a row that it accepts. So a rejected stored row is retried with some
+ * of the update's values. See `spec/tables.md`, "Unknown fields".
  */
 import { valuesByName } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { isObject } from '../keys.ts'
 import type { Issue } from '../types.ts'
 
-/** Each row has more of `given` than the one before it. The rows share values with the arguments. */
+/** Yields candidates that take increasingly more from `given`. They share values with the arguments. */
 export function * repairedRows (stored: Row, given: unknown, issues: readonly Issue[]): Generator<Row> {
   const paths = issues.map(({ path = [] }) =>
     Array.from(path, step => String(typeof step === 'object' ? step.key : step)))
@@ -27,7 +27,7 @@ function repairedAt (paths: string[][], stored: unknown, given: unknown): unknow
   return Object.fromEntries(fields)
 }
 
-/** `given`, with the fields of `stored` that it lacks, also in inner objects. */
+/** Deep-merges `given` over `stored`. */
 function merged (stored: unknown, given: unknown): unknown {
   if (!isObject(stored) || !isObject(given) || given instanceof Date) return given
   const fields = new Map(Object.entries(stored))

@@ -1,14 +1,14 @@
-/** Refuses an update in which the schema's upgrade of an old row has overwritten a value that the function has set. */
+/** Refuses an update if the schema, while migrating an old row, overwrote a value set by the update function. */
 import { quoted } from '../../../base/quoted.ts'
 import { invalidRow } from '../errors.ts'
 import { asStored, copyOf, equalsJson, valueAt } from '../json.ts'
 import type { Row } from '../keys.ts'
 import type { PathPair, Validate } from './element-pairs.ts'
 
-/** A value that the function has set, and that has come out of the schema as an old one. */
+/** A value that the update function set, and the schema reverted. */
 export interface Suspect {
   readonly place: PathPair
-  /** The field of the stored row that may have made the schema do so. */
+  /** The stored field that may have triggered the replacement. */
   readonly cause: string
 }
 
@@ -22,8 +22,8 @@ export async function assertNotReplaced (validate: Validate, given: unknown, sus
 }
 
 /**
- * The schema's own output needs no upgrade. So a value that comes out the same within that output has only been
- * converted, as from empty text to `null`.
+ * Retries the suspects within the schema's own output, which needs no migration. If a result is the same there, the
+ * value was only converted, as from empty text to `null`.
  */
 async function firstReplaced (validate: Validate, given: unknown, suspects: Suspect[]): Promise<Suspect | undefined> {
   const first = await validate(copyOf(given) as Row)

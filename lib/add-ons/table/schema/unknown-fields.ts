@@ -16,11 +16,10 @@ import { memoizeByField } from './strict/differences.ts'
 import type { Issue } from '../types.ts'
 
 export interface UnknownFields {
-  /** The names of those that were put back. */
   readonly kept: string[]
-  /** Those that were put back although the caller has given them another value. */
+  /** The unknown fields restored although the caller changed them. */
   readonly ignored: ValuePath[]
-  /** The arrays in which it is not known to which elements they belong. */
+  /** The arrays whose unknown fields could not be matched to elements. */
   readonly unpaired: ValuePath[]
 }
 
@@ -74,7 +73,10 @@ export async function keepUnknownFields (
     }
   }
 
-  /** `value` is the old one of the unknown field `name`. The schema may have copied it into a field that it knows. */
+  /**
+   * Records whether the caller changed the unknown field `name`, or the schema copied its old `value` over a known
+   * field.
+   */
   function noteReplaced (target: Row, given: Row, name: string, value: unknown, paths: PathPair): void {
     const path = paths.input
     if (Object.hasOwn(given, name) && given[name] !== value && !equalsJson(asStored({ v: given[name] }).v, value)) {
@@ -117,11 +119,14 @@ async function unknownPaths (
   return new Set([...stripped, ...[...lostPaths(given, row, stamps).stripped].filter(path => dropped.has(path))])
 }
 
-/** Each output is compared with its own input: the schema has not stripped a field that it never got. */
+/**
+ * Finds the unknown fields of a rejected row. Each output is compared with its own input, so absent fields never count
+ * as stripped.
+ */
 async function unknownPathsOfRefused (
   validate: Validate, stored: Row, given: unknown, row: Row, issues: readonly Issue[], stamps: readonly string[]
 ): Promise<Set<string>> {
-  // The schema has just accepted `given`, but may depend on a service. Its failure does not make any field a known one.
+  // The schema just accepted `given`, but may call a service. Its failure must not make fields count as known.
   const again = await validate(copyOf(given) as Row)
   if ('thrown' in again) throw again.thrown
   const { stripped } = lostPaths(given, again.issues === undefined ? again.value : row, stamps)
@@ -169,14 +174,14 @@ function hasLostFields (before: unknown, after: unknown): boolean {
 }
 
 /**
- * The paths of the fields that a schema has `stripped` from its `input`. Those of elements that it may have `dropped`
- * stand apart, because nothing shows whether it knows them.
+ * Returns the paths that the schema `stripped` from `input`. Fields of possibly `dropped` elements are listed
+ * separately, because the schema may know them.
  */
 function lostPaths (
   input: unknown, output: unknown, stamps: readonly string[]
 ): Record<'stripped' | 'dropped', Set<string>> {
   const lost = { stripped: new Set<string>(), dropped: new Set<string>() }
-  /** The schema has made the values `after` of the values `before`, in any order. */
+  /** `after` holds the schema's outputs for `before`, in any order. */
   function compare (before: unknown[], after: unknown[], path: string, names: ValuePath, drops: number): void {
     const [from, to] = [before.filter(Array.isArray), after.filter(Array.isArray)]
     if (from.length > 0 && (to.length > 0 || drops > 0)) {

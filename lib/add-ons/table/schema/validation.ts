@@ -1,4 +1,4 @@
-/** What the two validators share: that of strict tables in `strict/`, and that of all others in `trial/`. */
+/** Shared by the validators in `strict/` and `trial/`. */
 import type { WriteSlot } from '../../handle/call-order.ts'
 import type { Declaration } from '../definitions.ts'
 import { invalidField, invalidRow } from '../errors.ts'
@@ -8,30 +8,36 @@ import { fieldOf, isKeyValue, KEY_VALUE } from '../keys.ts'
 import { unindexableField } from '../row-entries.ts'
 import type { Schema, Validation } from '../types.ts'
 
-/** What a write of a table that is not strict does about a value that JSON or an index would spoil. */
+/** How a non-strict table treats a value that JSON or an index would corrupt. */
 export type OnLoss = 'warn' | 'refuse'
 
-/** One run of `update()` or `upsert()` on a stored row. */
+/** One attempt of `update()` or `upsert()` on a stored row. */
 export interface RowUpdate {
   readonly turn: WriteSlot
   readonly stored: Row
   readonly change: (row: Row) => unknown
   readonly isUpsert: boolean
-  /** The transaction is the caller's. */
+  /** Whether the caller supplied the transaction. */
   readonly hasTx: boolean
   /** Throws if the new row has another key. */
   readonly assertKey: (row: Row) => void
 }
 
-/** Turns what a caller passes into the row that is stored. Only an asynchronous schema gives an optional promise. */
+/**
+ * Turns a caller's input into the stored row. Except for `update()`, methods return promises only with asynchronous
+ * schemas.
+ */
 export interface RowValidator {
-  /** The schema's output, after JSON. */
+  /** Returns the schema's output after a JSON round trip. */
   validateNew (given: unknown, onLoss: OnLoss): Row | Promise<Row>
   /** Calls the function of an update, and resolves with the row to store. */
   update (update: RowUpdate): Promise<Row>
   /** Adds the schema's defaults to a row that a read returns. A row that the schema refuses gets none. */
   addDefaults (row: Row): void | Promise<void>
-  /** Only of a strict table: why a stored row breaks its rule, if it does, in a way that `accepted` does not. */
+  /**
+   * Strict tables only: returns the error if the schema rejects or changes `row`, ignoring changes that it also makes
+   * to `accepted`.
+   */
   faultOf? (row: Row, accepted?: Row): Error | undefined | Promise<Error | undefined>
 }
 
@@ -42,8 +48,8 @@ export function andThen<Value extends object, Result> (
 }
 
 /**
- * Validates a stored row. The schema may not be written for such an input, so its exception counts as a refusal, unless
- * it comes from a call of the database. Such a refusal has the exception as `thrown`.
+ * Validates a stored row. The schema may not expect such input, so an exception becomes a rejection with `thrown` set.
+ * Database errors are rethrown.
  */
 export function tryValidate (schema: Schema, row: Row): Validation<unknown> | Promise<Validation<unknown>> {
   const refusal = (error: unknown): Validation<unknown> & { thrown: unknown } => {
@@ -58,7 +64,7 @@ export function tryValidate (schema: Schema, row: Row): Validation<unknown> | Pr
   }
 }
 
-/** The stored form of a schema's output. It throws unless that is a row which the key and the indexes can take. */
+/** Converts a schema's output to JSON data. Throws if a key field or indexed field is invalid. */
 export function storedRowOf (result: Validation<unknown>, { key, indexes }: Declaration): Row {
   if (result.issues !== undefined) throw invalidRow(result.issues)
   const row = asStored(result.value)

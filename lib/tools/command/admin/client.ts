@@ -1,3 +1,7 @@
+/**
+ * The commands in this folder, one per file, call a node's admin routes through `AdminClient`. `source.ts` lets readers
+ * use a stopped node's directory instead, `keys.ts` parses keys and ranges, and `confirm.ts` asks before changes.
+ */
 import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import * as http from 'node:http'
@@ -17,7 +21,7 @@ import { tlsOf, tlsOptions } from '../tls.ts'
 
 const TOKEN_VARIABLE = 'QUORUM_LEVEL_ADMIN_TOKEN'
 const CONNECT_MS = 10_000
-/** The largest write of a node, if JSON has to escape each byte. */
+/** Fits a node's largest write, even if JSON escapes every byte. */
 const LINE_LENGTH_MAX = 160 * 2 ** 20
 
 /** No option takes the token itself, since a list of processes shows the command line. */
@@ -28,15 +32,14 @@ export const nodeOptions = {
 
 export const nodeHelp = 'NODE is the address of a monitor that was started with a token, like db1:9000.'
 
-/** The least token that a command needs. */
+/** The weakest token that a command needs. */
 type TokenKind = 'admin' | 'data'
 type Flags = Partial<ParsedOptions<typeof nodeOptions>>
 type Line<Route extends RouteName> = Replies[Route][0]
 type End<Route extends RouteName> = Replies[Route][1]
 
-/** The admin routes of one node. The token goes to the address that was typed, and nowhere else. */
+/** Calls one node's admin routes. The token is sent only to the given address. */
 export class AdminClient {
-  /** For people. */
   readonly label: string
   readonly #url: URL
   readonly #tls: TlsSource | null
@@ -48,7 +51,7 @@ export class AdminClient {
     return new AdminClient(monitorAt(text, tls), tls, await tokenOf(options['token-file'], kind), undefined)
   }
 
-  /** For a command that changes something: if a read before that fails, nothing was changed. */
+  /** Creates a client for a mutating command, whose failed reads report that nothing was changed. */
   static async forChange (text: string, options: Flags, kind: TokenKind = 'admin'): Promise<AdminClient> {
     const tls = tlsOf(options)
     return new AdminClient(monitorAt(text, tls), tls, await tokenOf(options['token-file'], kind), 'aborted')
@@ -73,7 +76,7 @@ export class AdminClient {
     }
   }
 
-  /** The lines of the reply, some at a time, as fast as the caller takes them. Throws unless its end arrives. */
+  /** Yields the reply's lines in batches, with backpressure. Throws if the reply is truncated. */
   async * stream<Route extends RouteName> (
     route: Route, fields: object
   ): AsyncGenerator<Array<Line<Route>>, End<Route>, void> {
@@ -103,7 +106,7 @@ export class AdminClient {
     }
   }
 
-  /** On a connection of its own: one that was kept may be dead, and leave the outcome of a write unknown. */
+  /** Uses a new connection, because a pooled one may be dead and leave a write's outcome unknown. */
   async #request (route: RouteName, body: Buffer): Promise<IncomingMessage> {
     if (body.length > adminLimits.requestBytes) {
       throw refused({ code: codes.tooLarge, message: `an admin request has at most ${adminLimits.requestBytes} bytes` })
@@ -129,7 +132,7 @@ export class AdminClient {
         reject(isConnected ? new AdminError(failure) : refused(failure))
       })
       request.on('response', response => {
-        // From here on, the connection also rests while nobody reads our output.
+        // Disable the timeout: the socket now also idles while our output is blocked.
         response.socket.setTimeout(0)
         resolve(response)
       })
@@ -142,7 +145,7 @@ async function tokenOf (file: string | undefined, kind: TokenKind): Promise<stri
   const given = file === undefined
     ? process.env[TOKEN_VARIABLE]
     : await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
-      // Not its name: that may be the token, given by mistake.
+      // Omit the file name, which may be the token itself, given by mistake.
       throw new UsageError(`The file of --token-file could not be read (${code})`)
     })
   if (given === undefined) {
@@ -155,7 +158,6 @@ async function tokenOf (file: string | undefined, kind: TokenKind): Promise<stri
   return token
 }
 
-/** Throws if something else has answered. */
 function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: IncomingMessage): void {
   if (statusCode >= 300 && statusCode < 400) {
     throw refused({ message: 'it redirects to another address: give that one' })
@@ -166,11 +168,10 @@ function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: Incomin
     : statusMessage.startsWith('This monitor ')
       ? statusMessage
       : `what answers there is no admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
-  // A proxy that gives up may have passed the request on.
+  // A proxy that times out may already have forwarded the request.
   throw statusCode >= 400 && statusCode < 500 && statusCode !== 408 ? refused({ message }) : new AdminError({ message })
 }
 
-/** Whole lines that are not empty. */
 async function * linesOf (response: IncomingMessage): AsyncGenerator<string[], void, void> {
   const chunks = response.setEncoding('utf8')[Symbol.asyncIterator]() as AsyncIterator<string>
   for (let rest = ''; ;) {
@@ -196,7 +197,7 @@ function parse (line: string): object {
   }
 }
 
-/** The library's messages name its calls and options. */
+/** Replaces the API names in a library message with commands and flags. */
 function inCommandTerms (message: string): string {
   return message
     .replaceAll('say force: true', 'add --force')
@@ -222,7 +223,7 @@ function notAdminRoute (): AdminError {
   return new AdminError({ code: codes.protocol, message: 'what answers there is no admin route' })
 }
 
-/** Bytes, as a request has them. Not as text: JSON takes six characters for some bytes. */
+/** Encodes bytes for a request. As JSON text, some bytes would take six characters. */
 export function base64 (bytes: Uint8Array): Bytes {
   return { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64') }
 }

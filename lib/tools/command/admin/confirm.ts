@@ -3,7 +3,7 @@ import type { Output } from '../output.ts'
 
 export const yesOption = { yes: { what: 'do not ask for confirmation (also -y)' } } as const
 
-/** Says what a command will do, and resolves with whether it may. Without a terminal, only `--yes` allows it. */
+/** Prints the plan and asks for confirmation. Without a terminal, `--yes` is required. */
 export async function confirm (output: Output, plan: string, yes: boolean): Promise<boolean> {
   output.note(plan)
   if (yes) return true
@@ -13,7 +13,7 @@ export async function confirm (output: Output, plan: string, yes: boolean): Prom
   return false
 }
 
-/** The error of a command whose first `count` changes were made. `done` says so: `'it wrote 5,000 entries'`. */
+/** Wraps an error that followed `count` successful changes. `done` describes them: `'it wrote 5,000 entries'`. */
 export function partialFailure (error: unknown, count: number, done: string): unknown {
   if (count === 0) return error
   const { message, code, outcome } = error as AdminError

@@ -15,20 +15,20 @@ export interface Scan {
   readonly range: Range
   readonly limit?: number | undefined
   readonly reverse?: boolean
-  /** The values are empty then. */
+  /** Whether to return empty values. */
   readonly keysOnly?: boolean
-  /** Entries that expire have `ttlMs`. Leave it out otherwise: a node of 0.5.0 refuses the field. */
+  /** Adds `ttlMs` to expiring entries. Omit it unless needed, because version 0.5.0 refuses the field. */
   readonly ttl?: true
 }
 
 /** The entries of a running node, or of a directory. */
 export interface DataSource {
   get (key: Buffer): Promise<Found | null>
-  /** From one snapshot, some at a time. Throws if it cannot give all. */
+  /** Yields batches from one snapshot. Throws if the result is incomplete. */
   scan (scan: Scan): AsyncIterable<Put[]>
 }
 
-/** `output` gets the node's warnings. `local`: the node does not ask the cluster. */
+/** Reads from a running node, printing its warnings. With `local`, it does not ask the cluster. */
 export function dataOf (client: AdminClient, output?: Pick<Output, 'note'>, local = false): DataSource {
   const note = (warning?: string): void => { if (warning !== undefined) output?.note(printableInLine(warning)) }
   return {

@@ -47,7 +47,7 @@ export const del = command({
   }
 })
 
-/** Resolves with the number of keys deleted; with null if the answer is no. */
+/** Returns the number of deleted keys, or null if the user declines. */
 async function deleteKey (
   client: AdminClient, keys: KeySpace, key: Buffer, { yes }: Options, output: Output
 ): Promise<number | null> {
@@ -96,7 +96,7 @@ async function deleteRange (
   const end = await client.call('clear', { ...rangeFields(range), all: options.all }, ({ deleted }) => {
     output.progress('deleting', Math.min(1, (done = deleted) / count))
   }).catch(async (error: unknown) => {
-    // Without the end of the reply, nothing tells whether the token's own sublevel is a table.
+    // Only the reply's last line reports whether the token's sublevel is a table.
     await warnOfTables(client, tables, output, done > 0 ? [UNKNOWN_TABLE_WARNING] : [])
     throw partialFailure(error, done, `it deleted ${counted(done, 'key')}`)
   })

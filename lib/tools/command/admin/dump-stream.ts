@@ -8,7 +8,7 @@ import { withExitHook } from './temporary.ts'
 const INCOMPLETE = '{"error":"This dump is incomplete"}\n'
 const ENTRY_END = '}\n'
 const NEWLINE = 0x0a
-/** On Linux, a pipe takes up to this many bytes whole or not at all. */
+/** Linux writes up to this many bytes to a pipe atomically. */
 const PIPE_BYTES = 4096
 
 /** `exportTo` passes whole lines to `write`. */
@@ -29,7 +29,7 @@ export async function streamDump (
     }
   }
 
-  /** An empty file would be a valid dump. The process is ending, so nobody could handle a failure. */
+  /** Marks an empty dump as incomplete, since it would look valid. The process is exiting, so errors are ignored. */
   function onEarlyEnd (): void {
     if (withheld === '') void Promise.allSettled([output.write(INCOMPLETE)])
   }

@@ -50,7 +50,7 @@ export const dump = command({
     if (file !== '-') {
       const path = await confirmedPath(file, output, options.yes)
       if (path === null) return false
-      // What is saved from a damaged directory must not replace an earlier, sound dump.
+      // Data salvaged from a damaged directory must not replace an earlier, intact dump.
       const isTaken = (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0
       const salvaged = isTaken ? `${path}.${randomBytes(4).toString('hex')}.damaged` : path
       const { entries, bytes } = await writeAtomically(path, exportTo, () => salvage?.isDamaged === true

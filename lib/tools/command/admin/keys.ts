@@ -1,4 +1,4 @@
-/** Keys, values and ranges as people type and read them. */
+/** Parses and formats keys, values and ranges for the command line. */
 import { toJson } from '../../../add-ons/archive/dump.ts'
 import type { Bytes } from '../../../add-ons/http-api/protocol.ts'
 import { bytesOf, endOf } from '../../../add-ons/http-api/protocol.ts'
@@ -31,13 +31,12 @@ export const boundOptions = {
 
 type Bounds = ParsedOptions<typeof boundOptions>
 
-/** In keys of the whole database. Without `lt`, it has no end. */
+/** A range of full database keys. Without `lt`, it is unbounded. */
 export interface Range {
   readonly gte: Buffer
   readonly lt: Buffer | undefined
 }
 
-/** How bytes are typed and shown. */
 export class Encoding {
   readonly #name: 'utf8' | 'hex' | 'base64'
 
@@ -53,7 +52,7 @@ export class Encoding {
     if (this.#name === 'utf8') return Buffer.from(text)
     const isHex = this.#name === 'hex'
     const digits = (isHex ? text.replace(/^0x/i, '') : text.replace(/={1,2}\s*$/, '')).replace(/\s/g, '')
-    // The decoder would skip what it does not know, and give another key.
+    // The decoder would skip invalid characters, and produce a different key.
     const isWrong = isHex
       ? /[^\da-f]/i.test(digits) || digits.length % 2 === 1
       : /[^\w+/-]/.test(digits) || digits.length % 4 === 1
@@ -61,19 +60,18 @@ export class Encoding {
     return Buffer.from(digits, this.#name)
   }
 
-  /** For programs. */
   json (bytes: Bytes): Bytes {
     return this.#name === 'utf8' ? bytes : bytesOf(bytes).toString(this.#name)
   }
 
-  /** For people, in one line. Anything but plain text is in quotes, with escapes. */
+  /** Formats bytes on one line. Anything but plain text is quoted and escaped. */
   show (bytes: Bytes): string {
     const json = this.json(bytes)
     if (typeof json !== 'string') return quoted(bytesOf(json).toString('latin1'), true)
     return json !== '' && !/^["\s]|\s$/.test(json) && printableInLine(json) === json ? json : quoted(json, false)
   }
 
-  /** The same, but text may have several lines, and quotes of its own. */
+  /** Like `show()`, but leaves line breaks and quotes unescaped. */
   showMultiline (bytes: Bytes): string {
     const json = this.json(bytes)
     return typeof json === 'string' && printable(json) === json ? json : this.show(bytes)
@@ -84,13 +82,13 @@ export class Encoding {
 export class KeySpace {
   readonly encoding: Encoding
   readonly #names: readonly string[]
-  /** ASCII. */
+  /** Always ASCII, so its length counts bytes. */
   readonly #prefix: string
 
   constructor (options: ParsedOptions<typeof sublevelOption> & Partial<ParsedOptions<typeof keyOptions>>) {
     const { sublevel: names, 'key-encoding': encoding } = options
     this.encoding = new Encoding('key-encoding', encoding)
-    // As abstract-level does.
+    // Strip surrounding separators, as abstract-level does.
     this.#names = names.map(name => name.replace(/^!+|!+$/g, ''))
     const wrong = this.#names.find(name => sublevelPrefix(name) === null)
     if (wrong !== undefined) {
@@ -102,12 +100,12 @@ export class KeySpace {
     this.#prefix = sublevelPrefix(this.#names) ?? ''
   }
 
-  /** To follow what is said of keys: empty, or ` in the sublevel users`. */
+  /** A message suffix: empty, or like ` in the sublevel users`. */
   get where (): string {
     return this.#names.length === 0 ? '' : ` in the sublevel ${this.#names.join(' > ')}`
   }
 
-  /** The key in the whole database. */
+  /** Parses a key, and adds the sublevel's prefix. */
   read (text: string): Buffer {
     return this.prefixed(this.encoding.read(text))
   }
@@ -116,18 +114,17 @@ export class KeySpace {
     return Buffer.concat([Buffer.from(this.#prefix), Buffer.from(key)])
   }
 
-  /** A key of the whole database, without the prefix of the sublevel. */
+  /** Strips the sublevel's prefix. */
   local (key: Bytes): Bytes {
     const { length } = this.#prefix
     return length === 0 ? key : typeof key === 'string' ? key.slice(length) : toJson(bytesOf(key).subarray(length))
   }
 
-  /** For a message. */
   describe (key: Uint8Array): string {
     return shortened(this.encoding.show(this.local(toJson(key)))) + this.where
   }
 
-  /** All bounds hold together. */
+  /** Intersects all given bounds. */
   range ({ prefix, gt, gte, lt, lte }: Bounds): Range {
     const read = (text: string | undefined): Buffer | undefined => text === undefined ? text : this.read(text)
     const next = (key: Buffer | undefined): Buffer | undefined => key && Buffer.concat([key, Buffer.of(0)])
@@ -140,7 +137,7 @@ export class KeySpace {
     }
   }
 
-  /** For a command that changes a range: an empty bound may stand for all keys, and is mostly an unset variable. */
+  /** Protects mutating commands: an empty bound may match all keys, and is usually an unset variable. */
   refuseEmptyBound (bounds: Bounds, advice: string): void {
     for (const name of Object.keys(boundOptions) as Array<keyof Bounds>) {
       const text = bounds[name]
@@ -161,7 +158,6 @@ export class KeySpace {
   }
 }
 
-/** As a request has it. */
 export function rangeFields ({ gte, lt }: Range): object {
   return { gte: gte.length === 0 ? undefined : base64(gte), lt: lt && base64(lt) }
 }

@@ -36,7 +36,7 @@ export const load = command({
     const ifAbsent = options['if-absent']
     const name = file === '-' ? 'standard input' : file
     if (file === '-' && !options.yes) throw new UsageError('Standard input has the entries, so this needs --yes')
-    // A wrong address or token shows before a large file is read.
+    // Detect a wrong address or token before reading a large file.
     await client.call('get', { keys: [], local: true })
     const checked = file === '-' ? null : await check(file, options.ttl, output)
     const what = checked === null ? 'the entries' : entriesText(checked.entries)
@@ -85,7 +85,7 @@ export const load = command({
   }
 })
 
-/** Throws if an entry is wrong. Null for a pipe, which can be read only once. */
+/** Validates and counts the entries. Returns null for a pipe, which can be read only once. */
 async function check (file: string, ttl: boolean, output: Output): Promise<{ entries: number } | null> {
   const found = await stat(file).catch(({ code }: NodeJS.ErrnoException) => {
     throw new UsageError(`${file} cannot be read (${code})`)

@@ -16,7 +16,7 @@ export const members = command({
       const { id, name, role, address, applied } = member
       return [name || '-', role, stateOf(member), id === cluster.id ? '(asked)' : address, applied, id]
     })
-    // A cut id would be of no use.
+    // No width limit, because truncated ids are useless.
     const table = formatTable(['name', 'role', 'state', 'address', 'position', 'id'], rows, Infinity)
     const { status, waitingFor } = cluster
     const remarks = [
@@ -29,7 +29,7 @@ export const members = command({
   }
 })
 
-/** During a rotation: whether the old secret is still in use. */
+/** Describes which secrets are still in use during a rotation. */
 function secretsOf ({ secrets, nodes }: Members): string[] {
   if (secrets.length < 2) return []
   return secrets.map(({ connections, lastUsed }, i) => {

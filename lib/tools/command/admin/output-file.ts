@@ -11,7 +11,7 @@ import { withTemporary } from './temporary.ts'
 
 export type Write = (data: string | Uint8Array) => Promise<void>
 
-/** Where to write `file`, behind any link. Null if it exists, and the person wants to keep it. */
+/** Resolves symbolic links in `file`. Returns null if the user declines to overwrite it. */
 export async function confirmedPath (file: string, output: Output, yes: boolean): Promise<string | null> {
   const there = await stat(file).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error
@@ -21,7 +21,7 @@ export async function confirmedPath (file: string, output: Output, yes: boolean)
   return await confirm(output, `This replaces ${file} (${size(there.size)})`, yes) ? await realpath(file) : null
 }
 
-/** The file gets its name when all of it is on the disk. Only its owner can read it. `finalPath` is asked then. */
+/** Writes a temporary file that only its owner can read, fsyncs it, and renames it to `finalPath()`. */
 export async function writeAtomically<Result> (
   path: string, exportTo: (write: Write) => Promise<Result>, finalPath = (): string => path
 ): Promise<Result> {

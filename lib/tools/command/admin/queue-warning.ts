@@ -11,7 +11,7 @@ const NAMED_MAX = 20
 const DELETION_ADVICE = 'To delete only jobs, see docs/queue-recipes.md#empty-a-queue'
 const WRITE_ADVICE = "Such a write can lose or repeat jobs: change a queue with 'quorum-level queues', or by a program"
 
-/** Finds the queues among the sublevels whose keys a command writes or deletes as bytes. */
+/** Finds the queues affected by a command's raw writes or deletions. */
 export class AffectedQueues {
   /** The number of schedules, by the prefix of a sublevel that may be a queue. */
   readonly #schedules = new Map<string, number>()
@@ -26,7 +26,9 @@ export class AffectedQueues {
     return this
   }
 
-  /** Lines to append to the plan of a deletion, which may take the queues' names along. Empty if there is no queue. */
+  /**
+   * Returns warnings for the confirmation prompt. Call it before deleting, which may remove the queues' registry keys.
+   */
   async deletionWarning (client: AdminClient): Promise<string> {
     const lines = await this.#lines(client, (name, schedules) =>
       `This deletes keys of the queue ${name}${schedules === 0 ? '' : `, with ${counted(schedules, 'schedule')}`}`)

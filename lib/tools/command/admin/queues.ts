@@ -11,7 +11,7 @@ import { formatTable } from '../text-table.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 
-/** So much of a payload is shown without `--json`. */
+/** Without `--json`, payloads are truncated to this length. */
 const PAYLOAD_CHARS = 200
 
 export const queues = command({
@@ -69,7 +69,7 @@ export const queues = command({
   }
 })
 
-/** One transaction has all jobs, so that an error holds for all of them. */
+/** Uses one transaction, so that an error applies to all jobs. */
 async function runNow (client: AdminClient, queue: object, ids: string[], output: Output): Promise<boolean> {
   const operations = ids.map(id => ({ type: 'runNow', ...queue, id }))
   const { results = [] } = await client.call('write', { operations, log: true })
@@ -90,7 +90,7 @@ async function countQueues (client: AdminClient, sublevel: readonly string[], ou
   const add = (report: QueueReport): void => {
     if (sublevel.every((name, i) => report.sublevel[i] === name)) reports.push(report)
   }
-  // Only `counts` finds a sublevel that this node confines no client to, but 0.6.0 lacks that route.
+  // Only the route `counts` covers sublevels without confined clients, but version 0.6.0 lacks it.
   const end = sublevel.length > 0 && await client.call('counts', { sublevel }, add).catch((error: Failure) => {
     if (error.code !== codes.notSupported || reports.length > 0) throw error
   })

@@ -26,7 +26,7 @@ export const recover = command({
       'They must never start again: if a majority of them does, there are two clusters.'
     if (!await confirm(output, plan, options.yes)) return false
 
-    // Each waits for the others.
+    // Call all survivors concurrently, because each waits for the others.
     const calls = clients.map(async client => await client.call('recover', { members: ids }))
     const failures = (await Promise.allSettled(calls))
       .flatMap(result => result.status === 'rejected' ? [result.reason as AdminError] : [])
@@ -46,7 +46,7 @@ export const recover = command({
   }
 })
 
-/** Each node checks this again, but then the others would wait for it until they time out. */
+/** Checks in advance, because if one node refused, the others would wait until their timeout. */
 function assertMayRecover (survivor: Members, ids: readonly string[]): void {
   const voters = votersOf(survivor)
   const name = labelOf(survivor)

@@ -31,7 +31,7 @@ export const remove = command({
       `That leaves ${counted(others.length, 'member')}: ${others.map(labelOf).join(', ')}`
     ].join('\n')
     if (!await confirm(output, plan, options.yes)) return false
-    // By its id: a new node may have its name by now.
+    // Remove by id: a new node may have taken the name.
     await client.call('remove', { member: member.id, force: options.force })
     await output.print({ removed: { id: member.id, name: member.name } }, `Removed ${labelOf(member)}`)
     return true

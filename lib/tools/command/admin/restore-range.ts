@@ -52,12 +52,12 @@ export const restoreRange = command({
     assertSelection(options)
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]
     const archive = { folder, key, branch, allowUnencrypted: options['allow-unencrypted'] || undefined }
-    // A wrong address or token shows before the archive is read.
+    // Detect a wrong address or token before reading the archive.
     await client.call('members', {})
 
-    /** Of the last pass: the first keys that keep another value, and how many there are. */
+    /** The keys that the last pass skipped because their value differs: the first few, and the total. */
     let inUse = { keys: [] as Buffer[], count: 0 }
-    /** Without a target, it only counts. */
+    /** Restores the range, or only counts without a `target`. */
     const pass = async (
       moment: Partial<SourceOptions>, span: Span, what: string, target?: NodeTarget
     ): Promise<RestoredRange> => {
@@ -86,14 +86,14 @@ export const restoreRange = command({
         for (const note of [...inUseNote(inUse, selection), ...queueNotes(preview)]) output.note(note)
         const verdict = options['dry-run'] ? `It would write ${counted(preview.written, unit)}` : 'Nothing was written'
         await output.print({ ...preview, ...refusalsOf(trial) }, `${found}\n${verdict}`)
-        // An empty range is mostly a wrong one, or a moment after the deletion.
+        // An empty result usually means a wrong range, or a restore point after the deletion.
         return countOf(preview) > 0 && (trial?.refused ?? 0) === 0
       }
       const plan = `This writes ${counted(preview.written, unit)} on ${client.label}, ` +
         `and ${overwrite ? 'overwrites' : 'keeps'} the changed ones`
       if (!await confirm(output, [found, ...queueNotes(preview), plan].join('\n'), yes)) return false
 
-      // The archive goes on growing, and a checkpoint's name may be given again.
+      // Pin the previewed restore point: the archive keeps growing, and checkpoint names can be reused.
       const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
       const target = new NodeTarget(client, table)
       onError = error => partialFailure(error, target.written, `it wrote ${counted(target.written, unit)}`)

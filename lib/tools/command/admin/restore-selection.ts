@@ -31,13 +31,13 @@ export interface Selection {
   readonly span: Span
   readonly table: TargetTable | undefined
   readonly unit: 'key' | 'row'
-  /** To follow a count: empty, or like ` in the table orders`. */
+  /** A message suffix: empty, or like ` in the table orders`. */
   readonly description: string
-  /** For people: the row or the key at this key of the database. */
+  /** Formats a database key for display. */
   readonly nameOf: (key: Buffer) => string
 }
 
-/** Throws for what can be told without a node. */
+/** Validates the options without contacting a node. */
 export function assertSelection (options: Options): void {
   const { table, eq } = options
   new KeySpace(options).refuseEmptyBound(options, 'To restore all keys, leave it out')
@@ -52,7 +52,7 @@ export function assertSelection (options: Options): void {
   if (eq.includes('')) throw new UsageError('--eq is empty. To restore all rows, leave it out')
 }
 
-/** A range of bytes. If it lies within the rows of a table, they get their entries, unless the node is too old. */
+/** Selects a raw key range. Within a table, rows also get index entries, unless the node is too old. */
 export async function selectKeys (client: AdminClient, options: Options): Promise<Selection> {
   const keys = new KeySpace(options)
   const { gte, lt } = keys.range(options)
@@ -72,8 +72,8 @@ export async function selectKeys (client: AdminClient, options: Options): Promis
 }
 
 /**
- * The rows whose key begins with the values of `--eq`. `hadRows` tells whether `17` was the number or the string: it
- * asks the archive, because the table may have neither now.
+ * Selects the rows whose key begins with the `--eq` values. `hadRows` asks the archive whether `17` was a number or a
+ * string, because the table may now have neither.
  */
 export async function selectRows (
   client: AdminClient, options: Options, hadRows: (span: Span) => Promise<boolean>

@@ -1,4 +1,4 @@
-/** Where `restore-range` writes: bytes, or rows with their index entries. */
+/** The destination of `restore-range`: raw keys, or rows with index entries. */
 import type { ConditionalPut, RangeTarget } from '../../../add-ons/archive/range-target.ts'
 import type { Operations } from '../../../add-ons/archive/batches.ts'
 import { toBatch } from '../../../add-ons/archive/target.ts'
@@ -21,26 +21,26 @@ interface Put {
 
 export interface TargetTable {
   readonly address: TableAddress
-  /** That of its rows in the database. */
+  /** The key prefix of the table's rows. */
   readonly prefix: string
-  /** What becomes of a row that the table refuses: it is left out, or written without entries. */
+  /** Whether a refused row is skipped, or written without index entries. */
   readonly onRefusal: 'skip' | 'write'
 }
 
-/** The cluster behind a node, for one pass over a range. With a table, all keys of the range are in its sublevel. */
+/** Writes one restore pass through a node. With a table, the whole range must lie in its sublevel. */
 export class NodeTarget implements RangeTarget {
-  /** Counts only what is known to be committed. */
+  /** The number of keys known to be committed. */
   written = 0
   refused = 0
   /** The first of the refused rows. */
   readonly refusals: RefusedRow[] = []
-  /** The sublevels that have got keys without index entries. */
+  /** The sublevels written without updating indexes. */
   readonly bypassed = new WrittenTables()
   readonly #client: AdminClient
   readonly #table: TargetTable | undefined
   readonly #isDryRun: boolean
 
-  /** A dry run is for a table that skips refused rows: `write()` then only asks which ones it would take. */
+  /** With `isDryRun`, which requires `onRefusal: 'skip'`, `write()` only asks which rows the table would accept. */
   constructor (client: AdminClient, table?: TargetTable, isDryRun = false) {
     this.#client = client
     this.#table = table
@@ -97,7 +97,7 @@ export class NodeTarget implements RangeTarget {
       this.written += step.written
       for (const row of step.refused) {
         if (onRefusal === 'write') left.add(bytesOf(row.storedKey).toString('latin1'))
-        // Beside its rows, a sublevel may have other keys, which a restore of bytes is meant to write.
+        // A sublevel may also hold non-row keys, which a raw restore should write without complaint.
         if (onRefusal === 'write' && row.cause === 'invalid') continue
         if (this.refused++ < LISTED_MAX) this.refusals.push(row)
       }

@@ -1,4 +1,4 @@
-/** Reads the rows and the changes of fields that a person types. */
+/** Parses rows and field assignments from the command line. */
 import { buffer } from 'node:stream/consumers'
 import { whyInexact } from '../../../add-ons/http-api/json-numbers.ts'
 import type { TypedField } from '../../../add-ons/http-api/protocol.ts'
@@ -48,7 +48,7 @@ export function setFields (row: Row, assignments: readonly string[]): TypedField
     } else if (all.slice(i + 1).some(later => later.isJson && overlap(path, later.path))) {
       setText(row, { path, text })
     } else {
-      // New fields keep the order of their assignments. If this path does not fit, the node says so.
+      // A placeholder keeps new fields in assignment order. The node reports invalid paths.
       if (valueAt(row, path) === undefined) setAt(row, path, null)
       typed.push({ path, text })
     }
@@ -56,7 +56,7 @@ export function setFields (row: Row, assignments: readonly string[]): TypedField
   return typed
 }
 
-/** Without the help of a node: a string stays a string, and any other field takes JSON if the text is that. */
+/** Sets a field locally. A string field stays a string; otherwise valid JSON is parsed. */
 export function setText (row: Row, { path, text }: TypedField): void {
   const value = typeof valueAt(row, path) === 'string' ? text : parseJson(text)
   set(row, path, value === undefined ? text : value)
@@ -88,7 +88,7 @@ function cannotHave (path: readonly string[]): UsageError {
   return new UsageError(`The row cannot have a field ${quoted(path.join('.'))}`)
 }
 
-/** Undefined if the text is not JSON. Throws for a number that would be stored as another. */
+/** Returns undefined for invalid JSON. Throws for a number too large to store exactly. */
 function parseJson (text: string): unknown {
   let value: unknown
   try {

@@ -13,18 +13,18 @@ import type { AdminClient } from './client.ts'
 
 /** In a table without key fields, a listed row gets this field. */
 const KEY_FIELD = '(key)'
-/** The code that writes a cell is recursive, so it gets a field with more levels of nesting as text. */
+/** Deeper fields are passed as text, because the cell formatter is recursive. */
 const CELL_LEVELS_MAX = 500
 
 type Pages = AsyncIterable<readonly FoundRow[]> | Iterable<readonly FoundRow[]>
 
 /** The rows of one query, or of all steps of a search. */
 export class RowListing {
-  /** Where the listing goes on; null once it has reached the end. */
+  /** The next page's cursor; null at the end. */
   cursor: string | null = null
-  /** The rows that a search has read. */
+  /** The number of rows searched. */
   examined = 0
-  /** How the node has read the query, if it has converted a value. */
+  /** The node's interpretation of the query, if it converted a value. */
   readAs: string | undefined
   readonly warnings: Warning[] = []
   readonly #client: AdminClient
@@ -40,7 +40,7 @@ export class RowListing {
     return this.#request(limit === Infinity ? { all: true } : { limit })
   }
 
-  /** Sends one step after the other, until `limit` rows have matched or `stop` aborts. */
+  /** Repeats the search request until `limit` rows have matched or `stop` aborts. */
   async * search (limit: number, output: Output, stop: AbortSignal): AsyncGenerator<FoundRow[]> {
     let found = 0
     do {
@@ -74,7 +74,7 @@ export function describeWarning ({ message }: Warning): string {
   return `Warning: ${printableInLine(message)}`
 }
 
-/** Resolves with the number of rows. A number that no double holds is printed as it is stored. */
+/** Returns the row count. Numbers beyond double precision keep their stored digits. */
 export async function printFoundRows (
   output: Output, format: RowFormat, pages: Pages, showsKey: boolean
 ): Promise<number> {

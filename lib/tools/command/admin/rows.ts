@@ -165,7 +165,7 @@ async function change (session: Session, found: Replies['row'][1]): Promise<bool
   try {
     return await write(session, 'put', { ...fields, ...typed.length > 0 && { typed } })
   } catch (error) {
-    // A node of 0.7.0 refuses the dry run.
+    // Version 0.7.0 refuses `typed`, so convert the values here.
     if (!(error as AdminError).message.endsWith('This node knows no field "typed"')) throw error
     for (const field of typed) setText(row, field)
     return await write(session, 'put', fields)
@@ -191,7 +191,7 @@ async function write (
     ...type === 'del' ? [] : [checks[checked ?? 'nothing']]
   ]
   if (!await confirm(output, plan.join('\n'), options.yes)) return false
-  // A proxy may repeat the request, and that copy must not fail as if nothing was changed.
+  // Without the idempotency key, a proxy's retry would fail as if nothing had changed.
   await client.call('write', { operations, log: true, idempotencyKey: randomUUID() })
   await output.print({ key, changes }, `${wordings[type].done} ${name}`)
   return true

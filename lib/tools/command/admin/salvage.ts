@@ -18,7 +18,7 @@ import type { Output } from '../output.ts'
 /** LevelDB skips a block of this type. */
 const UNKNOWN_COMPRESSION = 0xff
 
-/** Names the damage in a directory, and lets a dump go on in spite of it: that may be the last copy of the data. */
+/** Reports damage in a directory, but lets a dump continue, since this may be the data's last copy. */
 export class Salvage {
   readonly #directory: string
   readonly #output: Output
@@ -49,21 +49,21 @@ export class Salvage {
   }
 
   /**
-   * Call it before `shadow` is opened. An iterator passes over all keys below its last one, so one key that damage has
-   * made too large would hide the rest of the database.
+   * Disables blocks with out-of-order keys, before `shadow` is opened. Iterators skip all keys below their last one, so
+   * one corrupted large key would hide the rest of the database.
    */
   async skipDisorderedBlocks (shadow: string): Promise<void> {
     for (const { number, size } of this.#damagedTables) {
       const path = join(shadow, nameOf(number))
       const bytes = await withoutDisorder(path, size).catch(this.tolerate)
       if (bytes === undefined) continue
-      // It may be a link to the original.
+      // Unlink first: the path may link to the original.
       await rm(path)
       await writeFile(path, bytes, { flag: 'wx' })
     }
   }
 
-  /** `shadow`: where LevelDB has opened the files. Only its info log says what it has skipped. */
+  /** Reports what LevelDB skipped while opening `shadow`, which only its info log reveals. */
   async checkOpening (shadow: string): Promise<void> {
     const { droppedBytes } = await readOpening(shadow, 0)
     if (droppedBytes > 0) this.#report(`LevelDB skips ${droppedBytes} bytes of its write-ahead log`)
@@ -73,12 +73,12 @@ export class Salvage {
   async * dump (db: AnyLevel, range: Range): AsyncGenerator<string> {
     let last: string | undefined
     try {
-      // An iterator skips bad blocks, and fails only at its end. That drops the entries that it has read ahead.
+      // Disable read-ahead: an iterator skips bad blocks and fails at its end, dropping its buffered entries.
       for await (last of dump(db, { ...range, ...this.#isDamaged && { highWaterMarkBytes: 0 } })) yield last
     } catch (error) {
       this.tolerate(error)
       if (range.ttl !== true) return
-      // It may be only the record of a TTL that cannot be read.
+      // Retry without TTLs, since only a TTL record may be unreadable.
       this.#output.note('Any further entries are written without their TTLs')
       const key = last === undefined ? null : bytesOf((JSON.parse(last) as Put).key)
       yield * this.dump(db, { ...range, ttl: false, ...key && { gte: Buffer.concat([key, Buffer.alloc(1)]) } })
@@ -110,7 +110,7 @@ async function withoutDisorder (path: string, size: number): Promise<Buffer | un
     for (const position of positions) bytes[position] = UNKNOWN_COMPRESSION
     return bytes
   } catch (error) {
-    // The check of the table has reported that.
+    // `checkFiles()` has already reported this damage.
     if (error instanceof Damage) return undefined
     throw error
   } finally {

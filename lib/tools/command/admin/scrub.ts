@@ -79,7 +79,7 @@ function checkedIn ({ startedAt, endedAt, tables, tableBytes, keys, bytes, membe
 }
 
 function foundIn (report: Report): string {
-  // Nodes of earlier versions tell of no damage.
+  // Older nodes do not send `damage`.
   const { complete, why, damagedKeys, repairedKeys, disputedKeys, differingKeys, endedAt, damage = [] } = report
   const lines = [
     ...complete ? [] : [`The scrub is incomplete: ${printableInLine(why)}`],

@@ -1,6 +1,6 @@
 /**
- * Reads a LevelDB directory without opening it. That would take its lock, so that the node could not start meanwhile,
- * and leave files that belong to whoever ran the command. A shadow in the temporary directory is opened instead.
+ * Reads a LevelDB directory through a *shadow*: a temporary directory of links and copies. Opening the original would
+ * take its lock, so that the node could not start, and leave files owned by this user.
  */
 import { constants } from 'node:fs'
 import { access, chmod, copyFile, mkdtemp, readdir, stat, symlink } from 'node:fs/promises'
@@ -17,7 +17,7 @@ const TABLE = /^\d+\.(ldb|sst)$/
 const LOG = /^\d+\.log$/
 const MANIFEST = /^MANIFEST-\d+$/
 
-/** Runs `fn` on what the database in `directory` has now. Rejects if a process has changed its files too much. */
+/** Runs `fn` on a temporary copy of the database. Rejects if another process changes the files it needs. */
 export async function withShadow<Result> (
   directory: string, fn: (db: Database) => Promise<Result>, salvage?: Salvage
 ): Promise<Result> {
@@ -39,7 +39,7 @@ export async function withShadow<Result> (
     try {
       await db.open().catch(async (error: unknown) => {
         if (salvage?.isDamaged !== true) throw error
-        // This gives the shadow a MANIFEST of the tables that are left. It writes only new files, so through no link.
+        // Rebuild the MANIFEST from the remaining tables. Repair writes only new files, so linked originals are safe.
         await ClassicLevel.repair(shadow)
         await db.open()
       }).catch(({ message, cause }: Error) => {
@@ -50,25 +50,26 @@ export async function withShadow<Result> (
       return await fn(db)
     } finally {
       await db.close()
-      // A node that has started meanwhile may have deleted a table, and an iterator passes over that.
+      // A node started meanwhile may have deleted a table file, which iterators silently skip.
       for (const path of linked) await access(path).catch(onMissing)
     }
   })
 }
 
-/** Changes whenever the database gets another set of files. */
+/** Returns a fingerprint of the database's set of files. */
 async function versionOf (directory: string): Promise<string> {
   const names = (await readdir(directory)).filter(name => LOG.test(name) || MANIFEST.test(name)).sort()
   const manifests = names.filter(name => MANIFEST.test(name)).map(name => stat(join(directory, name)))
   return JSON.stringify([names, (await Promise.all(manifests)).map(({ size }) => size)])
 }
 
-/** Resolves with the tables that the shadow only links to. */
+/** Copies or links the files, and returns the linked ones. */
 async function mirror (directory: string, shadow: string): Promise<string[]> {
   const names = (await readdir(directory))
     .filter(name => name === 'CURRENT' || [TABLE, LOG, MANIFEST].some(kind => kind.test(name)))
   const logs = names.filter(name => LOG.test(name)).map(name => parseInt(name))
-  // A crash may leave a newer table whose number LevelDB uses again: it would write through the link.
+  // Only table files older than the oldest log are linked. After a crash, LevelDB may reuse a newer table's number, and
+  // would then write through the link.
   const settled = logs.length === 0 ? 0 : Math.min(...logs)
   const linked: string[] = []
   for (const name of names) {

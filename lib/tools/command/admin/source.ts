@@ -18,7 +18,7 @@ export const sourceHelp = `${nodeHelp} It may also be the directory of a stopped
 
 const withoutCluster = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unreachable])
 
-/** Runs `fn` on the data of what was typed: an address, or a directory. */
+/** Runs `fn` on the data at `text`: an address or a directory. */
 export async function withData<Result> (
   text: string, options: ParsedOptions<typeof sourceOptions>, output: Output, fn: (data: DataSource) => Promise<Result>,
   salvage?: Salvage

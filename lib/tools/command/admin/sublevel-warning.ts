@@ -3,18 +3,18 @@ import { quoted } from '../../../base/quoted.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import type { AdminClient } from './client.ts'
 
-/** Of the prefixes that are kept. Their keys have to fit into one request. */
+/** Limits on the collected prefixes, which must fit into one request. */
 const PREFIXES_MAX = 10_000
 const PREFIX_CHARS_MAX = 2 ** 20
 const NAMED_MAX = 20
 
-/** Finds the tables and the other sublevels that a range has keys of. */
+/** Finds the tables and other sublevels that a range touches. */
 export class AffectedSublevels {
   /** The prefix of the sublevel that the command was given. */
   readonly #own: string
-  /** Of each key, the innermost sublevel, since a table may be at any depth. */
+  /** Each key's innermost sublevel, since a table may be at any depth. */
   readonly #prefixes = new Set<string>()
-  /** The sublevels right below the own one. Many nested ones must not crowd out a later one of these. */
+  /** The direct child sublevels, tracked separately so that nested ones cannot crowd them out. */
   readonly #children = new Set<string>()
   #chars = 0
   #isPartial = false
@@ -33,7 +33,7 @@ export class AffectedSublevels {
     if (!this.#isPartial) this.#prefixes.add(prefix)
   }
 
-  /** Lines to append to the plan of a deletion. Empty if the range has neither. */
+  /** Returns any warnings for a deletion's confirmation prompt. */
   async deletionWarning (client: AdminClient): Promise<string> {
     const [prefixes, found]: [string[], boolean[]] = [[...this.#prefixes].map(rowsPrefixOf), []]
     if (prefixes.length === 0) return ''

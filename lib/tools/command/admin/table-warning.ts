@@ -4,10 +4,9 @@ import type { Output } from '../output.ts'
 import type { AdminClient } from './client.ts'
 
 /**
- * Names the tables whose indexes a command has not updated, and their repair, on standard error. It looks them up
- * itself, as older nodes do not tell. But only the node knows whether the token's own sublevel is a table, so that is
- * taken from `told`, the warnings of its replies. Resolves with a summary to append to a report; empty if it has found
- * no table.
+ * Warns of tables whose indexes a command has bypassed, and returns a summary, or '' if there are none. It looks the
+ * tables up itself, since older nodes do not report them. Only the node knows whether the token's own sublevel is a
+ * table, so that comes from its `reported` warnings.
  */
 export async function warnOfTables (
   client: AdminClient, tables: WrittenTables, output: Output, reported: Iterable<string | undefined> = []

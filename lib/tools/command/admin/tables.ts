@@ -48,7 +48,7 @@ export const tables = command({
     if (table === undefined) throw new UsageError('Give the table to check or repair')
     if (options.csv) throw new UsageError('--csv is only for listing')
     const client = await (repair ? AdminClient.forChange(node, options) : AdminClient.of(node, options))
-    // A wrong name fails before the question.
+    // Reject a wrong name before asking for confirmation.
     await listTables(client, address)
     const plan = `This repairs the indexes of ${describeTable(client, address)}. It changes no row`
     if (repair && !await confirm(output, plan, options.yes)) return false
@@ -92,7 +92,7 @@ function describeIndex (index: IndexReport): Row {
   }
 }
 
-/** A builder that was killed records nothing, so only the time of its last step tells that from a running one. */
+/** Includes the last step's time, since nothing else distinguishes a killed build from a running one. */
 function stateOf ({ ready, rows = 0, lastStepAt, failure }: IndexReport): string {
   if (ready) return 'ready'
   if (failure !== undefined) return `failed: ${failure.message}`

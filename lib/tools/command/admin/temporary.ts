@@ -4,7 +4,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 const actions = new Set<() => void>()
 
-/** Runs `fn`, and then removes the file or directory; also if a signal or a closed pipe ends the process before. */
+/** Runs `fn`, and then removes `path`, even if a signal or closed pipe ends the process. */
 export async function withTemporary<Result> (path: string, fn: () => Promise<Result>): Promise<Result> {
   const remove = (): void => { rmSync(path, { recursive: true, force: true, maxRetries: 3 }) }
   try {
@@ -34,7 +34,7 @@ function listen (method: 'on' | 'off'): void {
 function onSignal (signal: NodeJS.Signals): void {
   listen('off')
   runActions()
-  // A shell has to see that the signal has ended it. Windows gets SIGHUP when its console closes, but cannot send it.
+  // Re-raise the signal for the shell to see. Windows receives SIGHUP when its console closes, but cannot send it.
   process.kill(process.pid, signal === 'SIGHUP' && process.platform === 'win32' ? 'SIGTERM' : signal)
 }
 

@@ -66,10 +66,10 @@ export const watch = command({
   }
 })
 
-/** Whether a node may take this position, although the watch has ended with `error`. */
+/** Whether a watch that failed with `error` can resume at `position`. */
 function isResumable (position: string, error: unknown): boolean {
   try {
-    // Only its form matters, not the range that it belongs to.
+    // Check only the position's syntax, not its range.
     decodeFeedCursor(position, [new Uint8Array(0), new Uint8Array(0)])
   } catch {
     return false

@@ -15,18 +15,18 @@ export interface AccessLine {
   readonly word: string
   readonly readOnly: boolean
   readonly sublevel: string[] | undefined
-  /** Why the line may not mean what it says. */
+  /** A warning if the line looks mistaken. */
   readonly doubt: string | undefined
   /** Whether the word may be only a part of a secret that a tool has wrapped, and whose rights are on a later line. */
   readonly mayBeWrapped: boolean
 }
 
 const RIGHTS = /^read-only$|sublevel=|^\W*sub-?levels?[=:]|[,;|]read[-_]?only\W*$/i
-/** The name of a sublevel that goes on as a list of rights. */
+/** Matches a sublevel name with further rights joined to it. */
 const JOINED_RIGHTS = /[,;|&+]read[-_]?only\b|sublevel=/i
-/** The name of a sublevel that may have been meant to end earlier. */
+/** Matches a sublevel name with suspicious trailing punctuation. */
 const DOUBTFUL_NAME = /.[,;]$|[,;|&+]ro$/i
-/** What a template leaves of a variable that it has not filled in. */
+/** Matches an unexpanded template variable. */
 const INTERPOLATION = /^(\$\{\w+(:?[-?].*)?\}|\$\(\w+\)|\{\{[\w.-]+\}\})$/
 const VARIABLES = [
   INTERPOLATION,
@@ -36,7 +36,7 @@ const VARIABLES = [
 /** The forms of a heading: `[name]`, `name:` and `==name==`. */
 const HEADING = /^(?:\[+([^[\]]+)\]+|(.+):|[=*~─═-]{2,}(.+?)[=*~─═-]{2,})$/
 const NAME_PART = /^\p{L}*\d{0,4}$/u
-/** A line across the page: up to four different characters, none of which is a letter or a digit. */
+/** The most distinct characters in a separator line, such as `-=-=-`. */
 const RULE_CHARACTERS_MAX = 4
 /** The punctuation with which other formats mark a heading, a comment, a label or an empty variable. */
 const MARKED = /^[[({<].*[\])}>]$|^([=*~─═-])\1|^(;|\/[/*])|:$|^[A-Z]+(_[A-Z]+)+=$/
@@ -46,8 +46,8 @@ const BASE64 = /^(?![\da-f]+$)[a-z\d+/]+={0,2}$/i
 const WRAP_WIDTHS = [64, 76]
 
 /**
- * Reads line `i`, which messages call `source`. Null if it is blank or a comment. `isSecret`: the line was given as
- * one secret, and so is not the layout of a list.
+ * Parses line `i`, which messages call `source`; null if blank or a comment. `isSecret`: the input is a single secret,
+ * so it cannot be a heading.
  */
 export function readLine (lines: readonly string[], i: number, source: string, isSecret = false): AccessLine | null {
   const [word = '', ...rights] = wordsOf(lines[i] as string)
@@ -86,7 +86,7 @@ function wordsOf (line: string): string[] {
   return line.replace(/(^|\s)#.*/s, '').trim().split(/\s+/)
 }
 
-/** The words of a name are letters, which a short number may follow. A generated secret mixes them. */
+/** A heading's words are letters with an optional short number, whereas generated secrets mix letters and digits. */
 function isHeading (word: string): boolean {
   const name = HEADING.exec(word)?.slice(1).find(Boolean)
   return name?.split(/[-_.:/]/).every(part => NAME_PART.test(part)) === true

@@ -19,7 +19,6 @@ const SECRET_VARIABLE = 'QUORUM_LEVEL_CLIENT_SECRET'
 const BOM = '\uFEFF'
 
 export interface ListKind {
-  /** For messages. */
   readonly title: string
   readonly option: string
   readonly variables: readonly string[]
@@ -50,20 +49,20 @@ export const dataTokens: ListKind = {
 /** One line of a list. */
 export interface Access {
   readonly secret: Buffer
-  /** What a client gets if it reads a file with this secret, and does not trim it. */
+  /** The untrimmed forms that a client may read from a file with this secret. */
   readonly aliases: readonly Buffer[]
   readonly readOnly: boolean
   readonly sublevel: string[] | undefined
   readonly source: string
 }
 
-/** A line that may not mean what it says. `line` counts from 1. */
+/** A warning about a line that looks mistaken. `line` counts from 1. */
 interface LineWarning {
   readonly message: string
   readonly line: number
 }
 
-/** The lines of a file and of the environment. */
+/** Combines the secrets from a file and from environment variables. */
 export class AccessList {
   readonly #kind: ListKind
   readonly #file: string | undefined
@@ -71,7 +70,6 @@ export class AccessList {
   readonly #reserved: readonly Buffer[]
   /** The content of the file that is in force. */
   #applied: Buffer | undefined
-  /** The doubts about the lines that were read last. */
   #warnings: LineWarning[] = []
 
   /** `reserved`: the members' secrets and the admin token, which would give their holder all rights. */
@@ -91,9 +89,9 @@ export class AccessList {
   }
 
   /**
-   * Passes on each change of the file, until `signal` aborts. It polls the content, since Kubernetes and editors
-   * replace the file. A content counts once it was read twice: half a line might lack its restrictions.
-   * Logs the doubtful lines at once, and after each change.
+   * Calls `update` whenever the file changes, until `signal` aborts. It polls, since Kubernetes and editors replace the
+   * file. New content must be read twice, because a half-written line might lack its restrictions. Logs suspicious
+   * lines initially and after each change.
    */
   async follow (update: (entries: Access[]) => void, logger: NodeLog, signal: AbortSignal): Promise<void> {
     const { title, option } = this.#kind
@@ -143,7 +141,6 @@ export class AccessList {
   }
 }
 
-/** Adds to `doubts`. */
 function entriesOf ({ source: list, bytes }: RawSecret, kind: ListKind, warnings: LineWarning[]): Access[] {
   const [text, encoding] = [decode(bytes), encodingOf(bytes) as TextEncoding]
   // One shell may have appended UTF-16 to a file in UTF-8, or the other way round.
@@ -176,7 +173,7 @@ function aloneIn (lines: readonly string[], i: number): string {
   return `${before.trim() === '' ? before : before.startsWith(BOM) ? BOM : ''}${lines[i]}${after}`
 }
 
-/** What the shells and editors of Unix and Windows save. It does not depend on the other lines, which may change. */
+/** Returns the secret as Unix and Windows tools typically save it, regardless of other lines, which may change. */
 function usualFilesOf (secret: string): Buffer[] {
   const windows = `${BOM}${secret}\r\n`
   return [...[`${secret}\n`, `${secret}\r\n`, windows].map(text => Buffer.from(text)), encode(windows, 'utf-16le')]

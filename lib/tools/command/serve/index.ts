@@ -1,4 +1,8 @@
-/** `quorum-level serve`: a member that serves clients, with autopilot, the monitor and an optional archive. */
+/**
+ * `quorum-level serve`: a member that serves clients, with autopilot, the monitor and an optional archive. `planOf()`
+ * validates the settings from `options.ts`, `secrets.ts` and `access-list.ts`; `runNode()` runs the node until
+ * shutdown.
+ */
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import type { Server } from 'node:http'
@@ -45,7 +49,7 @@ interface Plan extends NodeSettings {
   readonly list: AccessList
   /** Null at the first start of a node that makes the clients' secret itself. */
   readonly clients: readonly Access[] | null
-  /** Where it keeps that secret; null if secrets were given. */
+  /** The generated client secret's path; null if secrets were given. */
   readonly secretFile: string | null
   readonly backup: { readonly folder: Folder, readonly options: ArchiveOptions } | null
   readonly createDatabase: Awaited<ReturnType<typeof prepareDatabase>>
@@ -69,7 +73,7 @@ ${environmentHelp}`,
   async run ([directory = '', ...peers], flags, output) {
     // Before the first await: as process 1 of a container, Node.js ignores a signal that has no listener.
     const stop = shutdownSignal()
-    // Node.js forgets that nohup has the process ignore this.
+    // Node.js resets the SIGHUP handling that nohup has set.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const plan = await planOf(directory, peers, flags)
     await mkdir(plan.directory, { recursive: true, mode: 0o700 })
@@ -131,7 +135,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
   const ended = new AbortController()
   let http: Server | undefined
 
-  /** A node whose disk is full restarts by itself. */
+  /** Keeps waiting on a full disk, since the node restarts itself. */
   async function ready (): Promise<void> {
     await replicator.ready().catch(async (error: unknown) => {
       if (!isFullDisk(error)) throw error
@@ -141,7 +145,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
 
   function onWrongSecret (from: string | undefined): void {
     const message = `A client${from === undefined ? '' : ` at ${from}`} was refused: its secret is not in the list`
-    // One key for all addresses, so that strangers cannot fill the log.
+    // All addresses share one deduplication key, so that strangers cannot fill the log.
     logger.write('warn', message, { event: 'refused-secret', from, code: codes.unauthorized }, 'refused-secret')
   }
 
@@ -158,7 +162,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
 
   async function start (): Promise<void> {
     const { endpoint, monitor: at, list, clients, secretFile } = plan
-    // Before the port opens, so that no client is told that this node serves none.
+    // Serve before the port opens, so that early clients are not refused.
     const early = clients === null ? null : serveClients(replicator, { clients: clientsOf(clients) }, onWrongSecret)
     await replicator.listen({ ...endpoint, exclusive: true }).catch((error: NodeJS.ErrnoException) => {
       throw error.syscall === 'listen' ? new Error(`${error.message}. Choose another --port or --bind`) : error
@@ -182,7 +186,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     const page = at && `${scheme}://${hostAndPort({ ...at, host: at.host ?? plan.replicator.host ?? 'localhost' })}`
     // PM2 waits for this with `wait_ready`.
     if (process.connected) process.send?.('ready')
-    // The node goes on, whether or not anybody reads this.
+    // Keep running even if the output is closed.
     await output.print({ name, cluster, address, monitor: page, secretFile }, [
       `${name} serves ${plan.directory} at ${address}, in the cluster ${cluster}`,
       ...page === null ? [] : [`Its status is at ${page}`],
@@ -201,7 +205,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
   })
   ended.abort()
   if (failure === null) logger.write('info', 'Stopping', { event: 'stopping' })
-  // Clients move on, writes settle, and the archive stores the last of them. The probes answer until the end.
+  // Clients fail over, writes settle, and the archive stores them. Probes are answered until the end.
   const outcomes = [...await Promise.allSettled([db.close()]), ...await Promise.allSettled([backup?.close()])]
   http?.close().closeAllConnections()
   clearInterval(ticker)

@@ -6,12 +6,12 @@ import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import { inFlagTerms } from '../tls.ts'
 
-/** A line that comes again within this time is counted. */
+/** Repeats within this time are counted instead of printed. */
 const REPEAT_MS = 60_000
-/** Members come and go, and so do observers. */
+/** Bounds the cache of node names, since nodes come and go. */
 const NAMES_MAX = 1024
 
-/** How a replicator words an event of its trace, and the monitor a change: a name, and the details as JSON. */
+/** Matches a trace event or admin change: a name, then JSON details. */
 const EVENT = /^([a-z]+|admin [a-z-]+(?: failed)?) (\{.*\})$/s
 /** A member's id, or the start of it that messages use for a member without a name. */
 const ID = /\b[\da-f]{8}(?:[\da-f]{24})?\b/g
@@ -31,7 +31,7 @@ interface Line {
 /** Writes lines to standard error, as JSON with `--json`. Call `tick()` about once a second, and `flush()` last. */
 export class NodeLog implements Logger {
   readonly [TAKES_FIELDS] = true
-  /** The node, as soon as it exists. */
+  /** Null until the replicator exists. */
   stats: (() => NodeSummary) | null = null
   readonly #output: Pick<Output, 'isJson' | 'note'>
   readonly #node: string | undefined
@@ -85,7 +85,7 @@ export class NodeLog implements Logger {
     this.#summarize(({ since }) => this.#now() - since >= REPEAT_MS)
   }
 
-  /** Prints the counts that are due later. */
+  /** Prints all pending repeat counts. */
   flush (): void { this.#summarize(() => true) }
 
   #text (level: Severity, text: string, fields: LogFields = { event: level === 'error' ? 'error' : 'notice' }): void {
@@ -93,12 +93,12 @@ export class NodeLog implements Logger {
     if (event === undefined) return this.write(level, inFlagTerms(this.#withNames(message)), fields)
     if (event.startsWith('admin ')) {
       const [, route, failed] = event.split(' ')
-      // No change is made without its own line.
+      // Never deduplicate: every change gets its own line.
       return this.write(level, message, { event: failed ? 'admin-failed' : 'admin', route, ...details }, null)
     }
     if (event === 'ready' || event === 'stop') {
       this.#unexplained = null
-      // The next outage is news, also if it has the same reason.
+      // Log the next outage even if its reason is the same.
       this.#summarize(({ last }) => last.facts.event === 'notready', true)
     }
     if (event === 'notready' && details.waitingFor === '') this.#unexplained = details
@@ -111,7 +111,7 @@ export class NodeLog implements Logger {
     this.#event('warn', 'notready', details)
   }
 
-  /** `count` and `last` are the trace's own count, which is 1 when an event is logged. */
+  /** Drops the trace's `count` and `last`, since the count is 1 when an event is logged. */
   #event (level: Severity, event: string, { count, last, ...details }: Facts): void {
     const ids: Record<string, string> = {}
     const named = (value: unknown): unknown =>
@@ -120,19 +120,19 @@ export class NodeLog implements Logger {
       Object.entries(details).map(([field, value]) => [field, event === 'start' ? value : named(value)])
     )
     const message = `${event} ${JSON.stringify(facts)}`
-    // Durations differ each time.
+    // Ignore durations when detecting repeats.
     const key = level === 'info' && event !== 'waiting' ? null : message.replace(/"ms":[\d.]+/, '')
     this.write(level, message, { event, ...facts, ...Object.keys(ids).length > 0 && { ids } }, key)
   }
 
-  /** Puts names in the place of ids, and adds them to `ids`. */
+  /** Replaces node ids with names, and records them in `ids`. */
   #withNames (text: string, ids: Record<string, string> = {}): string {
     if (text.search(ID) === -1) return text
     const stats = this.stats?.()
     for (const { id, name } of stats === undefined ? [] : [stats, ...stats.peers]) this.#rememberName(id, name)
     return text.replace(ID, found => {
       const [id, name] = [...this.#names].find(([id]) => id.startsWith(found)) ?? []
-      // Where a text has both, the id tells two members of one name apart.
+      // Keep an id beside its name: it distinguishes members with the same name.
       if (id === undefined || name === undefined || (text !== found && text.includes(name))) return found
       ids[id] = name
       return name
@@ -146,7 +146,7 @@ export class NodeLog implements Logger {
     if (this.#names.size > NAMES_MAX) this.#names.delete(this.#names.keys().next().value as string)
   }
 
-  /** A line that has been repeated stays known, so that a lasting error takes one line a minute. */
+  /** Prints due repeat counts. A repeating line stays suppressed, so a persistent error logs once a minute. */
   #summarize (isDue: (recent: { since: number, last: Line }) => boolean, forgets = false): void {
     for (const [key, recent] of this.#recent) {
       if (!isDue(recent)) continue
@@ -159,14 +159,14 @@ export class NodeLog implements Logger {
   #print ({ level, message, facts }: Line, repeats?: number): void {
     const time = new Date().toISOString()
     const fixed = { time, level, message, node: this.#node }
-    // No fact takes the place of a fixed field.
+    // `fixed` is spread again so that `facts` cannot override it.
     if (this.#output.isJson) return this.#output.note(printableJson({ ...fixed, ...facts, ...fixed, repeats }))
     const count = repeats === undefined ? '' : ` (repeated ${repeats === 1 ? 'once' : `${repeats} times`})`
     this.#output.note(`${time} ${level} ${printableInLine(message)}${count}`)
   }
 }
 
-/** `wanted` spares most debug lines the parser. */
+/** Skips lines not matching `wanted`, to avoid parsing most debug output. */
 function parse (text: string, wanted = /^/): { message: string, event?: string | undefined, details: Facts } {
   if (!wanted.test(text)) return { message: text, details: {} }
   const message = text.replace(/^quorum-level( \(.*?\))?: /, '')

@@ -6,7 +6,7 @@ import type { ReplicatorStats } from '../../../../index.ts'
 import { EACH_HOST, withHost } from '../../../add-ons/monitor/others.ts'
 import type { Endpoint } from './options.ts'
 
-/** The process that had the directory before this one closes its monitor last. */
+/** A busy port is retried, because the previous process closes its monitor last. */
 const BUSY_TRIES = 20
 const BUSY_PAUSE_MS = 100
 
@@ -24,11 +24,11 @@ export async function listenForHttp (createServer: () => Server, endpoint: Endpo
   }
 }
 
-/** Members that use this node's port on other hosts are taken to use its monitor's port, too. */
+/** Guesses the peers' monitor URLs: members with this node's port presumably share its monitor port. */
 export function monitorsOfPeers (
   { members, peers }: ReplicatorStats, own: Endpoint, monitor: Endpoint, scheme: string
 ): URL[] {
-  // The others' monitors are then on their loopback interfaces.
+  // If this monitor is loopback-only, the peers' presumably are too.
   if (monitor.host !== own.host && /^(localhost$|127\.|::1$)/.test(monitor.host ?? '')) return []
   return peers.flatMap(({ id, address }) => members.includes(id) && address?.port === own.port
     ? withHost(new URL(`${scheme}://${EACH_HOST}:${monitor.port}`), address.host) ?? []

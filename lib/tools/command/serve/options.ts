@@ -48,14 +48,14 @@ export interface Endpoint {
 }
 
 export interface NodeSettings {
-  /** No peers were given: the node is the only member. */
+  /** Whether no peers were given, making this the only member. */
   readonly isAlone: boolean
   readonly replicator: ReplicatorOptions
   readonly endpoint: Endpoint
-  /** Null: off. */
+  /** Null if disabled. */
   readonly monitor: Endpoint | null
   readonly monitors: readonly string[]
-  /** With which this node asks other monitors. */
+  /** The scheme for requests to other monitors. */
   readonly scheme: 'http' | 'https'
 }
 
@@ -103,7 +103,7 @@ function listOf (text: string): string[] {
 
 function readPeer (text: string): Address | PeerName {
   try {
-    // `dns:3000` and `srv:3000` are hosts of these names.
+    // In `dns:3000` and `srv:3000`, the prefix is a host name.
     const [, kind, rest = text] = /^(dns|srv):(?!\d+$)(.+)$/.exec(text) ?? []
     if (kind === 'srv') return { srv: readAddress(`${rest}:1`, '', true, () => {}).host }
     const address = readAddress(rest, '', true, () => {})

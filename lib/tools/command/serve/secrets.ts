@@ -7,7 +7,7 @@ import { UsageError } from '../command.ts'
 import { secretWarning, encodingOf, isLongEnough, textOf, trimmed, unique } from '../secret.ts'
 import type { Flags } from './options.ts'
 
-/** Each may take two entries of the option `secret`. */
+/** Each secret may need two entries: trimmed and untrimmed. */
 const SECRETS_MAX = fixedLimits.secrets.value / 2
 
 /** The bytes of a file or a variable, with its name for messages. */
@@ -18,13 +18,13 @@ export interface RawSecret {
 
 export async function fromFile (option: string, path: string): Promise<RawSecret> {
   const bytes = await readFile(path).catch(({ code }: NodeJS.ErrnoException) => {
-    // What is given in place of the path may be the secret itself.
+    // Do not print the path, which may be the secret itself.
     throw new UsageError(`--${option} cannot be read (${code}). It takes the path of a file`)
   })
   return { source: path, bytes }
 }
 
-/** Those that are set. Compose and Helm set a variable to nothing when it has no value. */
+/** Skips empty variables, which Compose and Helm produce for missing values. */
 export function fromVariables (env: NodeJS.ProcessEnv, ...names: string[]): RawSecret[] {
   return names.flatMap(source => env[source] ? [{ source, bytes: Buffer.from(env[source]) }] : [])
 }
@@ -35,9 +35,8 @@ export function checkedSecret (bytes: Buffer, source: string): Buffer {
 }
 
 /**
- * The option `secret`: each secret trimmed, and then as it was saved, since programs and `archive --secret-file` keep
- * a final newline. A node that is alone needs none: it gets one that nobody knows, so that nobody can join it.
- * Adds its warnings to `doubts`.
+ * Builds the option `secret`: each secret trimmed, and then as saved, since programs and `archive --secret-file` keep a
+ * final newline. A lone node without a secret gets a random one, so that nobody can join. Appends to `warnings`.
  */
 export async function memberSecrets (
   flags: Flags, isAlone: boolean, env = process.env, warnings: string[] = []
@@ -62,7 +61,7 @@ export async function memberSecrets (
   return unique([0, 1].flatMap(i => forms.map(both => both[i] as Buffer)))
 }
 
-/** Adds its warning to `doubts`. */
+/** Appends to `warnings`. */
 export async function adminToken (
   flags: Flags, env = process.env, warnings: string[] = []
 ): Promise<string | undefined> {

@@ -1,16 +1,16 @@
-/** What `quorum-level serve` logs about its own setup and process. */
+/** Warnings of `quorum-level serve` about its setup and process. */
 import type { Replicator } from '../../../../index.ts'
 import { permissionWarning } from '../database-directory.ts'
 import type { NodeLog } from './logger.ts'
 
-/** A directory that a restore, a copy or a person has made is often open to all. */
+/** Restored, copied or hand-made directories are often world-readable. */
 export async function warnIfReadable (directory: string, log: NodeLog): Promise<void> {
   const exposure = await permissionWarning(directory)
   if (exposure === null) return
   log.write('warn', exposure.message, { event: 'readable-directory', directory, mode: exposure.mode })
 }
 
-/** Not an error, since `recover` changes the id under a running deployment. */
+/** A different cluster id is only a warning, since `recover` changes it in a running deployment. */
 export function warnOfOtherCluster (replicator: Replicator<any>, expected: string, log: NodeLog): void {
   let reported = expected.toLowerCase()
   const check = (): void => {
@@ -25,7 +25,7 @@ export function warnOfOtherCluster (replicator: Replicator<any>, expected: strin
   check()
 }
 
-/** Node.js itself prints warnings and crashes as plain text. */
+/** Logs process warnings and crashes, which Node.js would print as plain text. */
 export function logProcessEvents (log: NodeLog): void {
   if (process.listenerCount('warning') > 0) {
     process.removeAllListeners('warning').on('warning', ({ name, message }) => {

@@ -4,7 +4,7 @@ import { identifier } from './duckdb.ts'
 import type { Kind } from './value-kinds.ts'
 import { branchesOf, describedKind, kindNames, kindOf } from './value-kinds.ts'
 
-/** An object with more fields, or at a greater depth, is JSON. Its keys are probably data. */
+/** Wider or deeper objects get the type JSON, since their keys are probably data. */
 export const FIELDS_MAX = 200
 const DEPTH_MAX = 8
 const NO_STRUCT_NAME = /^$|^__proto__$|[\0\p{Surrogate}]/u
@@ -27,9 +27,9 @@ export class ColumnType {
   /** For each kind, the number of values and the first row that has one. */
   readonly #seen = new Map<Kind, { count: number, readonly key: string }>()
   #declared: Kind | undefined
-  /** Why no struct or list can hold its values. Without `key`, the cause is in the description. */
+  /** Why the field cannot be a struct or list. Without `key`, the cause is in the description. */
   #jsonReason: { readonly cause: string, readonly key: string | undefined } | undefined
-  /** Its first `ExactNumber`, or the first one that is rounded. */
+  /** The first rounded `ExactNumber`, or else the first one. */
   #long: { readonly number: ExactNumber, readonly key: string } | undefined
   #exceedsBigint = false
 
@@ -39,7 +39,7 @@ export class ColumnType {
     this.#depth = depth
   }
 
-  /** The number of columns that DuckDB stores for it. */
+  /** The number of physical DuckDB columns for this field. */
   get width (): number {
     return this.#isJson ? 1 : [...this.#children.values()].reduce((sum, { type }) => sum + type.width, 1)
   }
@@ -58,7 +58,7 @@ export class ColumnType {
     }
   }
 
-  /** `key`: that of the value's row. */
+  /** Records a value from the row `key`. */
   add (value: unknown, key: string): void {
     if (value === null) return
     const kind = kindOf(value, this.#declared)
@@ -94,7 +94,7 @@ export class ColumnType {
     return this.#exceedsBigint ? 'DECIMAL(38, 0)' : 'BIGINT'
   }
 
-  /** Whole sentences about this field, whose name is `path`, and about those within it. */
+  /** Yields the warnings for the field `path` and its nested fields. */
   * warnings (path: string, nameRow: NameRow): Generator<string> {
     const kinds = this.#kinds
     const type = String(this)

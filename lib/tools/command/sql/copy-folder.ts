@@ -10,7 +10,7 @@ import { DATABASE_FILE, isLocked } from './duckdb.ts'
 
 const PREFIX = 'quorum-level-sql-'
 const FOLDER_NAME = new RegExp(`^${PREFIX}[A-Za-z0-9]{6}$`)
-/** All that a run writes into its folder. */
+/** Matches every file that the command creates. */
 const CONTENTS = /^(?:\d+\.ndjson|(?:tmp_)?export\.parquet|(?:quorum_level|export)\.duckdb(?:\.wal|\.tmp)?(?:\.\w+)?)$/
 
 /** The folders of this process. A file lock does not keep out the process that holds it. */
@@ -35,12 +35,12 @@ export async function removeAbandonedCopies (duckDb: DuckDb, output: Output): Pr
     try {
       const contents = await contentsOfCopy(folder)
       if (contents === undefined || await isLocked(duckDb, join(folder, DATABASE_FILE))) continue
-      // The database goes last, so that the folder is still recognised if this run is killed too.
+      // Delete the database last, so that the folder stays recognizable if this process is killed too.
       for (const path of [...contents.map(name => join(folder, name)), folder]) {
         await rm(path, { recursive: true, force: true })
       }
     } catch (error) {
-      // Its own run, or another one, may have removed it meanwhile.
+      // Another process may have removed the folder meanwhile.
       if (await lstat(join(folder, DATABASE_FILE)).catch(() => undefined) === undefined) continue
       const cause = (error as Error).message.split('\n')[0]
       output.note(`${folder} may be the copy of an earlier query, and could not be checked or removed: ${cause}`)
@@ -48,13 +48,16 @@ export async function removeAbandonedCopies (duckDb: DuckDb, output: Output): Pr
   }
 }
 
-/** The names beside the database. Undefined unless the folder is this user's, with a database and nothing foreign. */
+/**
+ * Lists the files besides the database. Undefined unless this user owns the folder, and it has a database and no
+ * unknown files.
+ */
 async function contentsOfCopy (folder: string): Promise<string[] | undefined> {
   const stats = await lstat(folder)
   if (!stats.isDirectory() || stats.uid !== (process.geteuid?.() ?? stats.uid)) return undefined
   const names = await readdir(folder)
   if (!names.includes(DATABASE_FILE) || !names.every(name => CONTENTS.test(name))) return undefined
   const database = await lstat(join(folder, DATABASE_FILE))
-  // DuckDB creates the file, locks it, and only then writes to it.
+  // An empty file may be in use: DuckDB locks it after creating it, before writing.
   return database.isFile() && database.size > 0 ? names.filter(name => name !== DATABASE_FILE) : undefined
 }

@@ -1,4 +1,4 @@
-/** DuckDB is an optional peer, so the part of its API that is used is declared here, and this builds without it. */
+/** Declares the needed part of DuckDB's API, so that the package builds without this optional dependency. */
 import { totalmem } from 'node:os'
 import { join } from 'node:path'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
@@ -59,7 +59,7 @@ export async function loadDuckDb (): Promise<DuckDb> {
   })
 }
 
-/** Runs `fn`. If that fails with an outdated DuckDB, the error says so. Some exports work even with one. */
+/** Runs `fn`, adding an upgrade hint to failures of an outdated DuckDB. Some exports work even with that. */
 export async function explainOutdated<Value> (duckDb: DuckDb, fn: () => Promise<Value>): Promise<Value> {
   try {
     return await fn()

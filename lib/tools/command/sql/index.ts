@@ -1,3 +1,7 @@
+/**
+ * `query.ts` finds the tables that a query reads, `snapshot.ts` copies them into a temporary DuckDB with the types from
+ * `column-type.ts`, and this command prints or exports the result.
+ */
 import { createReadStream, existsSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -26,11 +30,10 @@ const FILE_TYPES = ['.csv', '.parquet', '.duckdb'] as const
 
 type FileType = typeof FILE_TYPES[number]
 
-/** A database that has the copied tables. */
 interface LoadedDatabase extends Workspace {
   readonly duckDb: DuckDb
   readonly rows: number
-  /** The query to run on it; empty if there is none. */
+  /** The SQL query; empty if there is none. */
   readonly text: string
 }
 

@@ -20,27 +20,26 @@ interface TableName {
 }
 
 interface Reference extends TableName {
-  /** Its offset in the query, in bytes. Undefined if it names its database. */
+  /** The byte offset in the query; undefined if the name includes a database. */
   readonly offset: number | undefined
 }
 
 export interface SqlTable extends TableName {
-  /** The names of its sublevel. */
+  /** The table's sublevel path. */
   readonly path: readonly string[]
   readonly key: readonly string[] | null
   readonly description?: Description | undefined
-  /** Why its definitions cannot be read. */
   readonly unreadable?: string | undefined
 }
 
 export interface Query {
   readonly text: string
   readonly references: readonly Reference[]
-  /** In lower case, the names by which it reads columns. Null if it may read others too, as with `*`. */
+  /** The referenced columns, in lower case. Null if others may be read, as with `*`. */
   readonly columns: ReadonlySet<string> | null
   /** The names that `WITH` defines, in lower case. */
   readonly aliases: ReadonlySet<string>
-  /** What it needs of the tables that it does not name. */
+  /** How much the query needs of tables that it does not name. */
   readonly others: 'nothing' | 'names' | 'rows'
 }
 
@@ -78,10 +77,10 @@ function offsetOf (table: { query_location?: number }, text: string): number | u
   return before === null ? undefined : Buffer.byteLength(before[0])
 }
 
-/** Collects the names by which the nodes of a syntax tree read columns. */
+/** Collects the column names in a syntax tree. */
 class ColumnNames {
   readonly #names = new Set<string>()
-  /** The last part of each name. If it is that of a table, it reads the whole row. */
+  /** The last part of each column reference. A table's name there selects the whole row. */
   readonly #ends = new Set<string>()
   readonly #tables = new Set<string>()
   #readsUnnamed = false
@@ -106,7 +105,7 @@ export function mayRead ({ columns }: Query, name: string): boolean {
   return columns?.has(name.toLowerCase()) ?? true
 }
 
-/** The text of the query, in which each of these tables whose schema is ambiguous has the database in front. */
+/** Returns the query with the database name prefixed to tables whose schema name is ambiguous. */
 export function unambiguousText ({ text, references }: Query, tables: readonly SqlTable[]): string {
   const names = new Set(tables.map(foldedName))
   const offsets = references.flatMap(reference => names.has(foldedName(reference)) ? reference.offset ?? [] : [])
@@ -119,7 +118,7 @@ export function unambiguousText ({ text, references }: Query, tables: readonly S
   return bytes.toString()
 }
 
-/** The schema of the tables in the sublevel with these names. */
+/** Maps a sublevel path to an SQL schema name. */
 export function schemaOf (sublevel: readonly string[]): string {
   return sublevel.join('.').replace(RESERVED_SCHEMA, '$&_') || DEFAULT_SCHEMA
 }

@@ -10,10 +10,10 @@ const PAGE_LENGTH = 2 ** 16
 const FAILED = 0
 const NUMERIC_TYPE = /(?:INT|INTEGER|BIGNUM|DECIMAL|FLOAT|DOUBLE)$/
 
-/** The rows of a result, with the values of JSON. About `READ_BYTES` of them are on the heap at a time. */
+/** Yields a result's rows as JSON values, holding about `READ_BYTES` at a time. */
 export async function * rowsOf (duckDb: DuckDb, result: Result, format: RowFormat): AsyncGenerator<Row[]> {
   const columns = result.deduplicatedColumnNames()
-  // The types of a chunk do not tell JSON from text.
+  // A chunk's own types do not distinguish JSON from text.
   const types = result.columnTypes()
   let rows: Row[] = []
   let length = 0
@@ -37,7 +37,7 @@ export async function * rowsOf (duckDb: DuckDb, result: Result, format: RowForma
       rows = []
       length = 0
       if (cachedLength < READ_BYTES) continue
-      // A chunk has 2,048 rows of any size, and its wrapper caches each value that it has given.
+      // Recreate the wrapper to free its cached values: a chunk has 2,048 rows of any size.
       chunk = new duckDb.DuckDBDataChunk(chunk.chunk)
       cachedLength = 0
     }

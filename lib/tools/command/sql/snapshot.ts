@@ -46,7 +46,7 @@ export async function copyTables (
   return copies
 }
 
-/** Shows how far DuckDB is, until `running` settles. */
+/** Shows DuckDB's progress until `running` settles. */
 export async function withProgress<Value> (
   { connection, output }: Workspace, what: string, running: Promise<Value>
 ): Promise<Value> {

@@ -14,12 +14,12 @@ import { mayRead } from './query.ts'
 const COLUMNS_MAX = 1000
 const NESTED_FIELDS_MAX = 10_000
 const WARNINGS_PER_COLUMN = 3
-/** The columns that are no fields: the key in a table without key fields, and the fields beyond `COLUMNS_MAX`. */
+/** Synthetic columns, for the key of a table without key fields, and for fields beyond `COLUMNS_MAX`. */
 const KEY = Symbol('_key')
 const OTHERS = Symbol('_other')
 
 interface Column {
-  /** Its name in the file. SQL ignores case, so the name of a field may not be unique. */
+  /** The column's name in the temporary file. Field names may collide, since SQL ignores case. */
   readonly id: string
   readonly type: ColumnType
   /** The key of the first row that has it. */
@@ -28,7 +28,7 @@ interface Column {
 
 interface NamedColumn extends Column {
   readonly field: string
-  /** In SQL. */
+  /** The SQL column name. */
   readonly name: string
 }
 
@@ -42,7 +42,7 @@ export class TableCopy {
   readonly #columns = new Map<string | symbol, Column>()
   readonly #budget = { fields: NESTED_FIELDS_MAX }
   #lineBytesMax = 2 ** 20
-  /** The values that are no JSON objects, and the key of the first one, for people. */
+  /** The count of values that are not JSON objects, and the first one's key. */
   #skipped: { count: number, readonly key: string } | undefined
   /** The key of the first row with a lone surrogate. */
   #illFormedKey: string | undefined
@@ -61,7 +61,10 @@ export class TableCopy {
     await appendFile(this.#file, entries.map(entry => this.#lineOf(entry)).join(''), { mode: 0o600 })
   }
 
-  /** DuckDB stores each nested field as a column. So a wide struct is JSON if it is not read, or does not fit. */
+  /**
+   * Loads the rows. DuckDB stores each nested field as a column, so wide structs become JSON if unread or too large for
+   * memory.
+   */
   async load (connection: Connection): Promise<void> {
     const columns = this.#namedColumns()
     const wide = columns.filter(({ type }) => type.width > FIELDS_MAX)
@@ -135,7 +138,7 @@ export class TableCopy {
       else others.push(entry)
     }
     if (others.length > 0) set(OTHERS, Object.fromEntries(others))
-    // JSON escapes only lone surrogates in this way, and DuckDB refuses them.
+    // Replace lone surrogates, which DuckDB refuses. JSON escapes no other surrogates.
     const json = JSON.stringify(record)
     const line = json.replace(/(\\\\)|\\ud[89a-f]../g, (_, kept) => kept ?? '\ufffd')
     if (line.length < json.length) this.#illFormedKey ??= key
@@ -157,7 +160,7 @@ export class TableCopy {
     return column
   }
 
-  /** A name that is taken gets a number, and never that of another field. */
+  /** Makes column names unique by a numeric suffix, avoiding other fields' names. */
   #namedColumns (): NamedColumn[] {
     const fields = [...this.#columns.keys()].map(field => typeof field === 'symbol' ? String(field.description) : field)
     const wanted = fields.map(field => field.replace(/^$|[\0\p{Surrogate}]/gu, '_'))
@@ -174,7 +177,7 @@ export class TableCopy {
   }
 }
 
-/** Whether a double changes this number of JSON, or cannot tell it from the next integer. */
+/** Whether a JSON number is inexact as a double, or an unsafe integer. */
 function isLong (text: string): boolean {
   return !isExact(text) || (/^-?\d+$/.test(text) && !Number.isSafeInteger(Number(text)))
 }

@@ -1,4 +1,4 @@
-/** Compares a row with what its schema has made of it. Stamps, and all within them, do not count. */
+/** Compares a row with the schema's output for it, ignoring the fields in `stamps`. */
 import type { ValuePath } from '../../json.ts'
 import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../../json.ts'
 import type { Row } from '../../keys.ts'
@@ -27,7 +27,7 @@ export function * differences (
   } else yield { path, from, to }
 }
 
-/** A value that a function has left alone while it made `given` of `before`, and that `row` has not kept. */
+/** Finds a value that the update function left alone (`before` to `given`), but the schema changed (`row`). */
 export function unintendedChange (
   before: Row, given: unknown, row: Row, stamps: readonly string[]
 ): Difference | undefined {

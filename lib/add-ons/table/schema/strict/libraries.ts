@@ -10,8 +10,8 @@ interface Convertible {
 const TIME = { type: 'string', format: 'date-time' }
 
 /**
- * By vendor, the options with which a converter describes a `Date` as a time, and passes over what JSON Schema cannot
- * express. The tools store a time as `toISOString()` gives it, so a string that refuses this form is no time.
+ * Each vendor's converter options, which map `Date` to `date-time` and skip what JSON Schema cannot express. A string
+ * schema that rejects `toISOString()` output is not marked `date-time`, because the tools write that format.
  */
 const libraryOptions = new Map<unknown, object>([
   ['zod', {

@@ -5,7 +5,7 @@ import type { Issue } from '../../types.ts'
 
 const YEAR_0 = -62_167_219_200_000
 
-/** The first value within `value` that JSON would not keep. `value` has no cycle in JSON. */
+/** Finds the first value that JSON would lose or alter. `value` must be serializable. */
 export function lossIn (value: unknown): Issue & { path: ValuePath } | undefined {
   const message = lossOf(value)
   if (message !== undefined) return { message, path: [] }

@@ -13,19 +13,18 @@ import { isObject } from '../../keys.ts'
 import { assertNotReplaced } from '../replaced-values.ts'
 import { differences, memoizeByField } from './differences.ts'
 
-/** How often each value occurs, by its field and its JSON. */
+/** Occurrence counts, keyed by `field=JSON`. */
 type Counts = ReadonlyMap<string, number>
 
-/** What one call of `restore()` knows and finds. */
 interface RestoreContext {
   readonly given: unknown
   readonly counts: Counts
   readonly pairs: ElementPairs
-  /** The fields in which a value is kept against the schema. */
+  /** The fields whose stored value overrides the schema's output. */
   readonly kept: Set<string>
-  /** The kept values that the schema would do more to than respell, such as a version. By their object's path. */
+  /** Kept fields that the schema would change substantially, such as a version, keyed by their parent's path. */
   readonly outdated: Map<string, string>
-  /** The values that the function has set, and that have come out of the schema as the old ones. */
+  /** The values that the update function set, and the schema reverted. */
   readonly replaced: PathPair[]
 }
 
@@ -35,11 +34,11 @@ export class UntouchedValues {
   readonly #stamps: readonly string[]
   readonly #storedCounts: Counts
   readonly #normalizedCounts: Counts
-  /** The fields in which the schema gives the stored row a new value. To drop an element gives it none. */
+  /** The stored fields that the schema gives new values. Dropping an element does not count. */
   readonly #changedFields = new Set<string>()
   /** The JSON of the stored objects within arrays, by their path. */
   readonly #storedObjects = new Map<string, Set<string>>()
-  /** The arrays that stay as they are. A second call gets them with new stamps, and would take them for changed. */
+  /** The arrays kept unchanged. A second `restore()` would otherwise mistake their new stamps for changes. */
   readonly #wholeArrays = new Set<string>()
 
   /** `normalized` is the schema's output for `stored`. */
@@ -55,9 +54,8 @@ export class UntouchedValues {
   }
 
   /**
-   * Puts those values back into `row`, which the schema has made of `given`. Throws if one of them may have made the
-   * schema ignore what the function has set, as the old version of a row does in a schema that upgrades it.
-   * Resolves with the names of their fields.
+   * Puts the untouched values back into `row`, the schema's output for `given`, and returns their field names. Throws
+   * if one may have made the schema discard the update, as an old version number does in a migrating schema.
    */
   async restore (validate: Validate, given: unknown, row: Row, pairs: ElementPairs): Promise<string[]> {
     const counts = this.#countsOf(given, ROOT)
@@ -71,7 +69,7 @@ export class UntouchedValues {
     return [...pass.kept]
   }
 
-  /** What is stored in place of `output`. `isUntouched`: its array stays as it is, but for the stamps. */
+  /** Returns the value to store for `output`. `isUntouched`: the enclosing array is kept, except for stamps. */
   async #restored (
     given: unknown, output: unknown, paths: PathPair, pass: RestoreContext, isUntouched: boolean
   ): Promise<unknown> {
@@ -110,7 +108,7 @@ export class UntouchedValues {
     return elements
   }
 
-  /** The function may have moved the elements of an array, so a value within one counts in any position. */
+  /** Whether to keep `given` over `output`. Array positions are ignored, since the update may have moved elements. */
   #isKept (given: unknown, output: unknown, paths: PathPair, pass: RestoreContext): boolean {
     if (this.#isSetByUpdate(given, paths, pass)) return false
     if (!isInArray(paths)) return !equalsJson(given, valueAt(this.#normalized, paths.input))
@@ -134,7 +132,10 @@ export class UntouchedValues {
     return (counts.get(value) ?? 0) > (this.#storedCounts.get(value) ?? 0)
   }
 
-  /** Another spelling of the old value rightly comes out as that value, unless the schema can have copied it. */
+  /**
+   * Whether the schema reverted an updated value. Normalizing its spelling does not count, unless the result may be
+   * copied from a sibling field.
+   */
   #isReplaced (given: unknown, output: unknown, paths: PathPair, pass: RestoreContext): boolean {
     if (output === undefined || !this.#isSetByUpdate(given, paths, pass)) return false
     if (!isInArray(paths) && !equalsJson(output, valueAt(this.#normalized, paths.input))) return false
@@ -144,7 +145,10 @@ export class UntouchedValues {
       (typeof output === 'string' && output !== '' && isPlain(outer) && Object.values(outer).includes(output))
   }
 
-  /** The function has left the array alone, the schema changes it anyway, and the update costs it no further value. */
+  /**
+   * Whether the update left the array alone, and the schema changes it, but removes no more values than from the stored
+   * row.
+   */
   #isKeptWhole (given: unknown[], output: unknown[], paths: PathPair): boolean {
     if (isInArray(paths) || !equalsJson(given, valueAt(this.#stored, paths.input))) return false
     const normalized = valueAt(this.#normalized, paths.input)

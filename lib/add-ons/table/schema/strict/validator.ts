@@ -1,6 +1,7 @@
 /**
- * The rule of a strict table: its schema leaves each stored row as it is, but for the stamps. Each write checks that
- * for its own row, so nothing depends on earlier writes, or on the form of a value. See `spec/tables.md`.
+ * Enforces the rule of strict tables: the schema leaves each stored row unchanged, except for `stamps`. Each write
+ * checks its own row, independently of earlier writes and value formats. `untouched.ts` protects old values in updates,
+ * and `describe.ts` describes rows for the tools. See `spec/tables.md`.
  */
 import { quoted } from '../../../../base/quoted.ts'
 import type { Declaration } from '../../definitions.ts'
@@ -20,10 +21,10 @@ import { differences, unintendedChange } from './differences.ts'
 import { lossIn } from './losses.ts'
 import { UntouchedValues } from './untouched.ts'
 
-/** A stored row, as the function of an update gets it. */
+/** A stored row with defaults, as the update function receives it. */
 interface Completed {
   readonly before: Row
-  /** Only if the schema would change some of its values. */
+  /** Present if the schema would change stored values. */
   readonly untouched?: UntouchedValues
 }
 
@@ -51,14 +52,14 @@ export class StrictValidator implements RowValidator {
     const returned = await turn.suspend(change(draft))
     const result = returned === undefined ? draft : returned
     const given = schema && copyOf(result)
-    // With untouched values, the output is checked once it has them again.
+    // With untouched values, the output is checked later, after they are restored.
     const valid = this.#validate(result, given, untouched === undefined)
     const row = await turn.suspend(valid)
     if (untouched === undefined) assertKey(row)
     if (schema === undefined) return row
 
     const kept = this.#keepValues(schema, stored, given, row, untouched)
-    // An asynchronous schema may read this table.
+    // An asynchronous schema may read this table, so let other calls run.
     const warnings = await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
     if (untouched !== undefined) assertKey(row)
     const unintended = equalsJson(given, row) ? undefined : unintendedChange(before, given, row, this.#stamps)
@@ -88,8 +89,8 @@ export class StrictValidator implements RowValidator {
   }
 
   /**
-   * Why a stored row does not pass. A field that the schema strips is no fault: it may be a newer program's. Nor is a
-   * value that the schema changes in the same way in the `accepted` row.
+   * Lists a stored row's violations. Ignores stripped fields, which may be a newer program's, and changes that the
+   * schema also makes to `accepted`.
    */
   #issuesOf (schema: Schema, row: Row, accepted?: Row): readonly Issue[] | Promise<readonly Issue[]> {
     return andThen(tryValidate(schema, copyOf(row)), output => {
@@ -121,8 +122,8 @@ export class StrictValidator implements RowValidator {
   }
 
   /**
-   * Gives `row` the unknown fields and the untouched values again. It must then pass, but for those values.
-   * Resolves with the warnings to print unless the update is refused.
+   * Restores unknown fields and untouched values in `row`, and revalidates the rest. Returns the warnings to print if
+   * the update succeeds.
    */
   async #keepValues (
     schema: Schema, stored: Row, given: unknown, row: Row, untouched: UntouchedValues | undefined
@@ -137,7 +138,7 @@ export class StrictValidator implements RowValidator {
         .some(({ from }) => from !== undefined)
     if (unpaired.some(isLost)) throw invalidRow(unpaired.filter(isLost).map(unpairedIssue))
     if (untouched === undefined) {
-      // A field that the schema strips from the old row may mean something to it in the new one.
+      // A field stripped from the old row may affect the validation of the new one.
       const issues = kept.length === 0 ? [] : await this.#issuesOf(schema, row)
       if (issues.length > 0) throw invalidRow([keptFieldsIssue(kept, issues)])
       return warnings
@@ -201,7 +202,7 @@ function completedBy (result: Validation<Row>, row: Row, stamps: readonly string
   return completed
 }
 
-/** Whether the schema's `output` lacks the field. One that it has set to `undefined` is known to it. */
+/** Whether the schema removed the field, rather than setting it to `undefined`. */
 function isStripped ({ path, to }: Difference, output: Validation<unknown>): boolean {
   const outer = valueAt((output as { value: unknown }).value, path.slice(0, -1))
   return to === undefined && !Object.hasOwn(outer ?? {}, path.at(-1) as string)

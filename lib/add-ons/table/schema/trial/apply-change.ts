@@ -11,8 +11,8 @@ interface DefaultsSource {
 }
 
 /**
- * Calls the function of an update with a copy of the stored row, and resolves with its new row. Some functions test
- * whether a field is missing, and others rely on its default, so `withDefaults` tells when the copy gets those.
+ * Calls the update function on a copy of the stored row, and returns the new row. `withDefaults` says when the copy
+ * gets defaults: some functions test for missing fields, while others rely on defaults.
  */
 export async function applyChange (
   validator: DefaultsSource, turn: WriteSlot, stored: Row, change: (row: Row) => unknown,
@@ -41,12 +41,12 @@ export async function applyChange (
     validator.warnOfMissingDefaults()
     return await first
   }
-  // A user may have typed the word "undefined". The defaults were the cause only if they remove a trace.
+  // The text "undefined" may be intentional, so use the second result only if defaults reduce the count.
   const second = run(completed)
   return await (await tracesIn(second) < traces ? second : first)
 }
 
-/** Counts each `NaN` in `given`, and each "undefined" in a new text, which computations with a missing field give. */
+/** Counts the symptoms of using a missing field: each `NaN`, and each "undefined" in a changed string. */
 function countTracesOfUndefined (given: unknown, stored: unknown, seen = new Set<unknown>()): number {
   if (typeof given === 'string') return given === stored ? 0 : given.split('undefined').length - 1
   if ((!Array.isArray(given) && !isPlain(given)) || seen.has(given)) return Number.isNaN(given) ? 1 : 0

@@ -11,9 +11,12 @@ import type { Schema, Validation } from '../../types.ts'
 
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:/i
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
-/** A nanoid, a ULID and the like. A hash with its salt is longer, or has a separator. */
+/** Matches short random ids, such as a nanoid or ULID. A salted hash is longer, or has a separator. */
 const RANDOM_ID = /^(0\.)?[\w+/=-]{1,36}$/
-/** 160 or 256 bits, which leave no room for a salt beside a usual digest; or a UUID with a short prefix. */
+/**
+ * Matches long random ids: a UUID with a short prefix, or 160 or 256 bits, which is too short for a usual digest plus
+ * its salt.
+ */
 const LONG_ID = /^([\da-f]{40}|[\da-f]{64}|[\w+/-]{43}=?|.{1,16}[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})$/i
 /** The length of 128 bits in base64. */
 const DIGEST_LENGTH_MIN = 22
@@ -34,7 +37,7 @@ async function outputOf (schema: Schema, input: unknown): Promise<Row | undefine
   return result.issues === undefined ? asStored(result.value) : undefined
 }
 
-/** The path of a value that the schema has transformed twice, or would. It has made `row` of `given`. */
+/** Finds a value that the schema would transform twice. `row` is its output for `given`. */
 export async function repeatedTransform (
   schema: Schema, stored: Row, given: unknown, row: Row
 ): Promise<ValuePath | undefined> {
@@ -59,7 +62,8 @@ export async function repeatedTransform (
     if (!outputs.has(name)) outputs.set(name, second ?? await outputOf(schema, replaced(given, [name], row[name])))
     const next = valueAt(outputs.get(name), path)
     if (!varies && isSame(next, value)) continue
-    // If two inputs have given the same new value, a coarse clock has advanced.
+    // Detect values generated at each write. If two different inputs gave the same new value, it comes from a coarse
+    // clock that has just advanced.
     const isStamp = varies && (isSame(next, valueAt(repeated, path)) || isNumberTimeOrUuid(value) ||
       (isRandomId(value, next) && !mayBeDigest(row, path, suspects) && !await convertsInput(schema, given, path)))
     if (!isStamp && !await ignoresInput(schema, given, path, value, varies)) return path
@@ -72,7 +76,10 @@ function isNumberTimeOrUuid (value: unknown): boolean {
   return typeof value === 'number' || (typeof value === 'string' && (TIME.test(value) || UUID.test(value)))
 }
 
-/** The schema has made `next` of `value`. A cipher would have made it longer, and a suffix would have kept it. */
+/**
+ * Whether `value` and its revalidated form `next` look like random ids. Encryption would lengthen the value, and a
+ * suffix would preserve it.
+ */
 function isRandomId (value: unknown, next: unknown): boolean {
   if (typeof value !== 'string' || typeof next !== 'string' || next.includes(value)) return false
   return RANDOM_ID.test(value) ? RANDOM_ID.test(next) : LONG_ID.test(value) && next.length === value.length
@@ -87,14 +94,14 @@ function mayBeDigest (row: Row, path: ValuePath, changing: readonly ValuePath[])
     changing.some(other => fieldNameOf(other) !== fieldNameOf(path) && mayBeSalt(valueAt(row, other)))
 }
 
-/** Whether the schema makes such a `value` without an input at `path`, and does not use an input that it accepts. */
+/** Whether the schema generates the value at `path` regardless of its input. */
 async function ignoresInput (
   schema: Schema, given: unknown, path: ValuePath, value: unknown, varies: boolean
 ): Promise<boolean> {
   const made = valueAt(await outputOf(schema, replaced(given, path, undefined)), path)
   if (!varies && isSame(made, value)) return true
   if (typeof made !== typeof value) return false
-  // A clock may have advanced only now.
+  // The value may come from a clock that has just ticked.
   if (!varies) return !isSame(valueAt(await outputOf(schema, given), path), value)
   if (isSame(made, valueAt(await outputOf(schema, replaced(given, path, undefined)), path))) return false
   return !await convertsInput(schema, given, path)

@@ -1,4 +1,7 @@
-/** The validator of tables that are not strict. It finds out by trial what their schemas mean. */
+/**
+ * Validates the rows of non-strict tables. `apply-change.ts` runs update functions, and `transforms.ts` probes the
+ * schema for transforms that must not repeat.
+ */
 import { quoted } from '../../../../base/quoted.ts'
 import type { Declaration } from '../../definitions.ts'
 import { ElementPairs } from '../element-pairs.ts'
@@ -15,7 +18,6 @@ import { SchemaWarnings } from '../warnings.ts'
 import { applyChange } from './apply-change.ts'
 import { repeatedTransform, trial } from './transforms.ts'
 
-/** The most field names for which a table tries its schema. */
 const TRIED_FIELDS_MAX = 256
 
 const REPEATED_TRANSFORM =
@@ -40,7 +42,7 @@ export class TrialValidator implements RowValidator {
     return andThen(result, result => this.#rowOf(result, onLoss))
   }
 
-  /** For the first row with each field, it also warns if `update()` would refuse that row. */
+  /** Validates a new row. When a field first appears, also warns if `update()` would refuse the row. */
   validateNew (given: unknown, onLoss: OnLoss): Row | Promise<Row> {
     const { schema } = this.#declared
     if (schema === undefined) return this.#validate(given, onLoss)
@@ -70,7 +72,7 @@ export class TrialValidator implements RowValidator {
     assertKey(row)
     if (schema !== undefined) {
       const reconciled = this.#reconcile(schema, stored, given, row)
-      // An asynchronous schema may read this table.
+      // An asynchronous schema may read this table, so let other calls run.
       await (valid instanceof Promise ? turn.suspend(reconciled) : reconciled)
     }
     return row
@@ -88,7 +90,7 @@ export class TrialValidator implements RowValidator {
     this.#warn('the function of update() seems to have used a field that an old row lacks', { message })
   }
 
-  /** Completes the `row` that the schema has made of `given` in an update, and throws if that would spoil a value. */
+  /** Restores unknown fields in `row`, the schema's output for `given`. Throws if the update would corrupt a value. */
   async #reconcile (schema: Schema, stored: Row, given: unknown, row: Row): Promise<void> {
     const path = equalsJson(given, row) ? undefined : await repeatedTransform(schema, stored, given, row)
     if (path !== undefined) throw invalidRow([{ message: REPEATED_TRANSFORM, path }])
@@ -133,7 +135,7 @@ export class TrialValidator implements RowValidator {
   }
 }
 
-/** Why an update that changes nothing would refuse the `row` that was made of `given`; undefined if it would not. */
+/** Returns why a no-op update would refuse `row`, the schema's output for `given`. */
 async function findUpdateIssue (schema: Schema, given: unknown, row: Row): Promise<Issue | undefined> {
   const result = await trial(schema, copyOf(row))
   if (result.issues !== undefined) {
