@@ -123,7 +123,7 @@ export const ttlOption = optional(integer({ min: 1, max: TTL_MS_MAX }))
 export function lifetimeOf (ttlMs: number | undefined, ephemeral: boolean | undefined): Lifetime | undefined {
   const isOwned = ephemeral !== undefined && flag(ephemeral, 'ephemeral')
   if (ttlMs === undefined) return isOwned ? 'owned' : undefined
-  if (isOwned) throw new TypeError("A key with 'ephemeral' takes no 'ttlMs': it goes with this node")
+  if (isOwned) throw new TypeError("A key with 'ephemeral' takes no 'ttlMs': it is deleted when its owner is gone")
   return ttlOption(ttlMs, 'ttlMs')
 }
 

@@ -11,11 +11,11 @@ export function reasonFor (code: ErrorCode): string {
     case codes.staleIdentity:
       return 'since it has seen a later start of this node, or another copy of its disk'
     case codes.unauthorized:
-      return `since the two have not the same secret, or only one has any. ${secretAdvice}`
+      return `since their secrets differ, or only one has a secret. ${secretAdvice}`
     case codes.version:
       return "since one of the two is too old for the other, or its option 'level' keeps it back. Upgrade it"
     case codes.queueFull:
-      return 'since it has as many connections as it takes'
+      return 'since it has reached its connection limit'
     default:
       return `with ${code}`
   }

@@ -43,7 +43,7 @@ test('secret: nodes that share one replicate, and nobody else gets in', { timeou
     const error = await errorOf(stranger, 'LEVEL_UNAUTHORIZED')
     t.match(error.message, new RegExp(`${first.address.host}:${first.address.port}.*option 'secret'`), what)
     t.match((await noticed).message, /option 'secret'/, 'the member tells it, too')
-    t.match(stranger.replicator.stats().waitingFor, /refused by that node, since the two have not the same secret/)
+    t.match(stranger.replicator.stats().waitingFor, /refused by that node, since their secrets differ/)
     t.equal(stranger.replicator.status, 'notready')
     const { id } = stranger.replicator.stats()
     for (const { replicator } of nodes) t.ok(replicator.stats().peers.every((peer) => peer.id !== id), 'no member knows of it')

@@ -194,5 +194,5 @@ function warn (error: Error & { code?: unknown }): void {
 }
 
 function closedError (cause?: unknown): Error {
-  return new ReplicatorError(codes.closed, 'The archive was closed, or the database', { cause })
+  return new ReplicatorError(codes.closed, 'The archive or its database was closed', { cause })
 }

@@ -175,7 +175,7 @@ export class Sequencer {
       message.first + message.writes.length - 1 > this.#highest(message.origin) + NUMBERS_AHEAD_MAX ||
       message.writes.some(({ body }) => body.length > this.#limits.bodyBytesMax)
     ) {
-      return this.#refuse(node, via, 'submits what no origin would')
+      return this.#refuse(node, via, 'submits an invalid write number or size')
     }
 
     let number = message.first - 1
@@ -221,7 +221,7 @@ export class Sequencer {
     if (row.node !== node && (isTooFarAhead || !this.#isOver(row))) return
     // An id from an earlier incarnation of the caller's node may be misspelt too.
     if (isTooFarAhead && this.#isOver(row)) return
-    if (this.#isFull(via !== node) || isTooFarAhead) return this.#refuse(node, via, 'withdraws what no origin would')
+    if (this.#isFull(via !== node) || isTooFarAhead) return this.#refuse(node, via, 'withdraws beyond its window')
 
     if (number > this.#highest(origin)) {
       this.#taken.set(origin, number)

@@ -181,7 +181,7 @@ function mismatchError (cause: ReplicatorError, hasQuorum: boolean): ReplicatorE
     codes.clusterMismatch,
     `${cause.message}. ` +
       (hasQuorum
-        ? 'This node is with the members of its cluster: look at the other one'
+        ? 'This node is connected to the members of its cluster: check the other node'
         : "This node has belonged to another cluster, or the option 'cluster' of one of the two names another. " +
           'If the data of this node are to be kept, look at the other one. If not, have this one join that cluster: ' +
           'release({ purge: true }) it, and begin with an empty database'),

@@ -49,7 +49,7 @@ export async function run (commands: Commands, typed: readonly string[], streams
     if (load === undefined) {
       const names = Object.keys(commands)
       const hint = hintFor(name, names) || '.'
-      throw new UsageError(`There is no command '${name}'${hint} These are there: ${names.join(', ')}`)
+      throw new UsageError(`There is no command '${name}'${hint} Commands: ${names.join(', ')}`)
     }
     const command = await load()
     // Detect `--json` before parsing, which may fail.

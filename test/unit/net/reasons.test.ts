@@ -83,7 +83,7 @@ test('a node that refuses another says why, and so does the other', { timeout },
   for (const [own, theirs] of [[secret, other], [secret, null], [null, secret]] as const) {
     const server = new Node('2', { secret: theirs })
     const refused = once(server, 'failure')
-    const why = /^refused by that node, since the two have not the same secret.*'secret' must be the same/
+    const why = /^refused by that node, since their secrets differ.*'secret' must be the same/
     t.match(await reason(t, await server.listen(), { secret: own }), why)
     t.match((await refused as [Error])[0].message, /^Cannot accept a connection: the other side .*'secret' must be the same/)
     await closeAll(server)

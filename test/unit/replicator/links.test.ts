@@ -78,7 +78,7 @@ test('links: whoever meets another cluster is told what to do, if anything', { t
   }
   owner.knownView = viewOf('a', 'b', 'me')
   network.connect(peer('b'))
-  t.match(met(), /^refused by peer x\. This node is with the members of its cluster.*the other one$/)
+  t.match(met(), /^refused by peer x\. This node is connected to the members of its cluster.*the other node$/)
   const other = new ReplicatorError(codes.connectionLost, 'lost')
   network.handler.onError(other, at(1))
   t.equal(errors.pop(), other, 'other errors are passed on')

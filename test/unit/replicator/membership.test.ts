@@ -53,7 +53,7 @@ test('two clusters do not mix', { timeout }, async (t) => {
   ]
   first[0].replicator.addPeer(addressOf(3))
   second[0].replicator.addPeer(addressOf(1))
-  for (const message of await Promise.all(errors)) t.match(message, /belongs to another cluster\. This node is with the members of its cluster/, 'refused on both sides, where nothing is to be done')
+  for (const message of await Promise.all(errors)) t.match(message, /belongs to another cluster\. This node is connected to the members of its cluster/, 'refused on both sides, where nothing is to be done')
   await first[1].db.put('b', '1')
   await second[1].db.put('b', '2')
   t.deepEqual(await first[0].db.getMany(['a', 'b']), ['1', '1'])

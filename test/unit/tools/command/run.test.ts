@@ -30,8 +30,8 @@ test('help: all commands, and each', { timeout }, async (t) => {
 
 test('wrong words and options: one line, and code 2', { timeout }, async (t) => {
   const wrong: Array<[words: string[], message: string]> = [
-    [['stats'], `There is no command 'stats': did you mean 'status'? These are there: ${Object.keys(commands).join(', ')}`],
-    [['toString'], `There is no command 'toString'. These are there: ${Object.keys(commands).join(', ')}`],
+    [['stats'], `There is no command 'stats': did you mean 'status'? Commands: ${Object.keys(commands).join(', ')}`],
+    [['toString'], `There is no command 'toString'. Commands: ${Object.keys(commands).join(', ')}`],
     [['status'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
     [['status', 'http://a', 'http://b'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
     [['status', 'http://a', '--jsno'], "Unknown option '--jsno': did you mean '--json'? See 'quorum-level status --help'"],
