@@ -164,3 +164,29 @@ tape('an upload that cannot be in time does not keep restarting the one before i
   t.equal(await codeOf(commit('key', text(1.5e6))), 'ok')
   t.equal(await lines.until(late), 'LEVEL_TIMEOUT')
 })
+
+tape('a late upload waits for the one before it, and then tries another node', { timeout }, async t => {
+  for (const seed of seedsOr(1, 4)) {
+    const [random, hasNearNode] = [new Random(seed), seed % 2 === 0]
+    const { codeOf, commit, db, lines, sleep } = await scene(MBIT, {}, random.pick(transports))
+    if (hasNearNode) lines.nearby.add('a')
+    const bytes = 700_000 + random.below(300_000)
+    const between = sleep(200).then(() => commit('between', text(40_000)))
+    const late = sleep(1000).then(() => db.put('late', text(2e6))).then(() => true, () => false)
+    t.equal(await codeOf(Promise.all([commit('key', text(bytes)), between])), 'ok', `seed ${seed}`)
+    // This includes the first pieces of the late upload.
+    t.ok(lines.up.bytes < 1.5 * bytes, `${lines.up.bytes} bytes are sent for ${bytes}`)
+    t.equal(await lines.until(late), hasNearNode, 'the late one needs a near node')
+  }
+})
+
+tape('writes that time out behind a long upload do not make it fail', { timeout }, async t => {
+  for (const [timeoutMs, hasNearNode] of [[27_000, false], [60_000, false], [60_000, true]] as const) {
+    const { codeOf, db, lines, sleep } = await scene(MBIT)
+    if (hasNearNode) lines.nearby.add('a')
+    const writes = Promise.allSettled(times(30, i => sleep(500 + 2000 * i).then(() => db.increment('count'))))
+    t.equal(await codeOf(db.transaction(tx => tx.put('key', text(3e6)), { timeoutMs })), 'ok', `in ${timeoutMs} ms`)
+    t.ok(lines.up.bytes < 4e6, 'it begins again at most once')
+    if (hasNearNode) t.equal(await lines.until(writes.then(() => db.get('count'))), '30', 'a near node gets all writes')
+  }
+})
