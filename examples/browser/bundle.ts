@@ -30,7 +30,7 @@ export async function bundlePage (folder: string, configuration: Configuration):
  * browsers. A program that has the package from npm needs no plugin.
  */
 async function fromSource (folder: string): Promise<Plugin> {
-  await promisify(execFile)(process.execPath, [join(root, 'scripts/bundle-dependencies.js'), folder])
+  await promisify(execFile)(process.execPath, [join(root, 'scripts/build/bundle-dependencies.js'), folder])
   const { browser } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { browser: Record<string, string> }
   const locate = (path: string) => {
     if (path.startsWith('./dist/browser/')) return join(folder, path.slice('./dist/'.length))

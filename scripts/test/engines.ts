@@ -40,8 +40,8 @@ export function sourceOf (file: string): string {
  */
 export function isolation (files: readonly string[]): string[] {
   // Synchronously, so that two jobs never run apt-get at once.
-  execFileSync(process.execPath, ['scripts/install-engines.js'])
-  if (files.map(sourceOf).includes('test/browser/deployment.test.ts')) execFileSync(process.execPath, ['scripts/install-traefik.js'])
+  execFileSync(process.execPath, ['scripts/programs/install-engines.js'])
+  if (files.map(sourceOf).includes('test/browser/deployment.test.ts')) execFileSync(process.execPath, ['scripts/programs/install-traefik.js'])
   const prepare = [
     'ip link set lo up',
     // WebKit resolves no name to an IPv4 address if 127.0.0.1 is the only one of the machine.

@@ -124,7 +124,7 @@ export const slowChecks: readonly SlowCheck[] = [
   ...releases.slice(0, -1).map(({ name }) => ({ name, paths: [...mixedClusterTests, 'lib/wire', 'lib/core/model'] })),
   ...releasesSince('0.5.0').slice(0, -1).map(release => ({ name: pairsCheckOf(release), paths: [...pairTests, ...pairSubject] })),
   ...Object.entries(subjects).map(([name, paths]) => ({ name, paths: [sourceOf(testFile(name)), ...paths] })),
-  { name: 'managers', paths: ['scripts/check-package-managers.ts', 'package.json', 'lib/store', 'lib/add-ons/folders', 'lib/add-ons/archive', 'lib/tools/command/output.ts'] }
+  { name: 'managers', paths: ['scripts/check/package-managers.ts', 'package.json', 'lib/store', 'lib/add-ons/folders', 'lib/add-ons/archive', 'lib/tools/command/output.ts'] }
 ]
 
 function testFile (name: string): string {

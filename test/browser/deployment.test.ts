@@ -67,7 +67,7 @@ async function startTraefik (t: Test, program: string, port: number): Promise<(p
 }
 
 test('a page stays open through a redeployment and the expiry of its token', { timeout }, async (t) => {
-  const traefik = execFileSync(process.execPath, ['scripts/install-traefik.js'], { encoding: 'utf8' }).trim()
+  const traefik = execFileSync(process.execPath, ['scripts/programs/install-traefik.js'], { encoding: 'utf8' }).trim()
   if (traefik === '') throw new Error('This test needs Traefik: set TRAEFIK, or install micromamba')
   const directory = await tempDirectory(t)
   const program = join(bundle({ server: 'test/browser/token-server.ts' }), 'server.js')

@@ -78,7 +78,7 @@ test('a repair shows on the page, in status and in an alert, however often all n
   t.match(status.stdout.replace(/\s+/g, ' '), remark)
   t.match((await run(`scrub ${a}`)).stdout, remark)
 
-  const promtool = execFileSync(process.execPath, ['scripts/install-promtool.js'], { encoding: 'utf8' }).trim()
+  const promtool = execFileSync(process.execPath, ['scripts/programs/install-promtool.js'], { encoding: 'utf8' }).trim()
   const assertAlerts = async (nodes: string[]): Promise<void> => {
     const samples = (await get(a, 'metrics')).matchAll(/^(quorum_level_\S+) (\S+)$/gm)
     const tests = [{

@@ -23,7 +23,7 @@ interface Site {
 }
 
 test('sites converge, compact, heal and go quiet through rclone', { timeout: 900_000 }, async t => {
-  const rclone = execFileSync(process.execPath, ['scripts/install-rclone.js'], { encoding: 'utf8' }).trim()
+  const rclone = execFileSync(process.execPath, ['scripts/programs/install-rclone.js'], { encoding: 'utf8' }).trim()
   if (rclone === '') throw new Error('rclone could not be installed: set RCLONE to its path')
   const directory = await tempDirectory(t)
   // No configuration, proxy or credentials of the user.

@@ -27,7 +27,7 @@ test('three nodes in one process work on each runtime', { timeout }, async (t) =
   const code = readFileSync('examples/one-process.js', 'utf8')
   const output = 'c reads: written on a\na is gone, c reads: written on b\n'
   t.ok(code.includes('3001, 3002, 3003'), 'it has the ports that this test replaces')
-  const programs = JSON.parse(execFileSync(process.execPath, ['scripts/install-runtimes.js'], { encoding: 'utf8' })) as Record<string, string | null>
+  const programs = JSON.parse(execFileSync(process.execPath, ['scripts/programs/install-runtimes.js'], { encoding: 'utf8' })) as Record<string, string | null>
   const project = makeProject()
   t.teardown(() => { rmSync(project, { recursive: true }) })
   const env = { ...process.env, DENO_DIR: join(project, 'deno'), DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }

@@ -33,7 +33,7 @@ async function main (): Promise<number> {
   }
   const jobs = (positionals.length > 0 ? positionals : DEFAULT_JOBS).map(parseJob)
   const source = release === undefined ? root : releasedSource(releaseNamed(release))
-  if (spawnSync(process.execPath, [join(root, 'scripts/install-qemu.js')], { stdio: 'inherit' }).status !== 0) return 2
+  if (spawnSync(process.execPath, [join(root, 'scripts/programs/install-qemu.js')], { stdio: 'inherit' }).status !== 0) return 2
 
   const context = await prepare(jobs, source)
   let failed = 0

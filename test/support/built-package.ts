@@ -9,7 +9,7 @@ export function builtPackage (): string {
   return sharedFolder('dist', (draft) => {
     const tsc = 'node_modules/@typescript/native/bin/tsc'
     execFileSync(process.execPath, [tsc, '--project', 'tsconfig.build.json', ...unchecked, '--outDir', draft])
-    execFileSync(process.execPath, ['scripts/bundle-dependencies.js', draft])
-    execFileSync(process.execPath, ['--import', 'tsx', 'scripts/bundle-data-page.ts', draft])
+    execFileSync(process.execPath, ['scripts/build/bundle-dependencies.js', draft])
+    execFileSync(process.execPath, ['--import', 'tsx', 'scripts/build/bundle-data-page.ts', draft])
   })
 }

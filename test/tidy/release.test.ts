@@ -4,8 +4,8 @@ import { resolve } from 'node:path'
 import test from 'tape'
 import { version } from '../../lib/base/version.ts'
 import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
-import { withTarball } from '../../scripts/check-tutorial.ts'
-import { compareVersions } from '../../scripts/versions.ts'
+import { withTarball } from '../../scripts/check/tutorial.ts'
+import { compareVersions } from '../../scripts/release/versions.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { listFiles } from './source.ts'
 
@@ -20,7 +20,7 @@ function repository (maker: string) {
   const git = (...args: string[]) => execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args], {
     cwd, env, encoding: 'utf8', stdio: 'pipe'
   }).trim()
-  for (const file of [...edited, '.gitignore', 'scripts/write-version.js']) cpSync(file, `${cwd}/${file}`)
+  for (const file of [...edited, '.gitignore', 'scripts/release/write-version.js']) cpSync(file, `${cwd}/${file}`)
   writeFileSync(`${cwd}/test/support/make-released.ts`, maker)
   // The version of this checkout may be finished already, or have no entries yet.
   writeFileSync(`${cwd}/CHANGELOG.md`, readFileSync('CHANGELOG.md', 'utf8').replace(/^(## \S+ - )[^]*?(?=^## )/m, '$1unreleased\n\n### Fixed\n\n- A fault\n\n'))
@@ -29,7 +29,7 @@ function repository (maker: string) {
   git('add', '.')
   git('commit', '--message', 'The release')
   const release = (...args: string[]) =>
-    spawnSync(process.execPath, ['--import', 'tsx', resolve('scripts/release.ts'), ...args], { cwd, env, encoding: 'utf8' })
+    spawnSync(process.execPath, ['--import', 'tsx', resolve('scripts/release/main.ts'), ...args], { cwd, env, encoding: 'utf8' })
   return { cwd, git, release, read: (file: string) => readFileSync(`${cwd}/${file}`, 'utf8') }
 }
 

@@ -90,10 +90,10 @@ if (process.platform === 'linux') {
   test('.ci/run leaves out what was chosen, and says so', { timeout }, async (t) => {
     const { status, stdout, calls } = runScript([])
     t.equal(status, 0)
-    t.match(calls, /^node-20: .*scripts\/test\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
+    t.match(calls, /^node-20: .*scripts\/test\/main\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
     t.match(calls, /^node-24: .*eslint/m)
-    t.match(calls, /check-package-managers/)
-    t.doesNotMatch(runScript([], 'echo managers').calls, /check-package-managers/)
+    t.match(calls, /check\/package-managers/)
+    t.doesNotMatch(runScript([], 'echo managers').calls, /check\/package-managers/)
     t.match(calls, /model -- --ci \[[^]*mutants -- --ci \[[^]*heap -- --ci \[/)
     t.doesNotMatch(calls, /kubernetes\.js|wine|windows|silent power|--git|inherited/)
     t.match(stdout, /\n {2}tests +\d+ s\n[^]*\nTotal: .*\nLeft out .*: 0\.1\.0 cluster\/kubernetes\n\d+ passed, 0 failed\n$/)
@@ -105,13 +105,13 @@ if (process.platform === 'linux') {
     t.match(runs[0]!.calls, /install-kubernetes[^]*test --silent -- --all \[\][^]*model -- \[\][^]*mutants -- \[\][^]*heap -- \[\]/)
     t.doesNotMatch(runs[0]!.calls, /--ci/)
     t.match(runs[1]!.calls, /install-kubernetes[^]*test --silent -- --ci \[\]/)
-    t.match(runs[0]!.calls, /install-wine[^]*check-windows/)
+    t.match(runs[0]!.calls, /install-wine[^]*check\/windows/)
     t.match(runs[0]!.calls, /run --silent power/)
-    t.match(runs[0]!.calls, /check-install\.ts --git/)
+    t.match(runs[0]!.calls, /check\/install\.ts --git/)
   })
 
   test('the parts of .ci/run make the calls of the whole, each once', { timeout }, async (t) => {
-    const callsOf = (...parts: string[]) => runScript(['--all', ...parts]).calls.split('\n').filter(call => /^node-(?!.*scripts\/install[\w-]*\.js)/.test(call))
+    const callsOf = (...parts: string[]) => runScript(['--all', ...parts]).calls.split('\n').filter(call => /^node-(?!.*\/install[\w-]*\.js)/.test(call))
     t.same(['quick', 'tests', 'source', 'model', 'mutants', 'heap', 'power', 'random'].flatMap(part => callsOf(part)).sort(), callsOf().sort())
   })
 

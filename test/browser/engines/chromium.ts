@@ -19,7 +19,7 @@ const args = [
 ]
 
 const executablePath = process.env.CHROMIUM ?? '/usr/bin/chromium'
-const install = () => promisify(execFile)(process.execPath, ['scripts/install-chromium.js'])
+const install = () => promisify(execFile)(process.execPath, ['scripts/programs/install-chromium.js'])
 
 export async function launch (lifetime: Lifetime, options: LaunchOptions = {}): Promise<Browser> {
   await install()

@@ -26,7 +26,7 @@ const namespace = 'store'
 const controllers = ['statefulset', 'disruption', 'serviceaccount', 'persistentvolume-binder', 'pvc-protection']
 
 export async function startControlPlane (t: Test): Promise<ControlPlane> {
-  const bin = execFileSync(process.execPath, ['scripts/install-kubernetes.js'], { encoding: 'utf8' }).trim()
+  const bin = execFileSync(process.execPath, ['scripts/programs/install-kubernetes.js'], { encoding: 'utf8' }).trim()
   if (bin === '') throw new Error('This test needs Kubernetes: set KUBERNETES_BIN, or install micromamba')
   const home = await tempDirectory(t)
   const [client, peer, server] = (await freePorts(3)).map(port => `127.0.0.1:${port}`) as [string, string, string]

@@ -160,7 +160,7 @@ function agrees (ours: any, theirs: any[]): boolean {
 }
 
 test('awaited and unawaited calls get the answers of the stores for Redis', { timeout: 600_000 }, async (t) => {
-  execFileSync(process.execPath, ['scripts/install-redis.js'])
+  execFileSync(process.execPath, ['scripts/programs/install-redis.js'])
   const peers = await importFromNpm<any>(PACKAGES.join('-'), PACKAGES, EXPORTS)
   const { port, server } = await startRedis(join(await tempDirectory(t), 'redis'))
   defer(t, () => server.kill())

@@ -27,7 +27,7 @@ export async function listen (t: Test, server: Server): Promise<string> {
 /** A bucket `backups`, in MinIO if that can be had. Returns the address of the server. */
 export async function serveBucket (t: Test): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
-  const minio = execFileSync(process.execPath, ['scripts/install-minio.js'], { encoding: 'utf8' }).trim()
+  const minio = execFileSync(process.execPath, ['scripts/programs/install-minio.js'], { encoding: 'utf8' }).trim()
   if (minio === '') return await serveImitation(t, directory)
   const { accessKeyId, secretAccessKey } = credentials
   const env = { HOME: directory, MINIO_UPDATE: 'off', MINIO_ROOT_USER: accessKeyId, MINIO_ROOT_PASSWORD: secretAccessKey, MINIO_BROWSER: 'off' }

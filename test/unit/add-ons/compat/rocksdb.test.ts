@@ -94,7 +94,7 @@ function syncedStores (trace: string): Record<string, string> {
 
 test('a trace shows that RocksDB has synced a write on every node before it resolves', { timeout }, async (t) => {
   const [{ url }, directory] = await Promise.all([oldStores(), tempDirectory(t)])
-  await run(process.execPath, ['scripts/install-strace.js'])
+  await run(process.execPath, ['scripts/programs/install-strace.js'])
   const file = join(directory, 'trace')
   // With -z, a call is listed only if it has succeeded, and in one line at the moment of its return.
   const flags = ['-f', '--seccomp-bpf', '-z', '-y', '-s', '65536', '-e', 'trace=write,pwrite64,fsync,fdatasync', '-o', file]

@@ -1,8 +1,8 @@
 /** `npm run test:save` generates the costs of the files from the records of the last whole runs. */
 import { writeFileSync } from 'node:fs'
-import { costs } from './test/costs.ts'
-import { readRecords } from './test/records.ts'
-import { exceedsQuickTier, nameOf } from './test/tiers.ts'
+import { costs } from './costs.ts'
+import { readRecords } from './records.ts'
+import { exceedsQuickTier, nameOf } from './tiers.ts'
 
 const COSTS_FILE = 'scripts/test/costs.ts'
 

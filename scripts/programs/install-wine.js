@@ -12,7 +12,7 @@ if (missing.length > 0) {
   installPackages(missing)
 }
 
-const folder = fileURLToPath(new URL('../.tmp/windows/', import.meta.url))
+const folder = fileURLToPath(new URL('../../.tmp/windows/', import.meta.url))
 const node = process.env.NODE_WINDOWS ?? join(folder, 'node.exe')
 if (process.env.NODE_WINDOWS === undefined && !existsSync(node)) {
   const draft = join(folder, String(process.pid))

@@ -7,7 +7,7 @@ import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writ
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
-import { run } from './run.ts'
+import { run } from '../run.ts'
 
 /** Without the server of Wine, its programs hang, so this ends with whichever ends first. */
 const SCRIPT = `
@@ -23,12 +23,12 @@ const TIMEOUT_MS = 20 * 60_000
 const folder = mkdtempSync(join(tmpdir(), 'quorum-level-windows-'))
 
 try {
-  const node = run('.', process.execPath, 'scripts/install-wine.js').trim()
+  const node = run('.', process.execPath, 'scripts/programs/install-wine.js').trim()
   // Many paths of Windows have a space.
   const project = join(folder, 'my project')
   install(project)
   // esbuild does not start under Wine, so the scenario is compiled here.
-  buildSync({ entryPoints: ['scripts/windows-scenario.ts'], outfile: join(project, 'scenario.mjs'), format: 'esm' })
+  buildSync({ entryPoints: ['scripts/check/windows-scenario.ts'], outfile: join(project, 'scenario.mjs'), format: 'esm' })
 
   // Under Wine, Node.js cannot write to a pipe of Linux.
   const log = join(folder, 'log')

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const folder = fileURLToPath(new URL('../.tmp/runtimes/', import.meta.url))
+const folder = fileURLToPath(new URL('../../.tmp/runtimes/', import.meta.url))
 
 /** `variable`: names a program to use instead. */
 const runtimes = [

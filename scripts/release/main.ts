@@ -5,8 +5,8 @@
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { NEWEST_LEVEL } from '../lib/core/model/level.ts'
-import { run } from './run.ts'
+import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { run } from '../run.ts'
 import { compareVersions, VERSION } from './versions.ts'
 
 const MAKE_FIXTURES = ['--import', 'tsx', 'test/support/make-released.ts']

@@ -4,7 +4,7 @@ import { execSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 
-const root = fileURLToPath(new URL('..', import.meta.url))
+const root = fileURLToPath(new URL('../..', import.meta.url))
 const isPacking = process.env.npm_package_resolved !== undefined
 
 if (isPacking || existsSync(`${root}node_modules/@typescript/native`)) {

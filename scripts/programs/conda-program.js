@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
  * conda-forge. Prints nothing if that fails, or if there is no micromamba.
  */
 export function printProgram (name, spec) {
-  const folder = fileURLToPath(new URL(`../.tmp/${name}/`, import.meta.url))
+  const folder = fileURLToPath(new URL(`../../.tmp/${name}/`, import.meta.url))
   const program = join(folder, name)
   const found = [process.env[name.toUpperCase()], `/usr/local/bin/${name}`, `/usr/bin/${name}`, program].find(
     path => path !== undefined && existsSync(path)

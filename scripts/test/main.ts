@@ -8,15 +8,15 @@
  *     npm test -- unit frame      the files of this group whose path contains "frame", in full
  */
 import { availableParallelism, cpus } from 'node:os'
-import { leftOut } from '../test/support/left-out.ts'
-import { closeCompiler } from './test/compile-job.ts'
-import { countCommits } from './test/history.ts'
-import type { Job } from './test/jobs.ts'
-import { planJobs, runPool } from './test/jobs.ts'
-import type { FileTime } from './test/read-tap.ts'
-import { timeByGroup, writeRecord } from './test/records.ts'
-import { runJob } from './test/run-job.ts'
-import { select, UsageError } from './test/select.ts'
+import { leftOut } from '../../test/support/left-out.ts'
+import { closeCompiler } from './compile-job.ts'
+import { countCommits } from './history.ts'
+import type { Job } from './jobs.ts'
+import { planJobs, runPool } from './jobs.ts'
+import type { FileTime } from './read-tap.ts'
+import { timeByGroup, writeRecord } from './records.ts'
+import { runJob } from './run-job.ts'
+import { select, UsageError } from './select.ts'
 
 const slowestShown = 10
 

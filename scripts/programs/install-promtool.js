@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { canInstall } from './debian-packages.js'
 
-const folder = fileURLToPath(new URL('../.tmp/prometheus/', import.meta.url))
+const folder = fileURLToPath(new URL('../../.tmp/prometheus/', import.meta.url))
 const found = [process.env.PROMTOOL, '/usr/bin/promtool', join(folder, 'promtool')].find(
   path => path !== undefined && existsSync(path)
 )

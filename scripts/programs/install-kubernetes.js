@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 const version = '1.34'
 const specs = [`kubernetes-server=${version}`, `kubernetes-client=${version}`, 'etcd']
 const programs = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kube-scheduler', 'kubectl']
-const folder = process.env.KUBERNETES_BIN ?? fileURLToPath(new URL(`../.tmp/kubernetes-${version}`, import.meta.url))
+const folder = process.env.KUBERNETES_BIN ?? fileURLToPath(new URL(`../../.tmp/kubernetes-${version}`, import.meta.url))
 const isComplete = () => programs.every(name => existsSync(join(folder, name)))
 
 if (!isComplete() && process.env.KUBERNETES_BIN === undefined) {

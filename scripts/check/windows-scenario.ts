@@ -1,5 +1,5 @@
 /**
- * What `check-windows.ts` runs under Wine, in a project that has the package installed: the demo's tour, and then three
+ * What `windows.ts` runs under Wine, in a project that has the package installed: the demo's tour, and then three
  * nodes of `serve` with an erasure, a refill, a backup and a restore. It has a network of its own, so its ports are fixed.
  */
 import assert from 'node:assert/strict'

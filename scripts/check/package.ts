@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { buildSync } from 'esbuild'
-import { run } from './run.ts'
+import { run } from '../run.ts'
 
 const root = process.cwd()
 const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as Record<string, any>

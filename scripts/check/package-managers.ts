@@ -7,8 +7,8 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
-import { freePorts } from '../examples/cluster/free-ports.ts'
-import { run } from './run.ts'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { run } from '../run.ts'
 
 /** Runs the README's program on each port, until each node has printed the keys of all. */
 const threeNodes = `

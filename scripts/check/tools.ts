@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../examples/cluster/free-ports.ts'
-import { run } from './run.ts'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { run } from '../run.ts'
 
 /** To be installed beside it. */
 export const tools = [
