@@ -20,10 +20,11 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      - run: node scripts/install.js
+      # Each command installs only what it needs, so in this order a package in the wrong set fails.
+      - run: npm start </dev/null
+      - run: npm test
       - run: npm run types
       - run: npm run lint
-      - run: npm test
 
   search:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -57,7 +57,10 @@ function finish (version: string): void {
     '.ci/run --all',
     `git tag --annotate v${version} --message ${version}`,
     `git push origin HEAD v${version}`,
+    // Yarn 1 warns about every dependency that has this field.
+    'npm pkg delete workspaces',
     `npm publish --tag ${version.includes('-') ? 'next' : 'latest'}`,
+    'git restore package.json',
     'npm run release -- NEXT'
   ]
   if (dateOf(version) === undefined) {

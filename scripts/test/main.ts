@@ -7,6 +7,7 @@
  *     npm test -- unit cluster    these groups, in full
  *     npm test -- unit frame      the files of this group whose path contains "frame", in full
  */
+import { execFileSync } from 'node:child_process'
 import { availableParallelism, cpus } from 'node:os'
 import { leftOut } from '../../test/support/left-out.ts'
 import { closeCompiler } from './compile-job.ts'
@@ -17,6 +18,7 @@ import type { FileTime } from './read-tap.ts'
 import { timeByGroup, writeRecord } from './records.ts'
 import { runJob } from './run-job.ts'
 import { select, UsageError } from './select.ts'
+import { isInQuickTier } from './tiers.ts'
 
 const slowestShown = 10
 
@@ -42,6 +44,9 @@ function format (seconds: number): string {
 
 try {
   const selection = select(process.argv.slice(2), leftOut)
+  if (!selection.files.every(isInQuickTier)) {
+    execFileSync(process.execPath, ['scripts/install.js', 'full'], { stdio: 'inherit' })
+  }
   if (selection.tier === 'ci') {
     process.env.TEST_COMMIT_NUMBER ??= String(countCommits() ?? 0)
     console.log(`The parts of the searches are those of TEST_COMMIT_NUMBER=${process.env.TEST_COMMIT_NUMBER}.`)

@@ -22,6 +22,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/add-ons/compat',
   'unit/add-ons/exchange/folder-large',
   'unit/add-ons/exchange/folder-restarts',
+  'unit/bench/targets',
 
   // These take more than about two seconds of CPU, even where `test/support/tier.ts` scales them down.
   'fuzz/connection',

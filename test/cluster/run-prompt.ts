@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline'
 import { join } from 'node:path'
 import { programs } from '../support/cluster/programs.ts'
 
-/** As a user starts it. That compiles each process anew, which takes as long as many a test. */
+/** As a user starts it. That compiles the demo on each start. */
 export const npmStart = ['npm', 'start', '--silent', '--']
 let program: string | null = null
 

@@ -61,5 +61,10 @@ test('types and typesVersions of package.json repeat its exports', { timeout }, 
 })
 
 test('the lock file names no place to download from', { timeout }, async (t) => {
-  t.notOk(/"resolved"/.test(readFileSync('package-lock.json', 'utf8')))
+  t.notOk(/"resolved": "(?!scripts\/dependencies\/)/.test(readFileSync('package-lock.json', 'utf8')))
+})
+
+test('the packages of the workspaces are installed at the root, where the tests find them', { timeout }, async (t) => {
+  const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'))
+  t.same(Object.keys(packages).filter(path => /^scripts\/.*node_modules/.test(path)), [])
 })

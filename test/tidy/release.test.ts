@@ -40,7 +40,7 @@ test('a pre-release comes before its release', { timeout }, async (t) => {
 
 test('a release is dated before it is pinned, and then begins the next version', { timeout }, async (t) => {
   const { cwd, git, release, read } = repository("import { releases } from './releases.ts'\nconsole.log(JSON.stringify(releases.at(-1)))")
-  t.match(release().stdout, new RegExp(`git commit[^]*git tag --annotate v${version}[^]*npm publish --tag ${/-/.test(version) ? 'next' : 'latest'}`))
+  t.match(release().stdout, new RegExp(`git commit[^]*git tag --annotate v${version}[^]*delete workspaces\n  npm publish --tag ${/-/.test(version) ? 'next' : 'latest'}`))
   const date = /^## \S+ - (.*)/m.exec(read('CHANGELOG.md'))![1]!
   t.ok(Math.abs(Date.now() - Date.parse(date)) < 25 * 3_600_000, date)
   git('commit', '--all', '--message', 'The date')

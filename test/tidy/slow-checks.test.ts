@@ -90,7 +90,9 @@ if (process.platform === 'linux') {
   test('.ci/run leaves out what was chosen, and says so', { timeout }, async (t) => {
     const { status, stdout, calls } = runScript([])
     t.equal(status, 0)
-    t.match(calls, /^node-20: .*scripts\/test\/main\.ts \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
+    t.match(calls, /^node-20: test --silent \[\]$[^]*^node-24: .*--ci \[0\.1\.0 cluster\/kubernetes\]$/m)
+    t.same(calls.match(/^node-20: \w+|scripts\/install\.js|eslint/gm),
+      ['node-20: start', 'node-20: test', 'scripts/install.js', 'eslint'], 'the full set of packages is installed last')
     t.match(calls, /^node-24: .*eslint/m)
     t.match(calls, /check\/package-managers/)
     t.doesNotMatch(runScript([], 'echo managers').calls, /check\/package-managers/)
