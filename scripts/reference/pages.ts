@@ -2,7 +2,8 @@
  * A page of the reference is written by hand, except for its regions from `<!-- generated: SOURCE -->` to
  * `<!-- end -->`. SOURCE is `command NAME`, or `FILE TYPE [PREFIX]` for the members of an interface.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
+import { listSources } from '../../test/support/list-sources.ts'
 import { commandText } from './commands.ts'
 import { FOLDER, headingsOf } from './markdown.ts'
 import { memberSections } from './members.ts'
@@ -12,7 +13,7 @@ const REGION = /(^<!-- generated: .*? -->\n.*?^<!-- end -->$)/ms
 /** The text that each page should have, by its path. */
 export async function currentPages (): Promise<Map<string, string>> {
   const pages = new Map<string, string>()
-  for (const name of readdirSync(FOLDER).filter(name => name.endsWith('.md'))) {
+  for (const name of listSources(FOLDER).filter(name => name.endsWith('.md'))) {
     const path = `${FOLDER}/${name}`
     pages.set(path, await regenerated(readFileSync(path, 'utf8')))
   }

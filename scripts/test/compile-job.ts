@@ -3,11 +3,12 @@
  * seconds of CPU, and simulations run a fifth slower.
  */
 import { randomBytes } from 'node:crypto'
-import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { readFileSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { BuildContext, Plugin } from 'esbuild'
 import { context } from 'esbuild'
+import { listSources } from '../../test/support/list-sources.ts'
 import { sourceOf } from './engines.ts'
 import { isNamedBy } from './tiers.ts'
 
@@ -94,7 +95,7 @@ const asIfInPlace: Plugin = {
   setup (bundle) {
     // Only these few pass through this process.
     const names = ['bin', 'examples', 'lib', 'scripts', 'test']
-      .flatMap(top => readdirSync(top, { recursive: true, encoding: 'utf8' }).map(file => join(top, file)))
+      .flatMap(top => listSources(top, { recursive: true }).map(file => join(top, file)))
       .filter(file => file.endsWith('.ts') && readFileSync(file, 'utf8').search(META) >= 0)
       .map(file => file.replaceAll(/\W/g, '\\$&'))
     bundle.onLoad({ filter: new RegExp(`(${names.join('|')})$`) }, ({ path }) => {

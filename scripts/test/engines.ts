@@ -4,7 +4,7 @@
  * timed like any file.
  */
 import { execFileSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
+import { listSources } from '../../test/support/list-sources.ts'
 
 const otherEngines = ['firefox', 'webkit']
 const IN_ENGINE = new RegExp(`(?<=^test/browser/)(${otherEngines.join('|')})/`)
@@ -16,7 +16,7 @@ const excluded: Record<string, readonly string[]> = {
 }
 
 /** Named as `nameOf()` names files, such as `browser/firefox/tabs`. */
-export const engineRuns: readonly string[] = otherEngines.flatMap(engine => readdirSync('test/browser').sort()
+export const engineRuns: readonly string[] = otherEngines.flatMap(engine => listSources('test/browser').sort()
   .flatMap(file => /^(.*)\.test\.ts$/.exec(file)?.[1] ?? [])
   .filter(name => !excluded[engine]?.includes(name))
   .map(name => `browser/${engine}/${name}`))

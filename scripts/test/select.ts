@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs'
+import { isStray, listSources } from '../../test/support/list-sources.ts'
 import { engineNames, engineRuns } from './engines.ts'
 import { slowChecks } from './slow-checks.ts'
 import { isInQuickTier, isNamedBy } from './tiers.ts'
@@ -50,13 +51,13 @@ export function select (args: readonly string[], leftOut: readonly string[] = []
 
 function listGroups (): string[] {
   return readdirSync('test', { withFileTypes: true })
-    .filter(entry => entry.isDirectory() && !noGroups.includes(entry.name))
+    .filter(entry => entry.isDirectory() && !isStray(entry.name) && !noGroups.includes(entry.name))
     .map(entry => entry.name)
     .sort()
 }
 
 function listTests (group: string): string[] {
-  const files = readdirSync(`test/${group}`, { recursive: true, encoding: 'utf8' })
+  const files = listSources(`test/${group}`, { recursive: true })
     .filter(file => file.endsWith('.test.ts'))
     .map(file => `test/${group}/${file.replaceAll('\\', '/')}`)
   if (files.length === 0) throw new UsageError(`test/${group} holds no file that ends in .test.ts`)

@@ -2,9 +2,10 @@
  * The slow checks among which `.ci/run` takes turns. A check runs on every 13th commit, and whenever one of its paths
  * has changed since the commit in `.ci/passed`.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { pairsCheckOf } from '../../test/support/left-out.ts'
 import { releases, releasesSince } from '../../test/support/releases.ts'
+import { listSources } from '../../test/support/list-sources.ts'
 import { engineRuns, sourceOf } from './engines.ts'
 
 export interface SlowCheck {
@@ -22,7 +23,7 @@ export const mixedClusterTests: readonly string[] = [
   'cluster/rotation', 'cluster/upgrade', 'released/history/add-ons', 'released/history/failover', 'released/history/mixed'
 ].map(testFile)
 
-const pairTests = readdirSync('test/released/history').map(name => `test/released/history/${name}`)
+const pairTests = listSources('test/released/history').map(name => `test/released/history/${name}`)
   .filter(file => file.endsWith('.test.ts') && readFileSync(file, 'utf8').includes('versionPairs('))
 const pairSubject = [
   'lib/wire', 'lib/store', 'lib/tools/command/serve',

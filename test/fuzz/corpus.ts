@@ -1,5 +1,6 @@
-import { readFileSync, readdirSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { concat } from '../support/bytes.ts'
+import { listSources } from '../support/list-sources.ts'
 
 /** An input that is worth keeping: it has found a bug, or it leads to where few do. */
 export interface CorpusEntry {
@@ -15,7 +16,7 @@ export interface CorpusEntry {
  */
 export function readCorpus (): CorpusEntry[] {
   const directory = new URL('corpus/', import.meta.url)
-  return readdirSync(directory).filter(file => file.endsWith('.txt')).sort().flatMap(file => {
+  return listSources(directory).filter(file => file.endsWith('.txt')).sort().flatMap(file => {
     const target = file.slice(0, -'.txt'.length).replaceAll('_', ' ')
     return readFileSync(new URL(file, directory), 'utf8').trimEnd().split('\n').map(line => ({ target, ...readLine(line) }))
   })

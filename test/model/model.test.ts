@@ -1,9 +1,10 @@
 /** The tools of the model check. `npm run model` runs the check itself. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import test from 'tape'
 import { MemberModel } from '../../spec/model/members.ts'
 import { mutants } from '../sim/mutants/index.ts'
 import { mutantNameOf } from '../sim/mutants/protocol.ts'
+import { listSources } from '../support/list-sources.ts'
 import type { BugName } from './bugs.ts'
 import { bugs, searchWithBug, without } from './bugs.ts'
 import { search } from './search.ts'
@@ -14,7 +15,7 @@ const timeout = 120_000
 const page = readFileSync('spec/model/README.md', 'utf8')
 
 test('each rule has a planted bug in the model and in the code, or the page names it', { timeout }, async (t) => {
-  const sources = readdirSync('spec/model').filter(name => name.endsWith('.ts')).map(name => readFileSync(`spec/model/${name}`, 'utf8')).join('')
+  const sources = listSources('spec/model').filter(name => name.endsWith('.ts')).map(name => readFileSync(`spec/model/${name}`, 'utf8')).join('')
   const rules = [...new Set(sources.match(/(?<=this\.require\(')[\w-]+/g))]
   const exempt = /^These rules have no planted bug.*/m.exec(page)?.[0].match(/(?<=`)[\w-]+(?=`)/g) ?? []
   t.deepEqual(rules.filter(rule => !(rule in bugs)).sort(), [...exempt].sort())

@@ -1,10 +1,11 @@
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import tape from 'tape'
 import { bundle } from '../support/cluster/compile.ts'
 import { hasDefaultSeeds } from '../support/seeds.ts'
 import { isQuick, isWhole, searchSeeds } from '../support/tier.ts'
+import { listSources } from '../support/list-sources.ts'
 import { runSeed } from './harness/run-seed.ts'
 import type { SimSettings } from './harness/settings.ts'
 import { drawSettings, faultKinds, readSettings } from './harness/settings.ts'
@@ -29,7 +30,7 @@ tape('no seed shows a violation', { timeout: 240_000 }, async (t) => {
 })
 
 if (!isQuick) {
-  const stored = readdirSync(folder).filter(name => name.endsWith('.json'))
+  const stored = listSources(folder).filter(name => name.endsWith('.json'))
 
   tape('there are settings that once showed a violation', { timeout: 5000 }, async (t) => {
     t.ok(stored.length > 0, `${stored.length} stored settings`)

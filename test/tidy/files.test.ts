@@ -1,6 +1,8 @@
-import { readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import test from 'tape'
+import { listSources } from '../support/list-sources.ts'
+import { temporaryFolder } from '../support/folders.ts'
 import { listFiles } from './source.ts'
 
 const timeout = 30_000
@@ -24,6 +26,16 @@ test('no file has markers, tabs or spaces at the end of a line', { timeout }, as
     }
     if (content !== '' && !content.endsWith('\n')) t.fail(`${path} does not end with a new line`)
   }
+})
+
+test('the files of editors are not taken for sources', { timeout }, async (t) => {
+  const folder = temporaryFolder('stray-')
+  mkdirSync(`${folder}/.vscode`)
+  const own = ['.npmrc', 'a.ts']
+  const stray = ['.vscode/settings.json', '.#a.ts', '#a.ts#', '._a.ts', '.a.ts.swp', 'a.ts~', 'a.ts.orig', '.DS_Store']
+  for (const name of [...own, ...stray]) writeFileSync(`${folder}/${name}`, '')
+  t.same(listFiles(folder).map(path => basename(path)), own)
+  t.same(listSources(folder, { recursive: true }).sort(), own)
 })
 
 test('no two classes of the library have the same name, but for the stand-ins for browsers', { timeout }, async (t) => {

@@ -1,7 +1,8 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import test from 'tape'
 import { headingsOf } from '../../scripts/reference/markdown.ts'
+import { listSources } from '../support/list-sources.ts'
 import { listFiles } from './source.ts'
 
 const timeout = 30_000
@@ -50,7 +51,7 @@ test('every page that a message, alert rule or comment names is there, with its 
 test('the contents of the guide and of the reference list each of their pages', { timeout }, async (t) => {
   for (const folder of ['docs', 'docs/reference']) {
     const contents = readFileSync(`${folder}/README.md`, 'utf8')
-    const pages = readdirSync(folder).filter((name) => name.endsWith('.md') && name !== 'README.md')
+    const pages = listSources(folder).filter((name) => name.endsWith('.md') && name !== 'README.md')
     const elsewhere = readFileSync('docs/reference/README.md', 'utf8')
     t.deepEqual(pages.filter((name) => !contents.includes(`](${name}`) && !elsewhere.includes(`](../${name}`)), [], folder)
   }

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import test from 'tape'
 import { sourceOf } from '../../scripts/test/engines.ts'
@@ -9,6 +9,7 @@ import { select, UsageError } from '../../scripts/test/select.ts'
 import { checksToLeaveOut, mixedClusterTests, slowChecks, slowFiles, TURNS } from '../../scripts/test/slow-checks.ts'
 import { temporaryFolder } from '../support/folders.ts'
 import { releases } from '../support/releases.ts'
+import { listSources } from '../support/list-sources.ts'
 
 const timeout = 30_000
 const names = slowChecks.map(({ name }) => name)
@@ -57,7 +58,7 @@ test('leaving out every slow check keeps the simulations, the last release, and 
   const shared = (selection: typeof whole) => planJobs(selection).map(({ files }) => files).filter(files => files.length > 1)
   t.same(shared(least), shared(whole), 'the same files share a process')
   t.same(whole.files.filter(file => /^import .*\/left-out\.ts'/m.test(readFileSync(sourceOf(file), 'utf8'))), mixedClusterTests)
-  const inChromium = readdirSync('test/browser').filter(name => name.endsWith('.test.ts')).map(name => `test/browser/${name}`)
+  const inChromium = listSources('test/browser').filter(name => name.endsWith('.test.ts')).map(name => `test/browser/${name}`)
   t.same(select(['browser'], ['browser/firefox', 'browser/webkit']).files, inChromium.sort())
   const last = releases.at(-1)!
   for (const name of [last.name, `${last.name}-pairs`]) t.throws(() => select(['--ci'], [name]), UsageError)

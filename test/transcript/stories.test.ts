@@ -1,6 +1,7 @@
-import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import tape from 'tape'
 import { CoreCluster } from '../support/core-cluster.ts'
+import { listSources } from '../support/list-sources.ts'
 import { founded, membersOf, present } from './members.ts'
 import { Story } from './story.ts'
 
@@ -96,6 +97,6 @@ tape('what the drawings show happens, in that order', { timeout }, async (t) => 
 })
 
 tape('there are no other stories', { timeout }, async (t) => {
-  const told = readdirSync(folder).filter((file) => file.endsWith('.txt')).map((file) => file.slice(0, -4))
+  const told = listSources(folder).filter((file) => file.endsWith('.txt')).map((file) => file.slice(0, -4))
   t.deepEqual(told.sort(), Object.keys(stories).sort())
 })

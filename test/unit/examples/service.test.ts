@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import express from 'express'
 import { Keyv } from 'keyv'
@@ -11,6 +11,7 @@ import { Shop } from '../../../examples/service/shop.ts'
 import { Replicator } from '../../../index.ts'
 import { KeyvStore } from '../../../lib/add-ons/adapters/keyv.ts'
 import { eventually } from '../../support/toolkit.ts'
+import { listSources } from '../../support/list-sources.ts'
 
 const timeout = 10_000
 const folder = 'examples/service'
@@ -29,7 +30,7 @@ test('a copy of the folder installs all that it imports, and needs no newer Node
   const [own, root] = [`${folder}/package.json`, 'package.json'].map(path => JSON.parse(readFileSync(path, 'utf8')))
   const quick = JSON.parse(readFileSync('scripts/dependencies/quick/package.json', 'utf8'))
   const versions = { ...root.devDependencies, ...quick.devDependencies }
-  const sources = readdirSync(folder).filter(name => name.endsWith('.ts')).map(name => readFileSync(`${folder}/${name}`, 'utf8'))
+  const sources = listSources(folder).filter(name => name.endsWith('.ts')).map(name => readFileSync(`${folder}/${name}`, 'utf8'))
   const imported = new Set([...sources.join('\n').matchAll(/ from '([a-z-]+)['/]/g)].map(([, name]) => name as string))
   t.ok(imported.delete(root.name), 'the package itself is installed by a command')
   for (const name of [...imported, 'tsx']) t.equal(own.dependencies[name] ?? 'missing', versions[name], name)

@@ -21,9 +21,9 @@ test('as many inputs as can wait for a start are taken at once, in order', { tim
   const steps = new CoreLoop(host, info as NodeInfo, realEnvironment, {} as EffectExecutor, links, tracer)
   for (let number = 0; number < 100_000; number++) steps.input({ type: 'sync', number })
   info.core = core as unknown as Core
-  const since = Date.now()
+  const since = process.cpuUsage()
   steps.input({ type: 'sync', number: 100_000 })
-  t.ok(Date.now() - since < 2000, 'the process does nothing else meanwhile')
+  t.ok(process.cpuUsage(since).user < 2_000_000, 'in less than two seconds of CPU time')
   t.equal(taken.length, 100_001)
   t.ok(taken.every((number, i) => number === i))
 })

@@ -225,13 +225,12 @@ test('when the database closes while the node reads it, earlier writes settle', 
 })
 
 test('a database closes at once, also while a chained batch of a sublevel waits for others', { timeout }, async (t) => {
-  const { db, replicator } = createMember(t, new Switchboard(), 1, [2])
+  // If close() waited for the write to time out, the test would time out first.
+  const { db, replicator } = createMember(t, new Switchboard(), 1, [2], { writeTimeoutMs: 2 * timeout })
   const sublevel = db.sublevel('s')
   await sublevel.open()
   const write = verdict(sublevel.batch().put('a', '1').write())
-  const started = performance.now()
   await db.close()
-  t.ok(performance.now() - started < 5000)
   t.equal(await write, 'LEVEL_REPLICATOR_CLOSED aborted')
   t.equal(replicator.status, 'closed')
 })

@@ -65,7 +65,7 @@ test('a write of a node that is gone is settled by the question', { timeout }, a
   t.equal(await c.replicator.outcome(later), 'aborted')
   t.equal(await b.replicator.outcome(later), 'aborted')
   t.notEqual(await b.replicator.outcome(transaction as string), 'pending')
-  await b.db.put('y', '1')
+  await written(b.db, 'y', '1')
   t.equal(await c.db.get('y'), '1', 'and writes go on')
 })
 
