@@ -28,7 +28,8 @@ try {
   const project = join(folder, 'my project')
   install(project)
   // esbuild does not start under Wine, so the scenario is compiled here.
-  buildSync({ entryPoints: ['scripts/check/windows-scenario.ts'], outfile: join(project, 'scenario.mjs'), format: 'esm' })
+  const entryPoints = ['scripts/check/windows-scenario.ts']
+  buildSync({ entryPoints, outfile: join(project, 'scenario.mjs'), format: 'esm' })
 
   // Under Wine, Node.js cannot write to a pipe of Linux.
   const log = join(folder, 'log')

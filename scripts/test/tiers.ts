@@ -154,6 +154,7 @@ export const fullTierOnly: readonly string[] = [
   'unit/database/differential',
   'unit/database/key-index',
   'unit/examples',
+  'unit/install',
   'unit/net/exit',
   'unit/net/links/old-addresses',
   'unit/net/strangers',

@@ -45,6 +45,7 @@ export async function buildCommit (hash: string): Promise<string> {
 }
 
 function compile (...args: string[]): void {
-  const { status } = spawnSync(join(root, 'node_modules/.bin/tsc'), args, { cwd: root, stdio: 'inherit' })
+  const tsc = join(root, 'node_modules/@typescript/native/bin/tsc')
+  const { status } = spawnSync(process.execPath, [tsc, ...args], { cwd: root, stdio: 'inherit' })
   if (status !== 0) throw new Error(`the build has failed: tsc ${args.join(' ')}`)
 }

@@ -81,7 +81,7 @@ function runScript (args: string[], choice = 'echo 0.1.0 cluster/kubernetes', fa
     program=$(basename "$(readlink -f "$(command -v node)")")
     echo "$program: $* [$TEST_LEAVE_OUT]" >>calls
     case "$*" in *${failing}*) echo 'the cause'; exit 1;; *ci-leave-out*) ${choice};; *runtimes.js\\ Node*) echo "$PWD/node-\${2#* }";; *) echo '1 passed, 0 failed';; esac`
-  for (const name of ['node', 'node-20', 'node-24', 'npm', 'tsc']) writeFileSync(`${folder}/${name}`, standIn, { mode: 0o755 })
+  for (const name of ['node', 'node-20', 'node-24', 'npm']) writeFileSync(`${folder}/${name}`, standIn, { mode: 0o755 })
   const env = { PATH: `${folder}:${process.env.PATH}`, TEST_LEAVE_OUT: 'inherited' }
   return { ...spawnSync(`${folder}/.ci/run`, args, { env, encoding: 'utf8' }), calls: readFileSync(`${folder}/calls`, 'utf8') }
 }

@@ -93,7 +93,8 @@ test('the types of each release still hold, and its programs compile', { timeout
     exclude: []
   }))
 
-  const output = await promisify(execFile)(resolve('node_modules/.bin/tsc'), ['-p', root, '--singleThreaded'], { maxBuffer: 2 ** 26 })
+  const args = [resolve('node_modules/@typescript/native/bin/tsc'), '-p', root, '--singleThreaded']
+  const output = await promisify(execFile)(process.execPath, args, { maxBuffer: 2 ** 26 })
     .then(() => '', ({ stdout, message }) => String(stdout || message))
   // Whether the compiler accepts the `this` types in the simulator of 0.1.0 depends on what it has checked before.
   const errors = output.trim().split(/\n(?=\S)/).filter((error) => !/released-0\.1\.0\/lib\/sim\/\S+ error TS2379/.test(error))
