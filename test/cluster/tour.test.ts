@@ -5,7 +5,7 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { programs } from '../support/cluster/programs.ts'
 import { tempDirectory } from '../support/toolkit.ts'
-import { npmStart, runPrompt } from './run-prompt.ts'
+import { npmStart, Prompt, runPrompt } from './run-prompt.ts'
 
 const timeout = 120_000
 /** A slow machine shall not fail a test. */
@@ -80,4 +80,13 @@ test('quorum-level demo plays the tour only when it is asked to', { timeout }, a
   t.same([silent.code, silent.lines], [0, []], silent.stderr)
   const asked = await runPrompt(folder, [], ['tour'], demo)
   t.same([asked.code, asked.lines.at(-1)], [0, passed], asked.stderr)
+})
+
+test('the demo that npm start compiles serves the data page', { timeout }, async (t) => {
+  const prompt = new Prompt(await tempDirectory(t), [...patient, '--nodes', '1'], npmStart)
+  t.teardown(async () => { await prompt.end() })
+  prompt.send('shop a')
+  const response = await fetch((await prompt.line(/^shop a: /)).slice('shop a: '.length))
+  t.is(response.status, 200)
+  t.ok((await response.text()).includes('<script'))
 })
