@@ -115,6 +115,7 @@ if (process.platform === 'linux') {
 
   test('the parts of .ci/run make the calls of the whole, each once', { timeout }, async (t) => {
     const callsOf = (...parts: string[]) => runScript(['--all', ...parts]).calls.split('\n').filter(call => /^node-(?!.*\/install[\w-]*\.js)/.test(call))
+      .map(call => call.replace(/--data \S+/, '--data TEMPORARY'))
     t.same(['quick', 'tests', 'source', 'model', 'mutants', 'heap', 'power', 'random'].flatMap(part => callsOf(part)).sort(), callsOf().sort())
   })
 
