@@ -20,7 +20,10 @@ export class Availability {
   /** On an observer, the keys whose reads gave up waiting while the log stayed at this position. */
   #stalled = { position: -1, keys: new Set<string>() }
 
-  /** By default, a restart that a write would wait out is not an outage. `timeoutMs` is the store's option. */
+  /**
+   * `failFastAfterMs` defaults to at least the write timeout and the store's own `timeoutMs`, so a node restart that a
+   * write could wait for does not fail calls early.
+   */
   constructor (handle: Handle, failFastAfterMs: number | undefined, timeoutMs = 0) {
     this.#handle = handle
     this.#failFastAfterMs = failFastAfterMs ?? Math.max(FAIL_FAST_AFTER_MS, timeoutMs, handle.writeTimeoutMs)
@@ -73,8 +76,9 @@ export class Availability {
   }
 
   /**
-   * Waits for earlier writes while the node is ready, for at most half the read timeout. An observer stays ready when
-   * the cluster cannot commit, so it waits for these `keys` only once until something commits.
+   * Makes a read wait for the `earlier` writes to `keys`: only while the node is ready, and for at most half the read
+   * timeout. An observer stays ready even when the cluster cannot commit. So after one such wait has timed out there,
+   * reads of the same keys skip the wait until the log advances.
    */
   whileReady (earlier: Promise<unknown>, keys: readonly string[]): Promise<void> {
     const handle = this.#handle

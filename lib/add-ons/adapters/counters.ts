@@ -25,7 +25,7 @@ export class HitCounters {
     this.#storage = storage
   }
 
-  /** `windowMs` is for a count that has lost its TTL. */
+  /** Reads a count. If it is stored without a TTL, as after loading a dump, it gets a new window of `windowMs`. */
   async get (key: string, windowMs: number | undefined): Promise<Count | undefined> {
     const { availability } = this.#storage
     availability.assertCanTransact()
@@ -66,7 +66,10 @@ export class HitCounters {
   }
 }
 
-/** Gives a count without a TTL a window, also in a read: a caller who is refused after that read makes no more hits. */
+/**
+ * Reads a count, and starts a window if it has no TTL. Plain reads must do so too: a caller that is refused after a
+ * read makes no more hits, so its count would never expire.
+ */
 async function countOf (record: RecordDraft, windowMs: number | undefined): Promise<Count | undefined> {
   const found = await record.read()
   if (found === undefined) return undefined

@@ -32,7 +32,8 @@ export class KeyvStore extends EventEmitter {
   get namespace (): string | undefined { return this.#namespace.name }
   set namespace (name: string | undefined) {
     this.#namespace.assign(name, this.listenerCount('error'))
-    // Keyv 5 binds this method next, so here the caller is known. Keyv's test suite iterates the last of two caches.
+    // Keyv 5 binds `iterator()` right after setting the namespace, so this closure knows which cache calls it. Keyv's
+    // test suite needs that: it iterates the second of two caches that share a store.
     if (this.#namespace.isShared) this.iterator = () => this.#iterate({ name })
   }
 

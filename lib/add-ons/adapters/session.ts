@@ -299,7 +299,7 @@ export class SessionStore extends EventEmitter {
   }
 }
 
-/** A session that has lost its TTL ends with its cookie. */
+/** Parses a session. If its key has no TTL, as after loading a dump, the cookie decides whether it has expired. */
 function sessionOf (found: StoredRecord | undefined): Stored | undefined {
   if (found === undefined) return undefined
   const stored: Stored = JSON.parse(found.value)

@@ -43,7 +43,7 @@ export interface StoreOptions {
 
 interface StorageSettings {
   readonly name: string
-  /** Defaults to the write timeout. */
+  /** Defaults to the longest of the write timeout, `timeoutMs` and `FAIL_FAST_AFTER_MS`. */
   readonly failFastAfterMs?: number | undefined
   readonly timeoutMs?: number | undefined
 }
@@ -110,7 +110,7 @@ export class AdapterStorage {
   /** Whether `onKey()` would join earlier calls. */
   hasOpenBatch (key: string): boolean { return this.#order.lastOf(key)?.batch?.admits(this) === true }
 
-  /** Runs a write that shares no transaction. For the kind `put`, `work` must make one plain write, at once. */
+  /** Runs a write that shares no transaction. For the kind `put`, `work` must start one plain write synchronously. */
   write<Result> (scope: Scope, kind: 'put' | 'write', work: () => Promise<Result>): Promise<Result> {
     this.availability.assertReady()
     const order = this.#order

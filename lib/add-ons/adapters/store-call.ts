@@ -47,7 +47,8 @@ export class StoreCall<Result> {
   }
 
   /**
-   * Marks the call as started. If it queued only briefly, the timeout is left to the database, which knows the outcome.
+   * Marks the call as started, so it may take effect from now on. If it queued only briefly, the timeout is left to the
+   * database, which knows the outcome.
    */
   begin (): void {
     this.#hasBegun = true

@@ -57,7 +57,10 @@ export class Catalog {
     }
   }
 
-  /** Builds a catalog, yielding to the event loop, because an archive may have millions of files. */
+  /**
+   * Builds a catalog, yielding to the event loop: an archive may have millions of files, and the node must keep
+   * answering its peers.
+   */
   static async of (names: Iterable<string>): Promise<Catalog> {
     const all = [...new Set(names)]
     const files: ArchiveFile[] = []

@@ -16,7 +16,7 @@ export interface ChainEnd {
   readonly since: string
 }
 
-/** Tracks the files of this node's history in the folder, starting at the snapshot that the newest restore needs. */
+/** Tracks the files of this node's history in the folder, from the snapshot needed to restore the newest data on. */
 export class Inventory {
   readonly #folder: Folder
   readonly #reader: Reader

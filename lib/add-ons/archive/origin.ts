@@ -23,7 +23,8 @@ export function originsOf (db: object, folder: Folder, history: History): readon
 }
 
 /**
- * Call once the `origin` files and their snapshot are stored. Written again later, they could refer to pruned files.
+ * Forgets the restore. Call it once the `origin` files and their snapshot are stored, so that later snapshots write no
+ * more `origin` files, which could refer to a history that has been pruned.
  */
 export function forgetOrigin (db: object, folder: Folder): void {
   if (origins.get(db)?.folder === folder.toString()) origins.delete(db)

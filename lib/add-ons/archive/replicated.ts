@@ -9,6 +9,7 @@ interface Lasts {
   readonly ephemeral?: true
 }
 
+/** A feed item's place in the log: the token for resuming (`position`), the log position and the history id. */
 interface Placed {
   readonly position: string
   readonly time: number

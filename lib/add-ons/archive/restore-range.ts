@@ -32,7 +32,7 @@ export interface RestoreRangeOptions extends SourceOptions {
   lte?: unknown
   /** Whether to overwrite keys that now have another value. Without it, your concurrent writes win. */
   overwrite?: boolean | undefined
-  /** Counts, and writes nothing. */
+  /** Whether to only count the keys, without writing any. */
   dryRun?: boolean | undefined
   /** The approximate memory limit for entries. A larger range rereads the logs. Default: 64 MiB. */
   memoryBytes?: number | undefined

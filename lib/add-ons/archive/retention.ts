@@ -64,9 +64,9 @@ export function retain (catalog: Catalog, usable: Catalog, policy: Policy): Rete
 }
 
 /**
- * Finds the retention window by walking back through a history and those it replaced. Each step between files counts as
- * at most a day, and as nothing if the clock jumped backwards or into the future. So a wrong clock cannot expire
- * everything.
+ * Finds the retention window by walking back, in log order, through a history and those it replaced. The time between
+ * two files counts as at most a day, and as nothing if the clock jumped backwards or into the future. So a wrong clock
+ * cannot expire everything.
  */
 function windowOf (usable: Catalog, head: Timeline, { keepMs, keepStates, wall }: Policy): Window {
   const anchors = new Map<Timeline, ArchivedSnapshot | null>()

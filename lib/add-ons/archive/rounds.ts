@@ -23,12 +23,18 @@ export interface Schedule {
 
 /** The minimum and maximum interval at which a standby node lists the folder. */
 const POLL_MS = [1000, 60_000] as const
-/** The newest restore's files are checked at this multiple of `delayMs`, clamped to `CHECK_MS`. */
+/**
+ * The interval for checking that the folder still has all files needed to restore the newest data, as a multiple of
+ * `delayMs`. `CHECK_MS` has its minimum and maximum.
+ */
 const CHECK_DELAYS = 30
 const CHECK_MS = [1000, 300_000] as const
 /** The time allowed for an upload, before a folder without new files counts as having no writer. */
 const UPLOAD_MS = 10_000
-/** The backoff limits for failed pruning, which is costly because it reads a snapshot. */
+/**
+ * Failed pruning is retried after as long as it has been failing, within these limits, because each attempt reads a
+ * whole snapshot.
+ */
 const PRUNE_RETRY_MS = [60_000, 86_400_000] as const
 
 /**
@@ -114,7 +120,10 @@ export class Rounds {
   /** Makes the next `flush()` also archive trailing log entries that contain no writes. */
   beforeTruncation (): void { this.#neededEnd = this.#replicator.stats().applied }
 
-  /** Records the position that must be archived, since a shutdown's final round may already have started before it. */
+  /**
+   * Records the position to archive before closing. If a shutdown's final round is already running and misses these
+   * writes, one more round follows.
+   */
   onClose (): void { this.#closedAt ??= this.#replicator.stats().applied }
 
   rejectFlushes (error: Error): void { this.#flushes.rejectAll(error) }
@@ -290,8 +299,8 @@ export class Rounds {
     const isLong = checkMs >= POLL_MS[0]
     // Wait for the elected node, which adds no files during its own checks and may be slower.
     if (isLong) await this.#changed.until(isElected, { timeoutMs: checkMs })
-    // A writer does not list in every round, so another node may have filled the gap. List all files, since that node
-    // does the same between its snapshot and its logs, which takes equally long.
+    // A writer does not list the folder in every round, so another node may have filled the gap unnoticed. That node
+    // does a full listing between its snapshot and its logs, so a full listing here gives it time to store them.
     if ((isLong || this.#inventory.chainEnd !== null) && await this.#refresh('all', ending)) {
       if (!isElected()) {
         this.#running = false

@@ -74,8 +74,8 @@ export class Writer {
   get isShared (): boolean { return this.#replicator.stats().members.length > 1 }
 
   /**
-   * Whether the log is so short that it must have begun with a snapshot transfer: on every node, truncation keeps a
-   * quarter of the limit.
+   * Whether the log is so short that it must have begun with a snapshot transfer, so other nodes' logs may reach
+   * further back. Truncation alone keeps a quarter of `logBytesMax`.
    */
   get isLogNew (): boolean {
     const { logBytesMax } = requireKernel(this.#replicator).settings

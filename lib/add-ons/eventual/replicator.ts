@@ -48,7 +48,7 @@ export class EventualReplicator<T = AnyLevel> extends DatabaseReplicator<T> {
     this.#exchange = new Exchange(this, { ...exchange, name: EVENTUAL_NAME }, this.#kernel.connectionEvents)
   }
 
-  /** Waits for the other nodes, shows and resolves conflicts, and has counters and sets. */
+  /** The node's exchange. Use it to flush writes to other nodes, to resolve conflicts, and for counters and sets. */
   get exchange (): OwnExchange<KeyOf<T>, ValueOf<T>> { return this.#exchange }
 
   override createServer (): Duplex { return this.#exchange.createServer() }

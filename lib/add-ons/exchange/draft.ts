@@ -48,7 +48,9 @@ export class StepDraft {
   /** The loaded slots, by `keyString()`. */
   readonly slots = new Map<string, Slot>()
   readonly #keys: RecordKeys
+  /** The step's writes to the user's keys. */
   readonly #shown = new Map<Slot, Visible>()
+  /** The slots whose user key this step writes, or in which a version becomes visible: see `guarded`. */
   readonly #guarded = new Set<Slot>()
   readonly #others: Array<readonly [key: Uint8Array, value: Uint8Array | null]> = []
   readonly #erased: Uint8Array[] = []
@@ -69,6 +71,7 @@ export class StepDraft {
   /** User keys in the read set: a concurrent write to one would replace versions that it never saw. */
   get guarded (): Uint8Array[] { return [...this.#guarded].map(({ key }) => key) }
 
+  /** Whether the step still has room for one more write of any size. */
   get isSmall (): boolean { return this.#cost <= COST_SMALL }
 
   /** Estimates the cost of storing a version. Its key is repeated in several records. */

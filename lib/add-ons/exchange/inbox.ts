@@ -25,8 +25,9 @@ const TAKEOVER_MS_MAX = 600_000
 const NOTHING = new Uint8Array(0)
 
 /**
- * Applies or stages a piece; null if the step is full. For a staged delta, `'applied'` becomes true only once the inbox
- * has drained. `remainder` is given for a continuation.
+ * Applies a piece, or stages it in the inbox; null if the step is full. For a staged delta, the result `'applied'` only
+ * means that all pieces have arrived: later steps apply them. `remainder` is given if the delta continues an
+ * interrupted one.
  */
 export async function receivePiece (
   draft: StepDraft, header: Header, piece: Piece, bytes: Uint8Array, remainder?: Remainder

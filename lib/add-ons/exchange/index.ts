@@ -1,7 +1,8 @@
 /**
  * Exchanges let sites that write independently converge, as a delta-state CRDT. `exchange.ts` is the API, and `run.ts`
  * the background loop. `site.ts` decides what each step (a transaction, see `steps.ts`) does, by the pure rules in
- * `model/`. `folder/` and `stream/` carry deltas between sites. See `spec/exchange.md`.
+ * `model/`. `folder/` and `stream/` carry deltas between sites. A *row* holds the versions of one key, and a *dot*
+ * identifies a version by a writer id and a counter. See `spec/exchange.md`.
  */
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'

@@ -168,7 +168,10 @@ export class SiteSteps {
     this.#events.onRetired(writer, verdict)
   }
 
-  /** Returns null after a conflict, or `'writer'` if the writer must be chosen before this run's first dots commit. */
+  /**
+   * Tries a step once. Returns null after a conflict. Returns `'writer'`, without committing, if the step creates this
+   * run's first versions and `#resumeWriter()` has yet to choose their writer id.
+   */
   async #attempt (
     snapshot: RawSnapshot, work: Work, attempt: number, wiping: Head['wiping']
   ): Promise<StepDraft | 'writer' | null> {
@@ -255,7 +258,10 @@ export function newHead (snapshot: RawSnapshot, { range }: Scope): Head {
   return firstHead(snapshot.placeAt(position + 1), stamp.time, Math.max(1, stamp.age), range[0])
 }
 
-/** Copies the head. A restore restarts the log's age, so the site's clock then advances by wall time. */
+/**
+ * Copies the head, keeping the site's clock (the log's age plus `offset`) continuous. A restored database has a new
+ * log, whose age starts over, so `offset` is then recomputed from the wall time that has passed.
+ */
 function withClockOf (snapshot: RawSnapshot, head: Head): Head {
   if (snapshot.knows(head.place)) return { ...head }
   return { ...head, offset: head.now + Math.max(0, snapshot.stamp.time - head.time) - snapshot.stamp.age }

@@ -21,7 +21,7 @@ import { bucketOptionsOf } from './s3-url.ts'
  * Stores the files of an archive or exchange. Names have letters, digits, dots and dashes. No file is ever replaced.
  */
 export interface Folder {
-  /** A human-readable name, which must differ between the folders of one archive. */
+  /** A human-readable name. It must be the same on all nodes, and differ from the names of other folders. */
   toString (): string
   /** The names of its files, in any order; new ones may be missing for a while. */
   list (): Promise<string[]>

@@ -14,7 +14,7 @@ export interface Address {
   prefix?: string | undefined
   /**
    * Whether the bucket is named in the path or in the host name.
-   * @defaultValue `'virtual'` for Amazon unless the name has dots, Alibaba OSS and Tencent COS; else `'path'`
+   * @defaultValue `'virtual'` for Alibaba OSS, Tencent COS, and Amazon buckets without dots; else `'path'`
    */
   addressing?: 'path' | 'virtual' | undefined
 }

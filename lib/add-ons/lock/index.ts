@@ -175,7 +175,10 @@ export async function runOnOne<Result> (
   }
 }
 
-/** Type-only markers that distinguish arguments forwarded by a wrapper of `runOnOne()`. */
+/**
+ * Type-only markers for choosing an overload of `runOnOne()`. Arguments typed with `Parameters<typeof runOnOne>` are
+ * `Forwarded`, so they skip the `Direct` overload, whose result may be undefined.
+ */
 interface Forwarded { readonly _isForwarded?: true }
 interface Direct { readonly _isForwarded?: false }
 

@@ -30,7 +30,7 @@ export interface Replicated extends Watched {
 /** A replicator, or a client from `connect()`. */
 export type Lockable = Omit<Replicated, 'db' | 'on' | 'off' | 'stats'>
 
-/** Locates any node's ticket. */
+/** Locates a ticket of any node: `line` is the storage that holds it, either hidden or legacy. */
 export interface TicketRef {
   readonly line: LockQueues
   readonly key: string
@@ -162,7 +162,7 @@ async function lastLegacyTicket (replicator: Lockable, tx: unknown, prefix: stri
 /** A caller waiting for a ticket. */
 interface Entrant {
   readonly id: string
-  /** Set by each attempt of the transaction. */
+  /** The ticket that the latest attempt of the enqueuing transaction wrote for this caller; null before the first. */
   spot: TicketRef | null
   readonly signal: AbortSignal | undefined
   /** The caller's async context, for database hooks and events. */
@@ -207,8 +207,9 @@ async function enqueue (replicator: Lockable, prefix: string, entrants: readonly
 }
 
 /**
- * Retries until it succeeds, or the node closes or fails, which expires its tickets anyway. A client tries once, since
- * it stops renewing a ticket that it failed to delete.
+ * Retries `action` until it succeeds, or the node closes or fails. Its tickets then expire anyway, as they do if the
+ * cluster does not hear from it for long. A client tries once, since it stops renewing a ticket that it failed to
+ * delete.
  */
 async function retryCleanup (replicator: Lockable, action: () => Promise<void>): Promise<void> {
   if (handleOf(replicator).isClient) return await action()

@@ -28,6 +28,7 @@ export interface Claim {
   readonly job: StoredJob
 }
 
+/** The outcome of a running job: its next state, and the job as it will be stored there. */
 export interface JobEnding {
   /** The key of the claim. */
   readonly key: string
@@ -54,7 +55,8 @@ export class EndingRules {
     const to = this.#policy.keepDoneMs === 0 ? 'deleted' : 'done'
     const ended = to === 'deleted' ? job : parseJob(key, text)
     const { watchedIds } = this.#storage
-    // Clearing `dueKey` makes even a generated id pass to its successor now, without waiting for the supervisor.
+    // Clear `dueKey` so that `holdsId()` is true even for a generated id. The next job with that id is then released
+    // now, without waiting for the supervisor.
     return { key, to, job: watchedIds.size > 0 && watchedIds.has(job.id) ? { ...ended, dueKey: undefined } : ended }
   }
 
@@ -85,7 +87,7 @@ export class EndingRules {
     return { key, to: 'retry', job: failed, delayMs: this.#backoffMs(onDeadFailures) }
   }
 
-  /** Shortens the error details after the database has refused an ending. */
+  /** Shrinks a job's error details, for a retry after the database has refused to store its outcome. */
   smaller (ending: JobEnding): JobEnding {
     const { stack, ...job } = ending.job
     if (stack !== undefined || job.error === undefined) return { ...ending, job }

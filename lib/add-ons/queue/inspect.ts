@@ -96,7 +96,7 @@ async function earliestTick (storage: Storage, tx: Transaction): Promise<number>
   }
 }
 
-/** Counts all dead letters of the ids that `dead()` lists. */
+/** Counts all dead letters of the ids that `dead()` lists, so the count is 0 exactly if that list is empty. */
 async function countDeaths (
   storage: Storage, tx: Transaction, exactMax: number
 ): Promise<{ count: number, isEstimate: boolean }> {

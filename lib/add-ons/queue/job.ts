@@ -37,15 +37,19 @@ type Fields = DeadJob & Bookkeeping
 export type JobChange = { readonly [Name in Exclude<keyof Fields, 'id' | 'attempts'>]?: Fields[Name] | undefined }
 export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
-/** The default band, stored in the sublevel `due`. Workers of 0.6.0 know no other. */
+/** Names the default key range (band) of waiting jobs: the sublevel `due`. Workers of 0.6.0 claim only from it. */
 export const PLAIN = ''
 /** After this many consecutive crashes, a job is a *suspect*. After one more, it runs alone. */
 export const SUSPECT_CRASHES = 2
+/** Separates the job id from the suffix in a dead letter's cursor. */
 export const DEATH_SEPARATOR = '\0death\0'
-/** A key suffix for plain jobs that must die. Not a field, which 0.6.0 would keep after a revival. */
+/** A key suffix for plain jobs that must die. A field would not do: 0.6.0 would keep it even after a revival. */
 const DYING_MARK = '~dying'
 
-/** How a job suspected of crashes is isolated. Used as a band name, or a key suffix in the plain band. */
+/**
+ * How a job suspected of crashes is isolated: `'apart'` runs under the lock for suspects, and `'alone'` as its worker's
+ * only job. Used as a band name, or a key suffix in the plain band.
+ */
 export type SuspectClass = 'apart' | 'alone'
 
 /** Parses a job. An invalid value becomes a job without attempts left, so it dies and blocks nothing. */
@@ -61,7 +65,7 @@ export function parseWaiting (place: string, text: string): StoredJob {
   return isPlain(place) && place.includes(DYING_MARK) ? { ...job, onDeadFailures: 0 } : job
 }
 
-/** Whether the job behind this id index value may be waiting only for `onDead`. */
+/** Whether a job may be dying, judging only by `place`, its entry in the id index. */
 export function mayBeDyingAt (place: string): boolean {
   return place.startsWith('>') || place.startsWith('/lane/') || (isPlain(place) && place.includes(DYING_MARK))
 }

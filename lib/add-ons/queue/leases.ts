@@ -85,8 +85,8 @@ export async function challenge (
       if (text !== seen && text !== partial) return text
       const hasAllJobs = text !== partial && draft.loaded(keys[0]) !== undefined
       const isComplete = await returnJobs(draft, worker, limit, (job, isOnly) => {
-        // Without `retrySharedCrashes`, colocated workers never pause, so an exclusive suspect lock counts as running
-        // alone.
+        // Without `retrySharedCrashes`, colocated workers never pause for a suspect. So a job that ran without other
+        // suspects counts as having run alone.
         const wasApart = !policy.retrySharedCrashes && isExclusive(job, policy.attempts)
         const wasAlone = isOnly && hasAllJobs && (lease.hasNeighbours !== true || wasApart)
         const returned = afterCrash(job, wasAlone, policy)

@@ -142,8 +142,9 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 }
 
 /**
- * Replaces `old`, which is no longer in its band. In the same group, `job` becomes the first. With `hasTurn`, it
- * inherits the queue position, so frequent replacements cannot starve it.
+ * Enqueues `job` in place of `old`, which the caller has already removed. If both have the same group, `job` becomes
+ * its first job. With `hasTurn`, an undelayed `job` then also inherits the queue position of `old`, so that frequent
+ * replacements cannot postpone it forever.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {

@@ -159,6 +159,7 @@ export class Storage {
     return names.map(name => `${this[`${name}Prefix`].slice(0, -1)}-end!`)
   }
 
+  /** Returns a number in [0, 1). */
   random (): number {
     const [high = 0, low = 0] = this.env.randomBytes(2)
     return (high * 256 + low) / 65536
@@ -182,6 +183,7 @@ export class Storage {
   /** Returns a fresh key, so that reading it bypasses all caches. */
   newProbeKey (): string { return `${this.indexPrefix}probe/${this.newKey()}` }
 
+  /** Returns the database key of the waiting job with this job key. */
   keyAt (place: string): string { return (isPlain(place) ? this.duePrefix : this.waitingPrefix) + place }
   idKey (id: string): string { return `${this.indexPrefix}id/${id}` }
   successorKey (id: string): string { return `${this.indexPrefix}successor/${id}` }

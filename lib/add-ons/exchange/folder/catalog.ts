@@ -103,7 +103,7 @@ export class DeltaCatalog {
     this.#publish()
   }
 
-  /** Whether the entry has no failure, or its retry backoff has elapsed. */
+  /** Whether the entry has no failure, or its retry backoff has elapsed. A refused entry is never due. */
   isDue ({ failure }: CatalogEntry): boolean {
     if (failure === null) return true
     const pauseMs = this.#timeout.intervalMs * Math.min(RETRY_INTERVALS_MAX, 2 ** (failure.count - 1))

@@ -124,7 +124,7 @@ export class StoredDelta implements Delta {
 
   /**
    * Whether this delta supersedes `old`. With equal spans, it must have been written after `old` was listed
-   * (`isLater`), so two sites never delete both.
+   * (`isLater`). Otherwise two sites could each delete one delta in favour of the other, and lose both.
    */
   replaces (old: StoredDelta, isLater: boolean): boolean {
     const [since, vector] = [old.#dots.since - this.#dots.since, this.#dots.vector - old.#dots.vector]

@@ -99,7 +99,8 @@ export function commonSince (vector: Vector, deltas: readonly Span[]): Vector {
 
 /**
  * Selects deltas for size-tiered compaction: those after a delta larger than all later ones together. So a byte is
- * rewritten only when its delta's size doubles. A few small deltas before a much larger one are skipped too.
+ * rewritten only when its delta's size doubles. A few small deltas before a much larger one are skipped too, since
+ * merging them is not worth rewriting it.
  */
 function newestTier (sorted: readonly Delta[], limit: number): Delta[] {
   let [kept, passed, later] = [0, 0, bytesOf(sorted)]

@@ -11,7 +11,7 @@ import type { DeliveryTimeout } from './delivery-timeout.ts'
 import { DELIVERY_MS_MAX } from './delivery-timeout.ts'
 import { commonSince, reachOf } from './plan.ts'
 
-/** The writer of a lost or damaged file waits for one to five times this many intervals. */
+/** The site that wrote a lost or damaged file waits one to five times this many intervals before repairing it. */
 const WRITER_INTERVALS = 5
 /** Other sites wait one to five times this many intervals, unless a sync tool delays files. */
 const TAKEOVER_INTERVALS = 60
@@ -35,6 +35,7 @@ export class Repairs {
   readonly #timeout: DeliveryTimeout
   /** When each lost or marked delta was first noticed. */
   #noticed = new Map<StoredDelta, number>()
+  /** The versions that the folder once had and no longer covers, and when that was first noticed. */
   #gap: { readonly vector: Vector, readonly since: number } | null = null
   /** Staggers the waits of different sites. Redrawn after each repair. */
   #jitter: number

@@ -18,7 +18,7 @@ import { Verifier } from './verifier.ts'
 
 /** Files arrive in any order, so one that is missing is reported only after this many intervals. */
 const GAP_INTERVALS = 300
-/** For how many listings after startup unreadable headers delay writing, if some or all are unreadable. */
+/** After startup, a site writes nothing for up to this many listings while some, or all, headers are unreadable. */
 const [SOME_UNREAD_LISTINGS, ALL_UNREAD_LISTINGS] = [2, 60]
 
 export interface RoundOutcome {

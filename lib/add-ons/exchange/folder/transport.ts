@@ -37,6 +37,7 @@ export class FolderTransport implements DeltaTransport {
   readonly #running: Promise<void>
   #link: Link
   #roundsStarted = 0
+  /** The number of the first round that can satisfy the latest `flush()`. */
   #flushRound = 0
   #last: { readonly number: number, readonly outcome: RoundOutcome } | null = null
 

@@ -40,6 +40,7 @@ export type HeaderBase = Pick<Header, 'vector' | 'horizon'>
 
 export const NO_BASE: HeaderBase = { vector: EMPTY, horizon: EMPTY }
 
+/** One version of a key, as it is sent. */
 export interface Write {
   /** The index of this write's dot in `Item.dots`. */
   readonly index: number

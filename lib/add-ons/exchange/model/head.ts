@@ -48,6 +48,7 @@ export interface Parked extends Required<Pick<Inbox, 'id' | 'at' | 'key' | 'phas
 export interface Head {
   /** A random id that changes with every write of the head. */
   stamp: string
+  /** How far the local writes in the log have been given versions. */
   place: LogCursor
   /** The log's timestamp at the cursor `place`. */
   time: number
@@ -55,16 +56,18 @@ export interface Head {
   now: number
   offset: number
   vector: Vector
+  /** Covers the tombstones that this site, or one that it imported from, has garbage-collected. */
   horizon: Vector
   /** A rescan in progress: the next key to compare, and the timestamp for the changes it finds. */
   scan: { readonly from: Uint8Array, readonly time: number } | null
   /** Detects mass deletion during startup or a rescan: the key count at `time`, and how many were deleted since. */
   audit: { readonly keys: number, readonly deleted: number, readonly time: number } | null
+  /** Whether a mass deletion has suspended the exchange, until `accept()` or `reset()`. */
   isHeld: boolean
   /** Set while the exchange's records are being deleted. `'reset'` deletes the user's data too. */
   wiping: 'reset' | 'purge' | null
   inbox: Inbox | null
-  /** The oldest first. */
+  /** The interrupted deltas that are kept to be continued, oldest first. */
   parked?: readonly Parked[]
   /** The number of user keys with a value. `bytes` totals the keys and values of all versions. */
   keys: number

@@ -9,7 +9,11 @@ import { isLive } from './row.ts'
 import type { Dot } from './vector.ts'
 import { bytesOfWriter, readDot, WRITER_BYTES, writeDot } from './vector.ts'
 
-/** Work lists: indexes of rows that need later attention, ordered by time and then key. */
+/**
+ * Work lists: indexes of rows, ordered by time and then key. A row is in `pending` until its user key is updated, in
+ * `ended` if it has tombstones or expired versions to collect, in `ephemeral` if it needs renewals, in `conflicts` if
+ * it has a conflict, and in `expiring` if one of its several versions has a TTL.
+ */
 export const LISTS = ['pending', 'ended', 'ephemeral', 'conflicts', 'expiring'] as const
 export type List = typeof LISTS[number]
 
@@ -17,7 +21,7 @@ export type List = typeof LISTS[number]
 export function timeIn (list: List, { versions, isPending, isConflict }: Row): number | null {
   if (list === 'pending') return isPending ? 0 : null
   if (list === 'conflicts') return isConflict ? 0 : null
-  // Only rows with several versions need this list: the database itself expires the visible value.
+  // Only rows with several versions need this list: the database expires the visible value, but not a losing one.
   if (list === 'expiring' && (versions.length < 2 || isPending)) return null
   let first: number | null = null
   for (const version of versions) {

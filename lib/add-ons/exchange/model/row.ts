@@ -55,6 +55,7 @@ export const NO_ROW: Row = { versions: [], shown: null, isPending: false, isConf
  */
 const SYNTHETIC_TIME = 1
 
+/** Begins the `site` field of a revocation: see `revocationsAfterWrite()`. */
 const REVOCATION_PREFIX = '\0'
 const REVOCATIONS_MAX = 8
 

@@ -2,6 +2,7 @@ import type { Environment, Timer } from '../../../base/env.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import type { OutgoingDelta } from '../delta-transport.ts'
 
+/** An outgoing delta, and how far it has been read. */
 export interface Transfer {
   readonly outgoing: OutgoingDelta
   /** The highest piece that a receiver may resume at. */

@@ -42,7 +42,7 @@ export class Sender {
   readonly #channel: SiteChannel
   readonly #wake = (): void => { this.#channel.wake() }
   #request: Request | null = null
-  /** Held until the `want` message that it precedes. */
+  /** The content of the last `remainder` message, kept for the `want` message that follows it. */
   #remainder: Remainder | null = null
   /** The result of the last export. Until the revision changes, a peer that covers this vector needs no new export. */
   #exported: { readonly revision: number, readonly vector: Vector } | null = null

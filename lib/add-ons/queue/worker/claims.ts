@@ -23,6 +23,7 @@ import type { Operation, OperationSink, Storage } from '../storage.ts'
 import { BATCH_CHARS, digitsOf, isPlain, parseObject, within } from '../storage.ts'
 import type { Rate, Results } from '../types.ts'
 
+/** The outcome of one `endAndClaim()` transaction. */
 export interface BatchResult {
   /** One verdict per recorded run. */
   readonly verdicts: readonly Verdict[]
@@ -209,7 +210,10 @@ export class Claims {
     }
   }
 
-  /** Finds the claims in doubt. Rewriting the lease fences their transaction, which read it, from committing later. */
+  /**
+   * Finds the claims made by transactions with an unknown outcome. Those transactions have read the lease, so rewriting
+   * it ensures that they cannot commit later.
+   */
   async recover (): Promise<Claim[]> {
     const storage = this.#storage
     const ranges =

@@ -55,8 +55,8 @@ export class LeaseRenewer {
   }
 
   /**
-   * On a client, the renewals of `run()` wait behind uploads. This loop passes those, but only once half of the lease
-   * is over, because it makes the worker's waiting claims conflict. Rejects like `run()`.
+   * On a client, the renewals of `run()` wait behind uploads. This loop's renewals overtake the uploads, but only once
+   * half of the lease has elapsed, because they make the worker's queued claims conflict. Rejects like `run()`.
    */
   async runAhead (signal: AbortSignal): Promise<void> {
     const { env, claims, leaseMs, changed, isBusy, isUploading } = this.#host

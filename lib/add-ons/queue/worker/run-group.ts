@@ -98,7 +98,10 @@ export class RunGroup {
     if (this.#running > 0) this.#releaseEarly(tx)
   }
 
-  /** Releases finished runs. A node's read failure invalidates them, since a function may have swallowed it. */
+  /**
+   * Resolves `add()` for the finished runs, without waiting for the slow ones. They are discarded unless they read from
+   * a snapshot on which no read has failed, since a function may have caught that error and continued.
+   */
   #releaseEarly (tx: Transaction): void {
     if (tx.signal.aborted) return
     this.#release(this.#isSnapshot === true && Transaction.viewOf(tx).snapshot?.failure == null)

@@ -27,7 +27,10 @@ export type Offer = (run: RecordedRun) => Promise<Verdict>
 const GROUP_MAX = 256
 /** After a large run, batching resumes after this many small runs. */
 const PAUSE_AFTER_LARGE = 64
-/** Batching pauses for this many small runs once misses outnumber batched runs by `MISSES_MAX`. */
+/**
+ * Batching pauses for this many small runs once the runs that failed to commit in a batch outnumber those that
+ * succeeded by `MISSES_MAX`.
+ */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
 

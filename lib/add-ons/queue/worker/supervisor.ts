@@ -157,7 +157,10 @@ export class Supervisor {
     return duty
   }
 
-  /** Checks a new schedule's first tick. Postponed while this worker's clock is behind the log. */
+  /**
+   * Checks a new schedule's first tick. Postponed while this worker's clock is behind the log, since it then cannot
+   * compute when the schedule was stored.
+   */
   #stopwatchDuty (key: string): Duty {
     const storage = this.#storage
     const check = async (): ReturnType<Duty['run']> => {
@@ -220,7 +223,10 @@ export class Supervisor {
     return await addTicks(storage, key.slice(storage.scheduleKey('').length), until, () => this.#checkedNow())
   }
 
-  /** Returns the current log time, after a write to advance it. Undefined if the feed is late. */
+  /**
+   * Returns the current log time; undefined if the feed is late. Writes first, because an idle log's time is that of
+   * its last write.
+   */
   async #askLogTime (): Promise<number | undefined> {
     const known = this.#logTime
     await this.#writeClock()
