@@ -135,5 +135,5 @@ function describe (usable: Catalog, timelines: readonly Timeline[]): string {
       `${from.toISOString()} to ${to.toISOString()} ` +
       `(positions ${fromPosition} to ${toPosition}, branch ${timeline.branch})`))
   if (timelines.length > DESCRIBED_MAX) texts.unshift(`${timelines.length - DESCRIBED_MAX} earlier branches`)
-  return texts.length === 0 ? 'nothing that is whole' : texts.join('; ')
+  return texts.length === 0 ? 'nothing that can be restored' : texts.join('; ')
 }

@@ -213,7 +213,7 @@ function parse (text: string, line: number, onIgnored: OnIgnored): Pick<FileEntr
 export function ttlOf ({ ttlMs, line }: FileEntry): { ttlMs?: number } {
   if (ttlMs === undefined) return {}
   if (typeof ttlMs === 'number' && Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX) return { ttlMs }
-  throw new SyntaxError(`line ${line} has a ttlMs that is no whole number from 1 to 2^48`)
+  throw new SyntaxError(`line ${line} has a ttlMs that is not an integer from 1 to 2^48`)
 }
 
 /** Decodes a string or `{"base64": "..."}`; null for anything else. */

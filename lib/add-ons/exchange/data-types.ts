@@ -109,6 +109,6 @@ function quote (text: string, argument: string): string {
 
 function readInteger (name: string, text: string): number {
   if (/^-?\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
-  const message = `The counter ${JSON.stringify(name)} has or would get a value that is no safe integer`
+  const message = `The counter ${JSON.stringify(name)} has or would get a value that is not a safe integer`
   throw new ReplicatorError(codes.notANumber, message, { outcome: 'aborted' })
 }

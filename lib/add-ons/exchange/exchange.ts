@@ -268,7 +268,7 @@ export class Exchange<K = any, V = any> {
       ...this.#run.transports.map(({ waitingFor }) => waitingFor),
       this.#needsRemoteCopy && links.length === 0 ? 'no other node is connected, or known to have the writes' : null
     ]
-    const why = waits.find(text => text != null) ?? 'it goes on'
+    const why = waits.find(text => text != null) ?? 'the transfer is still in progress'
     return new ReplicatorError(codes.timeout, `The exchange was not flushed within ${secondsOf(timeoutMs)} (${why})`)
   }
 }
@@ -284,5 +284,5 @@ function writersWarning (name: string, writers: number): string {
 }
 
 function closedError (): ReplicatorError {
-  return new ReplicatorError(codes.closed, 'The exchange is closed, or its database')
+  return new ReplicatorError(codes.closed, 'The exchange or its database is closed')
 }

@@ -92,7 +92,7 @@ export async function register (draft: StepDraft): Promise<void> {
       from = after(key)
       const isApart = compareBytes(other.range[0], range[1]) >= 0 || compareBytes(range[0], other.range[1]) >= 0
       if (other.name === name ? isSameRange(other.range, range) : isApart) continue
-      const names = `${JSON.stringify(name)} does not go with the stored one of ${JSON.stringify(other.name)}`
+      const names = `${JSON.stringify(name)} conflicts with the stored range of ${JSON.stringify(other.name)}`
       throw mismatchError(`The range of the exchange ${names}: call purge() on the one that is not used any more`)
     }
     isEnd = found.isEnd

@@ -82,7 +82,7 @@ export async function unseal (
   const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = file.length - DIGEST_BYTES
   if (end < HEAD_BYTES || !file.subarray(0, 3).equals(MAGIC)) {
-    throw errorOf('damaged', 'it is incomplete, or something else')
+    throw errorOf('damaged', 'it is incomplete, or has an unknown format')
   }
   if (!digestOf(name, [file.subarray(0, end)]).equals(file.subarray(end))) {
     throw errorOf('damaged', 'its checksum is wrong')
@@ -111,7 +111,7 @@ export async function unseal (
     if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE') {
       throw errorOf('large', `its content has more than ${maxOutputLength} bytes`, error)
     }
-    throw errorOf('damaged', 'its content cannot be expanded', error)
+    throw errorOf('damaged', 'its content cannot be decompressed', error)
   }
 }
 
