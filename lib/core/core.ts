@@ -429,6 +429,7 @@ export class Core implements Host {
   /** The lowest protocol level that a peer must support to work with this node. */
   get floor (): number { return this.#parts.viewState.newestAccepted?.level ?? 1 }
   get autopilot (): CoreAutopilot | null { return this.#parts.consensus.autopilot }
+  /** This node's latest Paxos promise. */
   get vow (): EpochPromise { return this.#parts.viewState.vow }
   get installedView (): View | null { return this.#parts.viewState.installedView }
   get knownView (): View | null { return this.#parts.viewState.knownView }
@@ -447,6 +448,7 @@ export class Core implements Host {
   get table (): OriginTable { return this.#parts.applyScheduler.table }
   digestOf (key: string): number | undefined { return this.#parts.applyScheduler.digestOf(key) }
   positionOf (key: string): number | undefined { return this.#parts.applyScheduler.positionOf(key) }
+  /** The applied position, counting the apply under way. */
   get applying (): number { return this.#parts.applyScheduler.at }
   get lineage (): Lineage { return this.#parts.applyScheduler.lineageAtEnd(this.#parts.log.tail) }
   get lineageApplied (): Lineage { return this.#parts.applyScheduler.lineage }
@@ -489,9 +491,11 @@ export class Core implements Host {
 
   get transfer (): Transfer | null { return this.#parts.catchUp.transfer }
   get stable (): boolean { return this.#parts.role.stable }
+  /** The state that this node would report in a PROMISE. */
   get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.eligibility.promiseFields }
   isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }
 
+  /** The log position that a member or observer is known to hold. */
   heldBy (member: MemberId): number {
     return Math.max(
       this.#parts.heartbeats.appliedBy([member]),

@@ -5,8 +5,8 @@ import type { Settings } from '../config/options.ts'
 import { expiryKey } from '../store/layout.ts'
 
 /**
- * Whether a cluster may bootstrap while listed nodes are missing. Never with DNS discovery, which cannot show how many
- * are missing.
+ * Whether a cluster may bootstrap while listed nodes are missing. That is never allowed with DNS discovery, which
+ * cannot show how many are missing.
  */
 export function allowsMissingFounders ({ founders, minConsensus, discovery, autopilot }: Settings): boolean {
   return founders > 0 && minConsensus !== null && discovery.length === 0 && autopilot === null

@@ -316,8 +316,8 @@ export class Disk {
   }
 
   /**
-   * Records after `end()` that the next start may rely on the log, even one written without syncs: all of it is durable
-   * by now.
+   * Marks the log as intact, so that the next start may rely on it. Call it after `end()`, when all of the log is
+   * durable, even if it was written without syncs.
    */
   async markIntact (): Promise<void> {
     if (this.#markedIntact) return

@@ -6,7 +6,7 @@ import { findExpiring, nextExpiry } from '../store/expiry-tracker.ts'
 import type { Store } from '../store/store.ts'
 
 const KEYS_MAX = 5000
-/** The minimum delay with which a sweep schedules the next. */
+/** A sweep schedules the next one at least this much later. */
 const SWEEP_INTERVAL_MS = 100
 /** Other nodes sweep this much later than the coordinator, so they usually find only stale index entries. */
 const FOLLOWER_DELAY_MS = 1000
@@ -53,7 +53,7 @@ export class ExpirySweeper {
     const searched = this.#searched?.swept === swept && this.#searched.stored === applyCount ? this.#searched.to : 0
     this.#tracker.nextSweepAge = Infinity
     let deletesStale = false
-    // Stale index entries up to `settled` can be deleted: no later write expires that early.
+    // Stale index entries up to `appliedAge` can be deleted: no later write expires that early.
     const keys = await findExpiring(
       this.#store,
       { by: 'time', at: Math.max(swept.to, searched) },

@@ -17,6 +17,7 @@ export interface ImageHost {
 
 /** Sends and receives images: snapshot transfers of LevelDB's table files. See `spec/images.md`. */
 export interface Images {
+  /** Whether this node sends images. `takes` is whether it receives them. */
   readonly gives: boolean
   readonly takes: boolean
   /** Deletes the leftover files of earlier transfers. Call it after recovery. */

@@ -8,8 +8,8 @@ interface LearnerReadsHost {
 }
 
 /**
- * Numbers waiting reads. On a learner, wakes each once its read index is applied: the end of a live member's log, as of
- * some time after the call.
+ * Gives each waiting read a sequence number. On a learner, wakes a read once its *read index* is applied. That is where
+ * a live member's log ended at some time after the read was called, so it covers all that the read must see.
  */
 export class LearnerReads<Read extends { readonly number: number }> {
   readonly #host: LearnerReadsHost

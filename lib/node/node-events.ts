@@ -13,7 +13,7 @@ export interface NodeEvents extends Omit<
   onNotReady(): void
   onApplied(): void
   hasChangeListeners(): boolean
-  /** Lists the still reported occasions on which this node moved damaged data aside. */
+  /** Lists when this node moved damaged data aside, except for expired or acknowledged records. */
   setAsides?(): readonly DamageRecord[]
   /** Called when this node learns of a newer view. */
   onView(view: View): void

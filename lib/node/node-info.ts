@@ -26,6 +26,7 @@ export class NodeInfo implements LinkOwner {
   /** Empty until the node has recovered from disk. */
   get id (): string { return this.disk?.identity.id ?? '' }
 
+  /** The incarnation number. `history` has the nonces of recent incarnations. */
   get start (): number { return this.disk?.identity.start ?? 0 }
 
   get history (): readonly string[] { return this.disk?.identity.history ?? [] }
@@ -45,6 +46,7 @@ export class NodeInfo implements LinkOwner {
 
   get cluster (): string { return this.core?.cluster ?? '' }
 
+  /** The lowest protocol level that a peer must support. */
   get floor (): number { return this.core?.floor ?? 1 }
 
   get logLocation (): 'files' | 'store' | null { return this.disk?.logLocation ?? null }

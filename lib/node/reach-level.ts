@@ -5,8 +5,9 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Node } from './node.ts'
 
 /**
- * Waits until the current log is applied and the cluster has protocol level `level`; null if no wait is needed. A
- * missing level up to `AUTOMATIC_LEVEL` throws. A higher one is requested, and the promise rejects if that fails.
+ * Waits until the current log is applied and the cluster has protocol level `level`; null if no wait is needed. If the
+ * cluster is below `level`, throws for levels up to `AUTOMATIC_LEVEL`. For higher levels, requests an upgrade, and
+ * rejects if that fails.
  */
 export function reachLevel (node: Node, what: string, level: number): Promise<void> | null {
   if (isBelow(node, level)) {

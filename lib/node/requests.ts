@@ -212,8 +212,8 @@ export class Requests {
   }
 
   /**
-   * The core, if its log may answer a read now. Never on an observer, whose log may have keys outside its replicated
-   * prefix.
+   * The core, if its log may answer a read now. Always null on an observer, whose log may have keys outside its
+   * replicated prefix.
    */
   get #answeringCore (): Core | null {
     const { core, failure, info } = this.#host

@@ -5,11 +5,11 @@ import type { VersionRange } from './handshake.ts'
 import { fromHex, toHex } from './hex.ts'
 
 /**
- * The bodies with which two nodes show each other that they have the same secret, before the handshake. See
+ * The messages with which two nodes prove to each other that they have the same secret, before the handshake. See
  * `spec/wire.md`, "Secret".
  *
  * The dialler calls `auth`, the acceptor answers with a challenge; the dialler calls `prove`, and only if that proof is
- * right, the acceptor answers with its own. Until then neither side tells who it is.
+ * right, the acceptor answers with its own. Until then neither side reveals its identity.
  */
 
 /** The size of each side's nonce. It is new for each connection, which prevents replays. */

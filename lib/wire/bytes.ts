@@ -149,7 +149,7 @@ export const ITEMS_MAX = 2_000_000
  */
 export const WRITE_ITEMS_MAX = 1_800_000
 
-/** Reads a ByteWriter's output, with bounds checks. Never allocates on the strength of a claimed length. */
+/** Reads a ByteWriter's output, with bounds checks. Never allocates memory for bytes that have not arrived. */
 export class ByteReader {
   readonly #buffer: Uint8Array
   #at = 0
@@ -213,7 +213,7 @@ export class ByteReader {
     return count
   }
 
-  /** A view, not a copy. */
+  /** Returns the next `length` bytes, sharing memory with the input. */
   raw (length: number): Uint8Array {
     if (length > this.remaining) this.fail('truncated')
     this.#at += length

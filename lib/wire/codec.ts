@@ -25,7 +25,7 @@ export const flag: Codec<boolean> = { write: (writer, value) => { writer.flag(va
 export const u8: Codec<number> = { write: (writer, n) => { writer.u8(n) }, read: reader => reader.u8() }
 export const u32: Codec<number> = { write: (writer, n) => { writer.u32(n) }, read: reader => reader.u32() }
 export const uint: Codec<number> = { write: (writer, n) => { writer.varint(n) }, read: reader => reader.varint() }
-/** Read as a view on the input. */
+/** A byte string. The decoded value shares memory with the input. */
 export const bytes: Codec<Uint8Array> = { write: (writer, b) => { writer.bytes(b) }, read: reader => reader.bytes() }
 
 export function text (bytesMax: number): Codec<string> {
@@ -50,7 +50,7 @@ export function oneOf<const Value> (...values: Value[]): Codec<Value> {
   }
 }
 
-/** A flag, then the value if it is there. */
+/** A flag, then the value if it is present. */
 export function optional<Value> (codec: Codec<Value>): Codec<Value | undefined> {
   return {
     write (writer, value) {
@@ -95,7 +95,7 @@ export function checked<Of extends Codec<any>> (
   }
 }
 
-/** A count, then the items, each of at least one byte. `what` names them in a refusal. */
+/** A count, then the items, each of at least one byte. `what` names them in error messages. */
 export function list<Item> (codec: Codec<Item>, max = Infinity, what = 'items'): Codec<readonly Item[]> {
   return {
     write (writer, items) {

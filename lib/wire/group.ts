@@ -12,6 +12,10 @@ export const RECORD_FORMAT = 2
 /** The record was written by a version of this package that is newer than this one. */
 export class FormatError extends WireError {}
 
+/**
+ * The wire codes of entries. `keyed` is a write with an idempotency key, and `owned` one with ephemeral keys.
+ * `observed` registers an observer, and `placed` also names the origin that it evicts. `line` sets a history id.
+ */
 const kinds = {
   write: 1,
   skip: 2,

@@ -7,10 +7,10 @@ import type { Address, Identity } from './identity.ts'
 import { readHistory, writeHistory } from './identity.ts'
 
 /**
- * The three bodies of the handshake. See `spec/wire.md`, "Handshake".
+ * The three messages of the handshake. See `spec/wire.md`, "Handshake".
  *
- * The dialler sends a hello, the acceptor answers with a welcome, the dialler sends a verdict (as
- * `start`), and if it is the acceptor who decides on duplicates, that one answers with a verdict too.
+ * The dialler sends a hello, the acceptor answers with a welcome, the dialler sends a verdict (as `start`), and if it
+ * is the acceptor who decides on duplicates, that one answers with a verdict too.
  */
 
 export interface VersionRange {
@@ -18,7 +18,7 @@ export interface VersionRange {
   max: number
 }
 
-/** The versions of the protocol that this code speaks: one for each level. A node may say that it speaks fewer. */
+/** The versions of the protocol that this code speaks: one for each level. A node may advertise fewer. */
 export const ownVersions: VersionRange = { min: 1, max: NEWEST_LEVEL }
 
 /** The size limit of a handshake message. */
@@ -89,7 +89,7 @@ export function encodeHello (hello: Hello): Uint8Array {
   return writer.finish()
 }
 
-/** `own`: the versions that this node says it speaks. */
+/** `own` is the range of versions that this node advertises. */
 export function decodeHello (bytes: Uint8Array, own = ownVersions): Hello {
   const reader = new ByteReader(bytes)
   const versions = readVersions(reader)

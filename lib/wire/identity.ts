@@ -33,7 +33,8 @@ export interface Identity {
 export const nonceBytes = 8
 
 /**
- * The nonces kept, including the current one. A clone that restarts more times without meeting a peer goes undetected.
+ * The number of nonces kept, including the current one. A clone goes undetected if it restarts more often than this
+ * without meeting a peer.
  */
 export const HISTORY_MAX = 64
 

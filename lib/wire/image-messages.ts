@@ -9,7 +9,7 @@ export interface ImageMessage {
 export const IMAGE_VERSION = 4
 
 /**
- * Announces at the start of a session that this node serves images. Older releases ignore this unreachable position,
- * while an IMAGE would end their session.
+ * Announces at the start of a session that this node serves images. It is a DIGEST at a position that no log reaches,
+ * which older releases ignore. An IMAGE would end their session.
  */
 export const imageNotice = { type: 'digest', position: Number.MAX_SAFE_INTEGER - 1, digest: '' } satisfies Message

@@ -2,7 +2,7 @@ import type { ByteWriter } from './bytes.ts'
 import type { Codec, ValueOf } from './codec.ts'
 import { constant, struct } from './codec.ts'
 
-/** How one type of messages travels: its code, and then its fields. See `spec/wire.md`, "Messages". */
+/** The encoding of one message type: its code, and then its fields. See `spec/wire.md`, "Messages". */
 export interface Format<M> extends Codec<M> {
   readonly code: number
 }
@@ -15,7 +15,7 @@ export type Formats<M extends { readonly type: string }, Type extends M['type'] 
   readonly [T in Type]: ExactFormat<Extract<M, { readonly type: T }>>
 }
 
-/** The fields travel in the order in which they are declared. */
+/** The fields are encoded in the order in which they are declared. */
 export function message<Type extends string, Fields extends Record<string, Codec<any>>> (
   type: Type, code: number, fields: Fields
 ): Format<{ readonly type: Type } & { readonly [Name in keyof Fields]: ValueOf<Fields[Name]> }> {

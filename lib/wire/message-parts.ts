@@ -27,7 +27,7 @@ const HOST_BYTES_MAX = 255
  */
 const RUNS_MAX = 4096
 const ROWS_MAX = 1024
-/** Exceeds the size of the table of origins. */
+/** The most owners in a SILENT report: more than the table of origins has rows. */
 const OWNERS_MAX = 1024
 const GROUPS_MAX = 10_000
 const DIGEST_BYTES_MAX = 64
@@ -77,7 +77,7 @@ export const addresses = list(
   ADDRESSES_MAX, 'addresses'
 )
 
-/** The empty log has neither a position nor an epoch, an entry has both. */
+/** Position and epoch are both 0 for the empty log, and both positive for an entry. */
 export const entryId = checked(
   struct({ position: uint, epoch: uint }),
   'invalid name', ({ position, epoch }) => (position === 0) === (epoch === 0)

@@ -128,10 +128,10 @@ type Longer<Type> = ExactFormat<Required<Extract<Message, { readonly type: Type 
 
 /** From version 3 on, LEAD names the predecessor where epochs were skipped. */
 const skippingLead: Longer<'lead'> = message('lead', 0x0c, { ...lead, predecessor: uint })
-/** From level 2 on, a heartbeat has the clocks of its sender at its end. */
+/** From level 2 on, HEARTBEAT ends with its sender's clocks. */
 const stampedHeartbeat: Longer<'heartbeat'> =
   message('heartbeat', 0x33, { ...heartbeat, clock: struct({ wall: uint, age: uint }) })
-/** From level 2 on, a snapshot has the lineage of the log at its end. */
+/** From level 2 on, SNAPSHOT ends with the log's lineage. */
 const stampedSnapshot: Longer<'snapshot'> = message('snapshot', 0x49, { ...snapshot, lineage })
 
 export const byCode: ReadonlyMap<number, Format<WireMessage>> = new Map(
@@ -145,7 +145,7 @@ export function writeMessage (writer: ByteWriter, message: WireMessage): void {
   format.write(writer, message)
 }
 
-/** Decodes the messages of one frame. Bodies are views on it. Throws a WireError unless all of it is valid. */
+/** Decodes the messages of one frame. Their bodies share its memory. Throws a WireError unless all of it is valid. */
 export function readMessages (frame: Uint8Array): WireMessage[] {
   const reader = new ByteReader(frame)
   const messages: WireMessage[] = []

@@ -91,7 +91,7 @@ export function checkOperations (body: Uint8Array, whole?: ByteReader): number {
   return count
 }
 
-/** The operations of a body that was checked, as views on it. */
+/** Yields the operations of a validated body. Their keys and values share its memory. */
 export function * operationsOf (body: Uint8Array): Generator<Operation> {
   const operations = new Operations(body)
   while (operations.next()) yield operationAt(operations)

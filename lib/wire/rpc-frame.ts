@@ -44,8 +44,8 @@ export function rpcPayload (frame: RpcFrame): Uint8Array {
 }
 
 /**
- * Decodes one frame, whose payload is a view. Whatever the bytes are, the result is something that
- * rpc-stream can be given safely, or a WireError is thrown.
+ * Decodes one frame, without copying its payload. Whatever the bytes are, the result is something that rpc-stream can
+ * be given safely, or a WireError is thrown.
  */
 export function decodeRpcFrame (bytes: Uint8Array): RpcFrame {
   const reader = new ByteReader(bytes)

@@ -3,8 +3,8 @@ const SLAB_BYTES = 8192
 const CUT_BYTES_MAX = 1024
 
 /**
- * Cuts small buffers out of a larger one: an ArrayBuffer for each costs more than filling it. A view keeps its whole
- * slab alive, so buffers that share a slab should live about as long. No byte is handed out twice.
+ * Cuts small buffers out of a larger one: an ArrayBuffer for each costs more than filling it. Each buffer keeps its
+ * whole slab alive, so buffers that share a slab should live about as long. No byte is handed out twice.
  */
 export class Slab {
   #buffer = new ArrayBuffer(0)

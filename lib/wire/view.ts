@@ -3,7 +3,7 @@ import type { LiveMember, View } from '../core/model/view.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
 import { fromHex, toHex } from './hex.ts'
 
-/** The UTF-8 size of a name of 64 UTF-16 units, at most. */
+/** The maximum UTF-8 size of a name of 64 UTF-16 units. */
 export const NAME_BYTES_MAX = 192
 
 export function writeId (writer: ByteWriter, id: string): void {
@@ -45,8 +45,8 @@ export function readOptionalId (reader: ByteReader): string {
 }
 
 /**
- * Begins a view above protocol level 1, before its level and schema. A level 1 view begins with its epoch, which is
- * never 0.
+ * The first byte of an encoded view above protocol level 1. The level and schema follow. A level 1 view begins with its
+ * epoch, which is never 0.
  */
 const LEVELLED = 0
 

@@ -61,7 +61,7 @@ export class CatchUpSource {
   /** The commit point at the last `#unpark()`. */
   #unparked = 0
 
-  /** The caught-up observers. Other observers' requests are never held open, since they have more to do. */
+  /** The caught-up observers. Only their requests are held open: other observers need the empty response to proceed. */
   readonly #following = new Set<MemberId>()
   /** The chunk read in progress for each peer. A disconnect clears `isWanted`. */
   readonly #reading = new Map<MemberId, { readonly applied: number, isWanted: boolean }>()
@@ -185,9 +185,10 @@ export class CatchUpSource {
   }
 
   /**
-   * Whether the peer's epoch is high enough for our data, which after catching up may stem from any view up to our
-   * promise. A peer with a lower promise could still follow a deposed coordinator, and would stop on finding that their
-   * logs differ. Observers follow no coordinator.
+   * Whether the peer has promised an epoch high enough for our data. Data that we got by catching up may come from any
+   * view up to our own promise, even one that we never knew or forgot in a restart. A peer with a lower promise could
+   * still follow a deposed coordinator, and would stop on finding that their logs differ. Observers follow no
+   * coordinator.
    */
   #mayServe (peer: MemberId): boolean {
     const { knownView, installedView, vow, isPromised } = this.#viewState

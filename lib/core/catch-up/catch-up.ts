@@ -104,7 +104,9 @@ export class CatchUp {
   /** Whether to fetch log entries before the next snapshot chunk. */
   #fetchNext = true
   #caughtUp = false
+  /** The source's commit point, from its last response. */
   #total = 0
+  /** The snapshot bytes received so far. */
   #copied = 0
   /** 0 if the snapshot's size is unknown. */
   #bytesLeft = 0
@@ -394,8 +396,8 @@ export class CatchUp {
   }
 
   /**
-   * Prefers another live member to an unconfirmed source, whose log is short and whose data may be worse than ours.
-   * Returns whether one exists.
+   * Avoids replacing our data with a snapshot from an unconfirmed source, whose log is short and whose data may be
+   * worse than ours. Returns whether another live member can be asked instead.
    */
   #avoidUnconfirmed (source: MemberId): boolean {
     const check = this.#check
@@ -483,7 +485,10 @@ export class CatchUp {
     }
   }
 
-  /** Omits the expiry records' prefix until the log has a timestamp: none exist, and a 0.1.0 source would refuse it. */
+  /**
+   * The prefixes to transfer. Before the log has a timestamp, there are no expiry records, so their prefix is omitted:
+   * a 0.1.0 source would refuse it.
+   */
   get #prefixes (): readonly ReplicatedPrefix[] | null {
     const parts = this.#copiedPrefixes
     return parts !== null && this.#applyScheduler.lineage.stamp.time === 0 ? parts.slice(0, 1) : parts

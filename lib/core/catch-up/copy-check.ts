@@ -2,7 +2,7 @@ import type { MemberId } from '../model/entry.ts'
 import type { Agreeing, Unconfirmed } from '../model/unconfirmed.ts'
 import { confirms, hasIndependent } from '../model/unconfirmed.ts'
 
-/** The most retries of a snapshot transfer that several members' digests contradict. */
+/** The maximum number of times that a snapshot is fetched again because it differs from several members' data. */
 const RECOPIES_MAX = 2
 
 export type CopyDecision =
@@ -86,8 +86,8 @@ export class CopyCheck {
       this.#late.clear()
       return { is: 'wait' }
     }
-    // One dissenting member is a tie. Retry only if two confirmed members differ from the snapshot, since they may
-    // agree with each other.
+    // If only one member differs, nobody can tell which side is right. Retry only if two confirmed members differ from
+    // the snapshot, since they may agree with each other.
     const refuting = this.#split(this.#differing.keys()).confirmed
     if (refuting.length < 2 || this.#recopies >= RECOPIES_MAX) {
       return { is: 'diverged', peer: differing[0], position: differing[1] }
@@ -98,7 +98,7 @@ export class CopyCheck {
 
   #isIndependent (peer: MemberId): boolean { return this.#sources?.has(peer) === false }
 
-  /** The snapshot's sources count as unknown if any of them is itself unconfirmed. */
+  /** The snapshot's sources count as unknown if one is itself unconfirmed: its data came from an unknown member. */
   get #mark (): Unconfirmed {
     const { confirmed, unconfirmed } = this.#split(this.#sources ?? [])
     return { sources: this.#sources === null || unconfirmed.length > 0 ? null : confirmed }

@@ -67,6 +67,7 @@ export class Eligibility {
     }
   }
 
+  /** `readable()`, at the time of the current step. */
   get isCurrent (): boolean { return this.readable(this.#host.now, this.#host.wall) }
 
   /** Whether reads may be served: the data are a current, gapless prefix of the log. Observers may lag. */

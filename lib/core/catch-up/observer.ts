@@ -35,8 +35,9 @@ export class Observer {
   /** Whether this observer has caught up since it last had no source. */
   #isFollowing = false
   /**
-   * The highest read index request numbers that are wanted, sent and satisfied. Number 1 is requested at startup,
-   * before any write; later ones belong to `sync()` calls.
+   * Read index requests are numbered. `#wanted` is the highest number needed, `#asked` the highest sent, and `#reached`
+   * the highest whose position is applied. Number 1 is requested at startup, before any write; later ones belong to
+   * `sync()` calls.
    */
   #wanted = 1
   #asked = 0

@@ -57,7 +57,7 @@ export class ReadIndexes {
       const { number, position } = request
       if (position === null || request.cuts !== cuts || position > committed) continue
       this.#requests.delete(peer)
-      // Send the clock too: the log only gives an observer the time of the last write.
+      // Send the clock too: from the log, an observer learns only when the last write was, maybe long ago.
       const clock = this.#peers.isObserver(peer) ? this.#clock.reading : null
       if (clock !== null) this.#host.send(peer, { type: 'heartbeat', epoch: 0, sent: 0, applied: 0, clock })
       this.#host.send(peer, { type: 'index', number, position })

@@ -14,10 +14,11 @@ interface Claim {
   /** The queue position; lower is older. */
   readonly rank: number
   readonly until: number
-  /** Whether no older claim overlapped this one. If so, the next attempt uses up its rank. */
+  /** Whether this claim was at the head of the queue for its keys. If so, it loses its rank after the next attempt. */
   readonly isFirst: boolean
 }
 
+/** A submitted transaction. */
 export interface Claimant {
   readonly origin: number
   readonly body: Uint8Array

@@ -72,8 +72,8 @@ export class Coordinator {
   #announcesCommit = false
 
   /**
-   * `atEnd` is the state at the log's end, `line` this epoch's history id, and `owners` tracks the owners of ephemeral
-   * keys.
+   * `atEnd` is the state at the log's end, `line` is this epoch's history id, and `owners` tracks the owners of
+   * ephemeral keys.
    */
   constructor (
     host: Host,

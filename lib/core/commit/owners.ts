@@ -25,6 +25,7 @@ export class Owners {
     this.#reported = new Map(reported)
   }
 
+  /** Stops the timers, because this node no longer coordinates. */
   pause (now: number): void {
     this.#pausedAt ??= now
   }

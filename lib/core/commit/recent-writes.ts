@@ -25,8 +25,8 @@ export class RecentWrites {
   /** The total bytes scanned by range checks. */
   scannedBytes = 0
   /**
-   * The last position that wrote each key, in two generations of about `keysMax` keys. Keyed by signed hash, which V8
-   * need not box.
+   * The last position that wrote each key, in two generations of about `keysMax` keys. The hashes are signed, so that
+   * V8 can store them without allocating.
    */
   #last = new Map<number, number>()
   #lastBefore = new Map<number, number>()

@@ -219,7 +219,7 @@ export class Sequencer {
     const isTooFarAhead = number > this.#highest(origin) + NUMBERS_AHEAD_MAX
     // Ignore, rather than refuse, a bad query about another node's write: the caller may have misspelt the id.
     if (row.node !== node && (isTooFarAhead || !this.#isOver(row))) return
-    // An id from an earlier incarnation of the caller's node may be misspelt too.
+    // The id of a write from the sender's earlier incarnation may be misspelt too.
     if (isTooFarAhead && this.#isOver(row)) return
     if (this.#isFull(via !== node) || isTooFarAhead) return this.#refuse(node, via, 'withdraws beyond its window')
 

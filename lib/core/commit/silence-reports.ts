@@ -100,7 +100,8 @@ export class ReceivedSilenceReport {
   }
 
   /**
-   * Stores and acknowledges a report. Call only for the promised epoch: a later one may have used the previous report.
+   * Stores and acknowledges a report. Call only for reports of the promised epoch: after a later promise, this node may
+   * already have acted on the previous report.
    */
   take (from: MemberId, report: Message & { type: 'silent' }): void {
     this.#last = { report, at: this.#host.awake }

@@ -66,7 +66,7 @@ export class LogTail {
     return this.#groups.slice(this.#indexAfter(position))
   }
 
-  /** Undefined if that entry is not in memory. */
+  /** The entry at `position`; undefined if it is not in memory. */
   entryAt (position: number): Entry | undefined {
     const group = this.#groups[this.#indexAfter(position - 1)]
     return group?.entries[position - group.first]
@@ -118,7 +118,7 @@ export class LogTail {
     return removed
   }
 
-  /** The epoch boundaries after `committed`. Omitting any would make this node cut too much when aligning. */
+  /** The epoch boundaries after `committed`. All are needed: with fewer, aligning could cut entries that must stay. */
   outline (committed: number): LogOutline {
     return { base: committed, runs: this.#runs.filter(run => run.position > committed) }
   }

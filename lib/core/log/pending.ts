@@ -4,8 +4,8 @@ import { HashTable } from '../model/hash-table.ts'
 import { hashKey, Operations, touches } from '../model/operations.ts'
 
 /**
- * A write with more operations gets a lazily built Bloom filter. One unrelated key in 32 then waits for it, as does
- * every range.
+ * A write with more operations than this is indexed by a Bloom filter, built on the first read. Reads of about one
+ * unrelated key in 32 then wait for that write, as do all range reads.
  */
 const LARGE_WRITE_OPS = 100_000
 /** Bounds the indexing work that one read can trigger. */

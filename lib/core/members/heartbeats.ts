@@ -15,8 +15,8 @@ export const HEARTBEAT_MS = 150
 /** Tolerates timer jitter: a heartbeat may be sent this much early. */
 const SLACK_MS = 25
 /**
- * One grant per this interval is sent immediately, so that live members keep measuring their true round-trip times,
- * however slow the first ones were.
+ * At least this often, a grant is sent without waiting for a heartbeat, so that live members keep measuring their true
+ * round-trip times, however slow the first ones were.
  */
 const MEASURE_MS = 1000
 /** This many grants span more than `MEASURE_MS`, so they include an undeferred one. */

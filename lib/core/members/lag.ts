@@ -74,7 +74,7 @@ export class LagMeter {
   /** The moving average of the time until enough members have voted for a group. */
   get roundMs (): number { return this.#roundMs }
 
-  /** A member whose answers take up to this much longer than its shortest round trip would not lag in this view. */
+  /** The delay, beyond a member's shortest round trip, that does not count as lag in this view. */
   get toleratedMs (): number { return Math.max(LAG_MS, TOLERATED_ROUNDS * this.#neededRoundMs) }
 
   onWrites (from: MemberId): void {
@@ -143,8 +143,9 @@ export class LagMeter {
   }
 
   /**
-   * The total of this process's recent pauses while others write. It detects constant pausing, which `onVote()` never
-   * scores. The longest pause is excluded, so that a single one demotes nobody.
+   * The total of this process's recent pauses while others write. This detects constant pausing, which `onVote()`
+   * misses because it scores a pause only if the next round is fast. The longest pause is excluded, so that a single
+   * one demotes nobody.
    */
   get starvedMs (): number {
     return this.#delaysOthers(this.#self, this.#wait?.began) ? this.#pauses.ms - this.#pauses.longestMs : 0

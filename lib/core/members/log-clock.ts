@@ -4,7 +4,7 @@ import type { ClockReading } from '../model/messages.ts'
 import type { ViewState } from './view-state.ts'
 import type { View } from '../model/view.ts'
 
-/** The rate at which log time advances while it is ahead of the wall clocks. */
+/** While log time is ahead of the wall clocks, it advances at this fraction of real time, so that they catch up. */
 const SLEW_RATE = 0.9
 
 /** Rounds a reading for the wire. It saturates, because a peer may have sent the largest value that can be encoded. */
@@ -77,7 +77,8 @@ export class LogClock {
     // An observer hears only from a member that answers its read index, and may never reach the coordinator.
     if (this.#isObserver) return this.#advance({ time: 0, age })
     this.#wallOffsets.set(from, wall - this.#host.now)
-    // Prefer the coordinator's age: after it was suspended, other clocks are ahead, and would expire keys early.
+    // Prefer the coordinator's age: after its machine was suspended, other clocks are ahead, and would expire keys
+    // early.
     const leads = from === this.#viewState.knownView?.coordinator
     // A node that has just started, and knows no age, sends 0.
     if (!(this.#at === null || leads) || age === 0) return

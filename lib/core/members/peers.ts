@@ -22,8 +22,9 @@ interface Peer {
 }
 
 /**
- * Inverts an id's bits, for use as a flag in `StatusMessage.connected`. A member's mark means that it is silent; the
- * coordinator's own mark allows a takeover. Releases up to 0.5.0 treat marks as non-members.
+ * An id's *mark*: the id with all bits inverted, sent as a flag in `StatusMessage.connected`. Another member's mark
+ * reports that member as silent. The coordinator's own mark allows a takeover. Releases up to 0.5.0 take a mark for the
+ * id of a non-member.
  */
 export function markOf (id: MemberId): MemberId {
   return Array.from(id, inverted).join('')

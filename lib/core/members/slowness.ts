@@ -5,12 +5,12 @@ import type { PaceReport } from '../model/messages.ts'
 import { defaultPace } from '../model/messages.ts'
 import type { StallDetector } from './stall-detector.ts'
 
-/** The silence after which a demotion is proposed. Voters agree from `QUIET_MS` on. */
+/** A member's demotion is proposed after this long a silence. Voters agree slightly sooner, after `QUIET_MS`. */
 const SILENT_MS = 400
 const QUIET_MS = 300
 /** How long a member must report this node as silent to count as cut off. Local pauses cause shorter reports. */
 const UNHEARD_MS = 150
-/** A member lags once its score reaches this, and `SCORE_FACTOR` times that of each remaining member. */
+/** A member lags once its score reaches both this and `SCORE_FACTOR` times that of each member that would stay. */
 const SCORE_MS = 300
 const SCORE_FACTOR = 3
 /**
@@ -23,7 +23,9 @@ const CHANGE_ROUNDS = 5
 const ROUND_TURNS = 4
 /** The silence threshold grows by this multiple of the remaining members' own pauses. */
 const PAUSE_FACTOR = 2
-/** A pause this long shows a member as slow, if it exceeds `SCORE_FACTOR` times the others' pauses. */
+/**
+ * A member is reported as slow after a pause this long, if that also exceeds `SCORE_FACTOR` times the others' pauses.
+ */
 const PAUSE_SHOWN_MS = 300
 /** How long a first demotion lasts. Each repeat multiplies that by `HOLD_FACTOR`. */
 const HOLD_MS = 3000
@@ -211,8 +213,8 @@ export class Slowness {
   isLearner (id: MemberId): boolean { return this.#reportOf(id)?.isLearner === true }
 
   /**
-   * Whether a learner must stay demoted. A symptom that this node lacks extends the demotion up to `HOLD_MAX_MS`; a
-   * slow link, indefinitely.
+   * Whether a learner must stay demoted. Pauses or a slow disk extend the demotion up to `HOLD_MAX_MS`, unless this
+   * node has the same symptom. A slow link extends it for as long as the link is slow.
    */
   isHeldOut (id: MemberId): boolean {
     const { report, demotedAt, holdMs } = this.#of(id)
@@ -223,7 +225,7 @@ export class Slowness {
     return this.#stallDetector.running - demotedAt < (isStillSlow ? HOLD_MAX_MS : holdMs)
   }
 
-  /** Null unless the member is slow, or is a learner. */
+  /** Why the member is slow or was demoted; null if it is neither. */
   causeOf (id: MemberId): SlowCause | null {
     const record = this.#records.get(id)
     if (record?.report == null) return null
@@ -260,7 +262,10 @@ export class Slowness {
     return id === this.#self || record?.report == null ? 0 : this.#stallDetector.running - record.heard
   }
 
-  /** Whether too few other members are healthy to demote this one. Their slow disks do not excuse its pauses. */
+  /**
+   * Whether too few other members are healthy to demote this one. If its process pauses, members that only have a slow
+   * disk count as healthy.
+   */
   #areOthersSlow (id: MemberId): boolean {
     const { live, needed } = this.#quorum
     const isPausing = (this.#reportOf(id)?.pauseMs ?? 0) > 0

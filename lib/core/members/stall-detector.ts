@@ -1,4 +1,7 @@
-/** A gap between inputs longer than this, or a fifth of the failure timeout, means that the process was paused. */
+/**
+ * A gap between inputs counts as a process pause if it exceeds a fifth of the failure timeout. That threshold is kept
+ * between `PAUSE_MIN_MS` and this value.
+ */
 const PAUSE_MS = 1000
 const PAUSE_MIN_MS = 100
 /** The minimum of `stallMs`. */

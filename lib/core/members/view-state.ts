@@ -15,6 +15,7 @@ import { holders, isLive, nameOf, sameMembers } from '../model/view.ts'
  * clocks, and `FailureDetector` judges them.
  */
 export class ViewState {
+  /** This node's latest Paxos promise. */
   vow: EpochPromise
   /** Whether this node's data were complete at its latest promise. */
   promisedComplete = true
@@ -64,6 +65,7 @@ export class ViewState {
     return vow.cluster === '' || vow.cluster === knownView.cluster ? knownView.cluster : ''
   }
 
+  /** Whether this node has promised an epoch beyond the newest known view. */
   get isPromised (): boolean {
     return this.vow.epoch > (this.knownView?.epoch ?? 0)
   }
@@ -212,8 +214,8 @@ export class ViewState {
     if (view.members.includes(this.#host.self)) return true
     // A promise to other founders binds this node, until one of them turns up in this cluster.
     if (members.length > 0 && !members.some(id => view.members.includes(id))) return false
-    // Never overwrite with `beginsWithout`: the others may have bootstrapped without this node, whose data are the real
-    // ones.
+    // Never overwrite with `beginsWithout`: the others may have bootstrapped without this node, and its data may be the
+    // ones to keep.
     const { witness, overwrite, beginsWithout } = this.#config
     const brings = this.#data !== '' && (witness || !overwrite || beginsWithout)
     if (brings) this.#host.emit({ type: 'refused', why: 'hasData' })
@@ -240,7 +242,7 @@ export class ViewState {
       this.#isEmpty() &&
       !(this.vow.to !== '' && this.vow.cluster === view.cluster)
     ) {
-      // Not after a promise to join: such a node already has its snapshot, even if empty.
+      // An empty node needs a snapshot, unless it has promised to join: then it has one, even if that is empty.
       this.mustCopy = true
     }
   }

@@ -73,7 +73,7 @@ export interface CoreConfig extends ApplyLimits, SequencerLimits, SubmissionLimi
   readonly compares: boolean
   /** Whether a snapshot transfer tries an image before chunks. */
   readonly takesImages?: boolean
-  /** Whether this founder must seed even if all founders have the data, because it also holds restored records. */
+  /** Whether this founder holds restored records. It must then seed the log, even if all founders have the data. */
   readonly seeds?: boolean
   /** Whether this node may found a cluster, of at least `founders` nodes. */
   readonly mayFound: boolean
@@ -137,8 +137,8 @@ export interface Recovered {
   readonly lineage: Lineage
   readonly seeded: boolean
   /**
-   * A founder's digest of its existing user data; on other nodes, any non-empty string. Empty without data, or with a
-   * view.
+   * Describes the user data from before this node joined a cluster: a digest on a founder, any non-empty string on
+   * other nodes. Empty if there are no such data, or the node has a view.
    */
   readonly data: string
 }

@@ -19,6 +19,7 @@ export interface Persist {
   readonly groups: readonly Group[]
   /** Deletes the log after this entry, before `groups` are appended. */
   readonly cut: EntryId | null
+  /** The Paxos promise to store. `accepted` and `view` are the accepted and the installed view. */
   readonly vow: EpochPromise | null
   readonly accepted: View | null
   readonly view: View | null
@@ -115,7 +116,7 @@ export type Effect =
   | { readonly type: 'digest', readonly position: number }
   /** The data differ from those of other members at the same position: the node stops. */
   | { readonly type: 'diverged', readonly position: number, readonly peer: MemberId }
-  /** The peer broke the protocol, or cannot be served: end its session. `isFault`: false if it is not the peer's. */
+  /** End the peer's session. `isFault` (default: true) says whether the peer broke the protocol. */
   | { readonly type: 'disconnect', readonly peer: MemberId, readonly reason: string, readonly isFault?: boolean }
   /** This node's request to join, or to have a member removed, is refused; or it may not take part. */
   | { readonly type: 'denied', readonly id: MemberId, readonly why: Denial }
@@ -170,9 +171,9 @@ export type Input =
   | { readonly type: 'demand', readonly through: number }
   /** This node's reads up to this number have reached the store: see `WriteCall.afterRead`. */
   | { readonly type: 'issued', readonly number: number }
-  /** Whether a scrub has found this node's data wrong: then it is not readable, but takes part as before. */
+  /** Sets whether a scrub has found this node's data damaged. A damaged node still votes, but serves no reads. */
   | { readonly type: 'damaged', readonly isOn: boolean }
-  /** Truncates the log at this end of a group, if all live members have durably applied it by now. */
+  /** Truncates the log at this group boundary, if all live members have durably applied it by now. */
   | { readonly type: 'truncate', readonly position: number }
   /** A full comparison has confirmed the snapshot that carried this mark. */
   | { readonly type: 'confirmed', readonly mark: Unconfirmed }
@@ -196,7 +197,7 @@ export type Input =
   | { readonly type: 'remove', readonly id: MemberId, readonly force: boolean, readonly wanted: boolean }
   /** The operator called `recover()`: these members form a new cluster, with id `cluster` if this node proposes it. */
   | { readonly type: 'recover', readonly members: readonly MemberId[], readonly cluster: string }
-  /** Peers without which nothing commits have failed for good: waiting writes reject. */
+  /** Too many peers have been declared failed for any write to commit, so waiting writes reject. */
   | { readonly type: 'unreachable' }
   /**
    * Fires several times a second. `receiving`: the peers whose incomplete message has grown since the last tick.

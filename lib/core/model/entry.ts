@@ -1,11 +1,11 @@
 /** Identifies a member: 32 hex digits, made once per disk. */
 export type MemberId = string
 
-/** When a group was made: see `LogClock`. Both in milliseconds, and never lower than in the group before. */
+/** When a group was made: see `LogClock`. Both values are in milliseconds, and never lower than in the group before. */
 export interface Stamp {
-  /** By the wall clocks of the live members, since 1970. */
+  /** The time since 1970, by the wall clocks of the live members. */
   readonly time: number
-  /** Since the first stamp, by the monotonic clocks of the coordinators. */
+  /** The time since the first stamp, by the monotonic clocks of the coordinators. */
   readonly age: number
 }
 
@@ -98,12 +98,13 @@ export interface EntryId {
 
 export const emptyLog: EntryId = { position: 0, epoch: 0 }
 
+/** Orders logs by their last entries, as Raft does: the later epoch wins, then the longer log. */
 export function compareEntryIds (a: EntryId, b: EntryId): number {
   return a.epoch - b.epoch || a.position - b.position
 }
 
 /**
  * A read of the log or of a chunk ends at this many entries, whatever their bytes. Each takes about 256 bytes of heap
- * beside those, so this bounds a read of small entries to about 16 MiB.
+ * besides its data, so this bounds a read of small entries to about 16 MiB.
  */
 export const DECODED_ENTRIES_MAX = 65_536

@@ -3,7 +3,7 @@ import { compareBytes } from './compare-bytes.ts'
 import type { KeyRange } from './read-set.ts'
 import { joinRanges, rangeFinder, readHash } from './read-set.ts'
 
-/** More written keys of one key space than this count as one range, from the first to the last. */
+/** If more keys than this are written in one key space, they count as one range, from the first to the last. */
 const WRITES_MAX = 1000
 
 /**

@@ -7,6 +7,7 @@ export interface Host {
   /** Whether a scrub has found unrepaired damage on this node. */
   readonly isDamaged?: boolean
   readonly self: MemberId
+  /** This node's incarnation number. */
   readonly start: number
   /** The monotonic clock, in milliseconds. `wall` is the wall clock. */
   readonly now: number

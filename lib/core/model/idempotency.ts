@@ -37,8 +37,8 @@ export class IdempotencyTable {
   /** By key, in the order of the log. */
   readonly #rows = new Map<string, Row>()
   /**
-   * Reused, because a new iterator would rescan all deleted slots. Created lazily, because an idle iterator keeps
-   * deleted rows in memory.
+   * Iterates over the rows to evict. Reused, because a new iterator would rescan all deleted slots. Created lazily,
+   * because an idle iterator keeps deleted rows in memory.
    */
   #evictionCursor: MapIterator<[string, Row]> | null = null
   #next: [string, Row] | null = null
@@ -122,7 +122,7 @@ export function keyRowOf (entry: Entry): KeyRow | null {
     : null
 }
 
-/** FNV-1a, 32 bits: against accidents, not against malice. */
+/** FNV-1a, 32 bits: detects accidental differences, but not deliberate collisions. */
 export function digestOf (body: Uint8Array): number {
   let digest = 0x811c9dc5
   for (let i = 0; i < body.length; i++) digest = Math.imul(digest ^ (body[i] as number), 0x01000193)

@@ -134,7 +134,7 @@ export interface Silence {
 /** The first session version with SILENT, NOTED, and LEAD's `predecessor`. */
 export const SILENT_VERSION = 3
 
-/** The sender's autopilot state. Precedes a session's first STATUS, and the first after each change. */
+/** The sender's autopilot state. Sent before a session's first STATUS, and whenever the state changes. */
 export interface AutopilotMessage {
   readonly type: 'autopilot'
   readonly members: number
@@ -164,8 +164,8 @@ export type Message =
   | StatusMessage
   | AutopilotMessage
   /**
-   * The versions of the application's data that the sender can read and write. Goes before the first STATUS, if there
-   * are others than version 1.
+   * The versions of the application's data that the sender can read and write. Precedes the first STATUS, unless the
+   * sender supports only version 1.
    */
   | { readonly type: 'schema', readonly newest: number, readonly oldest: number }
   /** The sender asks the cluster to rise to this level, for as long as this session lasts. */
@@ -235,8 +235,8 @@ export type Message =
   | { readonly type: 'withdraw', readonly epoch: number, readonly origin: number, readonly number: number }
 
   /**
-   * Regularly to every peer. `epoch`: asks for a lease in this epoch, unless 0. `sent` is the sender's clock, in
-   * milliseconds. `applied`: all up to there is applied durably. `clock`: from level 2 on.
+   * Sent regularly to every peer. `epoch`: asks for a lease in this epoch, unless 0. `sent` is the sender's clock, in
+   * milliseconds. `applied` is its durably applied position. `clock` is sent from level 2 on.
    */
   | {
     readonly type: 'heartbeat'

@@ -61,6 +61,7 @@ export class OriginTable {
     return false
   }
 
+  /** The outcome of write `number` of origin `id`. */
   fate (id: number, number: number): LoggedOutcome {
     const row = this.#rows.get(id)
     if (row === undefined) return 'forgotten'

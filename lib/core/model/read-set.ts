@@ -16,8 +16,8 @@ export interface ReadSet {
   /** How long the transaction claims its keys after a conflict or probe; 0 for no claim. */
   readonly favourMs: number
   /**
-   * Set in a chain, where each transaction ran on its predecessor's result. A link that `follows` has no reads, and
-   * commits only directly after link `number - 1`.
+   * This transaction's place in a chain, where each transaction ran on its predecessor's result. A transaction with
+   * `follows` has no reads of its own, and commits only directly after link `number - 1`.
    */
   readonly link?: { readonly number: number, readonly follows: boolean }
   /** The expiries of puts that keep their key's TTL, in operation order. */

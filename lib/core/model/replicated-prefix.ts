@@ -16,7 +16,8 @@ export function isRangeInPrefix (prefix: ReplicatedPrefix | null, [from, to]: Ke
 }
 
 /**
- * Whether `key` is the prefix's upper bound, or that bound's successor, since a sublevel's range includes the bound.
+ * Whether `key` is the first key after the prefix's range, or the very next one. A sublevel's own range includes that
+ * first key, and so ends at the next.
  */
 function isBound (prefix: ReplicatedPrefix, key: Uint8Array): boolean {
   const { length } = prefix

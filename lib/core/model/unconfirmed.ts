@@ -22,7 +22,8 @@ export function hasIndependent ({ sources }: Unconfirmed, confirmed: readonly Me
 }
 
 /**
- * Whether these matching members confirm the snapshot. If all `otherHolders` match, there is nobody it could outvote.
+ * Whether these matching members confirm the snapshot. A match with all `otherHolders` suffices, even unconfirmed ones,
+ * because the snapshot could then outvote nobody.
  */
 export function confirms (mark: Unconfirmed, agreeing: Agreeing, otherHolders: readonly MemberId[]): boolean {
   const { confirmed, unconfirmed } = agreeing

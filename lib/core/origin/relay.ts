@@ -12,7 +12,7 @@ export class Relay {
   readonly #host: Host
   readonly #viewState: ViewState
   readonly #peers: Peers
-  /** The coordinator that each observer's messages were addressed to, even if disconnected. */
+  /** For each observer, the coordinator to which its messages were forwarded, even if that link was down. */
   readonly #relayed = new Map<MemberId, MemberId>()
 
   constructor (host: Host, { viewState, peers }: { viewState: ViewState, peers: Peers }) {

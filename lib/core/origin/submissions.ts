@@ -12,7 +12,8 @@ import type { View } from '../model/view.ts'
 /**
  * The client side of the two-phase commit, called the *origin*. It numbers this process's writes, submits them in order
  * within a window, and resubmits after each change of session or view. A write is *queued*, then *undecided*
- * (submitted), then *unassured* (visible), and resolves once `minConsensus` peers hold it.
+ * (submitted), then *unassured* (committed and visible here), and resolves once `minConsensus` peers are known to hold
+ * it.
  *
  * In this folder, `Ownership` keeps ephemeral keys alive, and `Relay` forwards observers' writes.
  */

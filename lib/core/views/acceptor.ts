@@ -68,8 +68,8 @@ export class Acceptor {
 
     const { epoch, without } = message
     if (from === knownView?.coordinator && without.includes(from)) this.#failureDetector.slowness.onStepDown(from)
-    // A node promised to a recovered cluster stays bound until a view is chosen, which may continue one that the
-    // survivors accepted.
+    // After a promise to a recovered cluster, this node stays bound to that cluster until a view is chosen, because the
+    // chosen view may build on one that the survivors accepted.
     const isBound = knownView === null || this.#viewState.cluster === ''
     const cluster = isBound && !message.recover ? vow.cluster : message.cluster
     this.#role.promise(

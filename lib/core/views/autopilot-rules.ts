@@ -49,7 +49,8 @@ export function leavingMembers (members: readonly MemberState[]): MemberId[] {
   // A shutdown of the whole cluster removes nobody.
   if (target === 0 || running.length <= target / 2) return []
   const holders = members.filter(member => !member.isWitness)
-  // Keep a closing member with a higher target while a surplus runs: it is the last to restart in a scale-down.
+  // In a scale-down, the last member to restart still has the higher target. Do not remove it if more members than the
+  // new target keep running.
   const isSurplus = holders.filter(member => member.isReachable && !member.isClosing).length > target
   const closing = holders
     .filter(member => member.isClosing && member.isReachable && !(isSurplus && member.wanted > target))

@@ -15,7 +15,10 @@ type DemotionParts = Readonly<{
   eligibility: Eligibility
 }>
 
-/** How many members a demotion must leave live: a majority, and enough for every member's `minConsensus`. */
+/**
+ * How many members a demotion must leave live: a majority, and enough for every member's `minConsensus`. Every majority
+ * then includes a live member.
+ */
 export function liveNeeded (self: MemberId, { viewState, peers }: Pick<DemotionParts, 'viewState' | 'peers'>): number {
   const view = viewState.knownView as View
   const minConsensusOf = (id: MemberId): number =>
@@ -56,7 +59,7 @@ export class Demotion {
     return this.#areSufficient(view, rest) ? slow : []
   }
 
-  /** The non-live members whose admission must wait. If the cluster needs them, only those that are cut off. */
+  /** The non-live members whose admission must wait. If more live members are needed, only cut-off ones wait. */
   heldOut (view: View): MemberId[] {
     const { failureDetector: { slowness }, viewState, peers } = this.#parts
     const held = holders(view).filter(id => id !== this.#host.self && !isLive(view, id) &&

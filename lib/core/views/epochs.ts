@@ -31,8 +31,8 @@ export class EpochBound {
   }
 
   /**
-   * Whether a reported epoch is plausible. `others`: the peers with plausible epochs. `isFounder` describes the
-   * reporter.
+   * Whether a reported epoch is plausible. `others`: the peers with plausible epochs. `isFounder`: whether the
+   * reporting peer is a founder.
    */
   allows (
     epoch: number,

@@ -71,7 +71,7 @@ export class Founders {
     return asks ? { ...stated, required: [...stated.required, this.#host.self] } : stated
   }
 
-  /** Null if no node is missing, or if this one does not begin without the others. */
+  /** The state of the wait for missing founders; null if none is missing, or this node may not found without them. */
   get beginning (): BootstrapStatus | null {
     const { founding, minConsensus } = this.#viewState
     if (founding === null || !this.#beginsWithout || founding.vowed.length > 0) return null

@@ -70,7 +70,7 @@ export class Membership {
     const { leads, stable } = this.#role
     if (leads ? !stable : !(knownView.leaseFree && isLive(knownView, self))) return null
     const removals = this.#removals(knownView, isReachable)
-    // Without a coordinator, only unreachable members, which block electing one, may be removed or replaced.
+    // Without a coordinator, only unreachable members may be removed or replaced, since they block an election.
     if (!leads) for (const id of removals.keys()) if (isReachable(id)) removals.delete(id)
     const add = this.#deferRemovals(knownView, removals, this.#additions(knownView, removals, isReachable), isReachable)
     if (removals.size === 0 && add.length === 0) return null
@@ -97,8 +97,9 @@ export class Membership {
   }
 
   /**
-   * The nodes that ask to join. Autopilot replacements are omitted while the old member is connected to them or any
-   * member, or could be reading unseen in a lease-free view.
+   * The nodes that ask to join. A node that would replace a member by autopilot is omitted while that member is
+   * connected to it or to any member. In a lease-free view it is always omitted, because the old member may still be
+   * serving reads.
    */
   #joiners (view: View): ReturnType<Peers['joiners']> {
     return this.#peers.joiners(view).filter(([id, { joining }]) => {

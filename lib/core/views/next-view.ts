@@ -122,8 +122,9 @@ export function nextView (input: NextViewInput): NextViewResult {
   const survivors = eligible.filter(id => previous !== null && isSurvivor(promise(input, id), liveSince(previous, id)))
   let coordinator: MemberId | undefined
   if (survivors.length > 0) {
-    // Any survivor is safe. Rank by members kept live, members reached, not having just restarted as coordinator (which
-    // may recur), preference, log length, and incumbency.
+    // Any survivor is safe. Prefer the one that keeps the most members live, then the one that reaches the most. Avoid
+    // a coordinator that has just restarted, since it may crash whenever it leads. Remaining ties go to `preferred`,
+    // then to the longest log, then to the current coordinator.
     const reach = (coordinator: MemberId): number =>
       liveUnder(coordinator).filter(id => id === coordinator || input.areConnected(id, coordinator)).length
     const hasRestarted = (id: MemberId): boolean =>
@@ -170,7 +171,7 @@ export function nextView (input: NextViewInput): NextViewResult {
 
 /**
  * Whether every member's `minConsensus` requires all others, so that no leases are needed. `keepsLeases` rules that out
- * for more than two members.
+ * for more than two members, where the others are a majority without any one of them.
  */
 export function isStrict (minConsensus: readonly number[], keepsLeases = false): boolean {
   return !(keepsLeases && minConsensus.length > 2) && minConsensus.every(m => m >= minConsensus.length - 1)
@@ -216,7 +217,10 @@ export function isSurvivor (
   return from !== null && intact && complete && installed >= from
 }
 
-/** Whether a member's log holds all that `other` knows to be committed. */
+/**
+ * Whether a member's log holds all that `other` knows to be committed. It must be long enough, and either end in the
+ * same epoch or be aligned with a view at least as new as any that `other` knows.
+ */
 function holdsAll ({ end, installed }: PromiseMessage, other: PromiseMessage): boolean {
   return end.position >= other.committed && (end.epoch === other.end.epoch || installed >= other.known)
 }

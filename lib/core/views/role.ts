@@ -245,8 +245,8 @@ export class Role {
   }
 
   /**
-   * Carries over the session timers of ephemeral keys, or frequent view changes would keep dead owners alive. Other
-   * timers start at `waitUntil`, until which an earlier coordinator may still renew them.
+   * Carries over the session timers of ephemeral keys, or frequent view changes would keep dead owners alive. Timers
+   * that are not known here start at `waitUntil`, because an earlier coordinator may renew sessions until then.
    */
   #ownersAfter (predecessor: number, waitUntil: number): Owners {
     const { now, awake } = this.#host

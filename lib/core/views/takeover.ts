@@ -7,9 +7,9 @@ import type { Peers } from '../members/peers.ts'
 import type { View } from '../model/view.ts'
 import { holders, isLive, majority } from '../model/view.ts'
 
-/** How long a link must be reported as broken, since reports arrive at different times. */
+/** How long a link must be reported as broken before a takeover. The reports do not all arrive at once. */
 const BROKEN_MS = 200
-/** Longer in a lease-free view, where no prior exclusion has left time to reconnect. */
+/** The same wait in a lease-free view. No exclusion precedes the takeover there, so a reconnect must fit into it. */
 const BROKEN_LEASE_FREE_MS = 600
 /** A member that has just connected to this node gets this long to connect to the others. */
 const CONNECTING_MS = 5000

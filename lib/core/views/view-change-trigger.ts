@@ -275,7 +275,7 @@ export class ViewChangeTrigger {
   /** Whether promises from `reachable` could yield a view. */
   #isEnough (knownView: View, promised: number, reachable: readonly MemberId[], forced: readonly MemberId[]): boolean {
     if (!knownView.leaseFree) return this.#isQuorum(knownView, reachable)
-    // Promising stops a member's reads, so propose without a majority only if a newer promise already exists.
+    // A promise stops a member's reads. So without a majority, propose only if a newer promise already exists.
     if (
       areAllAccountedFor(knownView, reachable, forced) &&
       (promised > knownView.epoch || isQuorum(reachable, knownView, true))
@@ -320,7 +320,7 @@ export class ViewChangeTrigger {
       (knownView.coordinator !== this.#host.self &&
         !this.#peers.isUp(knownView.coordinator, knownView.coordinatorStart))
     if (isLeaderless && !knownView.leaseFree) return null
-    // Otherwise just exclude the dead member: its replacement may get no snapshot until then.
+    // If no change is possible yet, exclude the dead member: its replacement may get no snapshot until then.
     const change = this.#membership.change(knownView, isLeaderless, id => this.#isReachable(id))
     return change ?? (isLeaderless && isLive(knownView, this.#host.self)
       ? this.#membership.forcedExclusion(knownView)
@@ -495,8 +495,8 @@ export class ViewChangeTrigger {
   }
 
   /**
-   * The stalled members to exclude, provided that a majority keeps up. Members awaiting admission do not count, or two
-   * could keep replacing each other, each restarting a large write.
+   * The stalled members to exclude, provided that a majority keeps up. Members awaiting admission do not count towards
+   * it. Otherwise two members could keep replacing each other, each receiving a large write from the start.
    */
   #slow (knownView: View): readonly MemberId[] {
     const stalled = this.#stalled(knownView)
@@ -508,7 +508,7 @@ export class ViewChangeTrigger {
   #isAdmissible (knownView: View, id: MemberId): boolean {
     const status = this.#peers.status(id)
     return !isLive(knownView, id) && status?.caughtUp === true && this.#isReachable(id) &&
-      // Before restarting, the member may have granted leases to an absent one, whose expiry all writes would await.
+      // Before restarting, the member may have granted a lease to an absent one. Writes would wait for it to expire.
       (this.#failureDetector.upFor(id) > withDrift(LEASE_LEFT_MAX_MS) ||
         knownView.members.every(id => this.#isReachable(id))) &&
       (knownView.live.every(member => this.#peers.areConnected(id, member.id, this.#host.self)) ||

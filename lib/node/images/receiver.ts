@@ -121,7 +121,7 @@ export class ImageReceiver {
     await writing
   }
 
-  /** Verifies all tables, sending keepalives so that the source retains its log meanwhile. */
+  /** Verifies all tables, sending keepalives because that can outlast the source's idle timeout. */
   async #check (source: MemberId, applied: number, staged: StagedImage): Promise<void> {
     const { host: { env }, send, signal } = this.#context
     let keptAt = -Infinity

@@ -126,7 +126,7 @@ export class ImageSource {
     this.#pin(transfer, applied)
     if (!await changed.until(() => core.applied >= applied, { timeoutMs: settings.failureTimeoutMs })) return null
     await this.#context.cleanedUp()
-    // Read this first: the data may be repaired and confirmed while the image is taken.
+    // Read the mark first: it may be cleared while the image is taken, after repairs that the image lacks.
     const isUnconfirmed = core.unconfirmed !== null
     const image = transfer.image = await LinkedImage.take(database.location, database.store, IMAGE_BYTES_MIN)
     if (image === null) return null

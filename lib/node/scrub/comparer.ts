@@ -107,8 +107,8 @@ export class Comparer {
   }
 
   /**
-   * Compares the first entries of a range with these peers; null if that is impossible now. With `bytes`, it stops at a
-   * chunk boundary of the store, at up to twice that size.
+   * Compares the first entries of a range with these peers; null if that is impossible now. With `bytes`, it reads that
+   * much and on to the end of the store's chunk, but at most twice as much.
    */
   step (
     range: KeyRange, peers: readonly MemberId[], timeoutMs: number, bytes?: number

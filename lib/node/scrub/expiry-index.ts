@@ -13,8 +13,8 @@ const CHECKED_RECORDS = 250
 const CHECK_COST = 128
 
 /**
- * Restores lost entries of the expiry index, whose keys (possibly locks) would never expire. The index is local, so
- * comparisons cannot detect such losses.
+ * Restores lost entries of the expiry index. Without its entry, a key, which may be a lock, would never expire. The
+ * index is local, so comparisons cannot detect such losses.
  */
 export async function checkExpiryIndex (host: ScrubHost, pace: Pace, signal: AbortSignal): Promise<void> {
   let total = 0

@@ -27,10 +27,10 @@ export interface ScrubHost {
   core (): Core | null
   self (): { readonly id: MemberId, readonly name: string }
   peers (): ReadonlyArray<{ readonly id: MemberId, readonly name: string }>
-  /** Lists the still reported occasions on which this node moved damaged data aside, oldest first. */
+  /** Lists when this node moved damaged data aside, oldest first, except for expired or acknowledged records. */
   setAsides (): readonly DamageRecord[]
   send (to: MemberId, message: ScrubMessage): void
-  /** Null for a store without tables. Fails the node, and rejects, if a table is damaged. */
+  /** Checks the table files; null for a store without any. Fails the node, and rejects, if a table is damaged. */
   checkTables (options: { signal: AbortSignal, pace: Pace }): Promise<TableCount | null>
   /** Writes durably, bypassing the log. New applies wait from the moment `operations` is called. */
   repair (operations: () => readonly Operation[]): Promise<void>

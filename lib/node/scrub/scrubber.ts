@@ -59,6 +59,7 @@ const NOTHING_CHECKED =
 
 const noFindings: Findings = { keys: 0, bytes: 0, damagedKeys: 0, repairedKeys: 0, disputedKeys: 0 }
 
+/** Decides when this node checks its tables and compares its data, and keeps the results. */
 export class Scrubber {
   /** Absent in a browser. */
   readonly notices?: DamageNotices
