@@ -95,7 +95,7 @@ export class Disk {
       const sync = settings.durability === 'disk'
       const expiry = new ExpiryTracker()
       expiry.invalidate()
-      failureText = 'What this node has applied could not be made durable'
+      failureText = 'The applied writes could not be made durable'
       if (applied.durable < applied.position) await reapply(store, again, applied, recovered.lineage, part, expiry)
       if (isStopping()) return null
       failureText = 'The start of this node could not be noted in the store'
@@ -104,7 +104,7 @@ export class Disk {
       guard?.onStarted({ id, start }, found.recovered)
       // A founder's data are not in the replicator's log, so they must not depend on the store's own log.
       if (guard !== undefined && store.flushes && identity === null && recovered.data !== '') await store.flush()
-      failureText = 'The log could not be prepared, or moved to where it is to be'
+      failureText = 'The log could not be prepared, or moved to its configured location'
       const isWanted = sync && settings.log === 'files' && settings.role !== 'witness'
       const log = await openLog(store, { log: files, isThere: inFiles, isWanted, base: recovered.base }, env)
       if (!isStopping()) {
@@ -184,7 +184,7 @@ export class Disk {
       case 'apply':
         if (this.#expiryTracker.needsRebuild) {
           this.#track(
-            'The keys that go by themselves could not be read',
+            'The TTL and ephemeral keys could not be read',
             this.#expiryTracker.rebuild(this.#store, () => this.#ending),
             () => {}
           )
@@ -257,7 +257,7 @@ export class Disk {
 
   onTick (core: Core): void {
     const sweeping = this.#sweeper.sweepIfDue(core)
-    if (sweeping !== null) this.#track('The keys whose time has come could not be read', sweeping, () => {})
+    if (sweeping !== null) this.#track('The expired keys could not be read', sweeping, () => {})
   }
 
   /** Reads about `bytesMax` bytes of groups, beginning with the first that starts at or after `from`. */
@@ -293,7 +293,7 @@ export class Disk {
       const { start: own, history } = this.identity
       if (start < own || (start === own && nonce === history[0])) await this.#store.batch(staleBatch(), { sync: true })
     })
-    this.#track('A record of the state could not be written', marking, () => {})
+    this.#track('A metadata record could not be written', marking, () => {})
   }
 
   /** Waits for all disk work. If `isSound` (no failure occurred), also syncs the last applies. */
@@ -324,20 +324,20 @@ export class Disk {
     try {
       await this.#store.batch(intactBatch(), { sync: true })
     } catch (error) {
-      this.#host.warn(nonFatalError('This node has stopped in order, and could not note that', error))
+      this.#host.warn(nonFatalError('The clean shutdown of this node could not be recorded', error))
     }
   }
 
   #loadExpiringKeys (): void {
     const learning = this.#expiryTracker.load(this.#store, () => this.#ending)
-    this.#track('The keys that go by themselves could not be read', learning, () => {
+    this.#track('The TTL and ephemeral keys could not be read', learning, () => {
       this.#expiryTracker.needsOwnerSweep = true
       this.#expiryTracker.nextSweepAge = 0
     })
   }
 
   #writeRecord (batch: Parameters<Store['batch']>[0]): void {
-    this.#track('A record of the state could not be written', this.#store.batch(batch, { sync: true }), () => {})
+    this.#track('A metadata record could not be written', this.#store.batch(batch, { sync: true }), () => {})
   }
 
   #changeData (what: string, change: () => Promise<void>, then: Input): void {

@@ -137,7 +137,7 @@ export class Node {
       this.#tracer.onRejected(error)
     })
     this.#peerRecords = new PeerRecordWriter(store, error => {
-      this.fail(storeError('A note on other nodes could not be written to the store', error))
+      this.fail(storeError('Metadata about peers could not be written to the store', error))
     })
     this.#links = new Links(
       network,

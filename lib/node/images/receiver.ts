@@ -61,7 +61,7 @@ export class ImageReceiver {
     const core = this.#context.core()
     const isAsked = this.#attempts < ATTEMPTS_MAX && database.canReopen && host.links.imageSession(source) !== null
     const image = await (isAsked ? this.#receive(source, applied) : Promise.resolve(null)).catch((error: unknown) => {
-      warn('This node has given up an image of the data, and takes them anew', error)
+      warn('This node has given up an image of the data, and restarts the snapshot transfer', error)
       return null
     })
     if (signal.aborted) return
@@ -110,7 +110,7 @@ export class ImageReceiver {
           await Promise.allSettled([this.#request(source, { type: 'read', image, table, offset }), writing])
         for (const result of results) if (result.status === 'rejected') throw result.reason
         const answer = (results[0] as PromiseFulfilledResult<Answer | null>).value
-        if (answer?.type !== 'bytes') throw new Error('its source has stopped giving it')
+        if (answer?.type !== 'bytes') throw new Error('its source has stopped sending it')
         const { length } = answer.bytes
         if (length === 0 || offset + length > size) throw new Error('its source has sent a piece of the wrong size')
         offset += length

@@ -110,7 +110,7 @@ export class ImageSource {
       // LevelDB maps its tables into memory, so one that the disk cannot read would kill the process.
       if (request.type === 'read' && isUnreadable(error)) host.fail(storeError('A table could not be read', error))
       else if (error instanceof Damage) host.fail(corruptionError(error))
-      else this.#context.warn('This node gives its data entry by entry, because it could not give an image', error)
+      else this.#context.warn('This node sends its data entry by entry, because it could not send an image', error)
       return null
     }
   }

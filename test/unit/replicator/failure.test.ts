@@ -154,7 +154,7 @@ test('after a note that could not be written, nothing is written: a store may no
   // A new start is something to be noted.
   await b.db.close()
   await b.db.open()
-  t.match(await message, /^A note on other nodes could not be written to the store: IO error/)
+  t.match(await message, /^Metadata about peers could not be written to the store: IO error/)
   await reopened(t, a, [b, c])
 })
 
@@ -189,7 +189,10 @@ test('what fails at the end is told, and no reason to do anything', { timeout },
   const told = next(a.replicator, 'error', ({ message }) => message.includes('in order'))
   failOn(a.disk, (key) => isEqual(key, intactKey))
   await a.db.close()
-  t.equal((await told)[0].message, `This node has stopped in order, and could not note that: ${full.message}. Nothing is lost`)
+  t.equal(
+    (await told)[0].message,
+    `The clean shutdown of this node could not be recorded: ${full.message}. Nothing is lost`
+  )
   a.disk.onBatch = () => {}
   await a.db.open()
   await a.replicator.ready()
