@@ -7,7 +7,7 @@ import { commands } from './commands.ts'
 const name = commandNameOf(process.argv.slice(2)) ?? ''
 /** These commands tolerate a closed pipe, as in `quorum-level log DIR | head`. */
 const listings = ['log', 'sql', 'get', 'scan', 'watch', 'dump']
-/** The shell's exit code for SIGPIPE. */
+/** The exit code that a shell reports after SIGPIPE. */
 const BROKEN_PIPE = 141
 
 // These commands keep running even if their output is closed.

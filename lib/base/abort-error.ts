@@ -1,4 +1,4 @@
-/** Matches abstract-level's AbortError. `outcome` matters only for writes, but is true of any call. */
+/** Matches abstract-level's AbortError. Only writes need `outcome`, but 'aborted' is correct for other calls too. */
 class AbortError extends Error {
   readonly code = 'LEVEL_ABORTED'
   readonly outcome = 'aborted'

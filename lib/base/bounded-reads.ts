@@ -63,14 +63,14 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 export const textOf = (value: Bytes): string | undefined => value && decoder.decode(value)
 
 /**
- * Reads similar values, such as rows, in batches sized by the previous batch. That estimate can be too low, so values
- * arrive as off-heap bytes, and only those that fit become text. A client's batch has no key limit, because its node
- * limits the answer's size.
+ * Reads similar values, such as rows, in batches sized by the previous batch. A batch is too large if large values
+ * follow small ones, so values arrive as off-heap bytes, and only those that fit become text. A client's batch has no
+ * key limit, because its node limits the answer's size.
  */
 export class ValueReader {
   readonly #isClient: boolean
   #stepKeys: number
-  /** The mean size of the values in the last step. */
+  /** The mean size of the values in the last batch. */
   #meanBytes = 0
 
   constructor (isClient: boolean) {
@@ -78,7 +78,7 @@ export class ValueReader {
     this.#stepKeys = isClient ? Infinity : FIRST_STEP_KEYS
   }
 
-  /** How many values a read is expected to give. */
+  /** The estimated number of values that fit into `READ_BYTES`. */
   get fitting (): number { return Math.ceil(READ_BYTES / this.#meanBytes) }
 
   /** Reads values until they reach `READ_BYTES`, at least one. */

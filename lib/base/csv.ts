@@ -51,7 +51,7 @@ export class CsvWriter {
     return `\ufeff${this.line(columns)}`
   }
 
-  /** One record, with its line break. `isNumeric` tells the columns whose strings are numbers. */
+  /** One record, with its line break. `isNumeric` marks the columns whose strings are numbers. */
   line (values: readonly unknown[], isNumeric?: readonly boolean[]): string {
     return this.join(values.map((value, at) => this.field(value, isNumeric?.[at])))
   }

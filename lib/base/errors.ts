@@ -23,7 +23,7 @@ export const codes = {
   keyReused: 'LEVEL_KEY_REUSED',
   /** Other writes kept changing what a transaction had read. */
   conflict: 'LEVEL_CONFLICT',
-  /** A condition of a write does not hold: the key is there, or has another value. */
+  /** A condition of a write does not hold: the key exists, or has another value. */
   condition: 'LEVEL_CONDITION_FAILED',
   /** `increment()` found a value that is not a number, or the sum would not be exact. */
   notANumber: 'LEVEL_NOT_A_NUMBER',
@@ -35,7 +35,7 @@ export const codes = {
   indexNotReady: 'LEVEL_INDEX_NOT_READY',
   /** A table's declared key or index differs from the stored definition. */
   tableMismatch: 'LEVEL_TABLE_MISMATCH',
-  /** The payload of a job does not fit the schema of its queue, or is no JSON. */
+  /** The payload of a job does not fit the schema of its queue, or is not JSON. */
   invalidJob: 'LEVEL_INVALID_JOB',
   /** A transaction was used after its function had returned. */
   transactionEnded: 'LEVEL_TRANSACTION_ENDED',

@@ -7,7 +7,7 @@ export class LazyList<Item> implements Iterable<Item> {
   /** Takes an index from 0 to below `length`. */
   readonly at: (index: number) => Item
 
-  /** The list's length follows that of `source`. */
+  /** The list's length is always that of `source`, even if `source` grows. */
   constructor (source: { readonly length: number }, at: (index: number) => Item) {
     this.#source = source
     this.at = at

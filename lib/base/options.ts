@@ -74,7 +74,7 @@ export function hintFor (name: string, known: Iterable<string>): string {
   return meant === undefined ? '' : `: did you mean '${meant}'?`
 }
 
-/** Whether two names differ in one place only, by two letters at most. */
+/** Whether two names differ only in one span of at most two letters. */
 function isAlike (a: string, b: string): boolean {
   const [shorter, longer] = [Math.min(a.length, b.length), Math.max(a.length, b.length)]
   let start = 0

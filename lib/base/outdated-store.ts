@@ -8,8 +8,8 @@ export function isOutdated (db: object): boolean {
 }
 
 /**
- * Whether `db` is classic-level, browser-level, or a sublevel of one. Their guards, against split keys and other tabs,
- * work only with current versions.
+ * Whether `db` is classic-level, browser-level, or a sublevel of one. This package's guards against LevelDB's split
+ * keys and other tabs' writes work only with the current versions of these stores.
  */
 export function isLevelStore (db: object): boolean {
   const { prefix, db: parent } = db as { prefix?: unknown, db?: object }

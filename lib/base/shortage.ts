@@ -4,8 +4,8 @@ const LEVELDB_SHORTAGE = /^IO error: .*: (Too many open files( in system)?|No fi
 const HARMLESS_CALLS = /^(open|scandir|stat|read|listen)$/
 
 /**
- * Whether the error, or a cause, is a transient lack of descriptors or kernel memory, in a call that had no effect. A
- * failed write or fsync never counts.
+ * Whether the error, or a cause, is a transient lack of descriptors or kernel memory, in a call that had no effect.
+ * Such an error does not indicate damage. A failed write or fsync never counts.
  */
 export function isShortage (error: unknown): boolean {
   if (!(error instanceof Error)) return false

@@ -1,4 +1,6 @@
-/** An immutable sorted set; null is the empty one. A change takes logarithmic time, and shares the rest. */
+/**
+ * An immutable sorted set; null is the empty one. A change takes logarithmic time, and shares the unchanged subtrees.
+ */
 export type Tree<Item> = {
   readonly item: Item
   readonly left: Tree<Item>
@@ -10,7 +12,7 @@ export type Tree<Item> = {
 
 type Branch<Item> = NonNullable<Tree<Item>>
 
-/** The operations on trees of one order. */
+/** The operations on trees that share a sort order. */
 export class Treap<Item> {
   readonly #compare: (a: Item, b: Item) => number
   readonly #greater: (a: Item, b: Item) => Item

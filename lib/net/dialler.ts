@@ -117,7 +117,7 @@ export class Dialler {
         this.#failures = 0
         this.#isOwnAddress = false
         const session = this.#session
-        // There is no session if only the peer has started it yet, or has not noticed that it died.
+        // This side may have no session: the peer may have just started one, or not noticed that the old one died.
         return session === undefined ? attempt.close() : this.#watchSession(attempt, session)
       }
 

@@ -35,7 +35,7 @@ export class PairEnd extends Duplex {
     callback(error)
     // After both directions have ended, the other end may still have something to read.
     const isClean = this.readableEnded && this.writableFinished
-    // Destroy the other end first, so that failing its pending write does not emit an error.
+    // Destroy the other end before failing its pending write, which would otherwise make it emit an error.
     if (!isClean) this.other.destroy(error ?? undefined)
     held?.(error ?? new Error('The other end was destroyed'))
   }

@@ -24,8 +24,9 @@ import type { Transcript } from './secret.ts'
 import { bestOf, inferredAddress } from './peer-address.ts'
 
 /**
- * The accepting side of the handshake: `auth`, `prove`, `hello`, `start`. If a secret is set, this node trusts nothing
- * from the dialler, and does not reveal its identity, until the dialler has proved that it has the secret.
+ * The accepting side of the handshake. A node calls `auth` and `prove` (only with a secret), `hello`, and `start`. A
+ * client calls `auth`, `open`, `prove`, and `start`. If a secret is set, this node trusts nothing from the dialler, and
+ * does not reveal its identity, until the dialler has proved that it has the secret.
  */
 export class Inbound implements LinkHandler {
   readonly link: RpcLink

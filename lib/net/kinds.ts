@@ -14,7 +14,7 @@ export function exchangeCluster (name: string, digest: string): string {
   return (name === EVENTUAL_NAME ? EVENTUAL : `${EXCHANGE}00`) + digest.slice(0, 16)
 }
 
-/** Why two nodes cannot talk, if one of them is an exchange and the other is not the same one; else null. */
+/** Returns an error if one side is an exchange, and the other is a cluster node or a different exchange; else null. */
 export function mismatchOf (own: Identity, peer: Identity): ReplicatorError | null {
   const isExchange = ({ cluster }: Identity): boolean => cluster.startsWith(EXCHANGE)
   if (own.cluster === peer.cluster || (!isExchange(own) && !isExchange(peer))) return null

@@ -18,7 +18,7 @@ const defaults: NetLimits = {
   failureTimeoutMs: optionLimits.failureTimeoutMs.value,
   handshakeTimeoutMs: fixedLimits.handshakeMs.value,
   dialTimeoutMs: fixedLimits.dialMs.value,
-  // Twice the concurrent handshakes of all other members, so they never evict each other.
+  // Twice as many handshakes as all other members can have in progress, so they never evict each other.
   handshakesMax: fixedLimits.handshakes.value,
   reconnectMinMs: fixedLimits.reconnectMinMs.value,
   reconnectMaxMs: fixedLimits.reconnectMaxMs.value,

@@ -67,7 +67,7 @@ export interface NetworkHandler {
   onReconnect (address: Address, attempt: number, delayMs: number): void
   /** Called after every `failAfter` consecutive failed dials. Dialling continues. */
   onFail (address: Address): void
-  /** An attempt to connect, or a connection, failed. Only for information. */
+  /** An attempt to connect, or a connection, failed. The handler need not act on it. */
   onError (error: Error, address: Address | null): void
   /** Reports which node, possibly this one, answered at an address, even if the connection is then dropped. */
   onResolve (address: Address, id: string): void

@@ -30,8 +30,8 @@ export const systemResolver: Resolver = {
 }
 
 /**
- * Queries the name in each search domain, as the system does for hosts. Rejects with the bare name's error, or a
- * server's.
+ * Queries the name in each search domain, as the system does for hosts. If none is found, rejects with a DNS server's
+ * failure or the error for the unqualified name.
  */
 export async function findServices (
   name: string, list: SearchList, client: Pick<DnsClient, 'resolveSrv'>

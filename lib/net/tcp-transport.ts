@@ -13,7 +13,7 @@ const LATE_MS = 10_000
 /**
  * Dials one peer over TCP. Node.js tries a name's addresses in order, with a timeout for all but the last. A short
  * timeout fails distant peers, and a long one never reaches the last of many addresses. So the timeout doubles after
- * each dial that hits it, up to a limit, and then resets.
+ * each dial that hits it, up to a limit, and then starts again from the minimum.
  */
 export function tcpTransport (open: (options: NetConnectOpts) => Socket = connect): Transport {
   const firstMs = Math.min(ATTEMPT_MS_MIN, getDefaultAutoSelectFamilyAttemptTimeout())

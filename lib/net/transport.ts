@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream'
  */
 export type Transport = (port: number, host: string) => Duplex | Promise<Duplex>
 
-/** A small frame must not wait for the acknowledgement of the one before it. */
+/** Disables Nagle's algorithm: a small frame must not wait for the acknowledgement of the one before it. */
 export function setNoDelay (stream: Duplex): void {
   const socket = stream as Duplex & { setNoDelay? (on: boolean): void }
   socket.setNoDelay?.(true)

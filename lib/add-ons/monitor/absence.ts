@@ -3,7 +3,7 @@ import type { ReplicatorStats, TraceEvent } from '../../../index.ts'
 import { sinceOf } from './format.ts'
 
 export interface Absence {
-  /** By the wall clock, in milliseconds. */
+  /** The wall-clock time, in milliseconds. */
   since: number
   /** False if the member may have been missing longer, as when this node started later. */
   isExact: boolean

@@ -54,7 +54,7 @@ export function hostOf ({ hostname }: URL): string {
   return hostname.replace(/^\[|\]$/g, '')
 }
 
-/** `fetch()` would give up after five minutes without an answer, whatever its signal says. */
+/** Avoids `fetch()`, which gives up after five minutes without an answer, whatever its signal says. */
 async function request (url: URL, options: https.RequestOptions, timeoutMs: number): Promise<IncomingMessage> {
   const { get } = url.protocol === 'https:' ? https : http
   return await new Promise<IncomingMessage>((resolve, reject) => {

@@ -10,9 +10,9 @@ const TICK_MS = 120_000
 type Line = [name: string, valueOf: (moment: Moment) => number | null]
 
 interface Scale {
-  /** In ascending order. */
+  /** The values marked on the axis, in ascending order. */
   readonly ticks: readonly number[]
-  /** From 0 at the bottom to 1 at the top. */
+  /** Maps a value to its height, from 0 at the bottom to 1 at the top. */
   readonly heightOf: (value: number) => number
 }
 
@@ -41,7 +41,7 @@ export function latencyChart (name: string, at: number, history: readonly Moment
   })
 }
 
-/** From 0 to a round number. */
+/** A linear scale from 0 to a round number. */
 function linear (values: readonly number[]): Scale {
   const peak = Math.max(1, ...values)
   const power = 10 ** Math.floor(Math.log10(peak))
@@ -63,7 +63,7 @@ function draw (at: number, history: readonly Moment[], { title, lines, scaleOf, 
   const shown = history.filter(moment => moment.at <= at && at - moment.at <= WINDOW_MS)
   const values = lines.flatMap(([, valueOf]) => shown.flatMap(moment => valueOf(moment) ?? []))
   const { ticks, heightOf } = scaleOf(values)
-  // In percent of the plot.
+  // Coordinates are percentages of the plot's size.
   const xOf = (time: number): string => (100 * (1 - (at - time) / WINDOW_MS)).toFixed(2)
   const yOf = (value: number): string => (100 * (1 - heightOf(value))).toFixed(1)
 

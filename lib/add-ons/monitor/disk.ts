@@ -12,7 +12,7 @@ export interface Disk {
 const unknownDisk: Disk = { diskFree: 0, diskSize: 0 }
 const pendingQueries = new WeakMap<object, Promise<Disk>>()
 
-/** The directory of a database, or of the root of a sublevel. Null if the store has none. */
+/** The database's directory; for a sublevel, that of its root database. Null if the store has none. */
 export function locationOf (db: { location?: unknown, db?: { location?: unknown } }): string | null {
   const path = db.location ?? db.db?.location
   return typeof path === 'string' ? path : null

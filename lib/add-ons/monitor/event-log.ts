@@ -77,7 +77,10 @@ function sentences (events: readonly TraceEvent[], names: Names): Array<Required
   return all
 }
 
-/** A node is ready a moment before its first write commits. */
+/**
+ * Whether a `resume` event follows before the next outage or restart. A node is ready a moment before its first write
+ * commits.
+ */
 function isResumeNext (events: readonly TraceEvent[], after: number): boolean {
   for (let i = after + 1; i < events.length; i++) {
     const name = events[i]?.event

@@ -31,7 +31,10 @@ export function reportExchanges (nodes: readonly Member[]): ExchangeReport[] {
     .sort((a, b) => a.name.localeCompare(b.name))
 }
 
-/** `isLinked` is true if any member has a connected link, since other sites need to reach only one. */
+/**
+ * `isLinked` is true if any member has a connected link, since other sites need to reach only one. `isUnasked` is true
+ * if a connected member's report is missing.
+ */
 function stateOf (own: OwnExchange, isLinked: boolean, isUnasked: boolean): Pick<ExchangeReport, 'health' | 'state'> {
   const { status, error, lagMs, links, linkCount, connectedCount, direction } = own
   if (status === 'held') {

@@ -1,4 +1,4 @@
-/** Explains `stats().failureTolerance` to people. */
+/** Turns `stats().failureTolerance` into human-readable text and warnings. */
 import type { ReplicatorStats } from '../../../index.ts'
 import { counted } from './format.ts'
 import type { Remark } from './health.ts'

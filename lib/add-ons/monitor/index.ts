@@ -66,7 +66,7 @@ export interface MonitorOptions {
    */
   adminToken?: string | Uint8Array | undefined
   /**
-   * Switches on the HTTP API for tokens that reach only the data: all of them, a sublevel, or only for reading.
+   * Switches on the HTTP API for tokens that reach only the data. Each can be read-only, or confined to a sublevel.
    *
    * @defaultValue none
    * @example

@@ -72,7 +72,10 @@ export function samplesOf (metric: Metric, reading: Reading): Sample[] {
 const statuses = ['opening', 'notready', 'ready', 'failed', 'closed']
 const exchangeStatuses = ['starting', 'running', 'held', 'stopped']
 
-/** `rate()` misses what a series has counted before it first appears, so the codes of an incident start at 0. */
+/**
+ * `rate()` misses what a series has counted before it first appears, so the error codes typical of an outage are
+ * exported as 0 from the start.
+ */
 const noRejections: Partial<Record<ErrorCode, number>> = {
   LEVEL_TIMEOUT: 0,
   LEVEL_QUEUE_FULL: 0,

@@ -113,7 +113,10 @@ export function lacksObserver (replicator: object, { peers }: ReplicatorStats): 
   return kernelOf(replicator)?.knownObservers?.expectsOtherThan(names) === true
 }
 
-/** Silence is a warning, unless there is evidence that the address is neither a member's nor an observer's. */
+/**
+ * An address that does not answer causes a warning, unless there is evidence that the address is neither a member's nor
+ * an observer's.
+ */
 export function remarksOnAnswers (
   answers: readonly Answer[], stats: ReplicatorStats, isObserverGone = false
 ): Remark[] {

@@ -29,7 +29,7 @@ export interface QueueCounts {
 
 /** The limit applies per sublevel, so one tenant cannot hide another's queues. */
 const QUEUES_MAX = 1000
-/** The alert rule has the same limit. */
+/** A due job that has waited longer causes an advisory. The Prometheus alert rule has the same limit. */
 export const OVERDUE_MS = 15 * 60_000
 /** How long a scrape or page waits to find queues, and then to count their jobs. */
 const [FIND_MS, COUNT_MS] = [250, 2000]

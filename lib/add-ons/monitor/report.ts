@@ -85,7 +85,7 @@ export interface Status {
 const FREE_SHARE_MIN = 0.1
 /** A slower disk write causes a warning. Normal ones take milliseconds. */
 const BUSY_MAX_MS = 5000
-/** Members send several heartbeats a second. */
+/** A member is shown as silent after this long. Members send several heartbeats a second. */
 const SILENCE_MAX_MS = 1000
 const ARCHIVE_BEHIND_MAX_MS = 300_000
 const AHEAD_MAX_MS = 60_000
@@ -290,8 +290,9 @@ function remarksOnTime ({ timeAheadMs }: ReplicatorStats): Remark[] {
 }
 
 /**
- * Returns one remark per folder name. Different nodes' folders may share a name, so an unhealthy report wins, and
- * otherwise the writer's. `isAll` means that every possible writer has reported.
+ * Returns one remark per archive folder name. Each node checks its own folder, and different folders may share a name.
+ * So the remark comes from a node that reports a problem, or else from the node that writes. `isAll` means that every
+ * node that could write has reported.
  */
 function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
   const rank = ({ error, behindMs, running }: Self['archive']): number =>
@@ -321,7 +322,7 @@ function remarksOnPruning (selves: readonly Self[]): Remark[] {
     .map(([folder, error]) => advisory(`The archive ${folder} has an error: ${error}`))
 }
 
-/** A plain restore fails while two clusters share a folder. */
+/** Warns if two clusters archive to one folder, because a restore then fails unless it names a branch. */
 function remarksOnSharedArchive (selves: readonly Self[]): Remark[] {
   const conflicts = selves.flatMap(({ archive: { folder, conflict } }) => conflict ? [[folder, conflict] as const] : [])
   return [...new Map(conflicts).values()].map(text => ({ health: 'fair', text }))

@@ -3,7 +3,7 @@ import { counted, duration } from './format.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
 
-/** From this protocol level on, a scrub compares the members. */
+/** From this protocol level on, a scrub compares the members' data. */
 export const COMPARING_LEVEL = 4
 
 /** A repair's warning lasts at least this long, because the scrub after each restart would otherwise clear it. */
@@ -14,8 +14,8 @@ export interface OwnScrub {
   /** How long ago the last complete scrub ended; -1 if there was none since the start. */
   agoMs: number
   /**
-   * How long ago the last complete scrub began, even before a restart; -1 if there was none, or an older release
-   * reports.
+   * How long ago the last complete scrub began, even before a restart; -1 if there was none, or the node's release does
+   * not report it.
    */
   checkedAgoMs: number
   /** The damaged keys that the last scrub since startup found, on any member. */

@@ -95,7 +95,7 @@ export interface Self {
   }
   exchanges: OwnExchange[]
   scrub?: OwnScrub
-  /** How many clients are connected. Missing unless it serves clients. */
+  /** How many clients are connected. Missing unless the node serves clients. */
   clients?: number
   /** Missing without the option `tls`. */
   tls?: OwnTls

@@ -1,6 +1,6 @@
 /**
- * WebKit keeps the transactions of a cached page open, and the next page waits for them without end. So a page aborts
- * the reads of a shared store when it is suspended, and makes them again, which no caller notices. See `spec/pages.md`.
+ * WebKit keeps the transactions of a cached page open, and the next page waits for them forever. So a page aborts
+ * the reads of a shared store when it is suspended, and retries them transparently. See `spec/pages.md`.
  */
 import { onAbort } from '../wait.ts'
 import { pageResumed, pageRunning } from './suspension.ts'
@@ -23,7 +23,7 @@ export function abortAtSuspension (transaction: IDBTransaction, onAborted?: () =
       return
     }
     onAborted?.()
-    // WebKit still reports the requests that had succeeded, and browser-level would throw as it goes on from them.
+    // WebKit still reports the requests that had succeeded, and browser-level would throw while handling their results.
     transaction.abort = transaction.commit = () => {}
     transaction.addEventListener('success', event => {
       if ((event.target as IDBRequest).result instanceof IDBCursor) event.stopPropagation()
@@ -42,7 +42,7 @@ export function onTransaction (transaction: IDBTransaction): void {
 
 /**
  * Wraps the reads of a browser-level database. While the page is suspended, those of guarded keys wait, and others go
- * ahead. `prepare()` must see to it that `onTransaction()` is called.
+ * ahead. `prepare()` must ensure that `onTransaction()` is called.
  */
 export function repeatAbortedReads (store: object, isGuarded: (key: unknown) => boolean, prepare: () => void): void {
   const repeat = async (key: unknown, call: () => Promise<unknown>, rewind?: () => void): Promise<unknown> => {

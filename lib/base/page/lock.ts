@@ -11,7 +11,7 @@ import { pageResumed, pageRunning, unlessBlocked } from './suspension.ts'
 /** Resolves when the browser grants the lock, and keeps it until it is released. Rejects if `held` aborts first. */
 export type LockRequest = (name: string, lock: PageLock) => Promise<void>
 
-/** Each lock by its signal `held`. */
+/** Maps each lock's `held` signal to the lock. */
 const locks = new WeakMap<AbortSignal, PageLock>()
 
 /** How many writes of this page have failed because their lock was taken, without a suspension. */
@@ -39,7 +39,7 @@ export class PageLock {
   readonly #controller = new AbortController()
   /** Aborts when the lock is lost or released, or with the signal of its request. */
   readonly held = this.#controller.signal
-  /** Aborts at the first suspension after its request. */
+  /** Aborts when the page is first suspended after requesting this lock. */
   readonly running = pageRunning()
   readonly released: Promise<void>
   /** Resolves if the store is too full for the fencing token. */
@@ -76,7 +76,10 @@ export class PageLock {
     this.#resolve()
   }
 
-  /** Stores a new fencing token under `key`, after which no earlier holder can write. Resolves early if it is lost. */
+  /**
+   * Stores a new fencing token under `key`, after which no earlier holder can write. Resolves early if the lock is
+   * lost.
+   */
   async claim (guard: KeyGuard, key: Fence['key'], waitMs?: number): Promise<void> {
     if (this.guard !== undefined) return
     const fence = { key, token: crypto.getRandomValues(new Uint8Array(8)), onLost: this.onLost }

@@ -1,6 +1,6 @@
 /**
- * browser-level awaits each request of a batch before it makes the next. A fenced batch makes them in pieces instead,
- * still in one transaction. See `spec/pages.md`.
+ * browser-level awaits each request of a batch before it makes the next. A batch written under a page lock (a fenced
+ * batch) instead issues `PIECE_LENGTH` requests at a time, still in one transaction. See `spec/pages.md`.
  */
 import { abortAtSuspension } from './interruption.ts'
 

@@ -9,7 +9,7 @@ import type { AnyLevel } from '../any-level.ts'
 import { abortAtSuspension, onTransaction, repeatAbortedReads } from './interruption.ts'
 import { pipelineBatches } from './pipeline.ts'
 
-/** What this needs of browser-level. */
+/** The required subset of a browser-level database. */
 export interface BrowserStore {
   readonly location: string
   readonly namePrefix: string
@@ -40,7 +40,7 @@ export function browserStoreOf (db: AnyLevel): BrowserStore | undefined {
   return root.type === 'browser-level' ? root : undefined
 }
 
-/** Guards the keys with these prefixes from now on, also after the database has been opened again. */
+/** Guards the keys with these prefixes from now on, even after the database is reopened. */
 export function guardKeys (store: BrowserStore, prefixes: readonly string[]): KeyGuard {
   const guards = guardsOf.get(store) ?? new Map<string, KeyGuard>()
   if (guards.size === 0) {
@@ -54,7 +54,9 @@ export function guardKeys (store: BrowserStore, prefixes: readonly string[]): Ke
   return guard
 }
 
-/** The keys of one node or live copy. */
+/**
+ * Fences the writes to the key prefixes of one node or live copy, so that they commit only while their lock is held.
+ */
 export class KeyGuard {
   readonly store: BrowserStore
   /** The lock of the writes that are under way. */

@@ -19,7 +19,7 @@ export const requestWebLock: LockRequest = async (name, { held: signal, released
   const { locks } = navigator
   const declare = (fact: string): Promise<unknown> =>
     Promise.allSettled([locks.request(fact, { mode: 'shared' }, () => released)])
-  // Safari 15.2 and 15.3 have Web Locks, and no channels.
+  // Safari 15.2 and 15.3 have Web Locks, but no BroadcastChannel.
   const channel = globalThis.BroadcastChannel && new BroadcastChannel(`${name} pings`)
   let isGranted = false
   let pings = 0

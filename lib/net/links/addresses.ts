@@ -134,7 +134,10 @@ export class Addresses {
     return !this.#awaitsDns && this.#dialled?.every(address => this.#resultOf(address).error !== '') ? false : null
   }
 
-  /** A member does not wait for nodes that have left. `id` is null if nobody has answered at an address. */
+  /**
+   * Whether to list an address as missing, given the node `id` that last answered there. A member does not wait for
+   * nodes that have left. `id` is null if nobody has answered at an address.
+   */
   #mayBeAwaited (id: MemberId | null): boolean {
     const { id: self, knownView } = this.#owner
     if (knownView?.members.includes(self) !== true) return true

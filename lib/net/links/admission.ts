@@ -19,7 +19,7 @@ const SESSIONS_MAX = fixedLimits.sessions.value
 
 /** Decides which peers to admit, how much they may send, and whose refusals to trust. */
 export class Admission {
-  /** `cluster` is the cluster to join, or empty for any. Autopilot sets it after construction. */
+  /** `cluster` is the id of the cluster to join, or empty for any. Autopilot sets it after construction. */
   readonly #settings: Pick<Settings, 'cluster'>
   readonly #hasSecret: boolean
   readonly #observersMax: number
@@ -130,15 +130,16 @@ export class Admission {
 
   /**
    * Whether to trust a peer's refusal of this node. Members have seen this node before, while unknown peers may claim
-   * anything. But a node on an old disk may know no current member, so a configured address or the secret also counts.
+   * anything. But a node on an old disk may know no current member, so it also trusts a peer that is at a configured
+   * address, or has proved the secret.
    */
   trustsRefusal (peer: Identity, isConfigured: boolean): boolean {
     const members = this.#owner.knownView?.members ?? []
     // The peer may itself be a clone.
     const connected = this.#links.get(peer.id)?.session.peer
     if (this.#incarnationsOf(peer).isStale(peer) || (connected ?? peer).start !== peer.start) return false
-    // A peer that accepted this incarnation has since met a clone. That matters only if the clone has replaced this
-    // node.
+    // If a peer refuses an incarnation that it once accepted, it has since met a clone. That matters only if the clone
+    // has replaced this node.
     const accepted = this.#acceptedBy.get(peer.id)
     if (accepted !== undefined && (accepted !== peer.start || this.#hasQuorum)) return false
     if (members.includes(peer.id)) return true

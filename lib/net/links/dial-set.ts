@@ -22,7 +22,7 @@ export interface Sources {
   readonly dns: readonly Address[]
   /** The last ADDRESSES message of each connected peer. */
   readonly advertised: readonly Address[]
-  /** Newest first. */
+  /** The addresses at which peers were last seen, newest first. */
   readonly remembered: readonly KnownAddress[]
 }
 

@@ -24,7 +24,10 @@ export interface ExtensionHost {
 
 /** Decides whether the addresses of an earlier run are dialled, and when they are replaced. */
 export interface AddressPolicy {
-  /** True if `stored` may be dialled now. Otherwise `dial` may be called later. `before`: the stored placement. */
+  /**
+   * True if `stored` may be dialled now. Otherwise `dial` may be called later. `before` is the previous run's
+   * `placementOf()` fingerprint.
+   */
   start (
     stored: readonly Address[], configured: readonly Address[], before: string | undefined, dial: () => void
   ): boolean

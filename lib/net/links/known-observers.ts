@@ -8,17 +8,21 @@ import type { Identity } from '../network.ts'
 import type { ExtensionHost, ObserverRecords } from './extensions.ts'
 import { checksumOf } from './placement.ts'
 
-/** Starts the pseudo id under which a name is stored. Node ids are random, so none collides. */
+/** The prefix of the pseudo node id under which an observer's name is stored. Node ids are random, so none collides. */
 const PREFIX = 'f'.repeat(24)
 /** Further names are not recorded. None is evicted, so observers that come and go cause no more writes. */
 const NAMES_MAX = 64
-/** The kind declared for an observer name. It only rises, so a script cannot hide a dead permanent observer. */
+/**
+ * The kind declared for an observer name. The stored number only rises, so a one-off script with the same name cannot
+ * hide that a permanent observer is down.
+ */
 const kinds = { undeclared: 1, oneOff: 2, permanent: 3 } as const
 
 /**
- * The names of the observers that have connected to this node, so that its monitor can tell that one is gone. By name,
- * because an observer in memory has a new id at each start. Stored as sightings, which every release can read.
- * On an observer, it declares to each peer whether this node is permanent. See `spec/monitor.md`.
+ * The names of the observers that have connected to this node, so that its monitor can tell that one is gone. It
+ * records names, because an observer in memory has a new id at each start. They are stored as `Sighting` records, like
+ * peers' incarnations, which every release can read. On an observer, it declares to each peer whether this node is
+ * permanent. See `spec/monitor.md`.
  */
 export class KnownObservers implements ObserverRecords {
   readonly #kinds = new Map<string, number>()

@@ -155,7 +155,10 @@ export class LinkOutbox {
     this.#paused = !this.#session.send(frame)
   }
 
-  /** The notice of an unconfirmed copy is a DIGEST on the wire, but neither replaces the other. */
+  /**
+   * Drops the queued message that `newer` replaces. The notice of an unconfirmed snapshot transfer is encoded as a
+   * DIGEST, but it and a real DIGEST never replace each other.
+   */
   #dropSuperseded (newer: WireMessage): void {
     const { type } = newer
     const isOther = (message: WireMessage): boolean =>

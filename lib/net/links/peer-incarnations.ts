@@ -7,7 +7,9 @@ import { damageRemedy, snapshotRemedy } from '../../store/store-error.ts'
 /** The maximum number of tracked peers, more than any node has. The oldest records are evicted first. */
 export const INCARNATIONS_MAX = fixedLimits.sightings.value
 
-/** A clone is stopped sooner than this by the members that are connected to its original. */
+/**
+ * A session this long confirms an incarnation: the members connected to the original would have stopped a clone sooner.
+ */
 const PROBATION_MS = 5000
 
 /**

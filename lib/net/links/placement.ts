@@ -12,7 +12,10 @@ export function placementOf (own: Address | null, peers: readonly Address[], nam
   return checksumOf(own === null ? '' : keyOf(own)) + checksumOf(listed.sort().join(' '))
 }
 
-/** Whether a node has other peers than `before`, and another address or none. It may then be a clone. */
+/**
+ * Compares two fingerprints: true if the peers have changed, and the node's address has changed or is unset. The node
+ * may then be a clone.
+ */
 export function isElsewhere (now: string, before: string): boolean {
   const [address, peers] = [now.slice(0, DIGITS), now.slice(DIGITS)]
   const none = checksumOf('')

@@ -3,7 +3,7 @@
  * bytes are sent as data. See `spec/wire.md`, "TLS".
  */
 
-/** The numbers of RFC 8446. */
+/** The TLS alert codes of RFC 8446. */
 export const alerts = {
   badCertificate: 42,
   wrongPurpose: 43,

@@ -1,4 +1,4 @@
-/** The side of TLS that dials. */
+/** Outbound TLS connections. */
 import { once } from 'node:events'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'

@@ -37,7 +37,10 @@ const readOptions = optionsOf<WebSocketTransportOptions>('any option')({
 
 const CONNECTING = 0
 const OPEN = 1
-/** Prefixes an acknowledgement to announce support for the wide window. Older versions parse it as a plus sign. */
+/**
+ * Prefixes an acknowledgement to announce that this side accepts the larger flow-control window (see
+ * `MessageStream.widen()`). Older versions read it as the number's sign, and so ignore it.
+ */
 const WIDE = '+'
 
 /**
@@ -51,15 +54,16 @@ export function webSocketTransport (options: WebSocketTransportOptions = {}): Tr
 }
 
 /**
- * A stream of bytes over a WebSocket, which no other code may use. Both sides must be such streams. To be called before
- * the first message can arrive: for one that was accepted, when it is handed over. Fails if the socket is closed before
- * both sides have ended. No message has more than 16 KiB.
+ * A stream of bytes over a WebSocket, which no other code may use. Both sides must be such streams. Call it before the
+ * first message can arrive: on a server, as soon as the socket is accepted. Fails if the socket is closed before both
+ * sides have ended. No message has more than 16 KiB.
  */
 export function webSocketStream (socket: WebSocketLike): Duplex {
   // Binary messages carry data, and text messages acknowledgements. A WebSocket cannot be half-closed, so an empty
   // message marks the end.
   const stream = new MessageStream({
-    // A message is no sign of life until it is whole. At 64 kbit/s this takes 2 s, well within `failureTimeoutMs`.
+    // The receiver sees nothing of a message until it is complete. At 64 kbit/s, 16 KiB take 2 s, well within
+    // `failureTimeoutMs`.
     messageBytesMax: 16 * 1024,
     send (message) {
       socket.send(typeof message === 'number' ? `${WIDE}${message}` : message ?? new Uint8Array(0))

@@ -47,7 +47,7 @@ export const archive = command({
     const doubt = forms[0] && secretWarning(textOf(forms[0]), secretFile ?? 'QUORUM_LEVEL_SECRET')
     if (doubt !== undefined) output.note(doubt)
     const stop = shutdownSignal()
-    // Node.js resets the SIGHUP handling that nohup has set.
+    // Ignore SIGHUP without a terminal: nohup does that too, but Node.js undoes it.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const plan = { text, data, peers, tls, folder, options: { key, ...retention } }
     for (let tries = 1; ; tries++) {
@@ -78,7 +78,7 @@ interface Attempt {
   readonly hasOtherForm: boolean
 }
 
-/** Keeps the archive until `stop` aborts, or until the nodes have refused this form of the secret. */
+/** Runs the archive until `stop` aborts, or until the nodes have refused this form of the secret. */
 async function follow (
   { text, data, peers, tls, folder, options }: Plan, { secret, hint, isQuiet, hasOtherForm }: Attempt,
   output: Output, stop: AbortSignal

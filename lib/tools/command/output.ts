@@ -34,7 +34,7 @@ export class Output {
 
   get isTerminal (): boolean { return this.#out.isTTY === true }
 
-  /** Whether standard output is a file, so that no piped command shares the terminal. */
+  /** Whether standard output is a file. If so, no other command of a pipeline shares the terminal. */
   get isFile (): boolean {
     // `bigint` avoids a Node.js bug: after a plain stat of a pipe, the next import resolves no symlinks, which pnpm
     // needs.

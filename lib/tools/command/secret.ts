@@ -6,7 +6,7 @@ import { UsageError } from './command.ts'
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
-/** Null if the bytes are binary. Windows PowerShell saves UTF-16. */
+/** Detects the text encoding; null for binary data. Windows PowerShell saves UTF-16. */
 export function encodingOf (bytes: Buffer): TextEncoding | null {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
   if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes[2] === 0) return 'utf-16be'
@@ -47,7 +47,10 @@ export function isLongEnough (secret: Buffer): boolean {
   }
 }
 
-/** Configuration syntax that may be in a secret by mistake, but is never removed. Base64 padding is no assignment. */
+/**
+ * Configuration syntax that may be in a secret by mistake, but is never removed. The `=` of base64 padding does not
+ * count as an assignment.
+ */
 const CONFIG_SYNTAX: ReadonlyArray<readonly [name: string, pattern: RegExp]> = [
   ['a comment', /\s#|^#.*\s|(^|\s)(;|\/\/) |^[\da-f]{32,}#/i],
   ['a leading NAME=', /^(export |set |\$env:)?[a-z_][\w.-]{2,} *= *[^=\s]/i],

@@ -14,7 +14,7 @@ const shared = {
   'tls-servername': { value: 'NAME', what: 'verify NAME instead of the host (default: QUORUM_LEVEL_TLS_SERVERNAME)' }
 } as const
 
-/** For a command that only connects. */
+/** The TLS flags of a command that only connects. */
 export const tlsOptions = {
   tls: { what: 'use TLS; implied by the other --tls-* flags (default: QUORUM_LEVEL_TLS)' },
   ...shared

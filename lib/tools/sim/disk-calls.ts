@@ -9,7 +9,7 @@ export interface DiskBehaviour {
   writeMs: number
   /** The maximum extra latency of an fsync. */
   syncMs: number
-  /** The probability that the store begins a new log file with a write. */
+  /** The probability that the store rotates its log file before a write. */
   fileChanges: number
   /** Whether a power cut may lose arbitrary unsynced writes, rather than a suffix of each log file. */
   holes: boolean

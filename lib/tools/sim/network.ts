@@ -207,7 +207,7 @@ export class SimSession implements Session {
     })
   }
 
-  /** A machine that has been restarted answers with a reset. */
+  /** Simulates a ping. A machine whose process has restarted answers with a connection reset. */
   ping (onAnswer: () => void): void {
     const { fabric, process: here } = this.owner
     const other = this.other as SimSession

@@ -10,7 +10,7 @@ interface Event {
   readonly idleMs?: (() => number) | undefined
 }
 
-/** One skip of idle time is within these bounds. The upper one lets `run()` ask `done()` now and then. */
+/** The bounds for one skip of idle time. The upper one ensures that `run()` still calls `done()` regularly. */
 const SKIP_MIN_MS = 500
 const SKIP_MAX_MS = 61_000
 /** A skip ends this long before the next event, so that the nodes have renewed their leases by then. */
@@ -92,9 +92,9 @@ export class World {
   }
 
   /**
-   * If only idle events are due for a while, moves them to shortly before the end of that time. To the processes, this
-   * is a pause of all at once, which the failure model allows. A postponed event is not idle, so it runs before the
-   * next skip.
+   * If only idle events are due for a while, moves them to shortly before the end of that time. This looks like a
+   * simultaneous pause of all processes, which the failure model allows. A postponed event is not idle, so it runs
+   * before the next skip.
    */
   #postponeIdle (untilMs: number): void {
     const heap = this.#heap

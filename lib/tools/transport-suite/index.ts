@@ -74,7 +74,7 @@ export function suite (options: TransportTestOptions): void {
     options.test(`${name}: ${what}`, { timeout }, body)
   }
 
-  /** Registers a test twice, on fresh connections, with each side as the `doer`. */
+  /** Registers a test twice, on fresh connections, once with each side as the acting stream, `doer`. */
   const bothWays = (what: string, body: (t: Assertions, doer: Duplex, other: Duplex) => Promise<void>): void => {
     for (const who of ['dialled', 'accepted'] as const) {
       test(`${what}, by the side that ${who}`, async (t) => {

@@ -13,7 +13,7 @@ export interface Named {
 export interface ListedTable extends Named {
   readonly key: readonly string[] | null
   readonly indexes: ReadonlyArray<Pick<IndexReport, 'name' | 'fields' | 'ready' | 'where' | 'failure'>>
-  /** Present only for tables with a description. */
+  /** Present only for tables with a description: the stored JSON Schema of their rows. */
   readonly fields?: readonly DescribedField[]
 }
 
@@ -24,7 +24,7 @@ export interface FoundRow {
   readonly version: string | null
 }
 
-/** A page of rows, or one step of a search for text. */
+/** A page of rows, or the matches from one request of a text search. */
 export interface FoundRows {
   readonly lines: FoundRow[]
   readonly end: {

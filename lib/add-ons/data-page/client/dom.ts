@@ -28,7 +28,7 @@ export function heading (title: Content, ...buttons: Content[]): HTMLElement {
   return box('heading', element('h1', { tabIndex: -1 }, title), box('buttons', buttons))
 }
 
-/** `content` contains the control. */
+/** Labels a control. Pass `content` if other elements wrap or accompany the control. */
 export function labelled (label: string, control: HTMLElement, content: Content = control): HTMLElement {
   control.ariaLabel = label
   return element('label', {}, element('span', {}, label), content)
@@ -60,7 +60,7 @@ export function submit (text: string): HTMLButtonElement {
   return element('button', { className: 'primary' }, text)
 }
 
-/** The result of the last action, or the progress of one. */
+/** The status area, which shows the last action's result or a running action's progress. */
 export const messages = element('div', { id: 'messages', role: 'status' })
 
 /** A click dismisses the message. */

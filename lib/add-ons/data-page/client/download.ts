@@ -14,7 +14,7 @@ const separators = [['commas', ','], ['semicolons', ';'], ['tabs', '\t']] as con
 const csvFormats = new Map(separators.flatMap(([name, separator]) => (['.', ','] as const)
   .map((decimalMark): [string, CsvOptions] => [`CSV: ${name}, 1${decimalMark}5`, { separator, decimalMark }])))
 
-/** The choice holds for all tables, until the page is reloaded. */
+/** The selected CSV format applies to all tables, until the page is reloaded. */
 let chosenFormat = 'CSV: commas, 1.5'
 
 export function downloadButtons (table: ListedTable, find: Find): Content {

@@ -42,7 +42,7 @@ export async function queueView (view: View, queue: QueueReport): Promise<Conten
   ]
 }
 
-/** The first schedules, or with `isAll`, a page of all. */
+/** Lists the first few schedules, or with `isAll`, one page of the full list. */
 async function scheduleList (view: View, queue: QueueReport, isAll: boolean): Promise<Content> {
   const page = isAll ? { after: view.params.get('after'), limit: PAGE_SIZE } : { limit: FIRST_SCHEDULES }
   const { lines, end } =

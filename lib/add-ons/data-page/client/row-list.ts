@@ -1,4 +1,4 @@
-/** One page of the rows that match. A search for text fills it in steps, and can be stopped and continued. */
+/** One page of the rows that match. A text search fills it over several requests, and can be stopped and continued. */
 import { ExactNumber } from '../../../base/exact-number.ts'
 import type { Warning } from '../../http-api/protocol.ts'
 import { counted } from '../../monitor/format.ts'

@@ -73,7 +73,7 @@ function blankOf (value: unknown): unknown {
   return value && Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, blankOf(inner)]))
 }
 
-/** The fields of the operation that stores a draft. */
+/** Converts the editor's input into the `row` and `typed` fields of a put or insert. */
 function fieldsOf ({ row, typed }: Draft, stored: Row): object {
   return { row: roundedAgainst(row, stored), ...typed.length > 0 && { typed } }
 }

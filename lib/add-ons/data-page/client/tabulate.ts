@@ -12,7 +12,7 @@ export interface Download {
   readonly warnings: readonly string[]
 }
 
-/** The key's fields come first, and then those of the description. */
+/** Orders the columns: key fields, then the schema's fields, then any others that the rows have. */
 export function tabulate (table: Shape, rows: readonly FoundRow[]): { columns: string[], records: unknown[][] } {
   const names = new Set(table.fields?.map(({ name }) => name))
   for (const { row } of rows) for (const name of Object.keys(row ?? {})) names.add(name)

@@ -15,7 +15,7 @@ export interface Scan {
   readonly range: Range
   readonly limit?: number | undefined
   readonly reverse?: boolean
-  /** Whether to return empty values. */
+  /** Whether to skip reading values, and return them as empty. */
   readonly keysOnly?: boolean
   /** Adds `ttlMs` to expiring entries. Omit it unless needed, because version 0.5.0 refuses the field. */
   readonly ttl?: true

@@ -35,7 +35,7 @@ export class AffectedQueues {
     return lines.length === 0 ? '' : `\n${[...lines, DELETION_ADVICE].join('\n')}`
   }
 
-  /** It never rejects, because the writes have succeeded. */
+  /** Prints a warning for the affected queues. Never rejects, because the writes have succeeded. */
   async warnOfWrites (client: AdminClient, output: Output): Promise<void> {
     const lines = await this.#lines(client, name => `The keys of the queue ${name} were written as bytes`)
       .catch(() => ['If these keys belong to a queue, they were written as bytes'])

@@ -90,7 +90,8 @@ async function countQueues (client: AdminClient, sublevel: readonly string[], ou
   const add = (report: QueueReport): void => {
     if (sublevel.every((name, i) => report.sublevel[i] === name)) reports.push(report)
   }
-  // Only the route `counts` covers sublevels without confined clients, but version 0.6.0 lacks it.
+  // The route `queues` covers only the sublevels that clients are confined to. `counts` covers any, but version 0.6.0
+  // lacks it.
   const end = sublevel.length > 0 && await client.call('counts', { sublevel }, add).catch((error: Failure) => {
     if (error.code !== codes.notSupported || reports.length > 0) throw error
   })

@@ -57,7 +57,7 @@ export const restoreRange = command({
 
     /** The keys that the last pass skipped because their value differs: the first few, and the total. */
     let inUse = { keys: [] as Buffer[], count: 0 }
-    /** Restores the range, or only counts without a `target`. */
+    /** Restores the range. Without a `target`, it only counts the keys. */
     const pass = async (
       moment: Partial<SourceOptions>, span: Span, what: string, target?: NodeTarget
     ): Promise<RestoredRange> => {

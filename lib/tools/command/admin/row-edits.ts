@@ -12,7 +12,7 @@ import type { Output } from '../output.ts'
 import { printableInLine } from '../printable.ts'
 import { textOf } from '../secret.ts'
 
-/** `given`: JSON, or `-` for standard input. */
+/** Parses a row. `given` is JSON, or `-` for standard input. */
 export async function readRow (given: string, output: Output): Promise<Row> {
   const text = given === '-' ? textOf(await buffer(output.input as AsyncIterable<Uint8Array>)) : given
   const row = parseJson(text ?? '')

@@ -18,7 +18,7 @@ const CELL_LEVELS_MAX = 500
 
 type Pages = AsyncIterable<readonly FoundRow[]> | Iterable<readonly FoundRow[]>
 
-/** The rows of one query, or of all steps of a search. */
+/** Fetches the rows of a query, or of a text search that takes several requests. */
 export class RowListing {
   /** The next page's cursor; null at the end. */
   cursor: string | null = null

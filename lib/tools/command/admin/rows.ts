@@ -191,7 +191,8 @@ async function write (
     ...type === 'del' ? [] : [checks[checked ?? 'nothing']]
   ]
   if (!await confirm(output, plan.join('\n'), options.yes)) return false
-  // Without the idempotency key, a proxy's retry would fail as if nothing had changed.
+  // Without the idempotency key, a request that a proxy repeats would fail, and wrongly report that nothing was
+  // changed.
   await client.call('write', { operations, log: true, idempotencyKey: randomUUID() })
   await output.print({ key, changes }, `${wordings[type].done} ${name}`)
   return true

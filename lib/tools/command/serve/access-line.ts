@@ -5,7 +5,7 @@
  *     right = "read-only" | "sublevel=" name
  *
  * Password generators and people use all characters, so no alphabet tells a secret from other text. A line is refused
- * only if it has no secret, or its rights are plainly wrong. One that may be correct is accepted, with a doubt.
+ * only if it has no secret, or its rights are plainly wrong. One that may be correct is accepted, with a warning.
  */
 import { sublevelPrefix } from '../../../base/sublevel-prefix.ts'
 import { UsageError } from '../command.ts'
@@ -77,7 +77,9 @@ export function readLine (lines: readonly string[], i: number, source: string, i
   return { word, readOnly: rights.includes('read-only'), sublevel, doubt, mayBeWrapped }
 }
 
-/** Whether a list with only this line may have no secret: it is a section, a placeholder, a rule or a comment. */
+/**
+ * Whether a list with only this line may have no secret: it is a section, a placeholder, a separator line or a comment.
+ */
 export function mayBeEmptyTemplate (line: string): boolean {
   return /^([[<;]|\/[/*]|--|[^\p{L}\p{N}]*$)/u.test(line.trim())
 }

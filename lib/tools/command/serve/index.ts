@@ -47,7 +47,7 @@ interface Plan extends NodeSettings {
   /** Null if no data tokens were given. */
   readonly tokens: { readonly list: AccessList, readonly entries: readonly Access[] } | null
   readonly list: AccessList
-  /** Null at the first start of a node that makes the clients' secret itself. */
+  /** The client secrets; null if the node has yet to generate one. */
   readonly clients: readonly Access[] | null
   /** The generated client secret's path; null if secrets were given. */
   readonly secretFile: string | null
@@ -71,9 +71,9 @@ ${environmentHelp}`,
     ['serve /data/db dns:db.default.svc.cluster.local:3000', 'in a StatefulSet, with the secrets in the environment']
   ],
   async run ([directory = '', ...peers], flags, output) {
-    // Before the first await: as process 1 of a container, Node.js ignores a signal that has no listener.
+    // Listen before the first await: as process 1 of a container, Node.js ignores a signal that has no listener.
     const stop = shutdownSignal()
-    // Node.js resets the SIGHUP handling that nohup has set.
+    // Ignore SIGHUP without a terminal: nohup does that too, but Node.js undoes it.
     if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
     const plan = await planOf(directory, peers, flags)
     await mkdir(plan.directory, { recursive: true, mode: 0o700 })

@@ -72,7 +72,7 @@ export class NodeLog implements Logger {
     this.#print(line)
   }
 
-  /** `what`: the part of the process that has failed, if it is not the replicator. */
+  /** Logs an error. `what` names the component that has failed, if it is not the replicator. */
   failure ({ message, code }: Error & { code?: unknown }, what?: string): void {
     const text = `${what === undefined ? '' : `${what}: `}${inFlagTerms(this.#withNames(message))}`
     if (typeof code !== 'string') this.write('error', text, { event: 'error' })

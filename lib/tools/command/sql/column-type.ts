@@ -44,7 +44,10 @@ export class ColumnType {
     return this.#isJson ? 1 : [...this.#children.values()].reduce((sum, { type }) => sum + type.width, 1)
   }
 
-  /** Takes the type from the field's descriptions, one for each form of row that has it. Call it before `add()`. */
+  /**
+   * Takes the type from the field's descriptions, one for each variant of the row's schema that has it. Call it before
+   * `add()`.
+   */
   declare (descriptions: Description[]): void {
     this.#declared = describedKind({ anyOf: descriptions })
     if (this.#declared === undefined) return

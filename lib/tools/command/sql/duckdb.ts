@@ -59,7 +59,10 @@ export async function loadDuckDb (): Promise<DuckDb> {
   })
 }
 
-/** Runs `fn`, adding an upgrade hint to failures of an outdated DuckDB. Some exports work even with that. */
+/**
+ * Runs `fn`, adding an upgrade hint to failures of an outdated DuckDB. The version is not checked first, because some
+ * exports work with an outdated one.
+ */
 export async function explainOutdated<Value> (duckDb: DuckDb, fn: () => Promise<Value>): Promise<Value> {
   try {
     return await fn()

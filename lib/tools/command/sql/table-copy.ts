@@ -37,7 +37,7 @@ export class TableCopy {
   readonly table: SqlTable
   rows = 0
   readonly #file: string
-  /** Null if all of the table is exported. */
+  /** The query; null if the whole table is exported. */
   readonly #query: Query | null
   readonly #columns = new Map<string | symbol, Column>()
   readonly #budget = { fields: NESTED_FIELDS_MAX }
@@ -62,8 +62,8 @@ export class TableCopy {
   }
 
   /**
-   * Loads the rows. DuckDB stores each nested field as a column, so wide structs become JSON if unread or too large for
-   * memory.
+   * Loads the rows. DuckDB stores each nested field as a column, so a struct with many fields is loaded as JSON if the
+   * query does not read it, or it does not fit in memory.
    */
   async load (connection: Connection): Promise<void> {
     const columns = this.#namedColumns()
