@@ -9,7 +9,7 @@ const causes: Readonly<Record<string, string>> = {
   EPIPE: 'the other side has cut the connection',
   ETIMEDOUT: 'no answer. Is the machine up, and does a firewall let this through?',
   EHOSTUNREACH: 'that machine cannot be reached',
-  ENETUNREACH: 'there is no way to that network',
+  ENETUNREACH: 'there is no route to that network',
   ENOTFOUND: 'there is no such name',
   ENODATA: 'that name has no such records',
   EAI_AGAIN: 'no DNS server answers'

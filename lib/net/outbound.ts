@@ -216,7 +216,7 @@ export class Outbound implements LinkHandler {
 
     this.#events.onResolve(peer.id)
     if (this.#done) return
-    if (welcome.code === codes.self) throw new WireError('the peer takes us for itself')
+    if (welcome.code === codes.self) throw new WireError('the peer mistakes this node for itself')
     if (welcome.code !== null) return this.#onRefused(welcome.code, peer)
 
     const judge = (): void => { if (!this.#done) this.#judge(link, own, peer) }

@@ -112,7 +112,7 @@ function readPeerName (peer: unknown, what: string, warn: Warn): PeerName | null
   if (kind === 'dns') {
     return { dns: readHost(name, `${what}.dns`), port: readPort(`${what}.port`, port) }
   }
-  if (port !== undefined) throw new TypeError(`The option '${what}' takes no port: SRV records tell it`)
+  if (port !== undefined) throw new TypeError(`The option '${what}' takes no port: SRV records provide it`)
   return { srv: readHost(name, `${what}.srv`) }
 }
 

@@ -13,7 +13,7 @@ export function reasonFor (code: ErrorCode): string {
     case codes.unauthorized:
       return `since their secrets differ, or only one has a secret. ${secretAdvice}`
     case codes.version:
-      return "since one of the two is too old for the other, or its option 'level' keeps it back. Upgrade it"
+      return "since one of the two is too old for the other, or its option 'level' is too low. Upgrade it"
     case codes.queueFull:
       return 'since it has reached its connection limit'
     default:

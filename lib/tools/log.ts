@@ -50,8 +50,8 @@ export async function * readLog (
   if (!(await files.list()).some(name => name.endsWith('.log'))) {
     throw new ReplicatorError(
       codes.notSupported,
-      `There is no log in ${directory}: it is no database of a node, or has the log in itself (option log: ` +
-        "'store'), and that only the node can read"
+      `There is no log in ${directory}: it is not a node's database, or the log is in the store (option log: ` +
+        "'store'), where only the node can read it"
     )
   }
   const nodes = new Map<number, string>()

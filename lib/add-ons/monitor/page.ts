@@ -127,7 +127,7 @@ export function page (status: Status, hasDataPage = false): string {
 <link rel="icon" href="data:,">
 <title>${signs[worstOf([summary, ...remarks])]} ${name}: ${summary.text}</title>
 <style>${new Html(style)}</style>
-<p id="lost" role="alert" hidden>This node does not answer any more. This is how it was.</p>
+<p id="lost" role="alert" hidden>This node does not answer any more. This is its last known state.</p>
 ${hasDataPage ? html`<a id="data" href="admin/">Tables and queues</a>` : null}<main>
 <header>${headline(summary)}
 <p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>

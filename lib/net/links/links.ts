@@ -329,6 +329,6 @@ function uncopiedError (bytes: number): ReplicatorError {
   return new ReplicatorError(
     codes.tooLarge,
     `This database has an entry of ${bytes} bytes, and one of at most ${CHUNK_BYTES_MAX} can be copied: ` +
-      'until it is deleted, a node that needs a copy gets no further'
+      'until it is deleted, a node that needs a copy cannot catch up'
   )
 }

@@ -74,7 +74,7 @@ export class MessageStream extends Duplex {
     if (message instanceof Uint8Array && message.length > 0) this.#onBytes(message)
     else if (typeof message === 'number') this.#onAck(message)
     else if (message === null) this.#onEnd()
-    else this.#fail('a message that is none of ours')
+    else this.#fail('a message of an unknown type')
   }
 
   /**
@@ -171,7 +171,7 @@ export class MessageStream extends Duplex {
 
   #onAck (count: number): void {
     const isPossible = Number.isInteger(count) && count > 0 && count <= this.#inFlightBytes
-    if (!isPossible) return this.#fail('it has taken what was not sent')
+    if (!isPossible) return this.#fail('it acknowledged bytes that were not sent')
     this.#inFlightBytes -= count
     this.#send()
   }

@@ -7,7 +7,7 @@ export const yesOption = { yes: { what: 'do not ask for confirmation (also -y)' 
 export async function confirm (output: Output, plan: string, yes: boolean): Promise<boolean> {
   output.note(plan)
   if (yes) return true
-  if (!output.isInteractive) throw new UsageError('Nothing was changed, since nobody can be asked: add --yes')
+  if (!output.isInteractive) throw new UsageError('Nothing was changed, since a prompt needs a terminal: add --yes')
   if (await output.ask('Go on?')) return true
   output.note('Nothing was changed')
   return false
