@@ -1,6 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
 
-/** Takes the place of the option `autopilot`. */
+/** Refuses the option `autopilot`, which needs a server. */
 export function withAutopilot (): never {
   throw new ReplicatorError(codes.notSupported, "The option 'autopilot' is for servers")
 }

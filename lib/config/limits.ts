@@ -15,9 +15,9 @@ import { handshakeBytesMax } from '../wire/handshake.ts'
 import { MESSAGES_MAX } from '../wire/messages.ts'
 import { OPERATIONS_MAX } from '../wire/operations.ts'
 
-// All limits of this package. Those of the protocol and wire format are imported. Each comment reads "what is limited |
-// what happens beyond it", and a test compares them with docs/reference/limits.md and spec/limits.md. They are comments
-// so that browsers need not load them.
+// All limits of this package. Those of the protocol and wire format are imported. Each limit's comment reads "what is
+// limited | what happens beyond it", and a test compares them with docs/reference/limits.md and spec/limits.md. They
+// are comments so that browsers need not load them.
 
 const KIB = 2 ** 10
 const MIB = 2 ** 20
@@ -39,15 +39,15 @@ export const WRITE_BYTES_LIMIT = 24 * MIB
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 export const optionLimits = {
-  /** a key | LEVEL_TOO_LARGE */
+  /** the size of a key | LEVEL_TOO_LARGE */
   keyBytesMax: { value: 64 * KIB, min: 1, max: MIB },
-  /** a value; unless set, as large as a write | LEVEL_TOO_LARGE */
+  /** the size of a value, by default `writeBytesMax` | LEVEL_TOO_LARGE */
   valueBytesMax: { value: 16 * MIB, min: 1, max: WRITE_BYTES_LIMIT },
-  /** a write, a batch as a whole | LEVEL_TOO_LARGE */
+  /** the size of a write or a whole batch | LEVEL_TOO_LARGE */
   writeBytesMax: { value: 16 * MIB, min: 64, max: WRITE_BYTES_LIMIT },
   /** writes that wait on a node, queued or undecided; and reads that wait | LEVEL_QUEUE_FULL */
   queueMax: { value: 100_000, min: 1, max: 1e7 },
-  /** bytes of the writes that wait on a node; a single write may always | LEVEL_QUEUE_FULL */
+  /** bytes of the writes that wait on a node; a single write is always accepted | LEVEL_QUEUE_FULL */
   queueBytesMax: { value: 64 * MIB, min: 1, max: 2 ** 40 },
   /** how long a write waits | LEVEL_TIMEOUT */
   writeTimeoutMs: { value: 10_000, min: 1, max: TIMER_MS_MAX },
@@ -65,12 +65,12 @@ export const optionLimits = {
   observersMax: { value: 100, min: 0, max: 10_000 },
   /** events that `trace()` gives | the oldest is forgotten */
   traceMax: { value: 512, min: 0, max: 65_536 },
-  /** the log, beside what live members have not applied | whoever has missed more gets a copy */
+  /** the retained log, plus what live members have not applied | a node further behind gets a snapshot */
   logBytesMax: { value: 256 * MIB, min: 64 * KIB, max: 2 ** 50 }
 } as const satisfies Record<string, OptionLimit>
 
 export const fixedLimits = {
-  /** a write of this package that has hidden keys, whatever `writeBytesMax` says | LEVEL_PROTOCOL_ERROR */
+  /** an internal write with hidden keys, regardless of `writeBytesMax` | LEVEL_PROTOCOL_ERROR */
   hiddenWriteBytes: { value: 28 * MIB },
   /** operations of a write | LEVEL_TOO_LARGE */
   operations: { value: OPERATIONS_MAX },
@@ -78,18 +78,17 @@ export const fixedLimits = {
   readItems: { value: WRITE_ITEMS_MAX },
   /** keys in one batch of `clear()` | the next batch */
   clearKeys: { value: 1000 },
-  /** bytes of the keys of such a batch | the next batch */
+  /** bytes of the keys in one batch of `clear()` | the next batch */
   clearBytes: { value: MIB },
   /**
-   * members, witnesses included; so `founders`, too, and one more than `minConsensus` | LEVEL_CHANGE_REFUSED or a
-   * TypeError
+   * members, including witnesses; also `founders`, and `minConsensus` + 1 | LEVEL_CHANGE_REFUSED or a TypeError
    */
   members: { value: MEMBERS_MAX },
   /** entries of `peers` | TypeError */
   peers: { value: MEMBERS_MAX - 1 },
   /** entries of `secret` | TypeError */
   secrets: { value: 8 },
-  /** addresses that a node knows | RangeError, for `addPeer()`; those that were only heard of leave */
+  /** addresses that a node knows | RangeError, for `addPeer()`; addresses learned from peers are evicted */
   addresses: { value: MEMBERS_MAX },
   /** characters of a `name` | TypeError */
   nameChars: { value: 64 },
@@ -97,9 +96,9 @@ export const fixedLimits = {
   hostChars: { value: 255 },
   /** characters of a name in `dns` or `srv` | TypeError */
   dnsChars: { value: 253 },
-  /** peers that are connected, beside members | LEVEL_QUEUE_FULL, the peer tries again */
+  /** connected peers other than observers; members are always admitted | LEVEL_QUEUE_FULL, the peer tries again */
   sessions: { value: MEMBERS_MAX - 1 },
-  /** peers whose starts a node remembers, to know copied disks | the oldest is forgotten */
+  /** peers whose incarnations a node remembers, to detect cloned disks | the oldest is forgotten */
   sightings: { value: 256 },
   /** writes of a node that are sent and undecided | the others queue */
   windowWrites: { value: 4096 },
@@ -109,18 +108,17 @@ export const fixedLimits = {
   observerWindowWrites: { value: 256 },
   /** bytes of these writes, and one write more | the others queue */
   observerWindowBytes: { value: MIB / 2 },
-  /** a write of an observer, if `writeBytesMax` is not less | LEVEL_TOO_LARGE */
+  /** a write of an observer, unless `writeBytesMax` is lower | LEVEL_TOO_LARGE */
   observerWriteBytes: { value: MIB },
-  /** writes in one message to the coordinator, or one larger write | the next message */
+  /** bytes of the writes in one SUBMIT; a larger write goes alone | the next message */
   submitBytes: { value: MIB },
-  /** a group of the log, or one larger write | the next group */
+  /** bytes of one log group; a larger write goes alone | a new group begins */
   groupBytes: { value: MIB },
   /**
-   * entries that are not applied yet: and one group more on the coordinator, twice that on the others | writes wait for
-   * the applying
+   * unapplied entries on the coordinator, plus one group; twice that on other nodes | writes wait for applies
    */
   tailBytes: { value: 32 * MIB },
-  /** what is applied at once, or one larger group | the next batch */
+  /** bytes applied in one batch; a larger group goes alone | the next batch */
   applyBytes: { value: 4 * MIB },
   /** committed entries that wait for the next tick | they are applied at once */
   deferredBytes: { value: 128 * KIB },
@@ -129,11 +127,10 @@ export const fixedLimits = {
    * deferred again
    */
   readTicks: { value: 20 },
-  /** what may be applied and not synced, at most a quarter of the log | a sync */
+  /** bytes applied but not synced, at most a quarter of the log | a sync */
   unsyncedBytes: { value: 4 * MIB },
   /**
-   * the newest writes that are kept to find conflicts of transactions that have read ranges, from the first of these on
-   * | the transaction runs again
+   * recent writes kept to validate range reads, once a transaction has read a range | the transaction runs again
    */
   recentBytes: { value: 16 * MIB },
   /** keys of the newest writes that are kept to find conflicts of all transactions | the transaction runs again */
@@ -141,13 +138,13 @@ export const fixedLimits = {
   /** transactions that wait for their start, unless a node's queueMax is higher | LEVEL_QUEUE_FULL */
   backlog: { value: 250_000 },
   /**
-   * submissions of all nodes without a position, on the coordinator | LEVEL_PROTOCOL_ERROR, the peer is disconnected
+   * submitted writes that the coordinator has not ordered yet | LEVEL_PROTOCOL_ERROR, the peer is disconnected
    */
   incoming: { value: MEMBERS_MAX * 4096 },
   /** bytes of these submissions, and one message more | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
   incomingBytes: { value: MEMBERS_MAX * 8 * MIB },
   /**
-   * bytes of what a member passes on for observers, and has not sent | the observer is disconnected, and connects again
+   * unsent bytes that a member relays for observers | the observer is disconnected, and connects again
    */
   relayedBytes: { value: 8 * MIB },
   /** how far the numbers of a peer's writes may run ahead | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
@@ -158,17 +155,16 @@ export const fixedLimits = {
    */
   epochsAhead: { value: EPOCHS_AHEAD_MAX },
   /**
-   * starts of members whose writes are told apart, and as many of observers | the one that has not written for longest
-   * begins anew
+   * member incarnations whose writes are tracked, and as many of observers | the least recent writer registers again
    */
   origins: { value: ORIGINS_MAX },
-  /** runs of rejected writes that are told apart, for each start of a node | the oldest is forgotten */
+  /** ranges of rejected write numbers remembered per incarnation | the oldest is forgotten */
   rejectedRuns: { value: REJECTED_RUNS_MAX },
   /** an `idempotencyKey` | LEVEL_TOO_LARGE */
   keyBytes: { value: KEY_BYTES_MAX },
   /** idempotency keys that are remembered however old they are | older ones are forgotten after a time */
   keys: { value: KEYS_MAX },
-  /** how long older ones are remembered | they are forgotten */
+  /** how long idempotency keys beyond `keys` are remembered | they are forgotten */
   recentKeysMs: { value: 600_000 },
   /** idempotency keys that are remembered in all | the oldest is forgotten, however recent */
   recentKeys: { value: 131_072 },
@@ -176,7 +172,7 @@ export const fixedLimits = {
   withdrawMs: { value: 2000 },
   /** a frame | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
   frameBytes: { value: 32 * MIB },
-  /** a frame of a peer that is no member | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
+  /** a frame of a peer that is not a member | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
   strangerFrameBytes: { value: 2 * MIB },
   /** messages in a frame | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
   messages: { value: MESSAGES_MAX },
@@ -190,21 +186,21 @@ export const fixedLimits = {
   handshakeMs: { value: 5000 },
   /** how long it takes to connect | LEVEL_TIMEOUT, another attempt */
   dialMs: { value: 5000 },
-  /** the pause before the second attempt to connect | each is twice as long as the one before */
+  /** the pause before the second attempt to connect | each further pause doubles */
   reconnectMinMs: { value: 100 },
-  /** the longest pause between attempts | all others are as long */
+  /** the longest pause between attempts | the pause stops growing */
   reconnectMaxMs: { value: 5000 },
   /** answers that a peer does not read | LEVEL_QUEUE_FULL, the peer is disconnected */
   unreadReplies: { value: 1000 },
-  /** messages that wait for a peer, beside those that have a window | LEVEL_QUEUE_FULL, the peer is disconnected */
+  /** messages queued for a peer, except flow-controlled ones | LEVEL_QUEUE_FULL, the peer is disconnected */
   unreadMessages: { value: 10_000 },
   /** data that are sent on a connection and not confirmed yet; less on a slow link | the sender waits */
   sendWindowBytes: { value: 16 * MIB },
-  /** what a node that is behind gets of the log or of a copy at once, or one larger write | the next round trip */
+  /** one catch-up batch of the log or a snapshot; a larger write goes alone | the next round trip */
   portionBytes: { value: WINDOW_BYTES_MAX },
-  /** what such nodes together get at once beyond 1 MiB each, once for the log and once for copies | smaller portions */
+  /** bytes that all catch-up batches share beyond 1 MiB each, separately for log and snapshots | smaller batches */
   portionsExtraBytes: { value: SHARED_EXTRA_BYTES },
-  /** entries in one read of the log or of a copy, and one group more | the next round trip */
+  /** entries in one read of the log or a snapshot, which one group may exceed | the next round trip */
   decodedEntries: { value: DECODED_ENTRIES_MAX },
   /** groups of the log that a member gets at once | the next message */
   fetchGroups: { value: FETCH_GROUPS },
@@ -214,27 +210,41 @@ export const fixedLimits = {
   clientSecrets: { value: 64 },
   /** unanswered calls of a client; `connect()` queues before that | LEVEL_QUEUE_FULL */
   clientCalls: { value: 2048 },
-  /** bytes of these calls, and of one answer | LEVEL_QUEUE_FULL, or LEVEL_TOO_LARGE */
+  /** bytes of a client's unanswered calls, and of one answer | LEVEL_QUEUE_FULL, or LEVEL_TOO_LARGE */
   clientBytes: { value: 32 * MIB },
-  /** bytes each of all clients' calls, uploads and unread answers | LEVEL_QUEUE_FULL; the worst is disconnected */
+  /**
+   * bytes of all clients' calls, uploads and unread answers, counted separately | LEVEL_QUEUE_FULL; the heaviest client
+   * is disconnected
+   */
   clientsBytes: { value: 256 * MIB },
   /** bytes reserved for the running reads of all clients; one client gets half | the reads wait, and take turns */
   clientsReadBytes: { value: 96 * MIB },
   /** open iterators, snapshots and transactions of a client | LEVEL_QUEUE_FULL; LEVEL_SNAPSHOT_LOST if finished */
   clientHandles: { value: 1280 },
-  /** estimated bytes of those of all clients | for the client that holds most: LEVEL_QUEUE_FULL, LEVEL_SNAPSHOT_LOST */
+  /**
+   * estimated bytes of all clients' iterators, snapshots and transactions | for the client that holds most:
+   * LEVEL_QUEUE_FULL, LEVEL_SNAPSHOT_LOST
+   */
   clientsHandleBytes: { value: 256 * MIB },
   /** open feeds of a client | LEVEL_QUEUE_FULL */
   clientFeeds: { value: 32_768 },
-  /** estimated bytes of the feeds of all clients, at most 40% of the heap | LEVEL_QUEUE_FULL for who holds most */
+  /**
+   * estimated bytes of the feeds of all clients, at most 40% of the heap | LEVEL_QUEUE_FULL for the client that holds
+   * most
+   */
   clientsFeedBytes: { value: 768 * MIB },
-  /** how long one of these, or a connection, may be unused | LEVEL_SNAPSHOT_LOST; feeds and connections resume */
+  /**
+   * how long a client's iterator, snapshot, transaction, feed or connection may be idle | LEVEL_SNAPSHOT_LOST; feeds
+   * and connections resume
+   */
   clientIdleMs: { value: 300_000 },
   /** how long the cluster remembers a client's last writes | the outcome of a lost write stays unknown */
   receiptMs: { value: 600_000 },
   /** how long an ephemeral key of a client lasts without a renewal, by default | it is deleted */
   clientLeaseMs: { value: 15_000 },
-  /** connections of an exchange on one node, beside those to its `peers` | LEVEL_QUEUE_FULL, the other tries again */
+  /**
+   * connections of an exchange on one node, not counting those to its `peers` | LEVEL_QUEUE_FULL, the other tries again
+   */
   exchangeSessions: { value: 4096 },
   /** pieces of a delta that are sent on a connection and not stored yet, and one piece more | the sender waits */
   exchangeWindowBytes: { value: 4 * MIB },
@@ -242,6 +252,6 @@ export const fixedLimits = {
   exchangePieces: { value: 64 },
   /** unfinished deltas that a node keeps for lost connections | the oldest starts over */
   exchangeResumable: { value: 64 },
-  /** how long it keeps one | it starts over */
+  /** how long an unfinished delta is kept | its transfer starts over */
   exchangeResumeMs: { value: 600_000 }
 } as const satisfies Record<string, Limit>

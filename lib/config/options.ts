@@ -18,7 +18,9 @@ export type PeerName =
 /** Dials a peer: like `net.connect(port, host)`. May return a promise. The stream need not emit `connect`. */
 export type Transport = (port: number, host: string) => Duplex | Promise<Duplex>
 
-/** `'db1:3000'`, `'[::1]:3000'`, or the two apart. A port may be a string of digits, as in an environment variable. */
+/**
+ * `'db1:3000'`, `'[::1]:3000'`, or `{ host, port }`. A port may be a string of digits, as in an environment variable.
+ */
 export type PeerAddress = string | { readonly host: string, readonly port: number | string }
 
 /** A port, or the options of `net.Server#listen()`. */
@@ -63,7 +65,7 @@ export interface ReplicatorOptions {
   /**
    * How many **other** live members must hold a write that is called on this node, from 0 to 63: see
    * docs/guarantees.md#when-a-node-dies. Each node may have its own value, and `autopilot` sets it. The node is ready
-   * while so many are live and a majority of the members takes part. A cluster forms only with more nodes than this.
+   * while this many are live and a majority of the members takes part. A cluster forms only with more nodes than this.
    * With too few, the node is never ready.
    * @defaultValue the number of `peers` until a cluster has formed, then all other members that hold data
    */
@@ -133,7 +135,7 @@ export interface ReplicatorOptions {
    */
   failureTimeoutMs?: number | undefined
   /**
-   * How many writes may wait, queued or undecided, and how many reads. A healthy node does not refuse a part of the
+   * How many writes may wait, queued or undecided, and how many reads. A healthy node accepts either all or none of the
    * reads that begin in one turn of the event loop.
    * @defaultValue 100,000
    */
@@ -194,8 +196,8 @@ export interface ReplicatorOptions {
    */
   traceMax?: number | undefined
   /**
-   * A name for people and commands, of at most 64 characters, which no other member has. **A member keeps the name with
-   * which it joined.** Whitespace around it counts as part of it, and gets a warning.
+   * A human-readable name, of at most 64 characters, which no other member has. **A member keeps the name with which it
+   * joined.** Whitespace around it counts as part of it, and gets a warning.
    * @defaultValue `''`
    */
   name?: string | undefined
@@ -213,14 +215,16 @@ export interface ReplicatorOptions {
    */
   sublevel?: string | readonly string[] | undefined
   /**
-   * Join only the cluster with this `stats().cluster`, or its successor by `recover()`, and found none.
+   * The id of the only cluster that this node may join, as in `stats().cluster`. Its successor after `recover()` counts
+   * too. With this option, the node never founds a cluster.
    * @defaultValue any
    */
   cluster?: string | undefined
   /**
    * How many nodes must be present to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or
-   * `srv` peers, a node without it only joins; start exactly this many nodes. With addresses, it needs `minConsensus`
-   * and disables `overwrite`, and this many begin without the missing ones if they are a majority and hold no data.
+   * `srv` peers, a node without this option only joins; start exactly this many nodes. With peers given by address, the
+   * option needs `minConsensus` and disables `overwrite`. This many nodes then begin without the missing peers, if they
+   * are a majority and hold no data.
    * @defaultValue all peers
    */
   founders?: number | undefined
@@ -263,7 +267,8 @@ export interface ReplicatorOptions {
   demotion?: 'auto' | 'off' | undefined
   /**
    * A node that needs all data gets LevelDB's files, where that is safe: see
-   * docs/operations.md#how-a-new-node-gets-the-data. With `'entries'`, this node gives and takes them entry by entry.
+   * docs/operations.md#how-a-new-node-gets-the-data. With `'entries'`, this node sends and receives the data entry by
+   * entry.
    * @defaultValue `'auto'`
    */
   snapshotTransfer?: 'auto' | 'entries' | undefined
@@ -316,7 +321,10 @@ export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted
   readonly autopilot: AutopilotConfig | null
   /** Whether to wait for a directory that another process holds, as a service does. */
   readonly awaitsDirectory: boolean
-  /** Whether to wait for a busy port even if the directory was free. */
+  /**
+   * Whether `listen()` always waits for a busy port. Otherwise it waits only if another process may also have held the
+   * database's directory, as during a reload.
+   */
   readonly awaitsPort: boolean
   /** The protocol level that this node asks an existing cluster to rise to. */
   readonly wantedLevel: number

@@ -49,7 +49,9 @@ export interface TlsOptions
   expiryWarningMs?: number | undefined
 }
 
-/** `true` trusts the authorities that Node.js trusts. A function is called again and again, for renewals. */
+/**
+ * `true` trusts the authorities that Node.js trusts. A function is called repeatedly, to pick up renewed certificates.
+ */
 export type TlsOption = boolean | TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | null
 
 /** The state of the option `tls`. */

@@ -39,7 +39,7 @@ export interface TlsSource {
   /** This source as the option `tls` of a replicator, which then shares it. */
   readonly asOption: TlsOption
   readonly stats: TlsStats
-  /** The first caller gets the warnings. */
+  /** Sets the receiver of warnings. Only the first call counts. */
   warnTo (warn: TlsWarn): void
   /** The configuration for a new connection. Rejects only if there has never been one. */
   current (): Promise<TlsConfig>

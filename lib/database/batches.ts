@@ -13,6 +13,7 @@ export interface StorageGuard {
   checkReads (prefix: Uint8Array, pace: Throttle): Promise<void>
 }
 
+/** The writes in flight and the first failure, shared by all writers of one root database. */
 export class SharedWriteState {
   readonly inFlight = new Set<Promise<void>>()
   /** The first write error since the storage was opened. */

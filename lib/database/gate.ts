@@ -21,8 +21,8 @@ export interface RangeLookup extends Pick<Lookup, 'confirmed'> {
 export interface WriteGate {
   /**
    * Submits one write (see `encodeOperations`), and resolves once it is committed and visible here. Errors have an
-   * `outcome`. `key` is the idempotency key or empty, `level` the required protocol level, and `owns` whether any key
-   * is ephemeral.
+   * `outcome`. `key` is the idempotency key or empty, `level` the required protocol level, and `owns` says whether any
+   * key is ephemeral.
    */
   write (body: Uint8Array, key: string, level: number, owns: boolean): Promise<void>
   /** Runs `fn` as a transaction, for a write that depends on stored data. */

@@ -14,6 +14,7 @@ export type IndexChanges = Array<{ readonly range: WatchedRange, readonly isPut:
 interface WatchedRange {
   readonly from: Uint8Array
   readonly to: Uint8Array
+  /** Null unless the range is indexed, or its index is being loaded. */
   index: Index | null
   deletions: number
   /** `deletions` as of the last read. Deletions that no read follows thus load no index. */
@@ -45,7 +46,7 @@ const KEYS_MAX = BYTES_MAX / KEY_OVERHEAD
 const SHARED_BYTES_MAX = BYTES_MAX / RANGES_MAX
 /** An unread range is dropped after this many changes, and evicted first after this many reads of other ranges. */
 const IDLE_MAX = 2 ** 16
-/** `!`, around the name of a sublevel. */
+/** The character `!`, which surrounds a sublevel's name. */
 const SEPARATOR = 0x21
 
 /**

@@ -125,7 +125,8 @@ export class MergedIterator implements InnerIterator {
   close (): Promise<void> {
     this.#chunk = []
     this.#at = 0
-    // A transaction keeps its closed iterators, and classic-level frees the last read only with the iterator's object.
+    // A transaction keeps its closed iterators, and classic-level frees an iterator's last chunk only when the iterator
+    // is garbage collected.
     const { stored } = this.#options
     this.#options.stored = CLOSED
     return stored.close()

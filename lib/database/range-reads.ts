@@ -43,7 +43,10 @@ const clearBytesMax = fixedLimits.clearBytes.value
 /** A transaction that reads a range with at most this limit may be taking from a queue: see `KeyIndex`. */
 const SHORT_MAX = 100
 
-/** A range with at most this limit is merged with the unapplied writes. For more entries, an apply costs less. */
+/**
+ * A range with at most this limit is merged with the unapplied writes. For more entries, waiting for the apply is
+ * cheaper.
+ */
 const MERGED_MAX = 100
 
 /** The default of classic-level's option `highWaterMarkBytes`. */

@@ -48,6 +48,7 @@ const AFTER_ALL_KEYS = new Uint8Array(64).fill(0xff)
 /** A no-op batch that deletes an unused key, since stores skip empty batches. */
 const NO_CHANGE: readonly Operation[] = [{ type: 'del', key: RESERVED }]
 
+/** A large batch yields to the event loop after this many operations, if the storage has chained batches. */
 const OPERATIONS_PER_TURN = 5000
 
 /** Called after each synced write, which is durable once the result resolves. Null means that it already is. */
@@ -66,7 +67,7 @@ export interface RawRangeOptions {
   isInPieces?: boolean
   /** See `Store.keys()`. */
   within?: KeyRange
-  /** With 'utf8', which the storage must support natively, `iterate()` may return strings. */
+  /** 'utf8' lets `iterate()` return strings instead of bytes. Pass it only if the storage supports it natively. */
   keyEncoding?: Format | undefined
   valueEncoding?: Format | undefined
 }

@@ -24,6 +24,7 @@ export interface WriteLimits {
   writeBytesMax: number
 }
 
+/** A write that is being encoded, with the conditions and `keepTtl` options that remain to be resolved. */
 export class WriteDraft extends OperationsWriter {
   /** The operations with a condition; null if there are none. */
   conditional: Array<{ index: number, isAbsent: boolean, ifValue: unknown, name: Data }> | null = null

@@ -181,6 +181,7 @@ export class TransactionStep {
   /** Whether this call's writes have reached the overlay. */
   hasEntered = false
   onEnter: (() => void) | null = null
+  /** The options objects passed to `hideIn()`. */
   #carriers: Array<{ snapshot?: unknown }> | null = null
   #refs = 0
 

@@ -63,7 +63,7 @@ type Released = 'no' | 'released' | 'purged'
  * TypeScript that their class is one.
  */
 export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEvents> {
-  /** The database that is wrapped: read and write it as before. */
+  /** The wrapped database: read and write it as before. */
   readonly db: T
   readonly #level: AnyLevel
   readonly #settings: Settings
@@ -479,7 +479,7 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   /**
    * A snapshot that sees every write that was acknowledged anywhere before the call; `db.snapshot()` cannot wait, and
-   * gives the state that is applied here.
+   * sees only the writes that are already visible on this node.
    */
   async consistentSnapshot (): Promise<AbstractSnapshot> {
     await this.#lifecycle.until('database')
@@ -526,10 +526,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
 
   /**
    * Closes, and gives the plain database back. With `purge`, everything that the replicator has stored in it is
-   * deleted; then the database must be open. Without, another Replicator on it goes on where this one stopped.
+   * deleted; then the database must be open. Without `purge`, another Replicator on it resumes where this one stopped.
    *
-   * Writes that are in the log and not yet in the data would go with the log: then `purge` rejects with LEVEL_IN_DOUBT,
-   * unless `force` says that the data may be left without them.
+   * Writes that are in the log and not yet in the data would be deleted with the log. In that case `purge` rejects with
+   * LEVEL_IN_DOUBT, unless `force` says that the data may be left without them.
    */
   async release (options: { purge?: boolean, force?: boolean } = {}): Promise<void> {
     const { purge: purged, force } = readReleaseOptions(options)

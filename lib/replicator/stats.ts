@@ -171,7 +171,7 @@ export interface ReplicatorStats {
   /** Null without the option `autopilot`. */
   autopilot: AutopilotStats | null
   scrub: ScrubStats
-  /** What this node waits for before it can be ready; empty if for nothing. */
+  /** What this node waits for before it can be ready; empty if nothing. */
   waitingFor: string
   /** Why this node has stopped taking part; null if it has not. */
   failure: ReplicatorError | null

@@ -6,7 +6,7 @@ import type { Run } from './life/run.ts'
 const WARNING = 'This database has only a part of what was being restored: call restore() again, into this ' +
   'replicator, or begin with an empty directory. Either can delete what was written since'
 
-/** Call it when a node has started. */
+/** Warns if the database holds an unfinished restore. Call it when a node has started. */
 export async function warnOfUnfinishedRestore (
   run: Run, store: Store, directory: Directory | null, warn: (message: string) => void
 ): Promise<void> {

@@ -198,7 +198,7 @@ export class Applier {
 /**
  * Replays the groups from `state.durable` to `state.position` in one synced batch, so that no reader or crash sees a
  * key revert. `lineage` must include these groups. `rows` are the origin rows that may not be durable yet; at startup
- * there are none.
+ * there are none, since all that the store found on opening is durable.
  */
 export async function reapply (
   store: Store,

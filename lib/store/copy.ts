@@ -20,7 +20,7 @@ export const REPLICATED_RANGES =
 
 type DataEntry = readonly [key: Uint8Array, value: Uint8Array]
 
-/** Consecutive entries of the user's data. */
+/** Consecutive entries of `REPLICATED_RANGES`, for a snapshot transfer. */
 export interface DataChunk {
   readonly entries: readonly DataEntry[]
   /** The last key; null if these are the last entries. */
@@ -30,7 +30,7 @@ export interface DataChunk {
 }
 
 /**
- * Reads the user's entries after a key (empty: from the very first), until they take `bytesMax` bytes or reach
+ * Reads the replicated entries after a key (empty: from the very first), until they take `bytesMax` bytes or reach
  * `DECODED_ENTRIES_MAX`; at least one.
  */
 export async function readChunk (store: Store, after: Uint8Array, bytesMax: number): Promise<DataChunk> {

@@ -350,7 +350,10 @@ export class FileLog {
     return needed
   }
 
-  /** Atomically copies `segments`, up to `end`, into one segment that follows `rest`. */
+  /**
+   * Atomically copies `segments`, up to `end`, into one segment that follows `rest`. The originals may be freed
+   * afterwards.
+   */
   async #merge (segments: readonly LiveSegment[], rest: readonly LiveSegment[], end: EntryId): Promise<LiveSegment> {
     const { id, base } = (segments[0] as LiveSegment).segment
     const groups = (await this.#read(base.position + 1, Infinity)).filter(group => lastPosition(group) <= end.position)

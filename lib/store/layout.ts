@@ -33,6 +33,11 @@ import { isReserved, RESERVED } from './keys.ts'
 const ID_BYTES = 16
 const LOG_ID_BYTES = 8
 
+/**
+ * The byte after `RESERVED` in each record's key. Error messages use these names: `vow` is the Paxos promise, `copy` a
+ * snapshot transfer's progress, `sighting` a peer's incarnation, `keyed` an idempotency key, `part` an observer's
+ * prefix, and `going` a key's expiry.
+ */
 const kinds = {
   identity: 1,
   vow: 2,
@@ -88,7 +93,7 @@ export const localKinds =
   { repair: 0x70, progress: 0x71, overwritten: 0x72, unconfirmed: 0x73, repaired: 0x74, fence: 0x75 } as const
 
 /**
- * The key of a record that belongs to this node alone. It lies behind the expiry index of the highest possible owner,
+ * The key of a record that belongs to this node alone. It sorts after the expiry index of the highest possible owner,
  * where 0.2.0 to 0.4.0 never read: they would refuse a new kind. For 0.1.0, see `allowsLocalRecords()`.
  */
 export function localKey (kind: number): Uint8Array {

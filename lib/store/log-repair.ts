@@ -13,8 +13,8 @@ import type { Store } from './store.ts'
 export const logRepair = { check: assertOneWriter, restart: restartLog }
 
 /**
- * Checks the `line` entry that each incarnation appends first. A stale incarnation overwrites it with its next group,
- * which checksums cannot detect.
+ * Checks the `line` entry (a new history id) that each incarnation appends first. A stale incarnation overwrites it
+ * with its next group, which checksums cannot detect.
  */
 async function assertOneWriter (store: Store): Promise<void> {
   const { lineage, base, logFile, copy } = await readStoredState(store)

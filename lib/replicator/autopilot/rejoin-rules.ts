@@ -48,6 +48,11 @@ export interface RejoinFacts {
   readonly hadSuccessor?: boolean
 }
 
+/**
+ * 'set-aside' lets the node restart, and 'expelled' stops it for good. All others mean waiting: for its cluster to be
+ * identified, for a working majority, for `REPAIR_INTERVAL_MS`, or because another node (the successor) has its name,
+ * and is connected or away.
+ */
 export type RejoinVerdict =
   'set-aside' | 'expelled' | 'unknown-cluster' | 'no-majority' | 'too-soon' | 'successor' | 'successor-away'
 

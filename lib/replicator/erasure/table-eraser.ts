@@ -37,7 +37,7 @@ export class TableEraser {
   readonly #location: string
   readonly #waiter: Waiter
   readonly #tail: ManifestTail
-  /** The keys that `#compact()` has written. They contain keys that are being erased. */
+  /** The keys that `#compact()` has written. Each begins with a key that is being erased. */
   readonly #written = new Set<string>()
 
   /** Opens the MANIFEST, which only `erase()` closes. */

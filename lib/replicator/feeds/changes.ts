@@ -67,7 +67,7 @@ export type Change<K, V> = ({ type: 'put', key: K, value: V } & Lasts | { type: 
   site?: string
 }
 
-/** The place of an item in the log. */
+/** The fields that locate a feed item in the log. */
 interface Placed {
   /** Pass this as `since` to resume after this item. */
   position: string

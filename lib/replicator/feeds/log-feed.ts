@@ -15,6 +15,7 @@ export interface LoggedWrite {
 
 /** The writes of one group. */
 export interface Logged {
+  /** The cursor after this group. */
   readonly place: FeedCursor
   readonly number: number
   readonly time: number

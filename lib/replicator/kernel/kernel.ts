@@ -143,7 +143,7 @@ export class Kernel {
   /** The entries that repairs have overwritten on this node. They can be read while it is under repair. */
   overwritten (): ReturnType<Scrubber['overwritten']> { return this.#runner.node.scrubber.overwritten() }
 
-  /** The local and cheap half of `verify()`. */
+  /** Checks only this node's LevelDB tables: the cheap half of `verify()`. */
   checkTables (ranges: readonly KeyRange[] | null, signal: AbortSignal): Promise<void> {
     return this.#runner.node.integrity.checkRanges(ranges, signal)
   }

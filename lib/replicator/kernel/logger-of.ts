@@ -1,4 +1,4 @@
-/** This is no part of `Kernel`, which a page would otherwise bundle for `versioned()` alone. */
+/** Kept out of `Kernel`, which a page would otherwise bundle for `versioned()` alone. */
 import { kernelParts } from './kernel-parts.ts'
 
 /** Where the warnings of a replicator, or of a user's wrapper of one, go. For any other object, the console. */

@@ -91,6 +91,7 @@ export class RawSnapshot {
     return aheadMs > 0 && logTime > this.#parts.internals.env.wall() ? logTime - aheadMs : logTime
   }
 
+  /** Returns a cursor for the group that begins at `first`. */
   placeAt (first: number, done = 0): GroupCursor {
     return { line: lineAt(this.#core.lineageApplied, first - 1) ?? NO_LINE, first, done }
   }

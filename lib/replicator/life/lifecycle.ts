@@ -19,7 +19,7 @@ export type Need =
   | 'node'
   /** Neither an opening nor a restart is under way. The database may be closed, but the node has not failed. */
   | 'feed'
-  /** Autopilot has replaced the node, or has given up. Rejects after the timeout of a read, or of a write. */
+  /** The restarter has replaced the node, or has given up. Rejects after the timeout of a read, or of a write. */
   | 'read' | 'write'
   /** A task would be accepted, or the replicator is closed. Outlasts a closed database and a refused shutdown. */
   | 'task'
@@ -98,7 +98,7 @@ export class Lifecycle implements DatabaseEvents {
     }
   }
 
-  /** Throws why the node has failed, or why the database could not be opened. */
+  /** Throws the error that has failed the node or the opening of the database, if any. */
   assertNotFailed (): void {
     if (this.#run.status === 'failed') throw this.#run.failure
   }

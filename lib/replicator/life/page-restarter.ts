@@ -28,7 +28,7 @@ export class PageRestarter implements Restarter {
   readonly #host: RestarterHost
   readonly #held: HeldCalls
   #logRepair: LogRepair | undefined
-  /** The node that is being replaced, or was last, and why. */
+  /** The node of the current or latest restart, and the reason. */
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
   /** Aborts when the run has ended. */

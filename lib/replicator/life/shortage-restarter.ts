@@ -63,7 +63,7 @@ export class ShortageRestarter implements Restarter {
   readonly reopener: StoreReopener | null
   readonly #host: RestarterHost
   readonly #held: HeldCalls
-  /** The node that is being replaced, or was last, and why. */
+  /** The node of the current or latest restart, and the reason. */
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
   #pauseMs = PAUSE_MS.first

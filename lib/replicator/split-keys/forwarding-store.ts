@@ -9,8 +9,8 @@ import { SplitKeyGuard } from './split-key-guard.ts'
 import type { CheckedPart } from './store-check.ts'
 
 /**
- * Guards the classic-level behind a database that forwards its calls to one, anew for each opening. The guard lies
- * below whatever that database does to keys and values. See `spec/leveldb.md`, "Stores that transform".
+ * Guards the classic-level behind a database that forwards its calls to one, with a new guard for each opening. The
+ * guard lies below whatever that database does to keys and values. See `spec/leveldb.md`, "Stores that transform".
  */
 export class ForwardingStore {
   readonly #root: PrivateLevel

@@ -76,7 +76,9 @@ export class NativeStore {
   readonly call: Methods
   /** classic-level's own methods, which take and give the bytes of the files. Checks and healing use only these. */
   readonly raw: Methods
-  /** False if `call` is known to have other keys or snapshots than `raw`. Then no read can be corrected. */
+  /**
+   * False if an override is known to transform keys, or to use its own kind of snapshot. Then no read can be corrected.
+   */
   sharesKeys = true
   readonly #base: object
   readonly #originals: ReadonlyMap<keyof Methods, () => unknown>
@@ -114,7 +116,10 @@ export class NativeStore {
     return isAsked ? { result } : null
   }
 
-  /** Sets `sharesKeys`, by looking for the first keys of `call` among those of `raw`. */
+  /**
+   * Detects whether a subclass or patch transforms keys, and sets `sharesKeys`: reads a few keys through the overrides,
+   * and looks them up with classic-level's own methods.
+   */
   async compareKeys (): Promise<void> {
     if (this.#hasComparedKeys || !this.overrides('_iterator', '_snapshot')) return
     const snapshot = this.snapshot()

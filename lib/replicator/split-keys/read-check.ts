@@ -44,7 +44,7 @@ export function slicesOf (tables: Iterable<Table>, from: Uint8Array): Slice[] {
   return slices
 }
 
-/** Gives the keys of a slice, with this prefix, for which LevelDB's `get()` and its iterators disagree unnoticed. */
+/** Yields a slice's keys with this prefix on which `get()` and iterators disagree, unless already corrected. */
 export async function * misreadKeys (
   host: ReadCheckHost, slice: Slice, prefix: Uint8Array, pace: Throttle
 ): AsyncGenerator<Misread[]> {

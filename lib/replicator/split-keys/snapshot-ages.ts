@@ -5,7 +5,7 @@ export interface Generation {
 }
 
 /**
- * Tells from the open snapshots of LevelDB, those of reads in progress included, whether it can be splitting keys.
+ * Decides whether LevelDB may be splitting keys, from its open snapshots, including those of reads in progress.
  *
  * A split needs a write that is newer than an open snapshot, and that has reached a table. Only a second write moves a
  * memtable there, so a snapshot is *old* once it has overlapped two. It is *exposed* if the MANIFEST grows while it is
@@ -56,7 +56,10 @@ export class SnapshotAges {
     this.#generations.add(this.#newest)
   }
 
-  /** The MANIFEST has grown. LevelDB runs one compaction at a time, so the end of any ends an exposure. */
+  /**
+   * Called when the MANIFEST has grown. LevelDB runs one compaction at a time, so once any has finished, none that
+   * began under an already closed snapshot is still running.
+   */
   onRecord (isCompaction: boolean): void {
     if (isCompaction) this.onCompactionEnded(this.exposure)
     if (this.#oldest <= this.#begun - 2) this.#exposed = { writes: this.#begun - 2 }

@@ -43,7 +43,7 @@ export class StoreCheck {
   /** The first key that is not checked; null if all are. */
   #next: Uint8Array | null
 
-  /** `earlier`: the tables at the opening before, if all splits since then are known. */
+  /** `earlier`: the tables at the previous opening, if all splits since then are known. */
   constructor (
     part: CheckedPart, watch: StoreWatch, native: NativeStore, location: string, earlier: TablesSummary | null
   ) {

@@ -43,7 +43,7 @@ export const UNTRACED = Symbol.for('quorum-level.untraced')
 /** An internal option: the transaction is an adapter's own, and its function waits for no code of the application. */
 export const OF_ADAPTER = Symbol.for('quorum-level.of-adapter')
 
-/** An internal option: the transaction renews a lease, so on a client it passes earlier writes and their uploads. */
+/** An internal option: the transaction renews a lease, so on a client it overtakes earlier writes and their uploads. */
 export const RENEWAL = Symbol.for('quorum-level.renewal')
 
 /** A first attempt throws this to commit nothing, and queue for the keys that it has read and written. */
@@ -77,7 +77,8 @@ export const BACKLOG_MIN = 32
 
 /**
  * The progress of a queue through its backlog: the calls that had been made when it first committed with many waiting.
- * Later calls make no progress, so under a steady overload the calls time out, and the queue stops growing.
+ * Commits of later calls do not count as progress, so under a steady overload the calls time out, and the queue stops
+ * growing.
  */
 export class QueueProgress implements Progress {
   progressAt = -Infinity
@@ -228,7 +229,7 @@ export class Call implements TimeLimit {
     })
   }
 
-  /** Makes the default timeout count from the backlog's last progress. Null ends that. */
+  /** Extends the call's default timeout whenever `backlog` makes progress. Pass null to stop extending it. */
   waitBehind (backlog: Progress | null): void {
     if (!this.isOver) this.#timer.waitBehind(backlog)
   }
@@ -239,7 +240,10 @@ export class Call implements TimeLimit {
     this.waitBehind(null)
   }
 
-  /** Also drops the reference to the last attempt, whose data would otherwise reach V8's old generation. */
+  /**
+   * Cancels the timer and the abort listener, and drops the reference to the last attempt, whose data would otherwise
+   * reach V8's old generation.
+   */
   close (): void {
     this.#interrupt = null
     this.#timer.cancel()

@@ -96,7 +96,10 @@ async function endWriter (
   }
 }
 
-/** A read-only attempt is always safe to retry, so it need not await the entry's outcome past its own deadline. */
+/**
+ * Settles a read-only attempt that has seen another attempt's writes, once those commit. It wrote nothing, so it can be
+ * discarded at its deadline without knowing their outcome.
+ */
 async function endReader (run: TransactionRun, submitted: Promise<boolean>): Promise<CallResult | null> {
   const holds = await run.call.within(submitted).then(isRepeated => !isRepeated, () => false)
   return holds ? await end(run, run.result) : run.discard()

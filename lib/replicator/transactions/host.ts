@@ -167,7 +167,7 @@ export function transactionsOf (
   })
 }
 
-/** Returns the current history id. Before the log has one, `NO_LINE` makes the transaction retry. */
+/** Returns the history id at the applied position. Before the log has one, `NO_LINE` makes the transaction retry. */
 function lineOf (core: Core | null): string {
   return (core && lineAt(core.lineageApplied, core.applied)) ?? NO_LINE
 }

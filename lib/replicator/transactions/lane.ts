@@ -70,7 +70,7 @@ export class Lane {
     if (this.idleSince !== null) void this.#serve()
   }
 
-  /** Takes over another lane's queued calls, except the first. */
+  /** Takes over another lane's queued calls, except the one that it is about to run. */
   absorb (other: Lane): void {
     for (const waiting of other.#queue.splice(1)) this.add(waiting)
   }
@@ -83,8 +83,8 @@ export class Lane {
     while (this.#sort() > 0) {
       const { call } = this.#queue[0] as Waiting
       const isDue = this.#queue.slice(0, this.#groupMax).some(({ call }) => call.attempts >= OPTIMISTIC_ATTEMPTS)
-      // Claiming costs a round trip, so a quicker function just tries. After a conflict under a claim, the claim still
-      // stands, and a 0.2.0 coordinator would take another probe for its release.
+      // Claiming costs a round trip, so a function that is quicker than that retries without a claim. After a conflict
+      // under a claim, the claim still stands, and a 0.2.0 coordinator would take another probe for its release.
       const asks: boolean = !hasLostTurn && (isDue || call.ranMs > this.#lanes.tripMs)
       const claimed = asks ? await this.#awaitClaim() : null
       const [runs, ended] = await this.#round(claimed)

@@ -5,8 +5,8 @@ import { Conditions } from '../../base/wait.ts'
 import type { Call } from './call.ts'
 
 /**
- * Times how long the cluster has left requests unanswered. A node stays ready early in an outage, when only this
- * distinguishes a stalled queue from a long one.
+ * Times how long the cluster has left requests unanswered. A node stays ready until it notices an outage. Until then,
+ * only this timer shows whether calls wait because of contention or because the cluster is down.
  */
 export class OutageTimer {
   readonly #env: Environment
@@ -41,7 +41,8 @@ export class OutageTimer {
 
   /**
    * Whether an answer is outstanding, and none arrived since the call began, or in the second half of its timeout. An
-   * answer at exactly `calledAt` counts as earlier, since clocks can be coarse.
+   * answer at exactly `calledAt` counts as earlier, since on a coarse clock the caller may have awaited it before
+   * calling.
    */
   covers ({ calledAt, deadline, timeoutMs }: Call): boolean {
     return this.#since !== Infinity && (this.#answeredAt <= calledAt || this.#since < deadline - timeoutMs / 2)

@@ -24,6 +24,7 @@ export interface ReadSnapshot {
   readonly snapshot: AbstractSnapshot | null
   /** The committed writes that belong to this state, and may be missing from the snapshot. */
   readonly overlay: Overlay | null
+  /** The history id at `position`. */
   readonly line: string
   readonly position: number
   /** Whether no later write can have been acknowledged. */

@@ -86,7 +86,10 @@ export class Transactions implements LaneHost {
     }
   }
 
-  /** Accepts the attempt's local result if the observer reaches no peer within half the call's time. */
+  /**
+   * Lets an observer that starts offline accept the attempt's local result. It first waits for a peer, for half the
+   * call's remaining time, or the default timeout if that is less.
+   */
   async #allowOfflineStart ({ call, view }: TransactionRun): Promise<void> {
     const { host } = this
     const isOffline = host.startsOffline?.(Math.min(host.timeoutMs, (call.deadline - host.env.now()) / 2))

@@ -206,8 +206,9 @@ export class DamageDetector implements StoreGuard {
   }
 
   /**
-   * A damaged block can abort the process, even in a compaction that begins with the opening. If the last run may have
-   * ended so, more is checked, in random order, so that the next starts reach the block in a database of any size.
+   * A damaged block can abort the process, even in a compaction that begins with the opening. If that may have ended
+   * the last run, more tables are checked, in random order, so that the next starts reach the block in a database of
+   * any size.
    */
   async #checkAtStart (tables: readonly Table[]): Promise<void> {
     const left = [...tables].sort((a, b) => b.level - a.level)

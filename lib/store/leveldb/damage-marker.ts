@@ -7,13 +7,14 @@ import { syncDirectory, unless, retryIfBusy, writeSynced } from '../system-files
 export const FIRST_MANIFEST = 'MANIFEST-000002'
 
 /**
- * The file `damaged`, which says that damage was found in the database beside it. A compaction can hide that damage,
- * so the marker goes only on evidence that another database has taken its place.
+ * The file `damaged`, which says that damage was found in the database beside it. A compaction can hide that damage, so
+ * the marker is deleted only when the database is known to have been replaced.
  */
 export class DamageMarker {
   readonly path: string
   readonly #location: string
 
+  /** `directory` is the node's subdirectory of the database. */
   constructor (directory: string) {
     this.path = join(directory, 'damaged')
     this.#location = dirname(directory)

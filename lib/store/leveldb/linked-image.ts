@@ -15,8 +15,8 @@ import { checkTable } from './table.ts'
 const ATTEMPTS_MAX = 20
 
 /**
- * An image of an open LevelDB at its source: hard links to the tables that its MANIFEST has listed at one moment. They
- * are never opened as a database, which could overwrite the originals.
+ * The sender's image of an open LevelDB: hard links to the tables that its MANIFEST listed at one moment. The links are
+ * never opened as a database, which could overwrite the originals.
  */
 export class LinkedImage implements ImageLayout {
   tables: readonly Table[] = []

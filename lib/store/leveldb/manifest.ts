@@ -157,7 +157,7 @@ export function applyEdit (tables: Map<number, Table>, { added, deleted }: Edit)
 /**
  * The complete records in `bytes`, which were read from the position `start` of the file, where a record ends. A record
  * consists of fragments, none of which crosses the end of a block. An incomplete record at the end, or zeros there, are
- * no damage: LevelDB is writing it, or was when it crashed.
+ * not damage: LevelDB is writing it, or was when it crashed.
  */
 export function * recordsIn (bytes: Uint8Array, start: number): Generator<{ record: Uint8Array, end: number }> {
   let parts: Uint8Array[] = []

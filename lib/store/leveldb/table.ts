@@ -212,7 +212,7 @@ class TableReader {
     this.#pace = pace
   }
 
-  /** At most `READ_BYTES`. The result is valid until the next call. */
+  /** Reads at most `READ_BYTES`. The result is valid until the next call. */
   async read (position: number, length: number): Promise<Uint8Array> {
     if (position < this.#start || position + length > this.#start + this.#filled.length) {
       this.#start = position

@@ -29,7 +29,8 @@ type Mark = Identity & Partial<Record<keyof KeptRecords, Epoch>> & { origin?: Or
 
 /**
  * A file beside the store that records which metadata records the store has held, because LevelDB can lose one
- * silently. It is written, unsynced, after the records are durable, so it may lag but is never ahead.
+ * silently, and a lost record looks like one never written. The file is written, unsynced, after the records are
+ * durable, so it may lag but is never ahead.
  */
 export class Watermark {
   /** Whether LevelDB's files were replaced after the watermark was written, as by a restore. */
@@ -39,6 +40,7 @@ export class Watermark {
   #mark: Mark | null = null
   #origin: Origin | undefined
 
+  /** `directory` is the node's subdirectory of the database. */
   constructor (directory: string) {
     this.#directory = directory
     this.#path = join(directory, 'watermark')
@@ -85,7 +87,7 @@ export class Watermark {
     this.#mark = { id, start, origin: this.#origin, hasPeers: false }
   }
 
-  /** Returns whether there is something to save. */
+  /** Notes the epochs of these durable records, and returns whether there is something to save. */
   raise (durable: KeptRecords): boolean {
     const mark = this.#mark
     if (mark === null) return false
