@@ -18,7 +18,7 @@ export function withAutopilot (settings: Settings, options: ReplicatorOptions): 
   }
   const { members, deadAfterMs } = readAutopilot(autopilot)
   if (settings.name === '') {
-    throw new TypeError("The option 'autopilot' needs the option 'name': by that, a node finds its place again")
+    throw new TypeError("The option 'autopilot' needs the option 'name': it identifies a node that rejoins")
   }
   for (const option of ['founders', 'replaces', 'overwrite', 'minConsensus'] as const) {
     if (options[option] !== undefined) throw new TypeError(`Leave the option '${option}' out: 'autopilot' decides that`)

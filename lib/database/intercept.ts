@@ -286,7 +286,7 @@ function register (root: PrivateLevel, prefix: string): () => void {
     if (other.startsWith(prefix) || prefix.startsWith(other)) {
       throw new ReplicatorError(
         codes.alreadyWrapped,
-        'This database, a part of it, or what it is a part of has a replicator already: use that one, ' +
+        'This database, one of its sublevels, or its parent has a replicator already: use that one, ' +
           'or release() it first. Under hot reloading, keep it on globalThis'
       )
     }

@@ -98,7 +98,7 @@ export class NodeDirectory implements Directory {
       await this.#remove(held.name)
       await removeIfEmpty(this.#directory)
     } catch (error) {
-      this.#onError(nonFatalError('That this node has ended could not be noted', error))
+      this.#onError(nonFatalError('The directory of this node could not be released', error))
     }
   }
 

@@ -117,7 +117,7 @@ export class ShortageRestarter implements Restarter {
     const reason = isFull
       ? `the disk is full, and this node restarts when there is room (${cause.message})` +
         (autopilot?.fullDiskAdvice ?? '')
-      : `this node restarts when a shortage of the system has passed (${cause.message})`
+      : `this node restarts when a shortage of system resources has passed (${cause.message})`
     // A start that fails again belongs to the same shortage.
     if (this.#replaced === null || node.core !== null) {
       this.#pauseMs = PAUSE_MS.first

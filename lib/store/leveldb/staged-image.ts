@@ -89,9 +89,9 @@ export class StagedImage {
   async strip (applied: number): Promise<number> {
     const db = await this.#open()
     const [record, ...marks] = await db.getMany([appliedKey, copyKey, repairKey, partKey])
-    if (marks.some(mark => mark !== undefined)) throw new Error('it is no complete state of the database')
+    if (marks.some(mark => mark !== undefined)) throw new Error('it is not a complete state of the database')
     const position = record === undefined ? 0 : decodeApplied(record).position
-    if (position < applied) throw new Error(`it is of position ${position}, and this node has applied ${applied}`)
+    if (position < applied) throw new Error(`it is at position ${position}, and this node has applied ${applied}`)
     for (const range of LOCAL) await db.clear(range)
     return position
   }
