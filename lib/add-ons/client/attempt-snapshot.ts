@@ -55,7 +55,7 @@ export class AttemptSnapshot implements HeldState, ReadConnection {
     }
   }
 
-  /** Null, or resolves when the reads that the function has not awaited have their answers. */
+  /** Resolves when the reads in flight, which the transaction's function did not await, have finished; null if none. */
   settled (): Promise<unknown> | null {
     return this.#pending.size === 0 ? null : Promise.allSettled(this.#pending)
   }

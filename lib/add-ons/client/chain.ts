@@ -170,8 +170,9 @@ export class Chain implements CacheSource {
   }
 
   /**
-   * Ends the node's first attempt without running a function. The node then queues the transaction for the prefetched
-   * keys and those that the functions last wrote. Resolves with whether the functions may run now.
+   * Enters the node's contention queue, by ending its first attempt without running any function. The node then makes
+   * the transaction wait for the prefetched keys and those that the functions last wrote. Resolves with whether the
+   * functions may run now.
    */
   async #requeue (): Promise<boolean> {
     const { connection, handle, deadline } = this

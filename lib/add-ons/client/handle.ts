@@ -92,7 +92,9 @@ export class ClientHandle implements Handle {
   /** The node's applied position as of its last answer, which covers everything this client has read. */
   get position (): number { return this.#parts.current()?.session.connector.connection?.progress.applied ?? 0 }
 
-  /** Starts a background ping, because a client reconnects only while a call waits, and this call will be refused. */
+  /**
+   * Also reconnects in the background: a client dials only while a call waits, and the caller will now refuse its call.
+   */
   outage (minMs: number): Outage | null {
     const connector = this.#parts.current()?.session.connector
     if (connector?.outageMs == null) return null
@@ -100,7 +102,7 @@ export class ClientHandle implements Handle {
     if (ms < minMs) return null
     if (!this.#isProbing) {
       this.#isProbing = true
-      // The next `outage()` reports why the ping failed.
+      // The next `outage()` reports why connecting failed.
       void Promise.allSettled([this.#parts.connect()]).then(() => { this.#isProbing = false })
     }
     return { ms, waitingFor, canRead: false, canTransact: false }

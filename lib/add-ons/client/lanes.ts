@@ -11,7 +11,7 @@ import { CACHE_BYTES_MAX } from './read-cache.ts'
 const CHAIN_MAX = 256
 /** When chains are slow, a call's deadline may be extended by this fraction of its timeout to match the chain's. */
 export const DEADLINE_SHARE_MAX = 0.25
-/** A commit with more keys than this diverts no calls into its lane. */
+/** A lane claims a commit's keys, so that calls that read them wait for it, only if there are at most this many. */
 const OWNED_KEYS_MAX = 4096
 
 /** An unsettled call of `transaction()` on a client. */

@@ -53,7 +53,9 @@ export interface SendTime extends Instant {
 
 /** The ephemeral keys of a client. They have a TTL, which it renews on whichever node it is connected to. */
 export class ClientLeases {
-  /** The reads of each commit that is under way. A renewal that passed a reader of its key would make it conflict. */
+  /**
+   * The read sets of the commits in flight. A renewal that overtook a commit that read its key would make it conflict.
+   */
   readonly committing = new Set<readonly ReadTracker[]>()
   readonly #env: Environment
   readonly #connector: Connector

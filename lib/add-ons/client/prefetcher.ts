@@ -3,7 +3,7 @@ import type { ReadCache } from './read-cache.ts'
 
 /** After a conflict, the client expects retries until this many transactions have committed on their first attempt. */
 const CALM_COMMITS = 16
-/** Prefetches may wait on the node, and must leave room for other calls in the window of the connection. */
+/** Limits the prefetch requests in flight. They may wait on the node, and must not fill the connection's window. */
 const CALLS_MAX = 128
 
 /** Before a transaction retries, fetches the keys that its last attempt read. One per client. */

@@ -7,7 +7,10 @@ import type { Connector } from './connector.ts'
 import { isInDoubt, withOutcome } from './errors.ts'
 import { RENEWAL_SLOT, Slots } from './slots.ts'
 
-/** How stale the known log age may be. The window for settling a ticket counts from the age stamped on it. */
+/**
+ * The maximum staleness of the log age on a new ticket. A ticket can be settled only for most of a receipt's lifetime,
+ * counted from that age.
+ */
 const FRESH_MS = fixedLimits.receiptMs.value / 10
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [10, 200]
 

@@ -1,14 +1,15 @@
-/** Confirmations arrive unevenly, so the highest estimate of so many turns counts. */
+/** Confirmations arrive unevenly, so the rate is the highest estimate of this many watchdog ticks. */
 const ESTIMATES = 3
 
 /**
- * Measures the rate of a connection's uploads, in bytes per millisecond. It reports one only for a slow link: one on
- * which no upload has ended for as many turns as a node may be silent. Offsets count the bytes of all uploads.
+ * Measures a connection's upload rate, in bytes per millisecond. It reports a rate only for a slow link, on which an
+ * upload has lasted as long as a node may be silent. An offset is a position in the bytes of all uploads, and a "turn"
+ * is one tick of the connection's watchdog.
  */
 export class UploadRate {
   /** The start of the measurement. It moves while the window grows, because until then the window limits the rate. */
   #start = { at: 0, offset: 0, window: 0 }
-  /** The turns since an upload has last ended. */
+  /** The number of watchdog ticks since an upload last finished, or the measurement was restarted. */
   #turns = 0
   #estimates: number[] = []
   /** The rates of the current upload and of the one before it; null for one that has not been slow. */
@@ -33,12 +34,12 @@ export class UploadRate {
     if (window > 1.5 * this.#start.window) this.#start = { at, offset, window }
   }
 
-  /** Counts a turn. Returns the rate, or null unless the link is slow. */
+  /** Counts a watchdog tick. Returns the rate, or null unless the link is slow. */
   onTurn (now: number, offset: number, turnsMax: number): number | null {
     const rate = (offset - this.#start.offset) / (now - this.#start.at)
     this.#estimates = [rate, ...this.#estimates].slice(0, ESTIMATES)
     if (++this.#turns >= turnsMax) return (this.#current = Math.max(...this.#estimates))
-    // A write that has waited behind a slow upload may have too little time left for all those turns.
+    // A write that has waited behind a slow upload may have too little time left to wait for `turnsMax` ticks.
     return this.#previous === null ? null : Math.max(rate, this.#previous)
   }
 }

@@ -18,7 +18,7 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   readonly #store: OldStore
   readonly #location: string | undefined
   readonly #formats: { readonly keyEncoding: string, readonly valueEncoding: string }
-  /** RocksDB stays open, and keeps its lock, if it is closed during a read. */
+  /** The calls in flight, which `_close()` awaits: if closed during a read, RocksDB stays open and keeps its lock. */
   readonly #calls = new Set<Promise<unknown>>()
 
   /** `format` is the store's binary encoding format. */
@@ -137,7 +137,10 @@ export class CompatDatabase<K, V> extends AbstractLevel<Uint8Array, K, V> {
   }
 }
 
-/** A copied store has the original's identity, so with the original's `location` it would take over that log. */
+/**
+ * Throws if `location` is not the store's directory. A copied store has the original's identity, so with the original's
+ * `location` it would take over that log.
+ */
 function assertOwnDirectory (store: OldStore, location: string): void {
   const own = (store as { location?: unknown }).location
   const fs = globalThis.process?.getBuiltinModule?.('node:fs')

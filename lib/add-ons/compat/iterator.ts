@@ -3,7 +3,7 @@ import type { OldIterator } from './old-store.ts'
 
 type Entry = [key: Uint8Array, value: Uint8Array]
 
-/** A store may reserve memory for as many entries as it is asked for. */
+/** The most entries per fetch, because a store may reserve memory for as many as it is asked for. */
 const FETCH_MAX = 1000
 
 /** Reads only with the store's `nextv()`, because RocksDB skips entries when that follows its `next()`. */

@@ -8,7 +8,10 @@ export function noteAdapter (db: object, name: string, kind: AdapterKind): void 
   names.set(db, (names.get(db) ?? new Map(defaults)).set(name, kind))
 }
 
-/** Returns this database's store names plus the defaults, since a store may run on a client. */
+/**
+ * Returns the sublevel names of the session and rate-limit stores on `db`. The default names are always included,
+ * because the node cannot see a store that runs on a client.
+ */
 export function adapterNamesOf (db: object): ReadonlyMap<string, AdapterKind> {
   return names.get(db) ?? defaults
 }

@@ -1,7 +1,7 @@
 /**
- * Orders the concurrent calls on one table or queue within one transaction. Each call has a subject, such as a row.
- * It begins when the earlier calls on its subject have ended, reads beside all others, and writes when all earlier
- * calls have ended. So the calls share their round trips, and take effect as if each had been awaited.
+ * Orders the concurrent calls on one table or queue within one transaction. Each call has a subject, such as a row. It
+ * begins when the earlier calls on its subject have ended, reads concurrently with all others, and writes when all
+ * earlier calls have ended. So the calls share their round trips, and take effect as if each had been awaited.
  *
  * The exception is asynchronous code of the user, which may await any other call of the transaction. While a call waits
  * for such code, it holds up only the later writes of its own subject.
@@ -33,8 +33,8 @@ export class WriteSlot {
   }
 
   /**
-   * Waits for user code, which may itself await later calls. Meanwhile this subject's calls leave the write order, and
-   * its reads proceed. Afterwards the calls rejoin at the end.
+   * Awaits user code, which may itself await later calls. To avoid a deadlock, all calls on the same subject (such as a
+   * row) leave the write order meanwhile, and reads of that subject proceed. Afterwards the calls rejoin at the end.
    */
   async suspend<Result> (pending: Result | PromiseLike<Result>): Promise<Result> {
     if (typeof (pending as PromiseLike<Result> | undefined)?.then !== 'function') return pending as Result

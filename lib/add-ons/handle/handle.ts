@@ -21,7 +21,7 @@ export interface Owner {
   owning (): Promise<AbortSignal>
 }
 
-/** A range of index entries. `prefix` plus an entry's value is a row's key in the root database. */
+/** A range of index entries. `prefix` plus an entry's value is a row's key. All keys are those of the root database. */
 export type Lookup = ArgsOf<'lookup'>
 
 export interface LookupResult {
@@ -40,7 +40,9 @@ export interface Handle {
   readonly isClient: boolean
   /** Only on a client: whether a write may have to wait behind an upload. */
   readonly isUploading?: boolean
-  /** Only on a client, whose ephemeral keys have no owner that the cluster could name. */
+  /**
+   * Only on a client: a human-readable name of this process, since the cluster cannot name a client that holds a lock.
+   */
   readonly processName?: string | undefined
   readonly isClosed: boolean
   readonly isEventual: boolean
@@ -52,13 +54,16 @@ export interface Handle {
   readonly writeTimeoutMs: number
   /** A committed log position, no older than the snapshot that a transaction has just read. */
   readonly position: number
-  /** Only a client has to learn its schema: `value` is 0 until then, and `deferWrites()` makes writes wait for it. */
+  /**
+   * Only on a client: the cluster's schema version. `value` is 0 until a node has reported it, and `deferWrites()`
+   * makes writes wait for that.
+   */
   readonly schema?: { readonly value: number, deferWrites (): void }
   /** Only on an open client: its plain writes, which a transaction waits for. `settled()` is null if there are none. */
   readonly pipeline?: { readonly progressAt: number, settled (): Promise<unknown> | null } | undefined
   /** The hidden space, as far as locks need it. */
   readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'> & {
-    /** Only on a client, which has a separate lease for each lock ticket. */
+    /** Only on a client: returns the lease of one lock ticket, which is independent of the client's other keys. */
     leaseOf? (key: Uint8Array): Owner
   }
   /** A snapshot that is as fresh as a read. Undefined if the store has none, or the node is not ready. */
@@ -68,7 +73,10 @@ export interface Handle {
   followKeys? (
     range: { gte: string, lt: string }, signal: AbortSignal
   ): AsyncIterable<Changed<string, unknown> | Piece<string, unknown>>
-  /** Only on a client, where it saves a round trip. Undefined if the node is older, or the data are too large. */
+  /**
+   * Only on a client: reads index entries and their rows in one round trip. Resolves with undefined if the node is too
+   * old, or the data are too large.
+   */
   lookup? (query: Lookup): Promise<LookupResult | undefined>
   /** Only on a client: rejects if its secret is limited to a sublevel, and warns if the node is too old to tell. */
   assertReachesAllKeys? (caller: string): Promise<void>

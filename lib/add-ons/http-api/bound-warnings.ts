@@ -61,7 +61,7 @@ export async function conversionWarnings (field: IndexField, { name, value, text
     `${now} ${row}. A comparison as text would ${asText}. ${remedy}`)]
 }
 
-/** Warns if a date is compared with a field without dates, as when the tenant field was skipped. */
+/** Warns if a date is compared with a field without dates, as when a query on `[tenant, date]` omits the tenant. */
 export async function noDateWarnings (field: IndexField, text: string): Promise<Warning[]> {
   if ((periodOf(text)?.unit ?? 'year') === 'year') return []
   const found = await field.anyOfType('string')

@@ -14,7 +14,10 @@ import { valueAt } from './row-paths.ts'
 import { hasStoredForm, MILLISECONDS, normalTimeOf, periodOf, TIME_EXAMPLE } from './times.ts'
 import { excerptOf, typeOf } from './typed-values.ts'
 
-/** How many rows are sampled at each end of a table, for hand-typed and for other changes. */
+/**
+ * How many rows are sampled at each end of a table: `typed` to infer the type of text that a person entered, and
+ * `plain` to check the format of a timestamp.
+ */
 export const SAMPLE_ROWS = { typed: 100, plain: 2 } as const
 /** Sampling a range stops after this many characters. */
 const SAMPLE_LENGTH = 2 ** 18

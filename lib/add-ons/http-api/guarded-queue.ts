@@ -5,7 +5,7 @@ import type { Range } from '../queue/storage.ts'
 import { Storage } from '../queue/storage.ts'
 import { assertAllParsable } from './json-memory.ts'
 
-/** A job is serialized for its version, and for the reply. */
+/** How many times a job is serialized: once for its version, and once for the reply. */
 const JOB_ENCODINGS = 2
 
 /** Throws LEVEL_TOO_LARGE if parsing would exhaust the heap, since clients can store any text in a queue. */

@@ -27,7 +27,7 @@ export interface QueryTarget {
 }
 
 export interface IndexedValue {
-  /** Undefined if the key is no row's. Control characters in strings stay escaped. */
+  /** Undefined if the key does not belong to a row. Control characters in strings stay escaped. */
   readonly value: unknown
   readonly position: string
 }

@@ -105,6 +105,7 @@ function onQueue (
   return { prefix: `${within}!${queue}!`, apply: context => apply(context, within) }
 }
 
+/** Applies `change` to the job at a cursor. The condition fails if the job is gone, or differs from `ifVersion`. */
 function onJob (
   address: JobAddress, root: Scope, change: (draft: QueueDraft, job: StoredJob) => Promise<void>
 ): Operation {

@@ -31,7 +31,10 @@ export interface Job {
   readonly isAlwaysLogged?: boolean
   /** Whether the request's JSON is stored, so numbers too large to parse exactly are refused. */
   readonly storesJson?: boolean
-  /** Defaults to collecting any lines in the field `lines`. Null for endless streams. */
+  /**
+   * Where `?reply=json` puts the lines: by default in the field `lines`. Null for an endless stream, which refuses that
+   * format.
+   */
   readonly collection?: Collection | null
   /**
    * Runs the request, reading the store through `reads`. `signal` aborts when the client disconnects, and for `Lines`

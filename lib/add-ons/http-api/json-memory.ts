@@ -21,7 +21,7 @@ const DEPTH_MAX = 64
  * each.
  */
 const KEY_COPIES = 64
-/** An indexed value is in an entry's key and in several maps: the bytes for the value, and for each character. */
+/** The bytes per indexed value, and per character of it. The value is copied into an entry's key and several maps. */
 const [TERM, TERM_CHARACTER] = [512, 16]
 /** Repeated values share one entry, so no more than this many parsed copies of a row are reserved for its terms. */
 const TERM_COPIES_MAX = 8
@@ -137,7 +137,7 @@ function isDigit (code: number): boolean {
   return code >= 0x30 && code <= 0x39
 }
 
-/** The next character that is no white space. */
+/** The next character that is not white space. */
 function codeAfter (json: string, at: number): number {
   while (json.charCodeAt(++at) <= SPACE);
   return json.charCodeAt(at)

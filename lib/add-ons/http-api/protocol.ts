@@ -10,17 +10,17 @@ import type { QueueReport } from '../monitor/queues.ts'
 
 /** Not `Authorization`: a proxy in front of the monitor may want that for its own login. */
 export const TOKEN_HEADER = 'quorum-level-token'
-/** Used in both directions. Frameworks' JSON parsers ignore this type. */
+/** The content type of requests and replies. Frameworks' JSON parsers leave such a body alone. */
 export const CONTENT_TYPE = 'application/x-ndjson'
 
 export const adminLimits = {
-  /** Fits a node's largest write, in base64. */
+  /** The maximum size of a request body. It fits a node's largest write, in base64. */
   requestBytes: 36 * 2 ** 20,
   /** The total bytes that a request's sublevel prefix may add, counted once for each key and bound. */
   prefixBytes: 36 * 2 ** 20,
-  /** Keys or entries of one request. */
+  /** The maximum number of keys or entries in one request. */
   items: 10_000,
-  /** Operations of one `write`. */
+  /** The maximum number of operations in one `write`. */
   operations: 1000,
   /** The default page size. */
   pageItems: 100,
@@ -238,8 +238,8 @@ export interface Replies {
   recover: [line: never, end: { cluster: string, epoch: number, minConsensus: number }]
   locks: [line: HeldLock, end: object]
   queues: [line: QueueReport, end: object]
-  /** The jobs of `dead`, below, are wrapped, because a line with the field `error` ends a reply. */
   counts: [line: QueueReport, end: { isPartial?: true }]
+  /** Each job is wrapped in `{ job }`, because a line with the field `error` would end the reply. */
   dead: [line: { readonly job: DeadJob }, end: object]
   revive: [line: { skipped: string }, end: { changed: number }]
   discard: [line: { skipped: string }, end: { changed: number }]

@@ -11,7 +11,7 @@ export interface Condition extends Pick<Bound, 'value' | 'text'> {
   readonly name: keyof typeof signs
 }
 
-/** `eq` has the plain values of `given`. `last` are the conditions on the field after those. */
+/** `eq` holds the resolved values of `given`. `last` holds the conditions on the next field. */
 export function readAsOf (
   target: QueryTarget, given: readonly unknown[], eq: readonly unknown[], last: readonly Condition[] = []
 ): string | undefined {

@@ -10,6 +10,7 @@ import { adminLimits } from './protocol.ts'
 import type { IdleReaders, RangeReader } from './range-reader.ts'
 import type { RequestMemory } from './request-memory.ts'
 
+/** The bytes to reserve for a read of unknown size. */
 const UNKNOWN_BYTES: number = optionLimits.writeBytesMax.value
 /** The memory of small decoded operations, relative to their size in the log. */
 const LOG_EXPANSION = 32

@@ -103,7 +103,7 @@ export class RequestMemory {
     throw new ReplicatorError(codes.tooLarge, message)
   }
 
-  /** Counts a copy of a sublevel's prefix, which the body has at most once. */
+  /** Charges one copy of a sublevel's prefix. The body contains it at most once, but every stored key repeats it. */
   addPrefix (bytes: number): void {
     if ((this.#prefixBytes += bytes) <= adminLimits.prefixBytes) return this.addExpansion(bytes)
     throw new ReplicatorError(

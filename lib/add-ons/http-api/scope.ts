@@ -100,7 +100,8 @@ export class Scope {
 }
 
 /**
- * Whether a deletion covers all keys. An empty prefix or lower bound is usually an unset variable, and does not count.
+ * Whether a deletion covers all keys, which throws unless `all` is set. An empty prefix or lower bound is usually an
+ * unset variable, so it does not count as a restriction.
  */
 export function takesAll ({ prefix, gt, gte, lt, lte }: Bounds, all: boolean): boolean {
   if ([prefix, gt, gte].some(key => key !== undefined && key.length > 0) || (lt ?? lte) !== undefined) return false

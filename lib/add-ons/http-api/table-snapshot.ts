@@ -32,7 +32,7 @@ export interface ScannedEntry {
   readonly text: string | undefined
 }
 
-/** This is no generator, because a suspended one would keep its last row in memory. */
+/** Iterates an index. It is not a generator, because a suspended one would keep its last row in memory. */
 export interface IndexEntries {
   readonly reader: RangeReader<string>
   next (): Promise<ScannedEntry | undefined>

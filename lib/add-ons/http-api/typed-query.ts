@@ -185,8 +185,8 @@ async function toTimeText (field: IndexField, text: string, period: Period, end:
 }
 
 /**
- * Whether rows have a time as `text`, and none has it as `converted`: an application may store another form, even in a
- * strict table. A bound in another zone is converted all the same, since its text would misjudge hours of other rows.
+ * Whether the index contains the time as `text` but not as `converted`: an application may store another format, even
+ * in a strict table. False for a bound in another time zone, because comparing its text would be off by hours.
  */
 async function isStoredAsWritten (
   field: IndexField, text: string, converted: string, isEquality: boolean
@@ -196,7 +196,10 @@ async function isStoredAsWritten (
   return await field.firstEqual(text) !== undefined && await field.firstEqual(converted) === undefined
 }
 
-/** Warns that a day followed by further conditions matches no timestamps, since it cannot become a range. */
+/**
+ * Warns if a day in `eq` is compared with a field of timestamps. A day is expanded into a range only as the query's
+ * last condition; elsewhere it is compared as a single value, and so misses that day's timestamps.
+ */
 async function dayWarnings (field: IndexField, text: string, { first, last }: Period): Promise<Warning[]> {
   const isNumber = await hasOnlyNumbers(field)
   const found = field.takesBounds

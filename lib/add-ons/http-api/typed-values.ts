@@ -28,9 +28,9 @@ export interface Interpretations {
 }
 
 /**
- * Resolves each typed value of `eq`, such as `7` for a number or a string, to the type that the index contains, and
- * rejects if it contains both. `exists` tells whether a query matches an entry. `read` lists the meanings of a value,
- * given the values resolved before it.
+ * Resolves each hand-typed value of `eq`, such as `7` for a number or a string, to the type that the index contains,
+ * and rejects if it contains both. `exists` tells whether a query matches an entry. `read` lists the meanings of a
+ * value, given the values resolved before it.
  */
 export async function resolveTyped (
   table: StoredTable,
@@ -103,7 +103,7 @@ export function numberJsonOf (text: string): string | undefined {
   return (minus === undefined ? '' : '-') + `0${digits}`.replace(/^0+(?=\d)|\.$/g, '') + exponent
 }
 
-/** Whether a text that is no number was probably meant as one, or as a date: `1,000`, `$5` or `31/01/2026`. */
+/** Whether a text that is not a number was probably meant as one, or as a date: `1,000`, `$5` or `31/01/2026`. */
 export function resemblesNumber (text: string): boolean {
   return /\d/.test(text) && !/\p{L}/u.test(text)
 }

@@ -22,7 +22,10 @@ export type LiveEvent =
 
 export const PUSH_BYTES_MAX = 64 * 1024
 export const PUSH_MUTATIONS_MAX = 100
-/** The name of a placeholder call that replaces a mutation. Servers reject it, unless the original arrived first. */
+/**
+ * The mutator name that a page sends in place of a cancelled or abandoned mutation. The server records that number as
+ * rejected, unless it has already decided the original mutation.
+ */
 export const SKIP = '(skip)'
 
 /** One call of a mutator. */

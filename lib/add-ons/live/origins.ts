@@ -6,8 +6,8 @@ export interface OriginSettings {
 }
 
 /**
- * False if these headers show that the page is of another origin, which holds even where CORS allows every origin.
- * Where they cannot tell, the preflight decides: a push needs one, and `live()` grants none.
+ * Returns false if the headers show a foreign origin, even where CORS allows every origin. If they are inconclusive,
+ * the CORS preflight decides: a push needs one, and `live()` grants none.
  */
 export function isAllowedOrigin (header: (name: string) => unknown, { origins, ownOrigins }: OriginSettings): boolean {
   const text = (name: string): string => String(header(name) ?? '')

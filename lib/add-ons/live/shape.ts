@@ -58,14 +58,15 @@ export interface Range {
   readonly lte?: Buffer
 }
 
+/** The validated `StreamOptions` of one request. */
 export interface Shape {
   readonly user: string
   readonly range: Range
   readonly session: Range | null
   readonly mutators: StreamOptions['mutators']
-  /** Equal for equal ranges. */
+  /** Identifies the range, so that its streams can share one feed. */
   readonly rangeId: string
-  /** Equal for equal users and ranges. */
+  /** Identifies the user and the range. A sealed position is valid only for its scope. */
   readonly scope: string
 }
 

@@ -15,7 +15,7 @@ export interface Sink {
 const LINGER_MS = 1000
 
 function headersOf (status: number): Record<string, string> {
-  // Compression middleware and nginx would hold events back.
+  // `no-transform` and `x-accel-buffering` keep compression middleware and nginx from buffering events.
   const always = { 'cache-control': 'no-store, no-transform', 'x-content-type-options': 'nosniff' }
   if (status === 200) return { ...always, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }
   if (status === 429 || status === 503) return { ...always, 'retry-after': '5' }

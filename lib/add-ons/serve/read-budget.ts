@@ -29,7 +29,7 @@ interface Group {
 
 /**
  * Limits the memory of all clients' running reads. The secret that has reserved least goes first, and its clients are
- * served round-robin.
+ * served round-robin, one read each.
  *
  * Reads also take CPU, and each step of another client's call needs an event loop turn. So a client with queued reads
  * whose answers made a turn slow is throttled for that turn's duration.

@@ -17,12 +17,12 @@ export class ValueSizes {
   /** In units of SMALL_BYTES. Null until there is a large value. */
   #bounds: Uint16Array | null = null
 
-  /** 0 unless the key may have a large value. */
+  /** The upper bound of the key's value size, in bytes; 0 if no large value is recorded. */
   of (key: Uint8Array): number {
     return this.#bounds === null ? 0 : SMALL_BYTES * (this.#bounds[readHash(key) % BUCKETS] as number)
   }
 
-  /** Returns whether the value exceeds the bound that its key had. */
+  /** Records the size of a large value. Returns whether that raised the upper bound for its key. */
   note (key: Uint8Array, bytes: number): boolean {
     if (bytes <= SMALL_BYTES || bytes <= this.of(key)) return false
     this.#bounds ??= new Uint16Array(BUCKETS)
@@ -49,7 +49,7 @@ export class SizeEstimator {
 
   of (key: Uint8Array): number { return this.#sizes.of(key) || this.#unknown }
 
-  /** 0 unless the node has seen a large value for this key. */
+  /** The recorded upper bound of the key's value size; 0 if the node has seen no large value for the key's hash. */
   known (key: Uint8Array): number { return this.#sizes.of(key) }
 
   /** Updates the estimates from one store read. */

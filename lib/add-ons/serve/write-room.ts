@@ -13,7 +13,7 @@ const [OPERATION_BYTES, VALUE_BYTES, PREFIX_BYTES] = [140, 100, 85]
 
 /** The heap that each step of a write adds for one operation. */
 const stepBytes = {
-  /** A minimum. Any excess is measured while decoding. */
+  /** The minimum for a decoded operation. Any excess is measured while decoding. */
   decode: OPERATION_BYTES,
   /** The deadline of an ephemeral key. */
   lease: 160,

@@ -1,6 +1,7 @@
 /**
- * Builds and drops indexes (`spec/tables.md`). A process is `watching` while another advances the build, and otherwise
- * `building`, until the index is `ready` or a row makes the build `failed`.
+ * Builds and drops indexes (`spec/tables.md`). Any process may continue a build that another began. A process is
+ * `watching` while another advances the build, and otherwise `building`, until the index is `ready` or a row makes the
+ * build `failed`.
  */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'

@@ -105,8 +105,8 @@ export class BulkWrite {
   }
 
   /**
-   * Deletes the rows that keep matching until their piece's transaction tests them. If updates can move rows within the
-   * range, a cursor could miss them, so the keys are listed from one snapshot instead.
+   * Deletes each row that matches from the start of the call until its piece's transaction tests it. If updates can
+   * move rows within the range, a cursor could miss them, so the keys are listed from one snapshot instead.
    */
   async del (selection: Selection, most: number): Promise<number> {
     try {

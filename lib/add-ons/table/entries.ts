@@ -4,7 +4,7 @@ import { parseRow } from './keys.ts'
 import { EntryMatcher } from './row-entries.ts'
 import type { TableStorage } from './storage.ts'
 
-/** A stored entry: its key, and its value, which is the key of its row. */
+/** A stored index entry: its own key, and the key of the row that it points to. */
 export type StoredEntry = readonly [entry: string, key: string]
 
 /**

@@ -90,7 +90,7 @@ export async function planEntries (storage: TableStorage, tx: Transaction, reque
     for (const [entry, { index, terms, isExclusive }] of added) {
       const isTaken = isOwnedByOther(entry, key) && (plan.owners.has(entry) || live?.has(entry) === true)
       if (!isTaken) write(entry, isExclusive, key)
-      // A duplicate row that predates the index stays writable.
+      // A row that was a duplicate before the index existed may keep its value, so that it stays writable.
       if (!isTaken || before.has(entry)) continue
       const message = `Another row of the table ${storage.name} already has ${terms.map(nameOf).join(', ')} in the ` +
         `unique index ${quoted(index.name)}`

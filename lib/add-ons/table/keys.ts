@@ -124,7 +124,7 @@ export function decodeKey (fields: readonly string[] | null, key: string): Array
   return values.every(isKeyValue) && encodeKey(values, fields.length) === key ? values : null
 }
 
-/** A letter gives the number of digits, so that 9 sorts before 10. Negative numbers are complemented. */
+/** Prefixes a letter for the number of digits, so that 9 sorts before 10. Negative numbers are complemented. */
 function encodeInteger (value: number): string {
   const digits = String(Math.abs(value))
   if (value >= 0) return `#${String.fromCharCode(0x60 + digits.length)}${digits}`

@@ -2,7 +2,10 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Handle } from '../handle/handle.ts'
 
-/** A client has 1,024 handles. Its transactions and their iterators may use half, and the application needs some. */
+/**
+ * Older nodes allow a client only 1,024 handles. Its transactions and their iterators may use half, and the application
+ * needs some.
+ */
 const LISTINGS_MAX = 128
 
 const semaphores = new WeakMap<object, Semaphore>()

@@ -89,7 +89,10 @@ function byteLength (text: string): number {
   return /[\u0080-\uFFFF]/.test(text) ? toBytes(text).length : text.length
 }
 
-/** Returns the indexes whose entries for this row exceed the remaining budget, without building the entries. */
+/**
+ * Returns the indexes in which the row's entries exceed what the earlier indexes have left of the budget. It builds no
+ * entries.
+ */
 export function overBudget (
   indexes: readonly Index[], key: string, row: Row | undefined, budget: EntryBudget
 ): Index[] {

@@ -17,7 +17,7 @@ export interface Selected {
 
 export interface SelectedPiece extends Selected {
   readonly rejected: string[]
-  /** Whether the byte limit ended the read, without checking for a next row. */
+  /** Whether the read stopped at the byte limit. It is then unknown whether any row follows `last`. */
   readonly isCut: boolean
 }
 

@@ -113,7 +113,7 @@ export class TableStorage {
     return tx?.getMany<string, Value>(keys, { db, ...options }) ?? db.getMany<string, Value>(keys, options)
   }
 
-  /** How many rows `readRows()` is expected to give. */
+  /** The estimated number of rows that fit into one `readRows()`. */
   get fittingRows (): number { return this.#rowReader.fitting }
 
   /**
@@ -134,7 +134,7 @@ export class TableStorage {
     return [textOf(head), ...texts]
   }
 
-  /** Cuts the rows of a `lookup()` as `readRows()` would. */
+  /** Truncates the rows of a `lookup()` to `READ_BYTES`, as `readRows()` does. */
   firstRows ([head, ...texts]: RowTexts): RowTexts {
     return [head, ...this.#rowReader.first(texts)]
   }

@@ -3,7 +3,7 @@ import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 
 const META_SUFFIX = '.table!'
-/** Tools reach no table or queue with a longer prefix. */
+/** The longest prefix of a table or queue that the tools support. */
 export const PREFIX_LENGTH_MAX = 4096
 const SUBLEVELS_MAX = 10_000
 const NAMED_MAX = 20

@@ -11,7 +11,7 @@ import { deadlineBehind } from '../../replicator/transactions/deadline.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { TableStorage } from './storage.ts'
 
-/** Small enough that many callers form several batches, so one's work overlaps another's fsync. */
+/** The maximum batch size. It is small, so that under load one batch is prepared while another is being fsynced. */
 const BATCH_ROWS = 32
 
 /**
@@ -92,7 +92,8 @@ export class WriteBatcher {
   }
 
   /**
-   * Batches only a row's first write, or batches would conflict and reorder. Later writes run separately, oldest first.
+   * Adds a write to a batch, unless another write of its row is unfinished: two batches with the same row would
+   * conflict, and could commit out of order. Such later writes get transactions of their own, oldest first.
    */
   async #start (key: string, call: Call): Promise<unknown> {
     const row = this.#rows.get(key) ?? { first: this.#batcher.add(call), count: 0 }

@@ -50,6 +50,7 @@ interface ReadResult {
 
 interface CallContext extends Pick<PlanRequest, 'toClean'> {
   readonly tx: Transaction
+  /** The call's position in the transaction's write order. */
   readonly turn: WriteSlot
   readonly shared: TableCalls
 }
@@ -57,8 +58,8 @@ interface CallContext extends Pick<PlanRequest, 'toClean'> {
 /** Writes rows and their index entries. It follows the stored definitions, so it also maintains undeclared indexes. */
 export class RowWriter {
   /**
-   * Whether this program has seen its indexes stored. One that is missing later was dropped, and writes must not
-   * recreate it.
+   * Whether this table object has seen all its declared indexes stored. An index that is missing later was dropped, and
+   * writes must not recreate it.
    */
   isDefined = false
   readonly lostIndexes: LostIndexWarning
@@ -186,7 +187,7 @@ export class RowWriter {
 
   /**
    * Puts or deletes rows as the only write of `tx`, which must have read the rows to delete. Only the first `count`
-   * puts are written, whose old rows fit one read. `size` covers old rows and entries.
+   * puts are written, whose old rows fit one read. `size` is the total length of the old rows and the index entries.
    */
   writeAll (
     tx: Transaction, given: readonly RowWrite[], ttlMs: number | undefined, toClean: Index[]

@@ -38,7 +38,10 @@ export function copyState (copy: Copy<any, any, any>): CopyState {
   let snapshot: CopyStateSnapshot = { status: copy.status, error: copy.error, pending: [], rejected: [] }
   let failure: Error | null = null
   let [isReading, isReadDue, isPurged] = [false, false, false]
-  /** Listens for a purge after the mirror has ended, while there are mutations to hide. */
+  /**
+   * An ended mirror receives no messages. This channel still notices a purge, so that the snapshot stops listing the
+   * deleted mutations. It is closed once the lists are empty.
+   */
   let tabs: { close (): void } | undefined
   const hasEnded = (): boolean => copy.status === 'failed' || copy.status === 'closed'
   const unlisten = (): void => {

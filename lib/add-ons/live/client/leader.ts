@@ -59,7 +59,10 @@ function isSlow (promise: Promise<unknown>, ms: number): Promise<boolean> {
   })
 }
 
-/** The one mirror of a database that has a connection, and writes. */
+/**
+ * Runs in the one mirror of a database that holds the connection, and stores the server's stream. The copy is syncing
+ * until a request's `ready` event, and then live until a read fails or the server resets it.
+ */
 export class Leader {
   readonly #store: Store
   readonly #outbox: Outbox | null
@@ -84,7 +87,7 @@ export class Leader {
   #error: Error | null = null
   #heartbeatMs = 0
   #failures = 0
-  /** Whether a server has ever streamed to this copy, which shows that the URL is right. */
+  /** Whether a server has ever streamed to this copy, even in an earlier page, which shows that the URL is right. */
   #hasWorked = false
   /** Starts the next request immediately, unless the current one is still catching up. */
   #startNextRequest = (): void => {}

@@ -31,7 +31,7 @@ export interface OutgoingRequest {
   readonly isProbe?: boolean
   /** `OutboxHead.sent` before this request. */
   readonly sentBefore: number
-  /** The device, if an earlier request had undecided mutations that this one lacks. */
+  /** The device whose progress the stream should report. Set if some in-doubt mutations are not in this request. */
   readonly watched: string | null
 }
 
@@ -57,9 +57,10 @@ const keyOf = (n: number): string => String(n).padStart(16, '0')
 const ageOf = (entry: Entry): number => entry.at === undefined ? 0 : Date.now() - entry.at
 
 /**
- * The mutations of a page. A complete copy always holds the server's data with the pending mutations on top: each step
- * is one batch, under a lock that all tabs share. A mutation is only ever sent under one device and number, also by
- * a restored copy of the profile, so the server can run it once at most.
+ * The mutations of a page. A mutation is unsent, then sent (in doubt), and finally decided; a refused request makes it
+ * unsent again. A complete copy always holds the server's data with the pending mutations on top: each change is one
+ * batch, under a lock that all tabs share. A mutation is only ever sent under one device and number, even by a restored
+ * browser profile, so the server runs it at most once.
  */
 export class Outbox {
   readonly #db: AnyLevel

@@ -11,7 +11,10 @@ export interface Delta {
 /** The state as it is stored, and the head of the outbox, at one moment. */
 export type Records = [state: string | undefined, head: { readonly done: number, readonly last: number } | undefined]
 
-/** A tab of 0.9.0 or earlier keeps unknown fields when it stores the state again, but drops this white space. */
+/**
+ * Marks a stored state as having a fresh nonce. A tab of 0.9.0 or earlier keeps the old nonce when it rewrites the
+ * state, but drops this trailing white space.
+ */
 const SEAL = '\n'
 
 /** Serialises a state with a new nonce. Avoids `crypto`, which a read-only copy must not require. */

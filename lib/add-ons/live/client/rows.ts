@@ -53,7 +53,10 @@ export class Rows<K, V> {
   values: readonly V[] = []
   readonly #range: Range<K, V>
   #rows: Array<Row<K, V>> = []
-  /** Copying these is several times as fast as mapping the rows. No reader gets them, since it might sort them. */
+  /**
+   * The working arrays, since copying them is several times faster than mapping `#rows`. Readers get only copies,
+   * because they might sort them.
+   */
   #keys: K[] = []
   #values: V[] = []
   /** The rows that cannot be decoded, by id. */

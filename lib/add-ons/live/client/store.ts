@@ -131,8 +131,8 @@ export class Store {
   }
 
   /**
-   * Whether another owner has pending mutations, or else, if `wasOwn`, whether the copy is another's or purged. One
-   * that is only being emptied still has its leader's token.
+   * Whether another owner has pending mutations. With `wasOwn`, also true if the copy now has another owner, or was
+   * purged. A reset is not mistaken for a purge, because it keeps the leader's fencing token.
    */
   async isTaken (owner: string, wasOwn: boolean): Promise<boolean> {
     const last = await this.lastMutation()
@@ -143,8 +143,8 @@ export class Store {
   }
 
   /**
-   * Keeps only the outbox of `owner`'s user. The state and the head go first: if the page dies in between, nobody
-   * resumes or trusts what is left.
+   * Deletes the copy, and the outbox too unless it belongs to `owner`'s user. The state is deleted before the data, and
+   * the outbox head before its entries, so that nothing resumes from the remains if the page dies in between.
    */
   async clear (owner: string, signal: AbortSignal): Promise<void> {
     await this.writers.lead(async held => {

@@ -49,8 +49,8 @@ export function sharedStoreOf (db: AnyLevel): BrowserStore | undefined {
 }
 
 /**
- * Any database but IndexedDB is shared within this program only. `keys` are those of the root database: the prefixes of
- * the copy, and the key of the lock's fencing token. `waitMs` is how long to wait for another page.
+ * Creates the lock and channel: across tabs for IndexedDB, and within this program for any other database. `keys` holds
+ * the copy's prefixes and the fencing token's key, in the root database. `waitMs` is how long to wait for another page.
  */
 export function tabsOf<Message> (
   db: AnyLevel, keys: { prefixes: string[], token: string }, onMessage: (message: Message) => void, waitMs?: number

@@ -41,7 +41,7 @@ export interface Description extends Partial<Record<typeof NUMBERS[number], numb
   allOf?: Description[]
 }
 
-/** Undefined if none is stored, or if the text is too long or no JSON object. It never throws. */
+/** Parses a stored description, and never throws. Undefined if it is absent, too long, or not a JSON object. */
 export function readDescription (text: string | undefined): Description | undefined {
   const schema = text !== undefined && text.length <= DESCRIPTION_LENGTH_MAX ? parseRow(text) : undefined
   return schema && subsetOf(schema)
@@ -73,7 +73,7 @@ export function subsetOf (
     result.properties = Object.fromEntries(Object.entries(given.properties).map(([name, each]) => [name, inner(each)]))
   }
   if (isListOf(given.required, name => typeof name === 'string')) result.required = [...new Set(given.required)]
-  // Without `patternProperties`, this keyword would apply to more fields than it did.
+  // The subset drops `patternProperties`, and `additionalProperties` alone would then apply to too many fields.
   if (isObject(given.additionalProperties) && given.patternProperties === undefined) {
     result.additionalProperties = inner(given.additionalProperties)
   }

@@ -88,7 +88,10 @@ export class ElementPairs {
     return together === 'shuffled' ? 'unknown' : order
   }
 
-  /** Whether copies of one element give the same output as the different elements did. */
+  /**
+   * Whether the schema derives the elements' distinguishing values from their positions, as when it numbers them. If
+   * so, an array filled with copies of the first element gives the same output as the real array.
+   */
   async #isSetByPosition (output: Fields[], paths: PathPair): Promise<boolean> {
     if (areEqual(output)) return false
     const other = await this.#outputAfter(paths, array => array.forEach((_, i) => { array[i] = copyOf(array[0]) }))

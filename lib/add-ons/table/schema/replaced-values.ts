@@ -22,8 +22,9 @@ export async function assertNotReplaced (validate: Validate, given: unknown, sus
 }
 
 /**
- * Retries the suspects within the schema's own output, which needs no migration. If a result is the same there, the
- * value was only converted, as from empty text to `null`.
+ * Returns the first suspect that was really overwritten. It sets the suspect values in the schema's own output, which
+ * needs no migration, and validates again. If a result is the same, the schema only converted the value, as from empty
+ * text to `null`.
  */
 async function firstReplaced (validate: Validate, given: unknown, suspects: Suspect[]): Promise<Suspect | undefined> {
   const first = await validate(copyOf(given) as Row)

@@ -24,9 +24,9 @@ export interface UnknownFields {
 }
 
 /**
- * Puts the fields of `stored` that the schema does not know back into `row`, which the schema has made of `given`.
- * A field is unknown if the schema strips it from the stored row. The caller removes one by setting it to `undefined`.
- * Throws if the schema has copied the old value of such a field over a known one that the caller has set.
+ * Puts the fields of `stored` that the schema does not know back into `row`, the schema's output for `given`. A field
+ * is unknown if the schema strips it from the stored row. The caller removes one by setting it to `undefined`. Throws
+ * if the schema has copied the old value of such a field over a known one that the caller has set.
  */
 export async function keepUnknownFields (
   validate: Validate, pairs: ElementPairs, stored: Row, given: unknown, row: Row

@@ -1,4 +1,4 @@
-/** Shared by the validators in `strict/` and `trial/`. */
+/** The interface and helpers that the validators of strict tables (`strict/`) and other tables (`trial/`) share. */
 import type { WriteSlot } from '../../handle/call-order.ts'
 import type { Declaration } from '../definitions.ts'
 import { invalidField, invalidRow } from '../errors.ts'
@@ -13,6 +13,7 @@ export type OnLoss = 'warn' | 'refuse'
 
 /** One attempt of `update()` or `upsert()` on a stored row. */
 export interface RowUpdate {
+  /** The call's position in the transaction's write order. Await user code through its `suspend()`. */
   readonly turn: WriteSlot
   readonly stored: Row
   readonly change: (row: Row) => unknown

@@ -1,4 +1,4 @@
-/** Compares a row with the schema's output for it, ignoring the fields in `stamps`. */
+/** Compares a row with the schema's output for it, ignoring the fields in `stamps` and everything within them. */
 import type { ValuePath } from '../../json.ts'
 import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../../json.ts'
 import type { Row } from '../../keys.ts'

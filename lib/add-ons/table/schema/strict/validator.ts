@@ -202,7 +202,7 @@ function completedBy (result: Validation<Row>, row: Row, stamps: readonly string
   return completed
 }
 
-/** Whether the schema removed the field, rather than setting it to `undefined`. */
+/** Whether the schema stripped the field as unknown. A field that it sets to `undefined` is known to it. */
 function isStripped ({ path, to }: Difference, output: Validation<unknown>): boolean {
   const outer = valueAt((output as { value: unknown }).value, path.slice(0, -1))
   return to === undefined && !Object.hasOwn(outer ?? {}, path.at(-1) as string)
