@@ -49,7 +49,7 @@ export function compatLevel<K = string, V = string> (
   }
   const format = binaryFormatOf(store)
   if ((databases.get(store)?.status ?? 'closed') !== 'closed') {
-    throw new ReplicatorError(codes.alreadyWrapped, 'compatLevel() has this store already: use its first result')
+    throw new ReplicatorError(codes.alreadyWrapped, 'compatLevel() already wraps this store: use its first result')
   }
   const { keyEncoding = copyOf(store.keyEncoding()), valueEncoding = copyOf(store.valueEncoding()) } = options
   const location = locationOf(store, options.location)
@@ -70,7 +70,7 @@ function locationOf (store: OldStore, location: unknown): string | undefined {
     throw new TypeError("The option 'location' must be the path of the store's directory")
   }
   if (store.supports.permanence === true) return location
-  warn("The option 'location' of compatLevel() gives this store no log files, because its data do not outlast it")
+  warn("The option 'location' of compatLevel() gives this store no log files, because it is not persistent")
   return undefined
 }
 

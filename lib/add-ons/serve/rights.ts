@@ -97,7 +97,7 @@ export class Rights {
       throw tooLarge(`A value of ${length} bytes exceeds the nodes' valueBytesMax, ${valueBytesMax}: raise that`)
     }
     if (typeof lasts === 'number' && lasts > TTL_MS_MAX) throw tooLarge(`A TTL exceeds ${TTL_MS_MAX} ms`)
-    if (isReserved(key) && (lasts !== 'owned' || length > 0)) throw denied('The place of a lock must be ephemeral')
+    if (isReserved(key) && (lasts !== 'owned' || length > 0)) throw denied('A lock key must be ephemeral and empty')
     return operation
   }
 
@@ -119,7 +119,7 @@ export class Rights {
 
   #lockKey (key: Uint8Array): Uint8Array {
     this.assertWrites()
-    if (compareBytes(key.subarray(0, LOCKS.length), LOCKS) !== 0) throw denied('This is not the place of a lock')
+    if (compareBytes(key.subarray(0, LOCKS.length), LOCKS) !== 0) throw denied('This is not a lock key')
     return concat(this.#lockPrefix, key.subarray(LOCKS.length))
   }
 }

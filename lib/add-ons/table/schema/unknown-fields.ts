@@ -96,8 +96,8 @@ export async function keepUnknownFields (
 }
 
 export function unpairedIssue (path: ValuePath): Issue {
-  const message = 'The elements of this array have fields that the schema does not know, and nothing shows which ' +
-    'element it has made of which, so those fields could go to the wrong element. Let the schema pass or declare the ' +
+  const message = 'The elements of this array have fields that the schema does not know, and cannot be ' +
+    'matched to its output, so those fields could go to the wrong element. Let the schema pass or declare the ' +
     'fields, or give each element an id'
   return { message, path }
 }
