@@ -34,7 +34,9 @@ export class WriteDraft extends OperationsWriter {
   /** Returns the write with a default lifetime for its puts. Do not use this draft afterwards. */
   withLifetime (lasts: Lifetime | undefined): WriteDraft {
     if (lasts === undefined) return this
-    const draft = Object.assign(new WriteDraft(), { conditional: this.conditional, keeping: this.keepTtlAt })
+    const draft = new WriteDraft()
+    draft.conditional = this.conditional
+    draft.keepTtlAt = this.keepTtlAt
     for (const op of operationsOf(this.finish())) {
       if (op.type === 'put') draft.add(op.key, op.value, op.lasts ?? lasts)
       else draft.add(op.key, null)

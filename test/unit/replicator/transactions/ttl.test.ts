@@ -68,6 +68,18 @@ test('a TTL is read from the snapshot, and counts as a read of its key', { timeo
   t.deepEqual([await db.get('a'), hours(await replicator.timeLeft('a'))], ['2', 3])
 })
 
+test('keepTtl in a chained batch overrides the ttlMs of write()', { timeout }, async (t) => {
+  const { db, replicator } = alone(t)
+  for (const key of ['kept', 'renewed']) await db.put(key, '1', { ttlMs: HOUR })
+  await db.batch()
+    .put('kept', '2', { keepTtl: true })
+    .put('absent', '2', { keepTtl: true })
+    .put('renewed', '2')
+    .write({ ttlMs: 3 * HOUR })
+  const left = await Promise.all(['kept', 'absent', 'renewed'].map(key => replicator.timeLeft(key)))
+  t.deepEqual(left.map(hours), [1, 3, 3])
+})
+
 for (const valueEncoding of ['utf8', 'json', 'buffer']) {
   test(`increment() counts in ${valueEncoding}`, { timeout }, async (t) => {
     const { db, replicator } = alone(t)
