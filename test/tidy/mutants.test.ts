@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'tape'
 import { mutants } from '../sim/mutants/index.ts'
+import { listFiles } from './source.ts'
 
 const timeout = 30_000
 
@@ -14,4 +15,24 @@ test('each planted bug still has a place in the source', { timeout }, async (t) 
       if (places !== 1) t.fail(`${name}: ${places} places in ${file} for ${find}`)
     }
   }
+})
+
+const stripComments = (text: string) => text.replace(/\/\*[^]*?\*\/|\/\/ .*/g, '')
+const namesIn = (file: string) => stripComments(readFileSync(file, 'utf8')).match(/#?\w+/g) ?? []
+
+// A bug that uses a renamed member or function would throw, and so be caught for the wrong reason.
+test('planted bugs use only members and functions that exist', { timeout }, async (t) => {
+  const members = new Set(listFiles('lib').flatMap(namesIn))
+  const unknown = mutants.flatMap(({ name, with: others = [], ...edit }) => {
+    const edits = [edit, ...others]
+    const declared = new Set(edits.flatMap(({ replace }) => replace.match(/#?\w+(?= \(| =>? |\??: )/g) ?? []))
+    return edits.flatMap(({ file, replace }) => {
+      const [code, local] = [stripComments(replace), new Set(namesIn(file))]
+      return [
+        ...code.match(/(?<=\.)[a-z]\w*/gi)?.filter(member => !members.has(member)) ?? [],
+        ...code.match(/#\w+|(?<![.\w])\w+(?=\()/g)?.filter(used => !local.has(used) && !(used in globalThis)) ?? []
+      ].filter(used => !declared.has(used)).map(used => `${name}: ${used}`)
+    })
+  })
+  t.deepEqual(unknown, [])
 })
