@@ -29,7 +29,7 @@ const QUEUE_CAUSES = {
 export const restoreRange = command({
   summary: 'Restores deleted keys of a range, or rows of a table, from an archive into the running cluster. ' +
     'It deletes nothing.',
-  notes: `${environmentHelp} ${nodeHelp} The command reads the archive, not the node. With --table, it updates the ` +
+  notes: `${environmentHelp} ${nodeHelp} The command itself reads the archive. With --table, it updates the ` +
     'indexes, and skips any row whose unique value is taken; the exit code is then 1. It also skips ' +
     'and reports any queue that currently has keys.',
   words: 'FOLDER NODE',
