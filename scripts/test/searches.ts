@@ -145,7 +145,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/database/differential': ['random calls give the same results on a'],
   'unit/database/key-index': ['short reads of a transaction see its snapshot', 'an index has the keys of the store, however its'],
   'unit/net/links/flow': ['flow control: all data arrive, once and in'],
-  'unit/node/expiry': ['a key expires also if a slow disk stores it'],
+  'unit/node/expiry-sweeper': ['a key expires also if a slow disk stores it'],
   'unit/paths/database': ALL,
   'unit/paths/lagging-observer': ALL,
   'unit/paths/late-observer': ALL,

@@ -43,7 +43,7 @@ export const feedMutants: readonly Mutant[] = [
     file: 'lib/core/log/apply-scheduler.ts',
     find: 'return this.#timeApplied }',
     replace: 'return this.#lineage.stamp.time }',
-    test: 'test/unit/core/application.test.ts'
+    test: 'test/unit/core/apply-scheduler.test.ts'
   },
   {
     name: 'a copy that skips what it holds',

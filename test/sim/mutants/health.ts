@@ -1,7 +1,7 @@
 import type { Mutant } from './index.ts'
 
 const health = 'lib/core/members/failure-detector.ts'
-const rules = 'test/unit/core/health.test.ts'
+const rules = 'test/unit/core/failure-detector.test.ts'
 const failover = 'test/sim/failover.test.ts'
 
 /** Of the failure detector. */

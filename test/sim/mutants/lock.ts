@@ -119,7 +119,7 @@ export const lockMutants: readonly Mutant[] = [
     file: 'lib/node/expiry-sweeper.ts',
     find: 'const { swept, appliedAge, applyCount } = this.#tracker',
     replace: 'const { swept, applyCount } = this.#tracker\n    const appliedAge = core.lineageApplied.stamp.age',
-    test: 'test/unit/node/expiry.test.ts',
+    test: 'test/unit/node/expiry-sweeper.test.ts',
     failure: 'no expired key is left'
   },
   {

@@ -4,7 +4,7 @@ import type { Founding } from '../../../lib/core/model/messages.ts'
 import type { View, EpochPromise } from '../../../lib/core/model/view.ts'
 import { noPromise } from '../../../lib/core/model/view.ts'
 import { foundingOf, statusOf } from '../../support/core-parts.ts'
-import { FakeHost, members, view } from './agreement-host.ts'
+import { FakeHost, members, view } from './view-consensus-host.ts'
 
 const timeout = 30_000
 

@@ -3,7 +3,7 @@ import type { StatusMessage } from '../../../lib/core/model/messages.ts'
 import type { View } from '../../../lib/core/model/view.ts'
 import { noPromise } from '../../../lib/core/model/view.ts'
 import { foundingOf, joiningOf, liveOf, viewOf } from '../../support/core-parts.ts'
-import { FakeHost, members, view } from './agreement-host.ts'
+import { FakeHost, members, view } from './view-consensus-host.ts'
 
 // The agreement where the members change, are founders, or recover.
 

@@ -1,9 +1,9 @@
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
-import { Replicator } from '../../../../index.ts'
-import type { SimMachine } from '../../../../lib/tools/sim/cluster.ts'
-import { SimCluster } from '../../../../lib/tools/sim/index.ts'
-import { rejection, verdict } from '../../replicator/trio.ts'
+import { Replicator } from '../../../index.ts'
+import type { SimMachine } from '../../../lib/tools/sim/cluster.ts'
+import { SimCluster } from '../../../lib/tools/sim/index.ts'
+import { rejection, verdict } from '../replicator/trio.ts'
 
 const timeout = 60_000
 
