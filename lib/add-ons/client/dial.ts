@@ -71,7 +71,10 @@ export async function dial (
   }
 }
 
-/** `isPrompt` returns whether it is too early for the node's handshake timeout. */
+/**
+ * `isPrompt` returns whether the dial began only recently. A hang-up that early is not due to the handshake timeout of
+ * the node, so it indicates a node that is too old to serve clients.
+ */
 async function handshake (
   { env, secret, clientId, failureTimeoutMs, leaseMs, pieceBytes }: Dialling,
   link: RpcLink, stream: Duplex, timeoutMs: number, isPrompt: () => boolean

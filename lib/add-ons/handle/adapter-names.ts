@@ -1,4 +1,4 @@
-/** The sublevels of the stores whose keys do not merge between sites, for the warnings of an exchange. */
+/** The kinds of store whose keys do not merge between sites. An exchange warns if it includes their sublevels. */
 export type AdapterKind = 'sessions' | 'rate limits'
 
 const defaults: ReadonlyMap<string, AdapterKind> = new Map([['sessions', 'sessions'], ['rate-limit', 'rate limits']])

@@ -6,7 +6,7 @@ import type { HiddenSpace } from '../../replicator/kernel/hidden.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import type { ArgsOf } from '../../wire/client-messages.ts'
 
-/** A node that is not ready, or a client that no node admits. */
+/** An ongoing period in which this node is not ready, or no node admits this client. */
 export interface Outage {
   readonly ms: number
   readonly waitingFor: string
@@ -80,7 +80,10 @@ export interface Handle {
   lookup? (query: Lookup): Promise<LookupResult | undefined>
   /** Only on a client: rejects if its secret is limited to a sublevel, and warns if the node is too old to tell. */
   assertReachesAllKeys? (caller: string): Promise<void>
-  /** Only on a client: publishes a call on its tracing channel. The transactions within it take `UNTRACED`. */
+  /**
+   * Only on a client: publishes a call on its tracing channel. Give the option `UNTRACED` to the transactions within
+   * the call, so that they are not traced twice.
+   */
   trace?<Result> (operation: 'transaction', call: () => Promise<Result>): Promise<Result>
   /** Writes a warning to the logger or console. The caller must avoid repeats. */
   warn (message: string): void

@@ -20,7 +20,7 @@ export class JsonText {
     return new JsonText(stringifyDeep(value))
   }
 
-  /** In valid JSON, a line break can only be white space. */
+  /** Replaces line breaks, which would split an NDJSON line. This is safe, because JSON strings have no raw ones. */
   constructor (text: string) {
     this.text = text.replace(/[\r\n]/g, ' ')
   }

@@ -26,7 +26,10 @@ export function withStoredDigits (stored: string, row: Row): EditedJson | undefi
   const kept = new Set<string>()
   const added = new Set<number>()
 
-  /** `digits` is `before`, but with the quoted numbers. */
+  /**
+   * Serializes `value`, whose stored version is `before`. `digits` is a copy of `before` in which each number that
+   * JavaScript would write differently is a string of its original text.
+   */
   function write (value: unknown, before: unknown, digits: unknown): string {
     const writeChild = (name: string): string =>
       write(childOf(value, name), childOf(before, name), childOf(digits, name))

@@ -52,7 +52,10 @@ export class Handles {
   readonly counts = { feeds: 0, states: 0 }
   readonly bytes = { feeds: 0, states: 0 }
   readonly #open = new Map<number, Entry>()
-  /** The iterators that have reached their end, oldest first. Another read may have begun since. */
+  /**
+   * The ids of iterators that have reached their end, oldest first, which may be closed to make room. Check
+   * `isFinished` again before closing one, because the client may have resumed reading it.
+   */
   readonly #finished = new Set<number>()
   readonly #owner: HandleOwner
   readonly #now: () => number

@@ -74,8 +74,9 @@ export async function keepUnknownFields (
   }
 
   /**
-   * Records whether the caller changed the unknown field `name`, or the schema copied its old `value` over a known
-   * field.
+   * Detects two ways to lose a caller's edit. If the caller changed the unknown field `name`, whose old `value` is
+   * about to be restored, it goes into `fields.ignored`. If the schema seems to have copied `value` over a known field
+   * that the caller set, that field goes into `suspects`.
    */
   function noteReplaced (target: Row, given: Row, name: string, value: unknown, paths: PathPair): void {
     const path = paths.input
