@@ -314,7 +314,7 @@ function jsonOf (session: object): Stored {
   return JSON.parse(JSON.stringify(session))
 }
 
-/** A session that an older @fastify/session has stored has its id as its generation. */
+/** Returns the token that @fastify/session changes in `regenerate()`. Before 11.2 it stored none, so the id is used. */
 function generationOf (session: Stored, id: string): string {
   return session.__fastifySessionMetadata?.generation ?? id
 }

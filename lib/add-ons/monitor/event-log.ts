@@ -24,7 +24,7 @@ type Names = (ids: readonly string[]) => string
 /**
  * Summarises a trace for an operator who reviews an incident. The details of view changes stay in `trace()`.
  *
- * State changes are never merged across other events, or one pause's end would replace another's.
+ * Identical messages are merged only if they are consecutive, so that each outage keeps its own start and end.
  */
 export function describeEvents (events: readonly TraceEvent[], nameOf: (id: string) => string): Told[] {
   const described: Array<Required<Told>> = []

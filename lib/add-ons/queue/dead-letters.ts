@@ -29,7 +29,7 @@ interface Outlived {
   readonly hasDiedSince?: boolean
 }
 
-/** Ends the `dueKey` of an id's first dead letter. */
+/** A suffix of a dead letter's `dueKey`, which says that its id had no earlier dead letter. */
 const FIRST_DEATH_MARK = '+'
 const encoder = new TextEncoder()
 
@@ -64,7 +64,10 @@ export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: numbe
   draft.put(key, JSON.stringify({ ...outlived, hasDiedSince: true }), Math.max(1, await draft.timeLeft(key)))
 }
 
-/** Records a success of this id. Only the first success after a death reads that death. */
+/**
+ * Records that a job with this id has succeeded, so that `get()` no longer returns the id's earlier dead letters.
+ * Writes nothing if the existing record covers them all.
+ */
 export async function outliveDeaths (draft: QueueDraft, id: string, keepMs: number): Promise<void> {
   const { storage } = draft
   const outlived = await readOutlived(draft, id)
@@ -94,7 +97,7 @@ export async function moveToEarlier (draft: QueueDraft, id: string): Promise<Dea
   return death
 }
 
-/** The death with this cursor, or the latest of this id. */
+/** Finds the dead letter with this cursor or, given a job id, that id's latest dead letter. */
 export async function findDeath (draft: QueueDraft, idOrCursor: string): Promise<DeadLetter | undefined> {
   const { storage } = draft
   if (!isCursor(idOrCursor)) {
@@ -160,7 +163,7 @@ export async function deleteDead (draft: QueueDraft, idOrCursor: string): Promis
   return keys.length > 0
 }
 
-/** The latest deaths of the ids after `after`. */
+/** Reads a page with the latest dead letter of each job id, starting after the id `after`. */
 export async function listLatest (draft: QueueDraft, after: string | undefined, limit: number): Promise<DeadLetter[]> {
   const page: DeadLetter[] = []
   const ids = placesById(draft, after)
@@ -216,7 +219,7 @@ export async function latestAmong (
   return latest
 }
 
-/** Adds a candidate key. Only an id's first or last key can hold its latest dead letter. */
+/** Adds a key to those that may hold an id's latest dead letter. Only the first and last can, so only they stay. */
 export function withPlace (places: string[] | undefined, place: string): string[] {
   return [...places?.slice(0, 1) ?? [], place]
 }
@@ -241,7 +244,10 @@ async function * placesById (
   yield * open
 }
 
-/** Reads an id's candidates for its two newest dead letters, newest first. Only 0.7.0 stores several in `dead`. */
+/**
+ * Reads an id's dead letters in the sublevel `dead`, newest first: up to three, which include the two newest. Only
+ * 0.7.0 stores more than one per id there.
+ */
 async function readLastTwoDeaths (draft: QueueDraft, id: string): Promise<DeadLetter[]> {
   const key = draft.storage.deadPrefix + id
   const [further] = await Promise.all([lastKeys(draft, within(key + DEATH_SEPARATOR), 2), draft.load([key])])

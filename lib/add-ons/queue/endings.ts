@@ -24,7 +24,7 @@ export interface Policy {
 export interface Claim {
   readonly key: string
   readonly text: string
-  /** The handler may mutate this payload, so jobs are stored again from `text`. */
+  /** The parsed job. The handler may mutate its payload, so parse `text` again before storing the job. */
   readonly job: StoredJob
 }
 

@@ -18,7 +18,7 @@ const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
 interface FreeSequences {
-  /** One for each call that adds to the group. */
+  /** The drafts of the transaction's calls that add to the group. Their count sets how many numbers are read ahead. */
   readonly drafts: Set<QueueDraft>
   /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number
@@ -68,7 +68,7 @@ async function firstFree (draft: QueueDraft, group: string, start: number): Prom
   return free.from
 }
 
-/** Finds consecutive free sequence numbers from `start`, ideally one per call. */
+/** Stores in `free` a range of unused sequence numbers at or after `start`: ideally one for each call that adds. */
 async function check (draft: QueueDraft, group: string, start: number, free: FreeSequences): Promise<void> {
   let first = Number.isSafeInteger(start) ? Math.max(1, start) : 1
   for (let wanted = Math.max(1, free.drafts.size); ; wanted *= 2) {
@@ -78,7 +78,7 @@ async function check (draft: QueueDraft, group: string, start: number, free: Fre
   }
 }
 
-/** Checks at least `count` sequence numbers, and records those after the last taken one as free. */
+/** Reads at least `count` sequence numbers from `first` on, and stores the unused ones at their end in `free`. */
 async function read (
   draft: QueueDraft, group: string, first: number, count: number, free: FreeSequences
 ): Promise<void> {

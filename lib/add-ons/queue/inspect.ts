@@ -180,7 +180,10 @@ async function readDue (storage: Storage, tx: Transaction, place: string): Promi
   return dueTimeOf(parseJob(place, text)) ?? 0
 }
 
-/** Returns the earliest due time among jobs that wait for their id, outside its holder's group. */
+/**
+ * Returns the earliest due time among jobs that wait for another job with the same id, or Infinity. Jobs that wait in
+ * that other job's group are not included.
+ */
 async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: readonly string[]): Promise<number> {
   let ids: string[] = []
   await scan(storage, tx, storage.keyAt(SUCCESSOR_PREFIX), EXACT_MAX, id => ids.push(id))

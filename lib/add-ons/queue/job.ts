@@ -43,7 +43,10 @@ export const PLAIN = ''
 export const SUSPECT_CRASHES = 2
 /** Separates the job id from the suffix in a dead letter's cursor. */
 export const DEATH_SEPARATOR = '\0death\0'
-/** A key suffix for plain jobs that must die. A field would not do: 0.6.0 would keep it even after a revival. */
+/**
+ * A key suffix for a job in the plain band that has no attempts left. It is not a field of the job, because 0.6.0 would
+ * keep such a field even after reviving the job.
+ */
 const DYING_MARK = '~dying'
 
 /**
@@ -107,7 +110,10 @@ export function refunded (job: StoredJob): StoredJob {
   return isDying(job) ? job : { ...job, attempts: job.attempts - 1 }
 }
 
-/** Chooses a job's band. Only features that 0.6.0 lacks move it out of the plain band; crashes alone never do. */
+/**
+ * Chooses the band in which a job waits. Workers of 0.6.0 read only the plain band, so a job stays there, even after
+ * crashes, unless it uses a feature that they lack.
+ */
 export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job
   const needsBand = priority !== 0 || (group ?? replace) !== undefined || onDeadFailures > 0
@@ -131,10 +137,13 @@ export function tagOf (text: string): string {
   return (hash & 0x3fffffff).toString(32)
 }
 
-/** A key suffix that identifies running plain jobs, which the id index does not locate. */
+/** The suffix of a running job's key in the plain band: a hash of its id, since the id index omits these keys. */
 export const idMark = (id: string): string => `#${tagOf(id)}`
 
-/** Returns a filter for unprefixed running keys that may hold this plain job. Older workers write no `idMark()`. */
+/**
+ * Returns a test for whether a running job's key, without its sublevel prefix, may belong to this id in the plain band.
+ * Keys from workers before 0.8.0 have no `idMark()`, so they always pass.
+ */
 export function runningKeyMayHave (id: string): (key: string) => boolean {
   const mark = idMark(id)
   return key => key.endsWith(mark) || /^\w+\/\d+$/.test(key)

@@ -14,9 +14,12 @@ export interface Lateness {
   readonly isFailing?: boolean
 }
 
-/** Replaces the group hash in a failing job's lateness mark. */
+/** In a lateness mark, takes the place of the group hash if the job has replaced a failed one. */
 const FAILING = 'failing'
-/** A group that seems at least this late is checked by reading its second job, which may have been due much later. */
+/**
+ * Once a group's started first job seems this late, the due time of its second job is read. That job is the one being
+ * kept waiting, and it may have become due much later.
+ */
 const CHECK_THRESHOLD_MS = 60_000
 /** The most groups to check, since each check downloads a payload. */
 const CHECKS_MAX = 16
@@ -43,7 +46,7 @@ export class OldestDue {
   #oldest = Infinity
   /** The key of each group's second job, by group prefix. */
   readonly #secondJobs = new Map<string, string>()
-  /** By group hash, the due time of a first job that is running or awaiting a retry. */
+  /** For each group whose first job is running or awaiting a retry: that job's original due time, by group hash. */
   readonly #begun = new Map<string, number>()
 
   onTime (time: number): void {

@@ -28,7 +28,10 @@ export interface Lease extends LeaseNotes {
   readonly renewals: number
   /** How many times other workers found the lease unchanged since its last renewal. */
   readonly misses: number
-  /** Whether revocation has already requeued some jobs, so the remaining one did not run alone. */
+  /**
+   * Whether an unfinished revocation has already requeued some of the worker's jobs. If so, a single remaining job must
+   * not be blamed for the crash as if it had run alone.
+   */
   readonly isPartial?: boolean
 }
 
@@ -38,7 +41,10 @@ const MISSES_MAX = 2
 export const RETURNED_MAX = 32
 export const WORKER_CHARS = 16
 
-/** Returns a worker's lease keys. There are two, because 0.6.0 may delete the first after requeuing only plain jobs. */
+/**
+ * Returns a worker's two lease keys. A worker of 0.6.0 that revokes the first requeues only jobs of the plain band, so
+ * the second remains to cover the jobs of other bands.
+ */
 export function leaseKeys ({ controlPrefix }: Storage, worker: string): [plain: string, other: string] {
   return [`${controlPrefix}lease/${worker}`, `${controlPrefix}lease+/${worker}`]
 }
@@ -53,7 +59,10 @@ export function workerOf (storage: Storage, key: string): string | undefined {
   return prefix && key.slice(prefix.length)
 }
 
-/** Returns how long the lease has been expired or stuck. Tolerates one wrong timestamp. */
+/**
+ * Returns how long ago the lease expired, or `stuckMs` if that is greater. Uses whichever of the two renewal timestamps
+ * is closer to `now`, in case one clock is wrong.
+ */
 export function overdueMsOf ({ leaseMs, renewedAt, logTime = renewedAt, stuckMs = 0 }: Lease, now: number): number {
   return Math.max(stuckMs, Math.min(Math.abs(now - renewedAt), Math.abs(now - logTime)) - leaseMs)
 }
@@ -64,9 +73,9 @@ export function challengeDelayOf ({ leaseMs, misses }: Lease): number {
 }
 
 /**
- * Counts a missed renewal, or revokes the lease, if its value is still `seen`. Each step commits, proving that the
- * worker could have renewed, so any outage counts as one miss. Resolves with the new value. `onFailed` gets each job
- * that spent an attempt and has more left.
+ * Counts a missed renewal against another worker's lease, or revokes the lease after `MISSES_MAX` misses, provided that
+ * its value is still `seen`. Each miss needs a commit, so a database outage of any length causes at most one. Resolves
+ * with the lease's new value. `onFailed` gets each job that spent an attempt and has more left.
  */
 export async function challenge (
   storage: Storage, key: string, seen: string, policy: Policy, onFailed: (job: StoredJob) => void

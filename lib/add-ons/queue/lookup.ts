@@ -23,7 +23,10 @@ const CANDIDATES_MAX = 64
 
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
-/** Finds the waiting or running job with this id. Misses running plain jobs, which the index does not locate. */
+/**
+ * Finds the waiting or running job with this id. A running job of the default (plain) band is not found, because its
+ * claim does not update the id index.
+ */
 export async function findHolder (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage } = draft
   await draft.load([storage.idKey(id), storage.successorKey(id)])
@@ -86,13 +89,13 @@ export async function listJobs (
   return (await readPage(storage, state, prefixes, after, limit)).map(toFound)
 }
 
-/** The latest death of each id after `after`. */
+/** Lists the latest dead job of each id, starting after the id `after`. */
 export async function listDead (storage: Storage, after: string | undefined, limit: number): Promise<DeadJob[]> {
   const deaths = await storage.read(tx => listLatest(new QueueDraft(storage, tx), after, limit))
   return deaths.map(({ job }) => publicJob(job))
 }
 
-/** `after` is a cursor within the first of the prefixes. */
+/** Reads up to `limit` jobs from the prefixes, in order. The cursor `after` applies only to the first prefix. */
 function readPage (
   storage: Storage, state: JobState, prefixes: string[], after: string | undefined, limit: number
 ): Promise<LocatedJob[]> {

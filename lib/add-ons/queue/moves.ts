@@ -83,12 +83,15 @@ export async function addRevived (draft: QueueDraft, job: StoredJob): Promise<bo
   return true
 }
 
-/** The id key and successor key must already be loaded. */
+/** Whether the index has a current job or a successor for this id. Both index keys must already be loaded. */
 function isIndexed (draft: QueueDraft, id: string): boolean {
   return (draft.loaded(draft.storage.idKey(id)) ?? draft.loaded(draft.storage.successorKey(id))) !== undefined
 }
 
-/** Whether the id's only job is dying. That job never runs again, so must not block a new one. */
+/**
+ * Whether the only job with this id just waits for its `onDead`. Its handler never runs again, so it must not block
+ * adding a new job with that id.
+ */
 export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   await draft.load([storage.idKey(id), storage.successorKey(id)])
@@ -226,7 +229,7 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
   draft.put(draft.storage.idKey(job.id), place)
 }
 
-/** Whether `release()` has anything to do. A plain job whose id is its due key has no other keys. */
+/** Whether ending the job must release its id or group. False for a plain job still under its generated due key. */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
 /** Releases the id and group of a finished or cancelled job to the next jobs. */
@@ -237,7 +240,7 @@ export async function release (draft: QueueDraft, job: StoredJob): Promise<void>
   await advanceGroup(draft, job)
 }
 
-/** Gives the id to its successor if it is free. Resolves with whether a successor still waits for the id. */
+/** If no job holds the id any more, enqueues the job waiting for it. Resolves with whether that job must still wait. */
 export async function adoptSuccessor (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   if (await draft.get(storage.successorKey(id)) === undefined) return false

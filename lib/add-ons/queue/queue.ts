@@ -282,7 +282,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Changes an id's dead letters. `change` may search without waiting for calls on other ids, which cannot affect them.
+   * Runs `change` on an id's dead letters, after the transaction's earlier calls on that id. It may read through
+   * `search` without waiting for calls on other ids, since those cannot change these dead letters.
    */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>
@@ -293,7 +294,7 @@ export class Queue<Payload = any, Input = Payload> {
       change(new QueueDraft(this.#storage, tx), turn))
   }
 
-  /** Adds a job that does not go to the plain band. */
+  /** Adds a job with a priority, a group or `replace`. Such jobs wait outside the default (plain) band. */
   async #addToBand (tx: Transaction | undefined, job: StoredJob, isNew: boolean, encoding: Encoded): Promise<Added> {
     // Grouped jobs keep their call order during asynchronous validation. Its error is thrown later, in order.
     const keepsTurn = tx !== undefined && job.group !== undefined
@@ -320,8 +321,9 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `move` after the transaction's earlier calls, which may change the same group. On a client, calls first
-   * `prefetch` concurrently into their own drafts, because the transaction's cache is limited.
+   * Runs `move` after the transaction's earlier calls, which may change the same group. On a client, a waiting call
+   * runs `prefetch` meanwhile, to overlap the round trips. The values go into the call's own draft, because the
+   * transaction's cache is limited.
    */
   async #move<Result>(
     tx: Transaction,

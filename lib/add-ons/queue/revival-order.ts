@@ -19,9 +19,9 @@ const OVERHEAD_CHARS = 64
 export async function * inRevivalOrder<Death extends LatestDeath> (
   scan: () => AsyncIterable<Death[]>, passChars = PASS_CHARS
 ): AsyncGenerator<Death[], void> {
-  /** The last grouped death yielded. */
+  /** The last dead job with a group that was yielded. The next pass continues after it. */
   let after: Death | undefined
-  /** The newest death of the first scan. Later ones are of jobs revived here. */
+  /** The newest grouped death of the first scan. Later scans skip newer ones, as revived jobs may have died again. */
   let last: Death | undefined
   for (;;) {
     const kept: Death[] = []

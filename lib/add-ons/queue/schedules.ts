@@ -114,7 +114,10 @@ export async function checkStart (storage: Storage, name: string, now: () => num
   }))
 }
 
-/** Adds the jobs of some ticks up to `until`, and advances the schedule with them. Resolves with its new value. */
+/**
+ * Adds jobs for as many ticks up to `until` as fit into one transaction, which also advances the schedule. Resolves
+ * with the stored schedule.
+ */
 export async function addTicks (
   storage: Storage, name: string, until: number, now: () => number
 ): Promise<string | undefined> {
@@ -142,7 +145,7 @@ export async function addTicks (
   }))
 }
 
-/** Corrects a schedule that skips ticks at this time of the log. Resolves with its new value. */
+/** Moves a schedule's next tick back if it skips ticks after `logTime`. Resolves with the stored schedule. */
 export async function rewind (storage: Storage, key: string, logTime: number): Promise<string | undefined> {
   return await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
     const text = await draft.get(key)

@@ -23,7 +23,7 @@ export interface Range {
   readonly reverse?: boolean
 }
 
-/** An array of operations, or a draft. */
+/** Collects write operations: an array, or a `QueueDraft`. */
 export interface OperationSink {
   push (operation: Operation): unknown
 }
@@ -38,7 +38,7 @@ export const BATCH_CHARS = 128 * 1024
 /** A practically infinite TTL. Its elapsed part gives a key's age by the cluster's clock. */
 export const STOPWATCH_MS = 2 ** 46
 
-/** Frozen, so that a write does not copy it first. */
+/** The options for writing text. They are frozen, so that a write need not copy them. */
 const WRITE_TEXT = Object.freeze(cheapToSpread({ ...TEXT }))
 const TIME_DIGITS = 16
 /** Indexed by the digit at `TIMING_AT` of a due key. */
@@ -108,7 +108,7 @@ export class Storage {
   readonly registryKey: string
   readonly pausedKey: string
   readonly rateKey: string
-  /** The ids that have a `watchKey()`, as far as a worker's feed has shown them. */
+  /** The job ids that must be checked for a successor when their job ends. A worker's feed fills this set. */
   readonly watchedIds = new Set<string>()
   /** The last sequence number this process wrote for each group. Only a read-ahead hint. */
   readonly lastTails = new Map<string, number>()
@@ -116,7 +116,7 @@ export class Storage {
   readonly #jobReader: ValueReader
   #origin = ''
   #count = 0
-  /** The counter value to sample in the current block of `SAMPLE_RATE` keys. */
+  /** The counter value of the one key in the current `SAMPLE_RATE` keys that is sampled for estimating counts. */
   #sampled = 0
 
   /** `root`: the prefix of the sublevel that the queue's own programs see as their database. */
@@ -193,7 +193,10 @@ export class Storage {
   bandKey (band: string): string { return `${this.controlPrefix}lane/${band}` }
   scheduleKey (name: string): string { return `${this.controlPrefix}schedule/${name}` }
   stopwatchKey (name: string): string { return `${this.controlPrefix}stopwatch/${name}` }
-  /** Marks an id whose current job may finish without checking for a successor. */
+  /**
+   * The key that tells workers to watch for this id becoming free. The job that holds the id may end without passing it
+   * on to the next job with that id (its successor).
+   */
   watchKey (id: string): string { return `${this.controlPrefix}watch/${id}` }
 
   /** The reverse of `bandKey()`; undefined for any other key. */

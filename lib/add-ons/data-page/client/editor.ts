@@ -98,7 +98,10 @@ function choiceField (value: unknown, { name, required }: DescribedField, choice
   return { content: labelled(name, input), read: () => ({ value: values[input.selectedIndex] }) }
 }
 
-/** Chooses the syntax by the description, or else the stored value, so strings stay strings. Mixed types need JSON. */
+/**
+ * Chooses how a field's input is parsed: by its type in the table's JSON Schema, or else by the stored value, so that
+ * strings stay strings. A field with several types is entered as JSON.
+ */
 function syntaxOf (value: unknown, field: DescribedField | undefined): Syntax {
   const [type, other] = field?.types?.filter(type => type !== 'null') ?? []
   if (type === undefined) return typeof value === 'string' ? 'text' : 'json'

@@ -60,7 +60,7 @@ function describedBlank ({ fields = [], key }: ListedTable): Row {
   }))
 }
 
-/** Without a description, the form has the fields and types of the table's first row. */
+/** Builds an empty row for a table without a stored JSON Schema, from the fields and types of its first row. */
 async function blankRow (table: ListedTable): Promise<Row> {
   const { lines: [first] } = await call<FoundRow>('find', { ...targetOf('table', table), limit: 1 })
   return blankOf(first?.row ?? Object.fromEntries(table.key?.map(name => [name, '']) ?? [])) as Row

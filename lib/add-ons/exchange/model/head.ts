@@ -34,7 +34,10 @@ export interface Inbox {
   readonly key: Uint8Array
   /** The next item to apply; null while pieces are still arriving. */
   readonly next: { readonly piece: number, readonly item: number } | null
-  /** The record number of the current segment's first piece; 0 if absent. */
+  /**
+   * The number under which the current segment's first piece is stored; absent means 0. A delta that is interrupted and
+   * resumed arrives in several *segments*, each with its own header.
+   */
   readonly first?: number
   /** The first piece of the earliest segment with the same `since`. Absent if `first` is. */
   readonly phase?: number

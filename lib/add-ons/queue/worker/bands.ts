@@ -19,7 +19,7 @@ export interface SuspectCapacity {
   /** The strongest lock available to the worker. */
   readonly lock: SuspectLock
   readonly slots: number
-  /** Returns how soon the worker could run this suspect alone. */
+  /** Returns how soon the worker could run the crash suspect with this job key as its only job. */
   isolation (place: string): Isolation
 }
 

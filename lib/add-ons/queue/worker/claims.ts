@@ -45,7 +45,7 @@ export interface BatchResult {
 /** Supplies the status stored in a worker's lease. */
 export interface LeaseSource {
   notes (): LeaseNotes
-  /** Whether colocated workers may run jobs. Each claim compares this with the stored lease. */
+  /** Whether colocated workers may run jobs. A claim rewrites the lease if this differs from the stored value. */
   hasNeighbours (): boolean
 }
 
@@ -68,7 +68,7 @@ export class Claims {
   readonly worker: string
   /** Whether this worker's lease may be stored. */
   hasLease = false
-  /** The value of `hasNeighbours` in the last stored lease. */
+  /** Whether the last stored lease says that colocated workers may be running jobs. */
   hasNotedNeighbours = false
   /** How many jobs fit into a transaction, estimated from recent ones. Reading more would be wasted. */
   jobsPerBatch = FIRST_CLAIMS
@@ -79,7 +79,7 @@ export class Claims {
   readonly #prefixes: [plain: string, other: string]
   /** The keys of jobs to claim without their error text, to save space. */
   readonly #shrunk = new Set<string>()
-  /** Includes the second lease key after the first claim outside the plain band. */
+  /** The keys under which the lease is written: one at first, and both `leaseKeys()` once a non-plain band is used. */
   #leaseKeys: string[]
   #count = 0
   #renewals = 0
@@ -235,7 +235,7 @@ export class Claims {
       this.endIn(tx, ending, results, storage.has(tx, [ending.key]).then(([isHeld]) => isHeld)), options))
   }
 
-  /** The reads and writes of `complete()`. */
+  /** Ends the job and runs `results` in `tx`. Returns false, writing nothing, unless `holding` confirms the claim. */
   async endIn (
     tx: Transaction, ending: JobEnding, results: Results, holding: Promise<boolean | undefined>
   ): Promise<boolean> {
@@ -249,7 +249,10 @@ export class Claims {
     return true
   }
 
-  /** Renews the lease with a plain write, which cannot conflict. Only a busy worker re-registers a removed queue. */
+  /**
+   * Renews the lease with a plain write, which cannot conflict. A busy worker also rewrites the queue's registry entry.
+   * An idle one does not, since that would bring back a removed queue.
+   */
   async renew (isBusy: boolean): Promise<void> {
     const hasNeighbours = this.#lease.hasNeighbours()
     const operations = this.#putLease<Operation[]>([])
@@ -258,7 +261,10 @@ export class Claims {
     this.hasNotedNeighbours = hasNeighbours
   }
 
-  /** Renews the lease ahead of a client's uploads. It takes an adapter's slot, because uploads may hold all others. */
+  /**
+   * Renews the lease in a transaction that overtakes a client's pending uploads. It uses the transaction slots reserved
+   * for adapters, because uploads may occupy all the others.
+   */
   async renewAhead (): Promise<void> {
     const hasNeighbours = this.#lease.hasNeighbours()
     const operations = this.#putLease<Operation[]>([])
@@ -282,7 +288,8 @@ export class Claims {
   }
 
   /**
-   * Applies the rate limit without reading payloads. Admits no prefetched jobs, which would start later than counted.
+   * Selects the jobs that the rate limit allows, without reading payloads. Takes no more than the free `slots`, because
+   * a prefetched job would start later than the rate limit has recorded.
    */
   async #admit (draft: QueueDraft, rate: Rate, places: readonly string[], slots: number): Promise<Admitted> {
     const storage = this.#storage
@@ -338,7 +345,10 @@ export class Claims {
     }
   }
 
-  /** Writes the lease and fences when needed. Other workers find running jobs only through their lease. */
+  /**
+   * Adds the lease to a claiming transaction if it is missing or outdated, because other workers find running jobs only
+   * through their lease. Also writes `Storage.fences` once per `FENCE_CLAIMS` claims.
+   */
   #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
     const storage = this.#storage
     if (first % FENCE_CLAIMS + count >= FENCE_CLAIMS) for (const key of storage.fences) draft.put(key, '')
@@ -348,7 +358,10 @@ export class Claims {
     }
   }
 
-  /** A job without attempts left is claimed too, so that each death takes the same path. */
+  /**
+   * Returns the job as it is stored while running. A job without attempts left is claimed too, marked to skip its
+   * handler, because only running jobs can become dead.
+   */
   #toRunning (waiting: StoredJob, dueKey: string): StoredJob {
     const job = this.#shrunk.has(dueKey) ? { ...waiting, error: undefined, stack: undefined } : waiting
     const { attempts } = this.#policy

@@ -4,7 +4,10 @@ export type Isolation = 'now' | 'soon' | 'never'
 /** Whether a crash suspect may run beside other suspects. */
 export type SuspectLock = 'shared' | 'exclusive'
 
-/** Why a worker blocks colocated workers' claims: a suspect is waiting for their jobs, or running alone. */
+/**
+ * Why a worker blocks the claims of colocated workers: its crash suspect is waiting for their jobs to end
+ * (`'draining'`), or is running alone (`'alone'`).
+ */
 export type ClaimStop = 'draining' | 'alone'
 
 interface ColocatedHost {
@@ -15,7 +18,7 @@ interface ColocatedHost {
   isolation (leases: number): Isolation
   /** Whether all of the worker's suspects have run for so long that other workers no longer wait for them. */
   hasOnlyLongSuspects (): boolean
-  /** If false, another job's crash costs this worker's suspects an attempt, possibly their last. */
+  /** The queue's option. If false, a job suspected of crashes can lose its last attempt to another job's crash. */
   readonly retrySharedCrashes: boolean
 }
 

@@ -42,7 +42,7 @@ export class Finder {
   readonly #backlog: number
   readonly #onKeys: () => void
   readonly #wanted: Conditions
-  /** The sorted candidate keys: the queue's head, or a reservation. */
+  /** The sorted keys that this worker may claim: the first of the band, or a range reserved during a backlog. */
   #keys: string[] = []
   /** When the feed showed each key, by the monotonic clock. Reserved keys have no entry. */
   readonly #seenAt = new Map<string, number>()

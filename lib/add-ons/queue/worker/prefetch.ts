@@ -26,7 +26,10 @@ export class PrefetchedClaims {
   /** How many more jobs to claim for each slot. */
   get perSlot (): number { return this.#isWorthwhile ? JOBS_PER_SLOT : 0 }
 
-  /** A job with results keeps its slot until they have committed, so prefetching gains nothing. */
+  /**
+   * Records a handler's duration. A handler that returns a `Results` function turns prefetching off, because its job
+   * keeps its slot until those writes have committed.
+   */
   onHandled (tookMs: number, hasResults = false): void {
     this.#slowestMs = Math.max(this.#slowestMs, tookMs)
     this.#isWorthwhile &&= !hasResults

@@ -82,7 +82,7 @@ export class RecordedRun {
   /** Whether a later transaction can check its reads. */
   get isRecorded (): boolean { return this.#observed !== null }
 
-  /** Whether the function called a write that depends on its reads. */
+  /** Whether the function attempted a write that reads first, such as a conditional one, even if it wrote nothing. */
   get isWrite (): boolean { return this.#view.isWrite || this.#view.isEnsuring }
 
   /** The size of the run's reads and writes. */

@@ -8,7 +8,7 @@ interface RenewerHost {
   readonly env: Environment
   readonly claims: Claims
   readonly leaseMs: number
-  /** Checked after each transaction of the worker. */
+  /** Lets the renewer wait for a lease to exist. The worker rechecks these waits after each of its transactions. */
   readonly changed: Conditions
   isBusy (): boolean
   isUploading (): boolean
@@ -23,7 +23,7 @@ export class LeaseRenewer {
   readonly #host: RenewerHost
   /** Whether no job was claimed during this renewal interval. */
   #isIdle = false
-  /** When the last successful write of the lease began. */
+  /** When the last successful renewal began, or when a claim created the lease, by the monotonic clock. */
   #renewedAt = -Infinity
 
   constructor (host: RenewerHost) {

@@ -14,7 +14,7 @@ interface FunctionRun {
   ownError?: unknown
 }
 
-/** The function fails after probably causing this many consecutive transaction failures. */
+/** The attempt fails after this many consecutive failed transactions that the user's function probably caused. */
 const STRIKES_MAX = 3
 /** The database counts as responsive if a read takes less than this share of the write timeout. */
 const READ_SHARE = 0.05

@@ -40,7 +40,7 @@ export class SharedResults {
   readonly #signal: AbortSignal
   /** The group that begins in the next turn. */
   #group: RunGroup | null = null
-  /** The number of small runs left before batching resumes. */
+  /** How many more result functions must run unbatched and pass `isSmall()` before results are batched. */
   #pause = 1
   #misses = 0
 
@@ -100,7 +100,7 @@ export class SharedResults {
     }
   }
 
-  /** The trace of the job's results covers these transactions. */
+  /** Transaction options that disable tracing, because the commit of a job's results is already traced as a whole. */
   get #untraced (): { signal: AbortSignal, [UNTRACED]: true } { return { signal: this.#signal, [UNTRACED]: true } }
 
   #nextGroup (): RunGroup {
