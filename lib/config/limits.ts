@@ -155,7 +155,8 @@ export const fixedLimits = {
    */
   epochsAhead: { value: EPOCHS_AHEAD_MAX },
   /**
-   * member incarnations whose writes are tracked, and as many of observers | the least recent writer registers again
+   * node incarnations whose writes are tracked, counted separately for members and observers | the least recent writer
+   * registers again
    */
   origins: { value: ORIGINS_MAX },
   /** ranges of rejected write numbers remembered per incarnation | the oldest is forgotten */
@@ -168,7 +169,7 @@ export const fixedLimits = {
   recentKeysMs: { value: 600_000 },
   /** idempotency keys that are remembered in all | the oldest is forgotten, however recent */
   recentKeys: { value: 131_072 },
-  /** how long before its time-out a write without a position is withdrawn, at most a quarter of it | LEVEL_TIMEOUT */
+  /** how long before its timeout a write without a position is withdrawn, at most a quarter of it | LEVEL_TIMEOUT */
   withdrawMs: { value: 2000 },
   /** a frame | LEVEL_PROTOCOL_ERROR, the peer is disconnected */
   frameBytes: { value: 32 * MIB },
@@ -219,7 +220,10 @@ export const fixedLimits = {
   clientsBytes: { value: 256 * MIB },
   /** bytes reserved for the running reads of all clients; one client gets half | the reads wait, and take turns */
   clientsReadBytes: { value: 96 * MIB },
-  /** open iterators, snapshots and transactions of a client | LEVEL_QUEUE_FULL; LEVEL_SNAPSHOT_LOST if finished */
+  /**
+   * open iterators, snapshots and transactions of a client | LEVEL_QUEUE_FULL, unless a finished iterator can be freed,
+   * whose seek then gets LEVEL_SNAPSHOT_LOST
+   */
   clientHandles: { value: 1280 },
   /**
    * estimated bytes of all clients' iterators, snapshots and transactions | for the client that holds most:
@@ -229,8 +233,8 @@ export const fixedLimits = {
   /** open feeds of a client | LEVEL_QUEUE_FULL */
   clientFeeds: { value: 32_768 },
   /**
-   * estimated bytes of the feeds of all clients, at most 40% of the heap | LEVEL_QUEUE_FULL for the client that holds
-   * most
+   * estimated bytes of the feeds of all clients, 12 KiB for an idle one; at most 40% of the heap's limit |
+   * LEVEL_QUEUE_FULL for the client that holds most
    */
   clientsFeedBytes: { value: 768 * MIB },
   /**

@@ -17,7 +17,9 @@ import { systemInternals } from './system-internals.ts'
 export interface ServedNetwork extends Network {
   /** The usage of each secret. Absent on a simulated network, which has no handshake. */
   readonly secrets?: SecretUse[]
-  /** Set by the replicator, and asked for each client that connects. */
+  /**
+   * Returns the current acceptor of clients. The replicator sets this, and the network calls it for each new client.
+   */
   clients?: () => ClientAcceptor | null
   createServer (): Duplex
   listen (options: number | ListenOptions): Promise<Listener>
@@ -26,7 +28,7 @@ export interface ServedNetwork extends Network {
 /** The dependencies that a simulator replaces. */
 export interface Internals extends SystemInternals {
   readonly env: Environment
-  /** Creates a network. With `onlyDials`, it is a second one, and inbound connections stay with the first. */
+  /** Creates a network. `onlyDials` asks for an additional, outbound-only one beside the node's own. */
   readonly network: (settings: Settings, env: Environment, onlyDials?: boolean) => ServedNetwork
   /** The DNS resolver; by default the system's. */
   readonly resolver?: Resolver

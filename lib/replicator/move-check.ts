@@ -104,7 +104,10 @@ export class MoveCheck implements AddressPolicy {
     return owner.knownView !== null && isMember(owner) && !isQuorum(this.#here, owner.knownView, true)
   }
 
-  /** Whether the probed members list this node, are connected to none of `#here`, and form a majority with those. */
+  /**
+   * Whether the probed cluster is missing this node, which has therefore moved and is not a clone: its members list
+   * this node, are connected neither to it nor to its peers, and form a majority together with them.
+   */
   #isMissed ({ id: probeId, statuses }: Probe): boolean {
     const { id: self, cluster } = this.#host.owner
     const here = this.#here.filter(id => id !== probeId)

@@ -5,7 +5,9 @@ import { resolve } from 'node:path'
 /** A note for the next opening of a database. No backup or copy holds it, and it may be lost at any time. */
 export interface Ticket {
   readonly text: string
-  /** Whether the ticket is recent, with no sign that the machine was suspended or restored since. */
+  /**
+   * Whether the ticket was issued within `FRESH_MS`, and the clocks show no suspend or restore of the machine since.
+   */
   readonly isFresh: boolean
 }
 
@@ -18,7 +20,7 @@ export interface Tickets {
 
 /** The most tickets per OS user, since those of deleted databases are never redeemed. */
 const TICKETS_MAX = 1000
-/** Differs from the names of 0.4.0, which would use a ticket without asking other sites. */
+/** Matches ticket files. Release 0.4.0 must not find them: it would resume a writer without asking other sites. */
 const TICKET_NAME = /^quorum-level-ticket-[0-9a-f]{32}(-[0-9a-f-]{36})?$/
 const FRESH_MS = 2 * 3_600_000
 /** The tolerated drift between the wall clock, the monotonic clock, and the link's ctime. */

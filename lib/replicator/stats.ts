@@ -52,7 +52,7 @@ export interface PeerStats {
 }
 
 export interface AutopilotStats {
-  /** This node's `autopilot` options. */
+  /** `members` and `deadAfterMs` are this node's `autopilot` options. */
   members: number
   deadAfterMs: number
   /** How many `autopilot` events of each kind this replicator has emitted. */
@@ -87,8 +87,8 @@ export interface ReplicatorStats {
   /** The level of the protocol at which the cluster works; 0 if there is none. */
   level: number
   /**
-   * The members that keep `level` below 2, or below what a member asks for; by name, or by id if they have none. They
-   * are older, or away.
+   * The members that keep `level` below 2, or below the level that a member has requested, because they run an older
+   * release or are away. Each is given by its name, or else its id.
    */
   heldBackBy: string[]
   /** The version of the application's data that all members read; 0 if there is no cluster. */
@@ -128,7 +128,10 @@ export interface ReplicatorStats {
   sync: SyncProgress | null
   /** The first position that is still in the log. */
   logStart: number
-  /** Positions of the log: appended, on this node's disk, known to be committed, in the data. */
+  /**
+   * `end` is the last log position appended here, `durable` the last on this node's disk, `committed` the last known to
+   * be committed, and `applied` the last applied to the data.
+   */
   end: number
   durable: number
   committed: number

@@ -37,8 +37,8 @@ export class WriterHandover {
   }
 
   /**
-   * Returns the writer to continue with, or null if a new one is needed. `current` is new, or from an earlier run in
-   * this process.
+   * Returns the writer that the exchange may continue with, or null if it needs a new one. `current` is the exchange's
+   * present writer: either unused, or left from an earlier run in this process.
    */
   async resume (current: HandedWriter, signal: AbortSignal): Promise<HandedWriter | null> {
     this.isPending = false

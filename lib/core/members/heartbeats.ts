@@ -37,8 +37,8 @@ export type LeaseState = 'free' | 'valid' | 'expired' | 'none'
 export class Heartbeats {
   readonly leases: Leases
   /**
-   * The members whose grants in this view arrive too late to be used, with the delays of the latest ones. The shortest
-   * is the round trip, because the others may have waited for a heartbeat. No decision depends on this.
+   * For diagnostics only: the latest delays of each member whose lease grants in this view arrive already expired. The
+   * shortest delay best estimates the round trip, because longer ones may include a wait for a heartbeat.
    */
   readonly lateGrants = new Map<MemberId, readonly number[]>()
   readonly #host: Host

@@ -55,7 +55,9 @@ export interface AutopilotHost {
 /** Why a node restarts: to set its data aside, or to free disk space by deleting data set aside after a removal. */
 type RestartReason = AsideKind | 'full'
 
-/** An observer has no option `autopilot`, but sets a damaged LevelDB aside in the same way. */
+/**
+ * Whether to create an `Autopilot`. Observers lack the option, but also use the class to set a damaged LevelDB aside.
+ */
 export function needsAutopilot (db: AnyLevel, settings: Settings, internals: Internals): boolean {
   return settings.autopilot !== null ||
     (settings.role === 'observer' && internals.volume === undefined && locationOf(db) !== null)
@@ -69,7 +71,7 @@ export class Autopilot implements Restarter {
   /** The settings for each new node. Once a cluster is remembered, they make the node join it, and never found one. */
   readonly settings: Settings
   readonly reopener: StoreReopener
-  /** Null on an observer, which has no files of autopilot until it first finds damage. */
+  /** The option `autopilot`. Null on an observer, which creates autopilot's files only once it finds damage. */
   readonly #options: AutopilotConfig | null
   readonly #host: AutopilotHost
   readonly #volume: Volume
@@ -333,7 +335,9 @@ export class Autopilot implements Restarter {
     if (await run.replaceNetwork()) run.replaceNode(kind === 'full' ? this.prepare() : undefined)
   }
 
-  /** Opens the store as a start does: the full disk may have hidden damage, or an unfinished move. */
+  /**
+   * Reopens the store with all checks of a start, since a full disk may have hidden damage or an unfinished set-aside.
+   */
   async #reopen (run: Run, makesRoom: boolean): Promise<void> {
     await this.#detach()
     if (makesRoom) await this.#retryOnShortage(() => this.#deleteRemoved())

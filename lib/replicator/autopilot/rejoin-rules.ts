@@ -33,7 +33,8 @@ export interface RejoinFacts {
   /** Whether the data are merely outdated, which does not suggest a bad disk. */
   readonly isStale?: boolean
   /**
-   * Whether this process has been a member. If so, a node with its name has displaced it; otherwise it is the newcomer.
+   * Whether this process has been a member. If so, another member with its name is its replacement. If not, this node
+   * is the newcomer, and may replace that member.
    */
   readonly wasMember: boolean
   readonly name: string
@@ -42,9 +43,12 @@ export interface RejoinFacts {
   readonly statuses: ReadonlyMap<MemberId, StatusMessage>
   readonly expulsions: ReadonlyMap<MemberId, readonly Expulsion[]>
   readonly wall: number
-  /** For how long the verdict has been `'successor-away'`, as a share of `deadAfterMs`. */
+  /** How long the member that has this node's name has been away, as a fraction of `deadAfterMs`. */
   readonly successorAway: number
-  /** Whether the verdict has been `'successor'` for longer than this node's own half-open connection could explain. */
+  /**
+   * Whether another node with this node's name has been seen connected (the verdict `'successor'`) for so long that it
+   * cannot be this node's own half-open connection.
+   */
   readonly hadSuccessor?: boolean
 }
 
@@ -86,7 +90,7 @@ export function decideRejoin (facts: RejoinFacts): RejoinVerdict {
   return isNewcomer || facts.successorAway >= 1 ? 'set-aside' : 'successor-away'
 }
 
-/** A live member holds every committed write, and so all that an observer can have had. */
+/** Whether a live member is connected. It holds every committed write, so an observer can get all its data back. */
 function hasLiveMember (statuses: RejoinFacts['statuses'], isOwn: (cluster: string) => boolean): boolean {
   return [...statuses].some(([id, { view, fit, installed }]) =>
     view !== null && fit && isOwn(view.cluster) && installed === view.epoch && isLive(view, id))

@@ -114,8 +114,8 @@ export class TableEraser {
   }
 
   /**
-   * The keys, in order, that have a value from up to `sequence` and a newer version in the tables. The key of an index
-   * entry contains values, so its tombstone counts, too.
+   * Returns the sorted keys for which the tables still hold a superseded value, written at or before `sequence`.
+   * Includes deleted index entries, because their keys contain row values, which remain in the tombstone.
    */
   async #keysWithOldValues (
     first: Uint8Array, last: Uint8Array, lt: Uint8Array, sequence: number

@@ -87,7 +87,7 @@ export class CachedLogSpan {
     return this.#indexing
   }
 
-  /** The writes in a range, of the groups that begin from `first` to `end`; and the last position of these groups. */
+  /** Returns the writes to `range` in the groups that begin from `first` to `end`, and where those groups end. */
   touches (first: number, end: number, range: KeyRange): { touches: Touch[], last: number } {
     const [from, to] = [this.#groupsBefore(first), this.#groupsBefore(end + 1)]
     const touches: Touch[] = []
@@ -185,7 +185,7 @@ function touchOf (group: Group, index: number, body: Uint8Array, offsets: number
   return { group, index, offsets, changes }
 }
 
-/** Like `compareBytes`, without a view for each key. */
+/** Compares slices of two arrays like `compareBytes`, without allocating subarrays. */
 function compareParts (a: Uint8Array, i: number, aEnd: number, b: Uint8Array, j: number, bEnd: number): number {
   for (; i < aEnd && j < bEnd; i++, j++) if (a[i] !== b[j]) return (a[i] as number) - (b[j] as number)
   return (aEnd - i) - (bEnd - j)

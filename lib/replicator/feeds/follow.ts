@@ -221,7 +221,7 @@ async function readPiece (source: FeedSource, [from, to]: KeyRange): Promise<Pie
   return { entries, next, high, time }
 }
 
-/** The entries with their lifetimes, and with the changes on top. */
+/** Attaches lifetimes to the entries, and then applies `changes` to them. */
 function overlay (
   entries: readonly DataEntry[], lasting: ReadonlyMap<string, Lifetime>, changes: Array<Iterable<Operation>>
 ): readonly DataEntry[] {
@@ -241,7 +241,7 @@ function overlay (
   return changes.length > 0 ? merged.sort((a, b) => compareBytes(a[0], b[0])) : merged
 }
 
-/** Reads about as many entries as a piece may have. `next`: the key after them, if there is one. */
+/** Reads about `pieceBytes` of a range's entries. `next` is the first unread key, if there is one. */
 async function readEntries ({ store, pieceBytes }: FeedSource, [from, to]: KeyRange): Promise<Found> {
   if (isOneKey(from, to)) {
     const value = await store.get(from)

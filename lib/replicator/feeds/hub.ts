@@ -33,7 +33,7 @@ export class FeedHub implements LogWatcher {
   readonly #reader: LogReader
   readonly #index = new RangeIndex<Watch>()
   readonly #watches = new Set<Watch>()
-  /** The watches that are not late, ordered by `reportedAt`. */
+  /** The watches whose `isLate` is false, ordered by `reportedAt`. */
   readonly #timely = new Set<Watch>()
   readonly #scheduler: FeedScheduler
   readonly #env: Environment
@@ -45,7 +45,7 @@ export class FeedHub implements LogWatcher {
   #error: Error | null = null
   /** The last position that a feed waits for, or that may touch its range. Later applies can be deferred. */
   #needed = 0
-  /** How far the log was searched for watched writes, and its number of cuts at that time. */
+  /** The position up to which the log was searched for watched writes. `#cuts` detects that its tail was cut since. */
   #searched = 0
   #cuts = 0
 
@@ -131,7 +131,7 @@ export class FeedHub implements LogWatcher {
     return this.#read(first, span => span.touches(first, end, range))
   }
 
-  /** About how much of the log `touches()` covers from this position. */
+  /** Estimates the log bytes that one call of `touches()` covers from position `first`. */
   bytesFrom (first: number): number { return this.#reader.bytesFrom(first) }
 
   async #read<Result> (first: number, read: (span: CachedLogSpan) => Result): Promise<Result> {

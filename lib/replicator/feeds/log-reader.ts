@@ -26,7 +26,7 @@ export class LogReader {
   /** The requests waiting for a disk read. A read is in flight whenever there are any. */
   readonly #requests = new Set<Request>()
 
-  /** `read`: from the log on disk, beginning with the group that starts at or after `first`. */
+  /** `read` reads groups from the log on disk, beginning with the one that starts at or after `first`. */
   constructor (
     read: (first: number, bytesMax: number) => Promise<Group[]>, recentBytesMax: number, nextTurn: () => Promise<void>
   ) {
@@ -59,7 +59,7 @@ export class LogReader {
     this.#chunks = []
   }
 
-  /** About how much of the log a read from this position covers. */
+  /** Estimates the log bytes that one read covers from position `first`. */
   bytesFrom (first: number): number {
     return this.#cached(first)?.bytesFrom(first) ?? CHUNK_BYTES
   }

@@ -29,7 +29,7 @@ import type { ReplicatorStatus } from '../stats.ts'
 
 type RawFeed = AsyncIterable<Changed<Uint8Array, Uint8Array> | Piece<Uint8Array, Uint8Array>>
 
-/** Notices writes to a range without reading them. It begins as touched. */
+/** Notices writes to a range without reading them. `isTouched` is initially true. */
 export interface RangeWatch {
   readonly isTouched: boolean
   reset (): void
@@ -154,8 +154,8 @@ export class Kernel {
   }
 
   /**
-   * `verify()` and `follow()` of all data in one read: the pieces of the state are the entries that the members have
-   * just compared. The tables and the expiry records are checked first, which `checking` aborts.
+   * Follows all data like `follow()`, but compares each piece of the initial snapshot with other members, which saves a
+   * separate `verify()`. First checks the tables and expiry records; `checking` aborts those checks.
    */
   async followVerified (checking: AbortSignal, signal?: AbortSignal): Promise<RawFeed> {
     if (this.#lifecycle.phase !== 'open') await abortable(this.#lifecycle.until('node'), checking)

@@ -27,7 +27,7 @@ export class LogHold {
 
   get isHeld (): boolean { return this.#held !== null }
 
-  /** Retains the log after `position`, for a snapshot of `copyBytes` so far. */
+  /** Retains the log after `position`. `copyBytes` is the size that the snapshot has reached so far. */
   keep (position: number, copyBytes: number): void {
     const { node } = this.#parts.runner
     const isPossible = node.directory !== null && !node.stopped && (node.core?.base.position ?? Infinity) <= position

@@ -48,7 +48,7 @@ const CHUNK = 500
  */
 export class RawSnapshot {
   readonly position: number
-  /** The clocks of the log at `position`. */
+  /** The log's timestamp at `position`: wall-clock `time`, and monotonic `age`. */
   readonly stamp: { readonly time: number, readonly age: number }
   /** True if no read returns anything newer than `position`. */
   readonly isExact: boolean
@@ -82,7 +82,7 @@ export class RawSnapshot {
   /** False on a store without snapshots. */
   get isIsolated (): boolean { return this.#snapshot !== null }
 
-  /** The age of the log now, by which keys expire. */
+  /** The current reading of the log's monotonic clock, by which keys expire. */
   get age (): number { return this.#core.clock.age }
 
   /** Converts a log timestamp to wall time. Log time never goes back, so one wrong clock can leave it ahead. */

@@ -45,7 +45,7 @@ export class Serving {
     this.#runner.lifecycle.run.changed.check()
   }
 
-  /** The age of the log, by which keys expire. Never less than that of the applied data. */
+  /** The log's monotonic clock, by which keys expire. Never behind the timestamp of the applied data. */
   get age (): number {
     const { core } = this.#runner.node
     return core === null ? 0 : Math.floor(Math.max(core.clock.age, core.lineageApplied.stamp.age))
@@ -71,7 +71,7 @@ export class Serving {
     return this.mark()
   }
 
-  /** Resolves when this node's log has a group that the coordinator has made after the call. */
+  /** Makes a round trip through the log: resolves when this node has a group that was ordered after the call. */
   async probe (deadline: number): Promise<void> {
     const reads = { line: this.mark().line, position: PROBE_POSITION, keys: [], ranges: [], favourMs: 0 }
     await this.#runner.node.requests.probe(reads, deadline).catch((error: ReplicatorError) => {

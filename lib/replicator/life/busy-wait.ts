@@ -67,8 +67,8 @@ export class BusyWait {
   }
 
   /**
-   * By default, waits for a busy port only if the directory may be busy too. Otherwise an unrelated program has the
-   * port.
+   * Calls `listen`, and retries while the port is busy. By default it retries only if another process has held the
+   * directory, or may still hold it; otherwise the port belongs to an unrelated program.
    */
   listen<Result> (listen: () => Promise<Result>, isCancelled: () => boolean): Promise<Result> {
     const { settings, directory, isOpening } = this.#host

@@ -24,7 +24,7 @@ export type Need =
   /** A task would be accepted, or the replicator is closed. Outlasts a closed database and a refused shutdown. */
   | 'task'
 
-/** The half of the gate through which the database reports that it opens and closes. */
+/** The methods of `Gate` through which the database reports that it opens and closes. */
 export type DatabaseEvents = Pick<
   Gate,
   | 'onStoreOpening' | 'onStoreOpen' | 'onStoreUnopened'

@@ -104,7 +104,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     return true
   }
 
-  /** Ends a restart. The network must not have been started. */
+  /** Ends a restart by starting a new node on `network`, which must not have been started yet. */
   replaceNode (prepared?: Promise<void>): void {
     if (this.stopping) return
     this.node = this.#host.makeNode(this, this.network)
@@ -140,7 +140,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     return this.drained
   }
 
-  /** Null unless tasks are being waited for. */
+  /** Resolves when the shutdown has finished draining and flushing; null if it is doing neither. */
   get drained (): Promise<unknown> | null {
     const isDrained = (): boolean => this.#life.is !== 'draining' && this.#life.is !== 'flushing'
     return isDrained() ? null : this.changed.until(isDrained)

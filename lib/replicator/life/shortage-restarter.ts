@@ -212,8 +212,8 @@ export class ShortageRestarter implements Restarter {
   }
 
   /**
-   * Resolves with false if the run stops. A pause that lets the process exit ends as soon as the restart is awaited,
-   * so that the next one keeps the process alive.
+   * Waits before the next restart attempt, and resolves with false if the run stops. Without `keepsAlive`, the pause
+   * ends early once `#isAwaited` holds, so that the next pause can keep the process alive.
    */
   async #pause (run: RestartableRun, keepsAlive: boolean): Promise<boolean> {
     let isOver = false
@@ -231,8 +231,8 @@ export class ShortageRestarter implements Restarter {
   }
 
   /**
-   * Whether peers, clients or the program wait for the restart of a node that has reported its failure. Only then, or
-   * for other members, does it keep the process alive: a job has to exit.
+   * Whether peers, clients or the program wait for the restart. A node that has reported its failure keeps the process
+   * alive only in that case, or if its cluster has other members, so that a batch job can exit.
    */
   get #isAwaited (): boolean {
     const { settings, isNetworked, readyListeners } = this.#host

@@ -29,7 +29,7 @@ export class StoreReopener {
 
   readonly #db: AnyLevel
   readonly #interception: () => Interception
-  /** Set during `reopenUnnoticed()`, with the last answers of `getProperty()`, which cannot wait. */
+  /** Set during `reopenUnnoticed()`. `properties` caches results for `getProperty()`, which is synchronous. */
   #reopening: { readonly ended: Promise<unknown>, readonly properties: ReadonlyMap<unknown, unknown> } | null = null
 
   constructor (db: AnyLevel, interception: () => Interception) {

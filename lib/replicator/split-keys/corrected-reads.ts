@@ -40,7 +40,7 @@ export class CorrectedReads {
   readonly #values: PointRead<Value>
   readonly #presence: PointRead<boolean>
 
-  /** `watch` gives null for a store whose files are unknown. */
+  /** `watch` returns the current `StoreWatch`, or null if the store's files are not LevelDB's. */
   constructor (native: NativeStore, watch: () => StoreWatch | null) {
     const { _get, _getMany, _has, _hasMany } = native.call
     this.#native = native
@@ -102,8 +102,9 @@ export class CorrectedReads {
   }
 
   /**
-   * An iterator of LevelDB pins its tables and its sequence number by itself. classic-level also holds a snapshot for
-   * it, which would only make compactions split keys. So it gets one of ours, which is released at once.
+   * Creates an iterator. LevelDB's iterators pin their own tables and sequence number, so the snapshot that
+   * classic-level holds for each would only make compactions split keys. To avoid that, this passes an explicit
+   * snapshot, and releases it immediately.
    */
   iterator (options: PrivateRangeOptions): NativeIterator {
     const native = this.#native
@@ -138,7 +139,7 @@ export class CorrectedReads {
     void iterator._close()
   }
 
-  /** Gives LevelDB's result for one key or many, unless one of them was found to be split meanwhile. */
+  /** Reads one key or many from LevelDB, and corrects the result if a key turns out to be split. */
   #read<Result> (read: PointRead<Result>, keys: Data | Data[], options: PrivateOptions): Promise<Result | Result[]> {
     const watch = this.#watch()
     const isMany = Array.isArray(keys)
@@ -221,7 +222,10 @@ export class CorrectedReads {
     return found.map((value, i) => !isSameValue(value, right[i]))
   }
 
-  /** The result of an overridden read; null if LevelDB may have given it a wrong version. */
+  /**
+   * Reads a key through a subclass's or patch's method, `ask`. Returns null if LevelDB may have supplied a wrong
+   * version.
+   */
   async #askUnlessMisread<Result> (
     watch: StoreWatch, ask: (keys: Data[]) => Promise<Result[]>, key: Data, isDeleted: boolean, options: PrivateOptions
   ): Promise<Result[] | null> {

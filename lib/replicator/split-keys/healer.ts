@@ -29,7 +29,7 @@ export interface HealerHost {
   /** The open snapshots. */
   views (): Iterable<SnapshotView>
   readManifest (): void
-  /** Runs a call that can move the memtable to a table. */
+  /** Runs a write through `StoreWatch.write()`, which tracks it. */
   write (call: () => Promise<void>): Promise<void>
 }
 
@@ -156,7 +156,7 @@ export class Healer {
     return { value: present === 'absent' ? undefined : seen[0], answers: inViews }
   }
 
-  /** Repeats the reads until the obsolete versions are the same before and after them. */
+  /** Returns matching results of `#seek()` and `#obsoleteVersions()`, retrying if a compaction changes the latter. */
   async #seekWithObsolete (
     id: string, views: readonly SnapshotView[]
   ): Promise<{ seen: Value[], obsolete: Version[] }> {
@@ -170,8 +170,9 @@ export class Healer {
   }
 
   /**
-   * The versions that a read can find, although a newer one was dropped. LevelDB drops a version only if no snapshot
-   * needs it, and so none needs an older one either. Null if none was dropped.
+   * Returns the key's old versions that reads can still find after a compaction has dropped a newer one; null if none
+   * was dropped. They are wrong for every snapshot, since LevelDB drops a version only when no snapshot needs it or an
+   * older one.
    */
   async #obsoleteVersions (id: string): Promise<Version[] | null> {
     const { tail, versions } = this.#host

@@ -77,7 +77,8 @@ export class NativeStore {
   /** classic-level's own methods, which take and give the bytes of the files. Checks and healing use only these. */
   readonly raw: Methods
   /**
-   * False if an override is known to transform keys, or to use its own kind of snapshot. Then no read can be corrected.
+   * Whether the program's calls use the same keys and snapshots as LevelDB itself. False once a subclass or patch is
+   * known to transform keys, or to use its own kind of snapshot. Then no read can be corrected.
    */
   sharesKeys = true
   readonly #base: object
@@ -102,7 +103,10 @@ export class NativeStore {
     return names.some(name => this.#originals.get(name)?.() !== Reflect.get(this.#base, name))
   }
 
-  /** What an override of `_getSync()` returns if `super` gives it this value. Null if it does not ask `super`. */
+  /**
+   * Passes a stored value through a subclass's `_getSync()`, as if `super._getSync()` had returned it. Returns null if
+   * the subclass does not call `super`.
+   */
   decodeSync (key: Data, value: StoredValue, options: PrivateOptions): { result: Data | undefined } | null {
     const { root } = this
     const { _getSync } = this.#base as Methods

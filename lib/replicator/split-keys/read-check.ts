@@ -103,7 +103,9 @@ async function * compareDeleted (
   }
 }
 
-/** The keys that have a value, in chunks, with the size of what was read for each. */
+/**
+ * Yields the keys with `prefix` that have a value in these blocks, in chunks. `bytes` is the size scanned per chunk.
+ */
 function * candidatesIn (
   blocks: Iterable<Version[]>, prefix: Uint8Array
 ): Generator<{ keys: Buffer[], bytes: number }> {

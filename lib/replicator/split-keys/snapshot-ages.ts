@@ -12,7 +12,7 @@ export interface Generation {
  * old: then a compaction may have begun under it, and that one can outlast it.
  */
 export class SnapshotAges {
-  /** Whether a split may be in the MANIFEST at any moment. */
+  /** Whether a compaction may be splitting keys now, so that reads must check the MANIFEST. */
   maySplit = false
   #begun = 0
   #ended = 0

@@ -42,7 +42,7 @@ export class SnapshotView {
     this.#close = close
   }
 
-  /** The first answer for a key stays. */
+  /** Records a split key's correct state in this snapshot, unless one is recorded already. */
   setAnswer (id: string, answer: Answer): void {
     this.answers ??= new Map()
     if (!this.answers.has(id)) this.answers.set(id, answer)

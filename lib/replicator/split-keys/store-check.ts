@@ -21,7 +21,7 @@ const MISREAD_KEYS_MAX = 32
 export interface CheckedPart {
   /** Empty, or the prefix of a replicated sublevel. */
   readonly prefix: Uint8Array
-  /** The directory of its node. */
+  /** The directory of the node that replicates this prefix, where the check's progress is stored. */
   readonly directory: string
   warn (message: string): void
   onError (error: unknown): void
@@ -32,7 +32,7 @@ export interface CheckedPart {
  * MANIFEST. Unless that is known at the opening, it scans for such keys and heals them.
  */
 export class StoreCheck {
-  /** Resolves when the part is checked, or this has stopped. */
+  /** Resolves when the check has finished or was stopped. */
   readonly ended: Promise<void>
   readonly #part: CheckedPart
   readonly #watch: StoreWatch

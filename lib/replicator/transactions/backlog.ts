@@ -42,7 +42,7 @@ export class Backlog {
   #waiting = 0
   #timer: Timer | null = null
 
-  /** `ahead`: other work that the running calls may wait for. */
+  /** `ahead` reports the progress of work that running calls may queue behind, such as a client's writes. */
   constructor (env: Environment, waitingMax: number, ahead: Progress = { progressAt: -Infinity }) {
     this.#ahead = ahead
     this.#env = env
@@ -67,7 +67,7 @@ export class Backlog {
     }
   }
 
-  /** Like `run()`, for work that may wait for `ahead` at any time until it ends. */
+  /** Like `run()`, but while `work` runs, progress of `#ahead` extends the call's default timeout. */
   runBehind<Result> (call: Call, work: () => Promise<Result>): Promise<Result> {
     return this.run(call, () => {
       call.waitBehind(this.#ahead)

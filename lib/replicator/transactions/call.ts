@@ -76,9 +76,8 @@ const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOpt
 export const BACKLOG_MIN = 32
 
 /**
- * The progress of a queue through its backlog: the calls that had been made when it first committed with many waiting.
- * Commits of later calls do not count as progress, so under a steady overload the calls time out, and the queue stops
- * growing.
+ * Tracks a queue's progress through a backlog, which extends the timeouts of waiting calls. Only commits of calls made
+ * before the backlog was detected count. So under a steady overload calls still time out, and the queue stops growing.
  */
 export class QueueProgress implements Progress {
   progressAt = -Infinity

@@ -8,7 +8,7 @@ import { TransactionRun } from './run.ts'
 
 /** The transaction attempts that share one log entry. */
 interface Entry {
-  /** The attempts whose outcome is the entry's. */
+  /** The attempts whose writes are in this entry, and so commit or fail with it. */
   readonly writers: TransactionRun[]
   /** Read-only attempts that have seen the entry's writes. Their results are valid if it commits. */
   readonly readers: TransactionRun[]

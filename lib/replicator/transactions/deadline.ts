@@ -50,7 +50,7 @@ export class DeadlineTimer {
     this.#timer = this.#setTimer(leftMs)
   }
 
-  /** From now on, the call waits behind `ahead`, or behind nothing. It keeps the time that it has gained so far. */
+  /** Sets the work whose progress extends the call's deadline; null for none. Earlier extensions are kept. */
   waitBehind (ahead: Progress | null): void {
     assert(this.#state !== 'timed out', 'a call that has timed out waits no more')
     if (this.#state === 'cancelled') return

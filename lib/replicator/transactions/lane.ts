@@ -105,7 +105,10 @@ export class Lane {
     return this.#queue.length
   }
 
-  /** Polls until the claim is granted. Returns the highest `entered` number that it covers. */
+  /**
+   * Polls until the coordinator grants the lane's claim. Returns a sequence number: calls with a higher `entered` were
+   * queued after the claim was requested.
+   */
   async #awaitClaim (): Promise<number> {
     const { env } = this.#host
     for (const since = env.now(); ;) {

@@ -40,15 +40,18 @@ export class OutageTimer {
   }
 
   /**
-   * Whether an answer is outstanding, and none arrived since the call began, or in the second half of its timeout. An
-   * answer at exactly `calledAt` counts as earlier, since on a coarse clock the caller may have awaited it before
-   * calling.
+   * Whether an outage explains the call's timeout: a request is unanswered, and no answer arrived since the call began,
+   * or in the second half of its timeout. An answer at exactly `calledAt` counts as earlier, since on a coarse clock
+   * the caller may have awaited it before calling.
    */
   covers ({ calledAt, deadline, timeoutMs }: Call): boolean {
     return this.#since !== Infinity && (this.#answeredAt <= calledAt || this.#since < deadline - timeoutMs / 2)
   }
 
-  /** Waits, at most until `deadline`, for an answer that disproves an outage, if a request is due by then. */
+  /**
+   * If the call seems to be in an outage, waits until `deadline` for an answer that disproves it. Waits only while a
+   * pending request must settle by then.
+   */
   async awaitAnswer (call: Call, deadline: number): Promise<void> {
     const isKnown = (): boolean => !this.covers(call) || [...this.#pending].every(each => each.deadline > deadline)
     if (!isKnown()) await this.#changed.until(isKnown, { timeoutMs: Math.max(0, deadline - this.#env.now()) })
