@@ -492,7 +492,7 @@ export class Core implements Host {
   get transfer (): Transfer | null { return this.#parts.catchUp.transfer }
   get stable (): boolean { return this.#parts.role.stable }
   /** The state that this node would report in a PROMISE. */
-  get testimony (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.eligibility.promiseFields }
+  get promiseFields (): Omit<PromiseMessage, 'type' | 'epoch'> { return this.#parts.eligibility.promiseFields }
   isUp (node: MemberId, start?: number): boolean { return this.#parts.peers.isUp(node, start) }
 
   /** The log position that a member or observer is known to hold. */

@@ -274,7 +274,7 @@ export function statsOf (
     sync: core?.progress == null ? null : { ...core.progress },
     logStart: core === null ? 0 : core.base.position + 1,
     end: core?.end ?? 0,
-    durable: core?.testimony.end.position ?? 0,
+    durable: core?.promiseFields.end.position ?? 0,
     committed: core?.committed ?? 0,
     applied: core?.visible ?? 0,
     logBytes: core?.logBytes ?? 0,

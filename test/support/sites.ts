@@ -37,7 +37,7 @@ export function runSite (replicator: DatabaseReplicator<any>, options: ExchangeO
   const onError = (error: Error) => { errors.push(error) }
   const { decoder, direction, scope } = readScope(kernel, options, onError)
   Object.assign(scope, { batchKeys })
-  const run = new ExchangeRun({ kernel, scope, options, direction, folderCourier: folderTransport, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
+  const run = new ExchangeRun({ kernel, scope, options, direction, folderTransport, events: {}, others: new OtherSites(), errors: new ErrorReporter(kernel.env, onError), onError, onHead })
   const stopping = new AbortController()
   const done = kernelParts.get(replicator)!.runner.lifecycle.until('node').then(() => run.run(stopping.signal)).catch(onError)
   return {

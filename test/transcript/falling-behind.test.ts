@@ -24,7 +24,7 @@ function leaveBehind (cluster: CoreCluster): void {
   cluster.write('a', 'z', 'last')
   cluster.pass(600)
   const [a, c] = [cluster.node('a').core, cluster.node('c').core]
-  if (a === null || c === null || a.base.position <= c.end || !c.testimony.caughtUp) throw new Error('c is not left behind')
+  if (a === null || c === null || a.base.position <= c.end || !c.promiseFields.caughtUp) throw new Error('c is not left behind')
 }
 
 tape('a digest of a copy says nothing of the next one', { timeout }, async (t) => {

@@ -61,7 +61,7 @@ export class Exchange<K = any, V = any> {
     replicator: object,
     options: ExchangeOptions<K, V> = {},
     events: StreamEvents = {},
-    parts?: Pick<RunHost, 'folderCourier' | 'onCommit'>
+    parts?: Pick<RunHost, 'folderTransport' | 'onCommit'>
   ) {
     const kernel = requireKernel(replicator)
     const onError = (error: Error): void => {

@@ -113,7 +113,7 @@ async function rescan (draft: StepDraft, { from, time }: { from: Uint8Array, tim
   for (const [record] of rows.entries) found.set(keyString(keys.keyOfRow(record)), [keys.keyOfRow(record), null])
   for (const entry of data.entries) if (compareBytes(entry[0], end) < 0) found.set(keyString(entry[0]), entry)
   const entries = [...found.values()].filter(([key]) => !isLegacyOwnKey(key)).sort((a, b) => compareBytes(a[0], b[0]))
-  const [slots, lasting] = await Promise.all([draft.load(entries.map(([key]) => key)), snapshot.lastingIn(part)])
+  const [slots, lasting] = await Promise.all([draft.load(entries.map(([key]) => key)), snapshot.lifetimesIn(part)])
   for (const [i, [key, value]] of entries.entries()) {
     const slot = slots[i] as Slot
     const lasts = lasting.size === 0 ? undefined : lasting.get(toHex(key))

@@ -36,7 +36,7 @@ export interface RunHost extends Omit<TransportHost, 'replica'> {
   /** Reports the errors of background steps. Each transport has its own reporter. */
   readonly errors: ErrorReporter
   /** Creates the folder transport. Injected, so that the main entry point does not load folders and S3. */
-  readonly folderCourier?: ((host: FolderHost, options: FolderOptions) => DeltaTransport) | undefined
+  readonly folderTransport?: ((host: FolderHost, options: FolderOptions) => DeltaTransport) | undefined
   /** Injected, so that the main entry point does not load the merge warnings, which eventual nodes never need. */
   readonly onCommit?: Site['steps']['onCommit']
   onHead (head: Head): void
@@ -60,7 +60,7 @@ export class ExchangeRun {
 
   /** Throws on an invalid transport option. */
   constructor (host: RunHost) {
-    const { kernel, scope, options, direction, onError, folderCourier } = host
+    const { kernel, scope, options, direction, onError, folderTransport } = host
     this.#host = host
     this.#timers = backgroundTimers(scope.env)
     this.#pauses = new Conditions(this.#timers)
@@ -78,9 +78,9 @@ export class ExchangeRun {
     try {
       if (streamOptions.some(option => options[option] !== undefined)) this.stream()
       if (folder === undefined) return
-      assert(folderCourier !== undefined, 'an exchange with a folder has its courier')
+      assert(folderTransport !== undefined, 'an exchange with a folder has its transport')
       const records = spoolRecordsOf(this.site, scope)
-      this.transports.push(folderCourier({ ...this.#transportHost, records }, { folder, key, intervalMs }))
+      this.transports.push(folderTransport({ ...this.#transportHost, records }, { folder, key, intervalMs }))
     } catch (error) {
       void this.end()
       throw error

@@ -316,7 +316,7 @@ export class Changes {
       },
       sync: () => withRetry(() => node.requests.sync()),
       lineAt: (position: number) => node.core === null ? null : lineAt(node.core.lineageApplied, position),
-      lastingIn: (range: KeyRange) => node.info.lifetimesIn(range)
+      lifetimesIn: (range: KeyRange) => node.info.lifetimesIn(range)
     }
   }
 

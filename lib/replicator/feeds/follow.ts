@@ -46,7 +46,7 @@ export interface FeedSource {
   /** Returns the history id at an applied position, or null if unknown. */
   lineAt (position: number): string | null
   /** Returns the lifetimes of a range's expiring keys, by key in hex. */
-  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>>
+  lifetimesIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>>
   /** Reads snapshot pieces verified against other members. Without such members, the store is read. */
   readonly compared?: Pick<ComparedReader, 'read'> | undefined
 }
@@ -200,13 +200,13 @@ function takePiece (piece: Piece, place: FeedCursor, from: Uint8Array): RawFeedI
  * applied meanwhile.
  */
 async function readPiece (source: FeedSource, [from, to]: KeyRange): Promise<Piece> {
-  const { hub, lastingIn, compared, pieceBytes } = source
+  const { hub, lifetimesIn, compared, pieceBytes } = source
   const { applied, resets } = hub
   const { entries: stored, next, position = 0 }: Found = compareBytes(from, to) < 0
     ? await compared?.read([from, to], pieceBytes) ?? await readEntries(source, [from, to])
     : { entries: [], next: null }
   const range: KeyRange = [from, next ?? to]
-  const lasting = await lastingIn(range)
+  const lasting = await lifetimesIn(range)
   const high = Math.max(hub.applying, hub.applied, position)
   await hub.reach(high)
   const { time } = hub

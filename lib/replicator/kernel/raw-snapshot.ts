@@ -160,7 +160,7 @@ export class RawSnapshot {
   }
 
   /** The lifetimes of the keys that have one, by the hex digits of the key. */
-  lastingIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>> {
+  lifetimesIn (range: KeyRange): Promise<ReadonlyMap<string, Lifetime>> {
     return this.#node.info.lifetimesIn(range)
   }
 

@@ -184,10 +184,10 @@ export class ModelSteps {
     }
   }
 
-  #diskOf ({ self, vow, installedView, testimony, tail }: Core): Record<string, number> {
+  #diskOf ({ self, vow, installedView, promiseFields, tail }: Core): Record<string, number> {
     const installed = installedView !== null && isLive(installedView, self) ? installedView.epoch : 0
     // A node reports an installed view as accepted.
-    const { epoch: accepted = 0 } = testimony.accepted ?? {}
+    const { epoch: accepted = 0 } = promiseFields.accepted ?? {}
     return { promised: vow.epoch, accepted, installed, end: tail.end.position, endEpoch: tail.end.epoch }
   }
 

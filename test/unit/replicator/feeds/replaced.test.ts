@@ -46,7 +46,7 @@ class Replaceable {
       watchTrust: () => () => true,
       sync: async () => {},
       lineAt: position => lineAt(this.#core.lineageApplied, position),
-      lastingIn: async () => new Map()
+      lifetimesIn: async () => new Map()
     }
   }
 
