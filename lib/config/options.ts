@@ -36,8 +36,8 @@ export interface Logger {
 
 export interface AutopilotOptions {
   /**
-   * How many nodes you run between deployments, from 3 to 63. While nodes differ, the largest counts: lower it on those
-   * that stay before you stop the others.
+   * How many nodes you run between deployments, from 3 to 63. If nodes have different values, the largest applies:
+   * lower it on the remaining nodes before you stop the others.
    */
   members: number
   /**
@@ -49,8 +49,9 @@ export interface AutopilotOptions {
 
 export interface ReplicatorOptions {
   /**
-   * Where other nodes dial this one. Any port may be a string of digits, such as `process.env.PORT`. `port` alone means
-   * `localhost`, which, like `0.0.0.0`, counts only until a peer has seen a better address.
+   * The address at which other nodes connect to this node. Any port may be a string of digits, such as
+   * `process.env.PORT`. `port` alone means `localhost`, which, like `0.0.0.0`, is used only until a peer has seen a
+   * better address.
    * @defaultValue learned from the peers
    */
   host?: string | undefined
@@ -128,15 +129,15 @@ export interface ReplicatorOptions {
    */
   drainTimeoutMs?: number | undefined
   /**
-   * How long a peer may be silent before it is disconnected, and the cluster goes on without it. Heartbeats go at least
-   * five times as often. Too low a value is safe, but excludes nodes that are only slow: see
+   * How long a peer may be silent before it is disconnected, and the cluster continues without it. Heartbeats are sent
+   * at least five times per timeout. Too low a value is safe, but excludes nodes that are only slow: see
    * docs/performance.md#choosing-failuretimeoutms.
    * @defaultValue 5,000
    */
   failureTimeoutMs?: number | undefined
   /**
-   * How many writes may wait, queued or undecided, and how many reads. A healthy node accepts either all or none of the
-   * reads that begin in one turn of the event loop.
+   * The maximum number of waiting writes, whether queued or in flight. The same limit applies to waiting reads. A
+   * healthy node accepts either all or none of the reads that begin in one turn of the event loop.
    * @defaultValue 100,000
    */
   queueMax?: number | undefined
@@ -161,13 +162,13 @@ export interface ReplicatorOptions {
    */
   valueBytesMax?: number | undefined
   /**
-   * How many bytes of the log this node keeps for members that are away, from 64 KiB. A member that lacks more gets a
-   * snapshot transfer when it returns.
+   * How many bytes of the log this node keeps for absent members: at least 64 KiB. A member that falls further behind
+   * gets a snapshot transfer when it returns.
    * @defaultValue 256 MiB
    */
   logBytesMax?: number | undefined
   /**
-   * Where the log is. Files in the subdirectory `quorum-level` are faster. They need `durability: 'disk'`, and a
+   * Where the log is stored. Files in the subdirectory `quorum-level` are faster. They need `durability: 'disk'`, and a
    * database with a `location`, such as classic-level. Otherwise, or with `'store'`, the log is in the database. After
    * a change, the next start moves it.
    * @defaultValue `'files'`
@@ -175,13 +176,14 @@ export interface ReplicatorOptions {
   log?: 'files' | 'store' | undefined
   /**
    * How often this node checks its data, at least 1,000: see docs/scrub.md. The first scrub begins a second after each
-   * start. With `Infinity`, the node starts none, but takes part in those of others.
+   * start. With `Infinity`, the node starts no scrubs, but takes part in scrubs that other nodes start.
    * @defaultValue 86,400,000, a day
    */
   scrubIntervalMs?: number | undefined
   /**
-   * The budget of a comparison that this node leads: at least 64 KiB, or `Infinity`. Each entry counts 64 bytes more.
-   * Files are checked four times as fast. While writes commit, a scrub uses a third of the budget.
+   * The rate limit for comparing data in a scrub that this node leads: at least 64 KiB, or `Infinity`. Each entry
+   * counts as its size plus 64 bytes. Files are checked four times as fast. While writes commit, a scrub uses a third
+   * of this rate.
    * @defaultValue 2 MiB
    */
   scrubBytesPerSecond?: number | undefined
@@ -209,8 +211,8 @@ export interface ReplicatorOptions {
    */
   role?: 'member' | 'witness' | 'observer' | undefined
   /**
-   * For an observer that holds only one sublevel: its name, or the names along the way to it, with the default
-   * separator. Reads of anything else find nothing, and writes are refused.
+   * For an observer that holds only one sublevel: its name, or the path of a nested sublevel as an array of names, with
+   * the default separator. Reads of anything else find nothing, and writes are refused.
    * @defaultValue all data
    */
   sublevel?: string | readonly string[] | undefined
@@ -229,15 +231,15 @@ export interface ReplicatorOptions {
    */
   founders?: number | undefined
   /**
-   * The cluster admits, replaces and removes its members by itself: see docs/reference/autopilot.md. It needs `name`,
-   * and takes the place of `founders`, `replaces`, `overwrite` and `minConsensus`.
+   * The cluster admits, replaces and removes its members automatically: see docs/reference/autopilot.md. It needs
+   * `name`, and takes the place of `founders`, `replaces`, `overwrite` and `minConsensus`.
    * @defaultValue none
    * @example { members: 3 }
    */
   autopilot?: AutopilotOptions | undefined
   /**
-   * How long the node waits while another process has its directory or its port, as during a reload; 0 fails at once.
-   * See docs/reference/replicator.md#a-directory-or-port-that-is-in-use.
+   * How long the node waits while another process holds its directory or its port, for example during a reload. With 0,
+   * it fails immediately. See docs/reference/replicator.md#a-directory-or-port-that-is-in-use.
    * @defaultValue 30,000 for a service, and no wait for a job
    */
   busyTimeoutMs?: number | undefined
@@ -247,15 +249,16 @@ export interface ReplicatorOptions {
    */
   overwrite?: boolean | undefined
   /**
-   * The name or id of a member that is gone for good, whose place this node takes when it joins: see
+   * The name or id of a permanently lost member, whose place this node takes when it joins: see
    * docs/without-autopilot.md#replace-a-machine. Never name a live member: the cluster cannot always detect that, and
    * the live member may then answer stale reads.
    * @defaultValue none
    */
   replaces?: string | undefined
   /**
-   * The role of the coordinator moves to a node that makes two thirds of the writes for some seconds, which saves a
-   * round trip, or that reaches a member which the coordinator has lost. With `'fixed'`, this node keeps it.
+   * The role of the coordinator moves to a node that makes two thirds of the writes for several seconds, which saves a
+   * round trip. It also moves to a node that can reach a member that the coordinator cannot. With `'fixed'`, this node
+   * keeps the role.
    * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined
@@ -273,14 +276,14 @@ export interface ReplicatorOptions {
    */
   snapshotTransfer?: 'auto' | 'entries' | undefined
   /**
-   * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. It is a request and a cap: the cluster rises to
-   * it once all members know it, and never beyond it while this member has the option.
+   * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. It is both a target and a cap: the cluster moves
+   * to this level once all members support it, and never beyond it while this member has the option.
    * @defaultValue the newest for a new cluster; an existing one rises to 2, and to 3 when a feature needs that
    */
   level?: number | undefined
   /**
    * The versions of your data that this program reads and writes: see docs/migrations.md. A number means that version
-   * and all before. The cluster uses the newest that all members handle.
+   * and all earlier versions. The cluster uses the newest version that all members support.
    * @defaultValue 1
    */
   schema?: number | { newest: number, oldest: number } | undefined

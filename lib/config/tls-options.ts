@@ -22,8 +22,8 @@ export interface TlsOptions
   keyFile?: string | undefined
   caFile?: string | undefined
   /**
-   * Whoever connects, member or client, needs a certificate that `ca` has issued. Those of nodes must then allow both
-   * `serverAuth` and `clientAuth`.
+   * Requires each connecting member or client to present a certificate issued by `ca`. The nodes' certificates must
+   * then allow both `serverAuth` and `clientAuth`.
    * @defaultValue false
    */
   requestCert?: boolean | undefined
@@ -32,7 +32,8 @@ export interface TlsOptions
   /** Replaces the check of the server's name, as in `tls.connect()`. */
   checkServerIdentity?: ConnectionOptions['checkServerIdentity']
   /**
-   * False verifies nothing, on either side, so an attacker on the path can read the data. It gets a warning.
+   * `false` disables certificate verification on both sides, so an attacker on the network path can read the data. This
+   * setting causes a warning.
    * @defaultValue true
    */
   rejectUnauthorized?: boolean | undefined

@@ -7,8 +7,8 @@ import { TTL_MS_MAX } from '../wire/operations.ts'
 export interface WriteOptions {
   /**
    * Makes it safe to repeat a write, on any node. Of all writes with this key, one takes effect, and the others resolve
-   * like it. It is a non-empty string of at most 128 bytes in UTF-8, and stands for one write: with other operations,
-   * the call rejects with LEVEL_KEY_REUSED. **Retry within ten minutes**: see
+   * without writing. The key is a non-empty string of at most 128 bytes in UTF-8, and identifies one write: if it is
+   * reused with different operations, the call rejects with LEVEL_KEY_REUSED. **Retry within ten minutes**: see
    * docs/reference/database.md#how-long-an-idempotency-key-is-kept.
    */
   idempotencyKey?: string | undefined
@@ -22,13 +22,13 @@ export interface PutOptions {
    */
   ttlMs?: number | undefined
   /**
-   * The key is deleted when its owner is gone: this run of this node, or this client. See
+   * The key is deleted when its owner is gone. The owner is this client, or the current run of this node. See
    * docs/reference/database.md#ephemeral-keys.
    */
   ephemeral?: boolean | undefined
   /**
-   * The key keeps its deadline. If it has none, the put is a plain one, or sets `ttlMs` if you give both. If the
-   * deadline has passed at commit, the key is deleted. Such a put is a small transaction.
+   * Keeps the key's current expiry deadline. If the key has none, it stays permanent, unless you also pass `ttlMs`. If
+   * the deadline has passed at commit, the key is deleted. A put with this option runs as a small transaction.
    */
   keepTtl?: boolean | undefined
 }

@@ -11,8 +11,8 @@ export type { FastifyStoreClass }
 
 export interface RateLimitStoreOptions extends StoreOptions {
   /**
-   * The name of the sublevel. **Give each store its own**, or they share their counts. Within one `fastifyStore()`,
-   * each route with its own `rateLimit` counts apart.
+   * The name of the sublevel. **Give each store its own name**, or the stores share their counters. Within one
+   * `fastifyStore()`, each route with its own `rateLimit` is counted separately.
    * @defaultValue `'rate-limit'`
    */
   name?: string | undefined

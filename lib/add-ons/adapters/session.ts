@@ -9,7 +9,7 @@ import { ALL_KEYS, duration, failFastAfterMs, AdapterStorage, sublevelName } fro
 
 export interface SessionStoreOptions extends StoreOptions {
   /**
-   * The module `express-session`. It is required with that library, whose classes a store has to use, and not with
+   * The `express-session` module. Required with that library, because the store must use its classes. Not needed with
    * `@fastify/session`.
    */
   session?: { Store: { prototype: ExpressMethods } } | undefined
@@ -19,13 +19,14 @@ export interface SessionStoreOptions extends StoreOptions {
    */
   name?: string | undefined
   /**
-   * The TTL of a session whose cookie has no expiry, as with `cookie.expires = false`. Others expire with their cookie.
+   * The TTL of a session whose cookie has no expiry, for example with `cookie.expires = false`. Other sessions expire
+   * with their cookie.
    * @defaultValue a day
    */
   ttlMs?: number | undefined
   /**
-   * An unchanged session is written only when its deadline moves by more than this, or than a tenth of its TTL. So an
-   * idle session may end that much early.
+   * An unchanged session is written only when its expiry time moves by more than this interval, or by more than a tenth
+   * of its TTL. So an idle session may expire early by that amount.
    * @defaultValue 60,000
    */
   touchAfterMs?: number | undefined

@@ -2,8 +2,8 @@ import type { Key } from '../folders/seal.ts'
 
 export interface ArchiveOptions {
   /**
-   * Encrypts the files with AES-256-GCM: 32 bytes, or 64 hex digits, also as read from a file, with its newline. **Keep
-   * it elsewhere**: a restore needs it. A new key needs a new folder.
+   * Encrypts the files with AES-256-GCM: 32 bytes, or 64 hex digits, which may be a file's content with its trailing
+   * newline. **Store the key separately**: a restore needs it. A new key needs a new folder.
    * @defaultValue none
    */
   key?: Key | undefined
@@ -13,18 +13,18 @@ export interface ArchiveOptions {
    */
   delayMs?: number | undefined
   /**
-   * The interval of full snapshots, if anything has changed.
+   * The interval between full snapshots. A snapshot is skipped if nothing has changed.
    * @defaultValue a day
    */
   stateEveryMs?: number | undefined
   /**
-   * The retention. `prune()` runs after each snapshot, and deletes older moments a day after a new snapshot has made
-   * that possible.
+   * The retention period. `prune()` runs after each snapshot, and deletes older files one day after a new snapshot has
+   * made them unnecessary.
    * @defaultValue all are kept
    */
   keepMs?: number | undefined
   /**
-   * Called with each error, but not again while the same one repeats. The archive retries by itself, except after
+   * Called with each error, but not again while the same error repeats. The archive retries automatically, except after
    * LEVEL_ARCHIVE_BEHIND. It continues after LEVEL_ARCHIVE_GAP (moments are lost) and LEVEL_ARCHIVE_FORKED (another
    * cluster writes to the folder). Default: a process warning.
    */

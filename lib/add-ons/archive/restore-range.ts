@@ -21,9 +21,9 @@ import { RestoreSource, sourceOptions } from './source.ts'
 import { adjustTtl, toBatch } from './target.ts'
 
 export interface RestoreRangeOptions extends SourceOptions {
-  /** The replicator of any node of the running cluster that can write, or a client that reaches all keys. */
+  /** The replicator of any node of the running cluster that can write, or a client with access to all keys. */
   into: Running
-  /** A sublevel of its database. Default: all of the database. */
+  /** The sublevel to restore, in the database of `into`. Default: all of the database. */
   db?: AnyLevel<any, any> | undefined
   /** Bounds of the keys, as `db.iterator()` takes them. */
   gt?: unknown

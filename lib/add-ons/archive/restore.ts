@@ -14,9 +14,12 @@ import { replacedBy } from './timelines.ts'
 import { keepsTtls } from './ttls.ts'
 
 export interface RestoreOptions extends SourceOptions {
-  /** An empty database, or its replicator; else `LEVEL_HAS_DATA`. */
+  /** An empty database, or its replicator. If it is not empty, the call rejects with `LEVEL_HAS_DATA`. */
   into: AnyLevel | Replicated
-  /** Gets `{ files, of }` after each file. Each counts twice: first all are checked, then they are written. */
+  /**
+   * Called with `{ files, of }` after each file. Each file counts twice: first all files are checked, then they are
+   * written.
+   */
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined
 }
 

@@ -21,15 +21,15 @@ export type { ClientOrReplicator } from '../../replicator/client-or-replicator.t
 export interface ConnectOptions<K = string, V = string>
   extends Pick<AbstractDatabaseOptions<K, V>, 'keyEncoding' | 'valueEncoding'> {
   /**
-   * Some members, in the forms that a replicator takes, `{ dns, port }` and `{ srv }` included. Needed, unless
-   * `transport` knows where to go.
+   * The addresses of some members, in any form that a replicator accepts, `{ dns, port }` and `{ srv }` included.
+   * Required, unless `transport` has its own destination.
    */
   peers?: ReplicatorOptions['peers']
   /** One of the secrets that the members have given to `serve()`. */
   secret: string | Uint8Array
   /**
-   * Opens a connection, such as a WebSocket or a Unix socket: see docs/reference/transports.md. Beside it, `tls` has no
-   * effect, and gets a warning.
+   * Opens a connection, such as a WebSocket or a Unix socket: see docs/reference/transports.md. With this option, `tls`
+   * has no effect, and causes a warning.
    * @defaultValue TCP
    */
   transport?: ReplicatorOptions['transport']
@@ -40,7 +40,7 @@ export interface ConnectOptions<K = string, V = string>
    */
   tls?: ReplicatorOptions['tls']
   /**
-   * How long a call may take, in milliseconds, including moves to other nodes.
+   * How long a call may take, in milliseconds, including failovers to other nodes.
    *
    * @defaultValue 10000
    */
@@ -52,8 +52,8 @@ export interface ConnectOptions<K = string, V = string>
    */
   failureTimeoutMs?: number | undefined
   /**
-   * The client rejects its own writes with LEVEL_UNAUTHORIZED. Against a program that you do not trust, use a read-only
-   * secret.
+   * The client rejects its own writes with LEVEL_UNAUTHORIZED. To restrict a program that you do not trust, use a
+   * read-only secret.
    * @defaultValue false
    */
   readOnly?: boolean | undefined
@@ -61,7 +61,7 @@ export interface ConnectOptions<K = string, V = string>
   logger?: ReplicatorOptions['logger']
   /**
    * How long locks and ephemeral keys last without a renewal, in milliseconds: from 1 s to 1 h. Raise it for jobs that
-   * block the event loop. With another value than the default, the client uses no node before 0.6.0.
+   * block the event loop. With a non-default value, the client uses only nodes that run 0.6.0 or later.
    *
    * @defaultValue 15000
    */

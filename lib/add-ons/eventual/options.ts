@@ -10,7 +10,7 @@ const clusterOptions = [
 
 export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
   /**
-   * Makes one value of several that were written concurrently, the oldest first. It gets them in the encodings of the
+   * Merges values that were written concurrently. The function receives them oldest first, in the encodings of the
    * wrapped database, and the keys of sublevels with their prefix. It must be synchronous, deterministic, and the same
    * on all nodes.
    * @defaultValue the last write wins

@@ -28,7 +28,7 @@ export interface ExchangeOptions<K = any, V = any>
   site?: string | undefined
   /**
    * A path, `s3://bucket/prefix`, `s3(…)`, or your own object: see docs/backup.md#destinations. It holds one exchange,
-   * and is cleaned up by itself.
+   * and is cleaned up automatically.
    */
   folder?: FolderOptions['folder'] | undefined
   /**
@@ -37,9 +37,9 @@ export interface ExchangeOptions<K = any, V = any>
    */
   direction?: Direction | undefined
   /**
-   * Makes one value of the different values that were written concurrently. It gets them with the oldest first, and
-   * never gets its own results. It must be synchronous, deterministic, and the same at all sites. If it throws, the
-   * last write wins, and the error is reported.
+   * Merges different values that were written concurrently. The function receives them oldest first, and never receives
+   * its own results. It must be synchronous, deterministic, and the same at all sites. If it throws, the last write
+   * wins, and the error is reported.
    * @defaultValue the last write wins, by the clocks of the sites
    */
   merge?: ((key: K, values: V[]) => V) | undefined
@@ -50,7 +50,7 @@ export interface ExchangeOptions<K = any, V = any>
   keepMs?: number | undefined
   /** How long other sites keep an ephemeral key without hearing from this one. Default: 60,000. */
   leaseMs?: number | undefined
-  /** Gets each error once; the exchange retries by itself. Default: the replicator's event `'error'`. */
+  /** Called once for each error; the exchange retries automatically. Default: the replicator's event `'error'`. */
   onError?: ((error: Error) => void) | undefined
 }
 

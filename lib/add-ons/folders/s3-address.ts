@@ -6,11 +6,12 @@ export interface Address {
   /** A service other than Amazon's, like `https://s3.example.com`. */
   endpoint?: string | undefined
   /**
-   * If the service names another region for the bucket, that one is used. It must be set in China.
+   * The bucket's region. If the service reports a different region, the reported region is used. The option must be set
+   * in China.
    * @defaultValue `'us-east-1'`
    */
   region?: string | undefined
-  /** What the names of all files begin with, like `shop/`: letters, digits and `_.=-/`, ending in a slash. */
+  /** The prefix of all file names, such as `shop/`: letters, digits and `_.=-/`, ending in a slash. */
   prefix?: string | undefined
   /**
    * Whether the bucket is named in the path or in the host name.

@@ -16,12 +16,13 @@ export interface Credentials {
 
 export interface BucketOptions extends Address {
   /**
-   * `{ accessKeyId, secretAccessKey, sessionToken }`, or a function that gives them for each request. It may be
+   * `{ accessKeyId, secretAccessKey, sessionToken }`, or a function that returns them for each request. It may be
    * asynchronous, like the providers of the AWS SDK.
    */
   credentials: Credentials | (() => Credentials | Promise<Credentials>)
   /**
-   * The timeout of the credentials, of a response, and of each chunk of it. Uploads get 16 s more per MB.
+   * How long to wait for the credentials, for a response, and for each chunk of a response. Uploads get 16 s more per
+   * MB.
    * @defaultValue 60,000
    */
   timeoutMs?: number | undefined

@@ -38,8 +38,8 @@ export interface LiveOptions {
    */
   secret: string | Uint8Array
   /**
-   * A sublevel for the last mutation of each device, which `mutators` need. A stream whose range includes it is a
-   * `TypeError`. On an eventual node, `live()` throws LEVEL_NOT_SUPPORTED.
+   * A sublevel that records the last mutation of each device. Required for `mutators`. A stream whose range includes
+   * this sublevel causes a `TypeError`. On an eventual node, `live()` throws LEVEL_NOT_SUPPORTED.
    * @defaultValue none
    */
   devices?: AnyLevel | undefined
@@ -50,9 +50,9 @@ export interface LiveOptions {
    */
   mutatorTimeoutMs?: number | undefined
   /**
-   * A mutation that meets database errors for this long, and at least five times, is rejected. An attempt counts only
-   * if the database accepts another write right after it, so an outage rejects nothing. `LEVEL_ABORTED` is such an
-   * error, even from the mutator's own `signal`.
+   * A mutation that keeps failing with database errors for this long, and at least five times, is rejected. An attempt
+   * counts only if the database accepts another write right after it, so an outage rejects nothing. `LEVEL_ABORTED` is
+   * such an error, even from the mutator's own `signal`.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
@@ -85,8 +85,8 @@ export interface LiveOptions {
    */
   streamsPerUserMax?: number | undefined
   /**
-   * Gets the errors of mutators, and what has ended a stream, other than a shutdown or a cluster that is away. Pages
-   * never see them. What this function throws, or rejects with, goes to `console.error`.
+   * Called with errors from mutators, and with any error that ends a stream, except for a shutdown or an unavailable
+   * cluster. Pages never see these errors. If this function throws or rejects, its error goes to `console.error`.
    * @defaultValue `console.error`
    */
   onError?: ((error: Error) => void) | undefined

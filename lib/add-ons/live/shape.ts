@@ -15,7 +15,8 @@ export interface MutatorContext {
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {
   /**
-   * The stream's user, or `''` for public data. The page receives it, and must expect the same, so use no secret here.
+   * The stream's user, or `''` for public data. This value is sent to the page, whose own `user` must match it, so do
+   * not use a secret.
    */
   user: string
   /** A sublevel, or the database. Its own sublevels are included. */
@@ -39,8 +40,8 @@ export interface StreamOptions<K = any> {
    */
   session?: { db: AnyLevel, key: unknown } | undefined
   /**
-   * What the page may run on this range: see docs/offline-writes.md. It needs `devices` of `live()`, and a `user` other
-   * than `''`. Without it, a POST gets 405.
+   * The mutator functions that the page may call on this range: see docs/offline-writes.md. Requires the `devices`
+   * option of `live()`, and a `user` other than `''`. Without `mutators`, a POST gets 405.
    */
   mutators?: Mutators<MutatorContext> | undefined
   /** Ends the stream. With `AbortSignal.timeout()`, pages are authenticated again at that interval. */

@@ -16,11 +16,11 @@ import { isClosed, untilDeleted, isLeaving, pauseOf, LockTicket } from './ticket
 export type { Lockable, Replicated }
 
 export interface LockOptions {
-  /** Ends the waiting with LEVEL_ABORTED. */
+  /** Cancels the wait: the call rejects with LEVEL_ABORTED. */
   signal?: AbortSignal | undefined
   /**
-   * Lets several callers on one client or node wait in line. Without it, the second gets LEVEL_LOCK_HELD, since locks
-   * are not reentrant and it might wait for itself.
+   * Lets several callers on one client or node wait in line. Without this option, the second caller gets
+   * LEVEL_LOCK_HELD, since locks are not reentrant and it might wait for itself.
    * @defaultValue false
    */
   queue?: boolean | undefined

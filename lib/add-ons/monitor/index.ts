@@ -41,14 +41,14 @@ export interface MonitorOptions {
   /** The monitor's path on the server, such as `'/monitor'`. Default: the root, or wherever a framework mounts it. */
   path?: string | undefined
   /**
-   * The URLs of all monitors, each of which is asked with a timeout of a second. This node's own may be among them.
-   * `{host}` stands for the host of each connected member: `'http://{host}:9000'`. A login in a URL, as in
+   * The URLs of all monitors, each of which is queried with a one-second timeout. This node's own URL may be among
+   * them. `{host}` stands for the host of each connected member: `'http://{host}:9000'`. A login in a URL, as in
    * `https://user:password@db1`, is never shown.
    */
   others?: readonly string[] | undefined
   /**
-   * This node's `archive()`. The page warns if that fails, has no writer, shares its folder with another cluster, or is
-   * five minutes behind.
+   * This node's `archive()`. The status page warns if the archive fails, has no writer, shares its folder with another
+   * cluster, or is five minutes behind.
    */
   archive?: Archive | undefined
   /**
@@ -56,7 +56,7 @@ export interface MonitorOptions {
    * all that is in it.
    */
   registry?: Registry | undefined
-  /** The label `level_database` of all metrics, which tells the databases of one process apart. */
+  /** The value of the `level_database` label on all metrics, which distinguishes the databases of one process. */
   database?: string | undefined
   /**
    * Switches on `/admin/…` for the admin commands. Whoever has this token can read and change everything: see

@@ -54,11 +54,13 @@ export interface ServeOptions {
 
 /** The result of `serve()`. */
 export interface ClientServer {
-  /** Replaces the option `clients`. Clients whose secret is gone, or has other rights now, are disconnected. */
+  /**
+   * Replaces the `clients` option. Clients whose secret was removed, or whose rights have changed, are disconnected.
+   */
   update (clients: readonly ClientAccess[]): void
   /**
-   * Has the `clients` that are connected now, also for each of the `secrets`; `pending` calls and open `handles`; and
-   * counts of `connections`, `calls` and `refusals`.
+   * Returns the number of connected `clients`, in total and for each of the `secrets`; `pending` calls and open
+   * `handles`; and counts of `connections`, `calls` and `refusals`.
    */
   stats (): ClientStats
   /** Disconnects the clients, which move to other nodes. Closing the replicator does the same. */

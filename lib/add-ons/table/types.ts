@@ -129,36 +129,38 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
    */
   readonly schema?: Schema<Input, Output> | undefined
   /**
-   * Refuses each write of a row that the schema would not leave as it is, or that JSON cannot hold. So `update()` never
-   * changes a field that its function has left alone. `ready()` stores a description of the rows, which the commands,
-   * the HTTP API and the data page follow. See docs/table-changes.md#make-a-table-strict for an existing table, and
-   * spec/tables.md#tables-that-are-not-strict: those guess what their schema means, which can be wrong.
+   * Refuses each write of a row that the schema would change if it validated the row again, or that JSON cannot
+   * represent. So `update()` never changes a field that its function has left alone. `ready()` stores a description of
+   * the rows as JSON Schema. The commands, the HTTP API and the data page validate changes against that description.
+   * See docs/table-changes.md#make-a-table-strict for an existing table, and spec/tables.md#tables-that-are-not-strict:
+   * such tables infer what their schema intends, and can be wrong.
    * @defaultValue `false`
    * @example
    * table(db, 'users', { strict: true, schema: z.object({ id: z.uuid(), email: z.email() }), key: ['id'] })
    */
   readonly strict?: boolean | undefined
   /**
-   * In a strict table, the fields that the schema may set anew at each write: a time of change, an ETag, or a value
-   * that it derives from other fields. `'lines.total'` names a field of each element of an array.
+   * In a strict table, the fields that the schema may recompute at each write: a timestamp such as `updatedAt`, an
+   * ETag, or a value that it derives from other fields. `'lines.total'` names a field of each element of an array.
    * @defaultValue `[]`
    */
   readonly stamps?: readonly string[] | undefined
   /**
-   * The description of a strict table's rows, as JSON Schema 2020-12. Only the tools use it: `schema` checks a program.
+   * The description of a strict table's rows, as JSON Schema 2020-12. Only the data tools use it: your program's writes
+   * are validated by `schema`.
    * @defaultValue what the library of `schema` gives through Standard JSON Schema
    */
   readonly jsonSchema?: object | undefined
   /**
    * The fields that identify a row. Each holds a string or a safe integer. The key of a table cannot change. Without
-   * it, `insert()` and `put()` take the option `key`.
+   * key fields, `insert()` and `put()` take a `key` option.
    */
   readonly key?: Fields
   /** For each name, a list of fields, or `{ fields, unique, each, where }`. A nested field is `'address.city'`. */
   readonly indexes?: Indexes
   /**
-   * Reads and the function of `update()` get the schema's defaults in rows that were stored without them. In a
-   * strict table, that function gets them without this option. A row that the schema refuses gets none.
+   * Adds the schema's defaults to rows that were stored without them, for reads and for the callback of `update()`. In
+   * a strict table, that callback gets the defaults even without this option. A row that the schema refuses gets none.
    * @defaultValue `false`
    */
   readonly defaults?: boolean | undefined
@@ -170,7 +172,7 @@ export interface ReadOptions {
 }
 
 export interface GetOptions extends ReadOptions {
-  /** Overrides the table's option `defaults`. */
+  /** Overrides the table's `defaults` option. */
   defaults?: boolean | undefined
 }
 
@@ -194,12 +196,15 @@ export interface PutManyOptions<Input = any> extends BulkOptions {
 export interface DelOptions extends ReadOptions, TransactionOptions {}
 
 export interface UpdateOptions extends DelOptions {
-  /** The row and its entries expire after this time; never with `null`. Without it, the row keeps its deadline. */
+  /**
+   * The row and its index entries expire after this time. `null` makes the row permanent. Without this option, the row
+   * keeps its deadline.
+   */
   ttlMs?: number | null | undefined
 }
 
 export interface PutOptions extends DelOptions {
-  /** The row and its entries expire after this time. Without it, the row becomes permanent. */
+  /** The row and its index entries expire after this time. Without this option, the row becomes permanent. */
   ttlMs?: number | undefined
   /** The row's key, in a table that has no `key` fields. */
   key?: string | undefined
@@ -259,7 +264,7 @@ export type NextBounds<Row, Fields, Eq, Names extends string, Given> = { [Name i
 type RowFilter<Row> = { test (row: never): unknown }['test'] & { test (row: Row): unknown }['test']
 
 export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOptions {
-  /** The values of the first fields. The bounds apply to the next field. */
+  /** Exact values for the index's leading fields. The bounds apply to the next field. */
   eq?: Prefixes<Terms<Row, Fields>> | undefined
   /**
    * Bounds for the next field. In an index, a bound matches only values of its type, so `lt: 5` leaves out `null`, and
@@ -269,12 +274,12 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
   gte?: Bound<Row, Fields> | undefined
   lt?: Bound<Row, Fields> | undefined
   lte?: Bound<Row, Fields> | undefined
-  /** The next field is a string that begins with this one. */
+  /** Matches rows in which the field after the `eq` fields is a string with this prefix. */
   prefix?: string | undefined
   /** Runs in this process, for each row of the range. It must be synchronous. */
   filter?: RowFilter<Row> | undefined
   /**
-   * The most rows that the call takes.
+   * The maximum number of rows.
    * @defaultValue 100 for `find()`, which takes at most 10,000; otherwise no limit
    */
   limit?: number | undefined
@@ -351,22 +356,25 @@ export interface CheckOptions {
 export interface CheckReport {
   /** How many rows were checked. */
   rows: number
-  /** Entries that a row lacked, or that had another deadline than their row. */
+  /** The number of index entries that were missing, or whose expiry time differed from their row's. */
   missing: number
-  /** Entries that matched no row, or that a restore had brought back for a dropped index. */
+  /** The number of index entries that matched no row, or that a restore had brought back for a dropped index. */
   stale: number
-  /** Not repaired: change or delete one row of each pair, and check again. At most 100 are listed. */
+  /**
+   * Pairs of rows with the same value in a unique index. These are not repaired: change or delete one row of each pair,
+   * and check again. At most 100 are listed.
+   */
   duplicates: Duplicate[]
   /**
-   * Not repaired: the keys of values that are no JSON objects, lie under the wrong key, or have a field that its index
-   * cannot take: an object, an array without `each`, too long a text, or too many elements. A strict table
-   * adds the rows that its schema refuses, changes or completes. At most 100 are listed.
+   * Not repaired: the keys of values that are not JSON objects, are stored under the wrong key, or have a field that
+   * its index cannot take: an object, an array without `each`, too long a text, or too many elements. A strict table
+   * also lists the rows that its schema would refuse, change or add fields to. At most 100 are listed.
    */
   invalid: string[]
   /**
-   * Not repaired: the keys of rows whose key or index has a time in another form than the tools store, which is that of
-   * `toISOString()`. It covers the times of the stored description: see docs/tables.md#times. At most 100 are listed,
-   * and it is absent if there are none.
+   * Not repaired: the keys of rows whose key or index has a time that is not in the `toISOString()` format, which the
+   * data tools use. The check covers the time fields of the stored description: see docs/tables.md#times. At most 100
+   * are listed, and it is absent if there are none.
    */
   otherTimeForms?: string[]
 }

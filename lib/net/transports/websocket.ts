@@ -20,8 +20,8 @@ export interface WebSocketTransportOptions {
   /** The URL of the WebSocket server of the node at that address. Default: `ws://host:port`. */
   url?: ((port: number, host: string) => string) | undefined
   /**
-   * The class of the sockets. The global one of Node.js 22 keeps the process alive beside a hung peer, so prefer that
-   * of the package `ws`, or call `process.exit()`.
+   * The WebSocket constructor to use. The global `WebSocket` of Node.js 22 keeps the process alive if a peer hangs, so
+   * prefer the `ws` package, or call `process.exit()`.
    * @defaultValue the global one, of browsers and of Node.js from version 22 on
    */
   WebSocket?: (new (url: string) => WebSocketLike) | undefined

@@ -50,8 +50,8 @@ export interface ChangesOptions<K, V> {
    */
   since?: string | undefined
   /**
-   * With `false`, the feed ends at the present, and times out like a read. Otherwise it waits for more, also while the
-   * cluster is away.
+   * With `false`, the feed ends once it has caught up, and times out like a read. Otherwise it waits for more changes,
+   * even while the cluster is unavailable.
    * @defaultValue true
    */
   live?: boolean | undefined

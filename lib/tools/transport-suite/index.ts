@@ -26,13 +26,13 @@ export interface TransportListener {
 }
 
 export interface TransportTestOptions {
-  /** The `test` of tape. */
+  /** The `test` function from tape. */
   test: (name: string, options: { timeout: number }, body: (t: Assertions) => Promise<void>) => void
   /** Listens at a new address, and passes each connection to `onStream`, ready to be piped to `createServer()`. */
   listen: (onStream: (stream: Duplex) => void) => Promise<TransportListener>
-  /** The value of the option `transport`. */
+  /** The transport to test, as passed to the `transport` option. */
   transport: Transport
-  /** Gives an empty database, such as `new MemoryLevel()`. */
+  /** Returns an empty database, such as `new MemoryLevel()`. */
   database: () => AnyLevel<string, string>
   /** The prefix of the test names. Default: `transport`. */
   name?: string | undefined

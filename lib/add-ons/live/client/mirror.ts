@@ -25,7 +25,10 @@ export interface MirrorOptions<M extends Mutators = Mutators> {
    * this user's copy.
    */
   user: string
-  /** What `mutate()` can run. It needs a `user` other than `''`, and the server needs functions of the same names. */
+  /**
+   * The functions that `mutate()` can run. This option needs a `user` other than `''`, and the server needs functions
+   * of the same names.
+   */
   mutators?: M | undefined
   /** Makes each request: add headers or credentials here. Default: the global `fetch`. */
   fetch?: Fetch | undefined
