@@ -62,7 +62,10 @@ function typesOf (members: readonly ts.TypeElement[]): string[] {
   const types = new Set(properties.map(({ type }) => type?.getText().replace(/\s+/g, ' ').replace(/ \| undefined$/, '')))
   const [type = ''] = types
   const isPlain = types.size === 1 && type !== '' && !/\['|\bany\b|\bunknown\b|^[A-Z]$/.test(type) && type.length <= 60
-  // A `readonly` member is a field of a result, which nobody has to pass.
-  const isRequired = properties.some(({ questionToken, modifiers }) => !questionToken && !modifiers?.length)
+  // A `readonly` member, or a member of a report, is a field of a result, which nobody has to pass.
+  const isReport = properties.some(({ parent }) =>
+    ts.isInterfaceDeclaration(parent) && parent.name.text.endsWith('Report'))
+  const isRequired = !isReport &&
+    properties.some(({ questionToken, modifiers }) => !questionToken && !modifiers?.length)
   return [...isPlain ? [`Type: \`${type.replace(/^\((.* => .*)\)$/, '$1')}\`.`] : [], ...isRequired ? ['Required.'] : []]
 }
