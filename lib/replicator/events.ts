@@ -20,13 +20,13 @@ export interface ViewInfo {
 export interface SyncProgress {
   /**
    * In phase `'log'`, the node fetches missed writes, and `done` and `total` are log positions. In `'copy'`, it
-   * receives a snapshot, and they are bytes. In `'verify'`, the snapshot is compared with the source's data. `total` is
-   * 0 while unknown.
+   * receives a snapshot, and they are bytes. In `'verify'`, the snapshot is compared with the data of a member, which
+   * need not be its sender. `total` is 0 while unknown.
    */
   phase: 'log' | 'copy' | 'verify'
   done: number
   total: number
-  /** The id of the member that gives the data. */
+  /** The id of the member that sends the data or, in phase `'verify'`, that they are compared with. */
   source: string
 }
 

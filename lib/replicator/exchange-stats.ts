@@ -15,7 +15,7 @@ export interface ExchangeStats {
   conflicts: number
   /** Deleted and expired keys that are remembered. */
   tombstones: number
-  /** Keys whose imported versions are not visible yet, because they are written here all the time. */
+  /** The number of keys whose imported versions are not visible yet, because local writes keep overwriting them. */
   pending: number
   /** The size of the version vector. */
   writers: number

@@ -8,9 +8,15 @@ import type { Address, Network } from '../net/network.ts'
 import { sameAddress } from '../wire/identity.ts'
 import { Probe } from './autopilot/probe.ts'
 
-/** Clones that start together find each other within this delay, and never contact the originals. */
+/**
+ * The delay before probing the stored addresses. The nodes of a cloned cluster that start together find each other
+ * within it, and so never contact the original cluster.
+ */
 const DELAY_MS = 3000
-/** How long the cluster must have lacked this member: an original that only restarts is back sooner. */
+/**
+ * How long the probed cluster must have been missing this member before the node counts as moved. If the node is a
+ * clone, and its original is merely restarting, the original is back sooner.
+ */
 const ABSENCE_MS = 5000
 const POLL_MS = 250
 
@@ -28,7 +34,7 @@ export class MoveCheck implements AddressPolicy {
   #timer: Timer | null = null
   #probing: { readonly probe: Probe, readonly network: Network } | null = null
 
-  /** `makeNetwork`: a second network, which only dials. */
+  /** `makeNetwork` creates a separate, outbound-only network for probing the stored addresses. */
   constructor (host: ExtensionHost, makeNetwork: () => Network) {
     this.#host = host
     this.#makeNetwork = makeNetwork

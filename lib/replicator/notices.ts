@@ -13,7 +13,7 @@ import type { TraceEvent, TraceName } from '../node/trace.ts'
 const TEXTS_MAX = 50
 /** Connection errors are logged only after this long, since a restarting peer is briefly unreachable. */
 const GRACE_PERIOD_MS = 5000
-/** Dialling never stops, so an error that was absent this long had been resolved. */
+/** A connection error that has not recurred for this long counts as resolved, since dialling never stops. */
 const GAP_MS = 30_000
 
 const transientCodes: readonly ErrorCode[] = [codes.connectionLost, codes.timeout]

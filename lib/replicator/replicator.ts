@@ -379,8 +379,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * Ends the warnings that this node has set damaged data aside, or had keys repaired, on all nodes. The data stay
-   * where they are. Resolves with the number of warnings: one for each set-aside, and one for all repaired keys.
+   * Clears the warnings, shown on all nodes, that this node has set damaged data aside or had keys repaired. No data
+   * are deleted. Resolves with the number of warnings: one for each set-aside, and one for all repaired keys.
    */
   async acknowledgeDamage (): Promise<number> {
     await this.#lifecycle.until('node')

@@ -41,7 +41,7 @@ export class Reporter {
   lastError: Error | null = null
   readonly #program: Program
   readonly #host: ReporterHost
-  /** The new members whose address has yet to be compared with those of the absent ones. */
+  /** The new members that `#warnOfDisplacedMembers()` has yet to check for using an absent member's address. */
   #newMembers: MemberId[] = []
 
   constructor (program: Program, host: ReporterHost) {

@@ -2,7 +2,7 @@ import { createHash, randomUUID } from 'node:crypto'
 import { lstat, readdir, readlink, rename, symlink, unlink } from 'node:fs/promises'
 import { resolve } from 'node:path'
 
-/** A note for the next opening of a database. No backup or copy holds it, and it may be lost at any time. */
+/** A single-use message for the next opening of a database. It is in no backup or copy, and may be lost at any time. */
 export interface Ticket {
   readonly text: string
   /**
@@ -20,7 +20,10 @@ export interface Tickets {
 
 /** The most tickets per OS user, since those of deleted databases are never redeemed. */
 const TICKETS_MAX = 1000
-/** Matches ticket files. Release 0.4.0 must not find them: it would resume a writer without asking other sites. */
+/**
+ * Matches the names of ticket files. They must differ from the names that release 0.4.0 looks for, because it would
+ * reuse an exchange's writer id without asking the other sites.
+ */
 const TICKET_NAME = /^quorum-level-ticket-[0-9a-f]{32}(-[0-9a-f-]{36})?$/
 const FRESH_MS = 2 * 3_600_000
 /** The tolerated drift between the wall clock, the monotonic clock, and the link's ctime. */

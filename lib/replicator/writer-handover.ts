@@ -6,7 +6,10 @@ import type { Environment } from '../base/env.ts'
 import { abortable, withSignal } from '../base/wait.ts'
 import type { Tickets } from './shared-memory-tickets.ts'
 
-/** How long the first new version after a start waits for other sites' counters. Shorter than a run's final flush. */
+/**
+ * How long `resume()` waits for the other sites to report their highest version counter for a writer id. The exchange
+ * commits no new version meanwhile, so this is shorter than the time allowed for its final flush.
+ */
 const SURVEY_MS = 1500
 const TICKET = /^([0-9a-f]{16}) ([1-9]\d{0,14}) (true|false)$/
 

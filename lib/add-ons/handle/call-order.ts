@@ -11,7 +11,7 @@
 interface Subject {
   readonly slots: Set<WriteSlot>
   last: Promise<unknown> | null
-  /** Whether the first call is waiting for user code. */
+  /** Whether the oldest of these calls is awaiting user code, in `WriteSlot.suspend()`. */
   isSuspended: boolean
   /** For each read that waits for these calls, the function that starts it. */
   readonly reads: Set<() => void>
@@ -63,11 +63,11 @@ export class WriteSlot {
 }
 
 export class CallOrder {
-  /** Null, or resolves when all current slots are released. */
+  /** Resolves when all calls queued so far have ended or are suspended; null if there are none. */
   last: Promise<unknown> | null = null
   readonly #subjects = new Map<string, Subject>()
 
-  /** Queues the call synchronously. */
+  /** Runs `call` after the earlier calls on `name`. Its position in the write order is reserved synchronously. */
   write<Result> (name: string, call: (slot: WriteSlot) => Promise<Result>): Promise<Result> {
     const subject = this.#subjects.get(name) ??
       { slots: new Set(), last: null, isSuspended: false, reads: new Set() }
@@ -83,10 +83,10 @@ export class CallOrder {
     return result
   }
 
-  /** Whether a read of this subject has to wait. */
+  /** Whether a write call on `name`, such as a row, is in progress and not suspended, so that reads must wait. */
   isWriting (name: string): boolean { return this.#subjects.get(name)?.isSuspended === false }
 
-  /** Calls `read` when the earlier calls on its subject have ended or are suspended, and before the later ones. */
+  /** Calls `read` once the earlier write calls on `name` have ended or are suspended, and before later ones begin. */
   read<Result> (name: string, read: () => Promise<Result>): Promise<Result> {
     const subject = this.#subjects.get(name)
     if (subject?.last == null || subject.isSuspended) return read()

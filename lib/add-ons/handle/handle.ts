@@ -26,7 +26,10 @@ export type Lookup = ArgsOf<'lookup'>
 
 export interface LookupResult {
   readonly entries: ReadonlyArray<readonly [key: string, value: string]>
-  /** The values of the key `first` and of each entry's row, from one snapshot no older than the entries. */
+  /**
+   * The value of the query's key `first`, followed by the row that each index entry points to. All come from one
+   * snapshot, which is no older than `entries`.
+   */
   readonly values: ReadonlyArray<string | undefined>
 }
 
@@ -59,7 +62,10 @@ export interface Handle {
    * makes writes wait for that.
    */
   readonly schema?: { readonly value: number, deferWrites (): void }
-  /** Only on an open client: its plain writes, which a transaction waits for. `settled()` is null if there are none. */
+  /**
+   * Only on an open client: its pending non-transactional writes, which a transaction waits for. `settled()` returns
+   * null if there are none.
+   */
   readonly pipeline?: { readonly progressAt: number, settled (): Promise<unknown> | null } | undefined
   /** The hidden space, as far as locks need it. */
   readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'> & {
@@ -97,5 +103,5 @@ export interface Handle {
   assertLocksPass (): void
 }
 
-/** The property in which a client has its handle. Registered, because bundlers may load this module more than once. */
+/** The property that holds a client's handle. A global symbol, because bundlers may load this module twice. */
 export const HANDLE = Symbol.for('quorum-level.handle')

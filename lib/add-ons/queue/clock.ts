@@ -9,7 +9,10 @@ export const SKEW_MS_MAX = 60_000
  * never goes back.
  */
 export class QueueClock {
-  /** Called when the skew has changed. A late feed or a suspended process looks the same, until the next write. */
+  /**
+   * Called when the wall clock's lead over log time has changed by more than `SKEW_MS_MAX`. A late feed or a suspended
+   * process also appears as such a lead, until the next write arrives.
+   */
   onSkew = (): void => {}
   readonly #env: Environment
   /** The time of the log minus the monotonic clock. */

@@ -23,7 +23,7 @@ export interface DeadLetter {
 }
 
 interface Outlived {
-  /** Dead letters up to this cursor suffix precede a success of their id. */
+  /** The id's dead letters whose cursor suffix is at most this are older than its last successful job. */
   readonly suffix: string
   /** Whether the id has died again since its last success. */
   readonly hasDiedSince?: boolean
@@ -219,7 +219,10 @@ export async function latestAmong (
   return latest
 }
 
-/** Adds a key to those that may hold an id's latest dead letter. Only the first and last can, so only they stay. */
+/**
+ * Adds a candidate for the key of an id's latest dead letter. Of an id's sorted keys, only the first or the last can be
+ * the latest, so those between are dropped.
+ */
 export function withPlace (places: string[] | undefined, place: string): string[] {
   return [...places?.slice(0, 1) ?? [], place]
 }

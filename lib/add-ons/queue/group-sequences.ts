@@ -10,8 +10,8 @@ import { digitsOf } from './storage.ts'
 /** How many sequence numbers are prefetched with a group's tail. */
 const READ_AHEAD = 4
 /**
- * In a non-empty group, a client reads sequence numbers up to a multiple of this. Contending adds and retries then
- * mostly hit cached or prefetched keys.
+ * When adding to a non-empty group, a client rounds the range of sequence numbers that it checks up to a multiple of
+ * this. Contending adds and retries then mostly read keys that are already cached or prefetched.
  */
 const CLIENT_BLOCK = 32
 const CHECKED_MAX = 1024
@@ -78,7 +78,7 @@ async function check (draft: QueueDraft, group: string, start: number, free: Fre
   }
 }
 
-/** Reads at least `count` sequence numbers from `first` on, and stores the unused ones at their end in `free`. */
+/** Checks at least `count` sequence numbers from `first` on, and sets `free` to those after the last one in use. */
 async function read (
   draft: QueueDraft, group: string, first: number, count: number, free: FreeSequences
 ): Promise<void> {

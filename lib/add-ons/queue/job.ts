@@ -25,9 +25,9 @@ interface Bookkeeping {
   readonly crashes: number
   /** The number of attempts not counted, because another job may have caused the crash. */
   readonly excused: number
-  /** The number of `onDead` failures. Present only once the job must die. */
+  /** The number of `onDead` failures. Its presence, even as 0, marks a job whose handler will not run again. */
   readonly onDeadFailures: number
-  /** Set if the id may have dead letters, so a success must be recorded. */
+  /** Set if earlier jobs with this id may have died. A success is then recorded, so that `get()` omits them. */
   readonly hasDeaths: true
   /** The real job id, if 0.7.0 stored a dead letter's key in `id`. */
   readonly ownId: string

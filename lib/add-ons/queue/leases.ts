@@ -131,7 +131,10 @@ export async function ageOf (storage: Storage, key: string): Promise<number | nu
   return leftMs === null ? null : STOPWATCH_MS - leftMs
 }
 
-/** Updates a job after a crash. If it ran alone, this attempt and all `excused` ones count. */
+/**
+ * Updates a job after its worker crashed. If the job ran alone, it is blamed: this attempt counts against its limit,
+ * and so do the earlier ones that were `excused`.
+ */
 function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedCrashes }: Policy): StoredJob {
   const crashes = (job.crashes ?? 0) + 1
   if (job.onDeadFailures !== undefined) {

@@ -41,8 +41,9 @@ export async function findSuccessor (draft: QueueDraft, id: string): Promise<Loc
 }
 
 /**
- * Whether a job waits or runs under this generated, unindexed id. Running keys are listed outside the transaction, to
- * avoid conflicts with claims. No job is missed: requeuing writes an index key that the transaction has read.
+ * Whether a job waits or runs under an id that the id index lacks, as is possible for generated ids. Running jobs are
+ * listed outside the transaction, to avoid conflicts with claims. A job requeued meanwhile is not missed, because
+ * requeuing writes an index key that the transaction has read.
  */
 export async function isHeldUnindexed (draft: QueueDraft, id: string): Promise<boolean> {
   if (!isDueKey(id)) return false

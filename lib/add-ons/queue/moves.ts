@@ -166,7 +166,10 @@ function keyBeside (storage: Storage, { dueKey = '' }: StoredJob): string {
   return storage.keyBeside(dueKeyOf(dueKey) || digitsOf(0))
 }
 
-/** Returns the stored form of a job waiting behind another. It inherits the time when `replaced` was added. */
+/**
+ * Returns the stored form of a job that waits behind another. Unless the job is delayed, `dueKey` records when it was
+ * added, or when the job that it replaces was.
+ */
 function asBlocked (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
   if (job.dueAt !== undefined) return { ...job, sequence, dueKey: undefined }
   return { ...job, sequence, dueKey: replaced?.dueKey ?? digitsOf(storage.clock.now()) }
@@ -229,7 +232,7 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
   draft.put(draft.storage.idKey(job.id), place)
 }
 
-/** Whether ending the job must release its id or group. False for a plain job still under its generated due key. */
+/** Whether ending the job must release its id or group. False if its id is just its generated due key. */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
 /** Releases the id and group of a finished or cancelled job to the next jobs. */

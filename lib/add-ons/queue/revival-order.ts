@@ -1,4 +1,4 @@
-/** Orders dead jobs for their revival. The data page shares this, so it imports nothing. */
+/** The fields by which dead jobs are ordered for revival. This file has no imports, because the data page uses it. */
 
 export interface LatestDeath {
   readonly id: string

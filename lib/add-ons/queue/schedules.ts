@@ -101,7 +101,10 @@ async function checkedNext (
   return leftMs !== Infinity && next < storedAt - SKEW_MS_MAX ? ticksOf(schedule)(storedAt) : next
 }
 
-/** Corrects a first tick that predates the schedule, and deletes the key that measures the schedule's age. */
+/**
+ * Recomputes a new schedule's first tick if a slow clock put it before the schedule was stored. Then deletes the
+ * stopwatch key, which measures the schedule's age for this check.
+ */
 export async function checkStart (storage: Storage, name: string, now: () => number): Promise<void> {
   const key = storage.scheduleKey(name)
   await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {

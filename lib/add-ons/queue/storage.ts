@@ -41,7 +41,7 @@ export const STOPWATCH_MS = 2 ** 46
 /** The options for writing text. They are frozen, so that a write need not copy them. */
 const WRITE_TEXT = Object.freeze(cheapToSpread({ ...TEXT }))
 const TIME_DIGITS = 16
-/** Indexed by the digit at `TIMING_AT` of a due key. */
+/** The clocks that a due time can refer to: see `timingOf()`. A due key stores the index at offset `TIMING_AT`. */
 const TIMINGS = ['wall', 'immediate', 'corrected'] as const
 const TIMING_AT = 33
 const COUNTER_DIGITS = 7
@@ -66,8 +66,8 @@ export function timeOf (dueKey: string): number {
 }
 
 /**
- * Returns which clock decides when a job is due: none without a delay, `QueueClock` for a retry, otherwise the wall
- * clock, which worker and producer often share.
+ * Returns the clock to compare a job's due time with. A job without a delay is always due (`'immediate'`). A retry uses
+ * `QueueClock` (`'corrected'`). Other jobs use the wall clock, which worker and producer often share.
  */
 export function timingOf (dueKey: string): typeof TIMINGS[number] {
   return dueKey[TIME_DIGITS] === '-' ? TIMINGS[Number(dueKey[TIMING_AT])] ?? 'wall' : 'wall'
@@ -119,7 +119,7 @@ export class Storage {
   /** The counter value of the one key in the current `SAMPLE_RATE` keys that is sampled for estimating counts. */
   #sampled = 0
 
-  /** `root`: the prefix of the sublevel that the queue's own programs see as their database. */
+  /** `root` is prepended to all keys, to reach a queue whose producers and workers use a sublevel as their database. */
   constructor (owner: QueueOwner, name: string, root = '') {
     if (typeof owner?.transaction !== 'function') {
       throw new TypeError('The first argument of queue() must be a replicator or a client')

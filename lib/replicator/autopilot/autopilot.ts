@@ -267,7 +267,7 @@ export class Autopilot implements Restarter {
     return await this.#volume.interrupted()
   }
 
-  /** Returns null if the failure needs an operator. */
+  /** Returns why autopilot should restart the node after this error; null if the failure needs an operator. */
   #reasonFor (error: unknown): RestartReason | null {
     // An observer with a stale identity may share its database with a process that still runs.
     if (this.#options === null) return damageIn(error) !== null && !isStale(error) ? 'damaged' : null
@@ -314,7 +314,7 @@ export class Autopilot implements Restarter {
     })
   }
 
-  /** Rejects with `error` if the node was expelled. */
+  /** Waits until a restart is safe, and then replaces the node. Rejects with `error` if the node was expelled. */
   async #restart (
     run: Run, kind: RestartReason, error: ReplicatorError, hasRoom?: () => Promise<boolean>
   ): Promise<void> {
@@ -366,7 +366,10 @@ export class Autopilot implements Restarter {
     this.#reportSetAside(kind, needsRoom ? null : path, error)
   }
 
-  /** Safe only once a majority has been seen to work without this node. */
+  /**
+   * Frees disk space by deleting the data that were set aside after this node's removal. This is safe only once a
+   * majority has been seen to work without this node.
+   */
   async #deleteRemoved (): Promise<void> {
     // LevelDB takes its lock before it writes, so a full disk shows that no other process has the lock.
     await this.#load().catch((error: unknown) => { if (!isFullDisk(error)) throw error })

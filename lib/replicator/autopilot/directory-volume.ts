@@ -157,9 +157,10 @@ export class DirectoryVolume implements Volume {
   get #stateFile (): string { return path.join(this.#own, 'state.json') }
 
   /**
-   * Who has the database open: threads that share it, a holder of its lock (the error), or nobody. With these options
-   * LevelDB takes the lock and then refuses to open, so it touches no data; a shared database ignores them. A refusal
-   * drops this process's own POSIX lock, so call this only before the store is closed, or after.
+   * Finds out who has the database open. Returns `'shared'` for threads of this process, the lock error for a holder of
+   * its lock, and null for nobody. The probe touches no data: its options make LevelDB take the lock and then refuse to
+   * open, and a shared database ignores them. A refusal drops this process's own POSIX lock, so call this only when the
+   * store is closed or about to be.
    */
   async #probe (): Promise<'shared' | Error | null> {
     const probe = new this.#Store(this.#given, { multithreading: true, createIfMissing: false, errorIfExists: true })

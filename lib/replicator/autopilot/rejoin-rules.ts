@@ -27,7 +27,7 @@ export function kindOf (error: unknown): AsideKind | null {
 }
 
 export interface RejoinFacts {
-  /** `'full'`: the node must delete `autopilot/removed` for space. */
+  /** Why the node restarts. `'full'`: its disk is full, so it must delete the data in `autopilot/removed`. */
   readonly kind: AsideKind | 'full'
   readonly isObserver?: boolean
   /** Whether the data are merely outdated, which does not suggest a bad disk. */
@@ -43,7 +43,7 @@ export interface RejoinFacts {
   readonly statuses: ReadonlyMap<MemberId, StatusMessage>
   readonly expulsions: ReadonlyMap<MemberId, readonly Expulsion[]>
   readonly wall: number
-  /** How long the member that has this node's name has been away, as a fraction of `deadAfterMs`. */
+  /** How long another member with this node's name has been disconnected, as a fraction of `deadAfterMs`. */
   readonly successorAway: number
   /**
    * Whether another node with this node's name has been seen connected (the verdict `'successor'`) for so long that it

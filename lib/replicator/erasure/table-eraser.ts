@@ -18,9 +18,7 @@ import type { Waiter } from './host.ts'
 import { isIndexEntry } from './index-keys.ts'
 
 const BLOCKS_PER_TURN = 16
-/**
- * How long to wait for older snapshots to close, after one has kept a write of the eraser from being compacted away.
- */
+/** How long to wait for open snapshots to close, if one has kept the eraser's own writes from being compacted away. */
 const SNAPSHOT_WAIT_MS = 1000
 const WRITE_AHEAD_LOG = /^(\d+)\.log$/
 const TABLE = /^(\d+)\.(ldb|sst)$/
@@ -78,7 +76,7 @@ export class TableEraser {
     return [...this.#tail.tables.values()]
   }
 
-  /** Waits until each of the present files of this kind is deleted, or is a table that the MANIFEST lists. */
+  /** Waits until each existing file that matches `pattern` is deleted, or is listed in the MANIFEST as a live table. */
   async #untilGone (pattern: RegExp, obstacle: string): Promise<void> {
     const unlisted = async (): Promise<string[]> => {
       const names = await readdir(this.#location)
@@ -95,7 +93,7 @@ export class TableEraser {
     }, obstacle)
   }
 
-  /** Works in slices between the ends of tables, which bounds the memory and the length of each compaction. */
+  /** Erases a range in slices, cut at each table's last key, to bound the memory and the length of each compaction. */
   async #eraseRange (gte: Uint8Array, lt: Uint8Array, sequence: number): Promise<void> {
     const ends = this.#tables().map(({ largest }) => largest)
       .filter(key => compareBytes(key, gte) > 0 && compareBytes(key, lt) < 0).sort(compareBytes)

@@ -124,8 +124,8 @@ export class FeedHub implements LogWatcher {
   }
 
   /**
-   * Returns the range's writes in some consecutive groups from `first`, at most to `end`. `last` is where those groups
-   * end.
+   * Returns the writes to `range` from log position `first` on. It may stop before `end`: `last` is the last position
+   * that it has covered.
    */
   touches (first: number, end: number, range: KeyRange): Promise<{ touches: Touch[], last: number }> {
     return this.#read(first, span => span.touches(first, end, range))

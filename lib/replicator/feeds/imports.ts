@@ -3,7 +3,10 @@ import { Operations } from '../../core/model/operations.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { ByteReader, compareBytes } from '../../wire/bytes.ts'
 
-/** A write that imports begins with a put of this key and its deletion. No program can write it. */
+/**
+ * Marks a write as imported by an exchange: such a write begins by putting and deleting this key. User code cannot
+ * write the key.
+ */
 export const IMPORT_KEY: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.exchange, 0x69)
 
 export function isImport (body: Uint8Array): boolean {

@@ -17,7 +17,7 @@ export function hiddenKey (owner: Owner, text = ''): Uint8Array {
   return Uint8Array.of(...HIDDEN, hiddenOwners[owner], ...new TextEncoder().encode(text))
 }
 
-/** All keys of an owner. */
+/** Returns the range of hidden keys that belongs to one feature, such as locks. */
 export function hiddenRange (owner: Owner): KeyRange {
   return [hiddenKey(owner), Uint8Array.of(...HIDDEN, hiddenOwners[owner] + 1)]
 }

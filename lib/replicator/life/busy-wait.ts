@@ -35,8 +35,8 @@ export class BusyWait {
   }
 
   /**
-   * Calls `open` again once no other process has the lock of the store, until the timeout or `isCancelled`. Only a
-   * service waits: a job may rely on the lock to refuse a second run.
+   * Calls `open`, and retries while another process holds the store's lock, until the timeout or `isCancelled`. Only a
+   * long-running service retries, because a batch job may rely on the lock to reject a second instance.
    */
   async open<Result> (open: () => Promise<Result>, isCancelled: () => boolean): Promise<Result> {
     let refusal: Error | null = null
@@ -86,7 +86,10 @@ export class BusyWait {
       await directory()?.guard?.mayHavePeers() === true
   }
 
-  /** Returns false if the probe fails, as without a temporary directory, so that the caller tries to open. */
+  /**
+   * Whether another process still holds LevelDB's lock. Returns false if that cannot be checked (the check needs a
+   * temporary directory), so that the caller simply tries to open the database.
+   */
   async #isStillLocked (refusal: Error): Promise<boolean> {
     const lockFile = lockFileOf(refusal)
     return lockFile !== null && await isLocked(lockFile, this.#host.db.constructor as Destroyer).catch(() => false)
@@ -124,7 +127,7 @@ export class BusyWait {
   }
 }
 
-/** Waiting would not help a program that has opened one directory twice. */
+/** Whether another process holds LevelDB's lock. If this process holds it, waiting would not help. */
 function isLockedByOther (error: unknown): error is CodedError {
   return error instanceof Error && (error as CodedError).code === 'LEVEL_LOCKED' &&
     !error.message.includes('already held by process')

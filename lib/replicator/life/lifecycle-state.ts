@@ -75,7 +75,7 @@ export function nextState (life: LifecycleState, event: LifecycleEvent): Lifecyc
   }
 }
 
-/** A failure counts only until its run has stopped, since the database may then reopen. */
+/** Derives the phase that callers see. A failure is ignored once its run has stopped, as the database may reopen. */
 export function phaseOf (life: LifecycleState, hasFailed: boolean, database: DatabaseStatus): Phase {
   if (isClosed(life)) return 'closed'
   if (hasFailed && life.is !== 'stopped') return 'failed'

@@ -185,7 +185,10 @@ export class Lifecycle implements DatabaseEvents {
 
   onStoreClosing (): Promise<void> { return this.#run.stop('database') }
 
-  /** Sends an event of an opening. A stopped run never restarts, so a database that reopens gets a new one first. */
+  /**
+   * Passes an event about the database's opening to the run, and returns that run. A stopped run never restarts, so a
+   * database that reopens gets a new run first.
+   */
   #sendOpening (event: LifecycleEvent): Run {
     const { life } = this.#run
     if (life.is === 'stopped' && nextState(life, event) !== life) this.#run = this.#host.makeRun()
@@ -193,7 +196,10 @@ export class Lifecycle implements DatabaseEvents {
     return this.#run
   }
 
-  /** A database that never opened will not report a close: releases now what would keep the process alive. */
+  /**
+   * Releases the run's resources when the database did not open. No close will be reported in that case, so they would
+   * keep the process alive.
+   */
   async #abandonOpening (error: ReplicatorError | null): Promise<void> {
     const run = this.#run
     if (run.life.is !== 'waiting') return

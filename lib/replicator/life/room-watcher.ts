@@ -5,7 +5,7 @@ import type { DiskRoom } from '../../store/files.ts'
 const DELAY_MS = { first: 500, max: 60_000 }
 /** The backoff resets if the disk does not fill up for this long after a restart. */
 const STABLE_MS = 60_000
-/** If free space was below this and grows by half of it, the backoff is skipped. */
+/** Free space below this counts as low. If it then grows by half this amount, the node restarts without backoff. */
 const LOW_SPACE_BYTES = 16 * 1024 * 1024
 
 /** Decides when a node that has found its disk full starts again. See `spec/storage.md`, "A full disk". */

@@ -46,7 +46,10 @@ export interface RestarterHost {
   node (): Node
   directory (): Directory | null
   interception (): Interception
-  /** Whether the program listens, serves clients, or has added peers. The last two also wake `run.changed`. */
+  /**
+   * Whether the program listens, serves clients, or has added peers. Starting to serve, or adding a peer, also wakes
+   * the waiters of `run.changed`.
+   */
   isNetworked (): boolean
   /** How many listeners the event `ready` has. */
   readyListeners (): number

@@ -22,7 +22,7 @@ interface PointRead<Result> {
   readonly many: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
   /** Whether a subclass or patch overrides this read, and so may transform the stored bytes. */
   readonly isOverridden: () => boolean
-  /** The same as `many`, through iterators. */
+  /** Reads the keys through iterators, which find a key's newest version at any level. */
   readonly seek: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
   readonly of: (value: Uint8Array | undefined, options: PrivateOptions) => Result
 }
@@ -161,7 +161,10 @@ export class CorrectedReads {
     })
   }
 
-  /** A closing database waits for this read, also after `release()`: LevelDB aborts if a snapshot is still open. */
+  /**
+   * Performs a corrected read. It is attached as a resource, so that the database's `close()` waits for it even after
+   * `release()`: LevelDB aborts the process if it closes with a snapshot open.
+   */
   async #slowRead<Result> (
     watch: StoreWatch, read: PointRead<Result>, keys: Data | Data[], options: PrivateOptions
   ): Promise<Result | Result[]> {

@@ -46,7 +46,7 @@ interface KeyState {
  * Other writes wait during the rewrite. See `spec/leveldb.md`, "Split keys".
  */
 export class Healer {
-  /** The keys to heal, by `idOf()`. One without splits was found by comparing reads. */
+  /** The keys to heal, by `idOf()`, with their splits. The list is empty for a key found by comparing reads. */
   readonly pending = new Map<string, readonly Split[]>()
   lastFinding: Finding = { id: '', next: null }
   /** Set while writes have to wait. Never rejects. */
@@ -141,7 +141,10 @@ export class Healer {
     })
   }
 
-  /** Iterators are right about a key unless a compaction has dropped its deletion, and left an older version. */
+  /**
+   * Determines a key's correct value, now and in each snapshot. Iterators return that value, unless a compaction has
+   * dropped the key's deletion and left an older version.
+   */
   async #resolveKey (id: string, views: readonly SnapshotView[]): Promise<KeyState> {
     const key = keyOf(id)
     const { seen, obsolete } = await this.#seekWithObsolete(id, views)

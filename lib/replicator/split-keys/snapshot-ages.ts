@@ -19,11 +19,14 @@ export class SnapshotAges {
   #newest: Generation = { writes: 0, open: 0 }
   /** The generations with an open snapshot, plus the newest one; oldest first. */
   readonly #generations = new Set([this.#newest])
-  /** The newest generation under which a compaction may have begun; null if none. */
+  /** The newest generation of snapshots that may have been open when a compaction began; null if none. */
   #exposed: { readonly writes: number } | null = null
   #hasUnknown = false
 
-  /** Set while an exposed snapshot has been closed, and a compaction that began under it may still run. */
+  /**
+   * Non-null while a compaction may still be splitting keys for a snapshot that has since been closed. Pass the value
+   * to `onCompactionEnded()`.
+   */
   get exposure (): object | null {
     return this.#exposed !== null && this.#oldest > this.#exposed.writes ? this.#exposed : null
   }
@@ -33,7 +36,7 @@ export class SnapshotAges {
     return this.#newest
   }
 
-  /** Call it after LevelDB has released the snapshot, and, if `maySplit`, after the MANIFEST was read. */
+  /** Unregisters a snapshot. Call it once LevelDB has released it and, if `maySplit`, the MANIFEST has been read. */
   close (generation: Generation): void {
     if (--generation.open > 0) return
     if (generation !== this.#newest) this.#generations.delete(generation)
@@ -66,7 +69,10 @@ export class SnapshotAges {
     this.#update()
   }
 
-  /** Call once any compaction running when `exposure` was read has ended, and the MANIFEST was read again. */
+  /**
+   * Clears `exposure`, a value from the getter of that name. Before calling this, wait for any compaction that was
+   * running when the getter was read, and then read the MANIFEST again.
+   */
   onCompactionEnded (exposure: object | null): void {
     if (this.#exposed === exposure) this.#exposed = null
     this.#update()

@@ -28,8 +28,8 @@ export interface CheckedPart {
 }
 
 /**
- * Ensures that no old version of a key lies above a newer one in a replicated prefix, apart from splits in the
- * MANIFEST. Unless that is known at the opening, it scans for such keys and heals them.
+ * Finds and heals the keys of a replicated prefix that earlier splits, no longer listed in the MANIFEST, have left with
+ * an old version above a newer one. The scan is skipped if the tables are known to have no such keys.
  */
 export class StoreCheck {
   /** Resolves when the check has finished or was stopped. */
@@ -159,8 +159,8 @@ export class StoreCheck {
   }
 
   /**
-   * Returns a slice's misread keys whose versions are inverted in the tables. Warns and returns null if too many are
-   * misread.
+   * Returns the keys of a slice that `get()` misreads because an old version lies above a newer one in the tables.
+   * Warns and returns null if implausibly many keys are misread.
    */
   async #displacedKeys (host: ReadCheckHost, slice: Slice, pace: Throttle): Promise<Uint8Array[] | null> {
     const misread = new Set<string>()

@@ -43,8 +43,8 @@ const [GROUP_MIN, GROUP_MAX] = [64, 1000]
  */
 export class Lane {
   /**
-   * The keys of all queued and running calls, and those that the last group contended for. A long queue also keeps
-   * stale ones.
+   * The keys of all queued and running calls, and those that the last group contended for. While the queue is long, it
+   * may also include the keys of calls that have left.
    */
   footprint = new Footprint()
   /** When the lane became idle; -Infinity if its last group had at most one call, and null while busy. */
@@ -256,7 +256,7 @@ export class Lane {
     return call?.allowanceMs(this.#host.timeoutMs) ?? 0
   }
 
-  /** For how long a group that begins with this call needs the keys. */
+  /** How long to claim the contended keys at the coordinator, for a group of calls that begins with `call`. */
   #claimMs (call: Call): number {
     return Math.ceil(SLICE_MS + this.#allowanceMs(call) + 2 * this.#lanes.tripMs + POLL_MS_MAX)
   }

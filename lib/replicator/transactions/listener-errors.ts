@@ -1,6 +1,9 @@
 import { warnFor } from '../../database/sublevels.ts'
 
-/** Messages can differ with each write, and a node logs only a limited number of different warnings. */
+/**
+ * Caps the distinct listener errors that are logged. Their messages can differ with each write, and would use up the
+ * node's limit on distinct warnings.
+ */
 const MESSAGES_MAX = 10
 
 const logged = new WeakMap<object, Set<unknown>>()

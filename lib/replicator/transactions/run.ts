@@ -27,7 +27,7 @@ export interface ReadSnapshot {
   /** The history id at `position`. */
   readonly line: string
   readonly position: number
-  /** Whether no later write can have been acknowledged. */
+  /** Whether the snapshot is still known to include every acknowledged write. */
   readonly isCurrent: boolean
   /** Whether the view is unchanged since the snapshot was taken. */
   readonly isOfThisView: boolean

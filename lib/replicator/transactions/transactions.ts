@@ -102,7 +102,8 @@ export class Transactions implements LaneHost {
   }
 
   /**
-   * A first attempt must not overtake queued calls. A `TurnRequest` stands for an attempt that conflicted elsewhere.
+   * Whether a first attempt must queue in a lane instead of committing: because its writes would overtake queued calls
+   * on the same keys, or because it threw a `TurnRequest` after a conflict elsewhere.
    */
   #mustQueue (run: TransactionRun): boolean {
     const { call, result } = run

@@ -16,14 +16,14 @@ export interface Choice {
 
 /** A worker's capacity for jobs suspected of causing crashes. */
 export interface SuspectCapacity {
-  /** The strongest lock available to the worker. */
+  /** The mode in which the worker can take the lock for running crash suspects: exclusive if possible. */
   readonly lock: SuspectLock
   readonly slots: number
   /** Returns how soon the worker could run the crash suspect with this job key as its only job. */
   isolation (place: string): Isolation
 }
 
-/** How often a draining worker checks whether draining is still worthwhile. */
+/** How often a worker that waits for jobs to end, to run a crash suspect alone, checks whether to keep waiting. */
 const DRAIN_CHECK_MS = 1000
 
 /** Chooses the jobs that one worker claims next, from a `Finder` for each band that the queue uses. */
@@ -36,11 +36,11 @@ export class Bands {
   readonly #finders = new Map<string, Finder>()
   /** The bands of each priority, from the highest. */
   #ranks: string[][] = []
-  /** Initially true, until the feed has listed the bands. */
+  /** Whether the queue is paused. Starts as true, so that nothing is claimed before the feed has listed the bands. */
   #isPaused = true
   /** The earliest time for another claim, by the monotonic clock. */
   #notBefore = 0
-  /** Whether a suspect awaits the exclusive lock, which blocks new shared locks. */
+  /** Whether a crash suspect must run without other suspects. If so, none is claimed until their lock is free. */
   #needsExclusive = false
 
   constructor (

@@ -36,7 +36,7 @@ export interface BatchResult {
   readonly gone: string[]
   /** Whether another worker took some of the requested jobs. */
   wasRace: boolean
-  /** Whether a requested suspect must wait until no other suspect runs. */
+  /** Whether a requested job is suspected of causing crashes, and must wait until no other such job runs. */
   needsExclusive?: boolean
   /** How long the rate limit or a pause blocks further claims. */
   waitMs: number
@@ -105,7 +105,7 @@ export class Claims {
     this.hasLease = true
   }
 
-  /** Makes the next claim of this job smaller. False if that has been tried. */
+  /** Makes the next claim of this job omit its error text, to save space. Returns false if that was already tried. */
   shrink (place: string): boolean {
     if (this.#shrunk.delete(place)) return false
     this.#shrunk.add(place)

@@ -26,15 +26,15 @@ interface Shared {
   readonly members: Set<ColocatedWorkers>
   readonly locks: Map<ColocatedWorkers, SuspectLock>
   stop?: { readonly of: ColocatedWorkers, readonly kind: ClaimStop, readonly since: number } | undefined
-  /** No worker stops the claims of the others before this time. */
+  /** The earliest time at which a worker may again block the others' claims, by the monotonic clock. */
   freeUntil: number
 }
 
 const sharedByOwner = new WeakMap<object, Shared>()
 
 /**
- * The workers on one replicator or client crash together. So they have one lock for running suspects, and one of them
- * at a time can stop the claims of the others.
+ * Coordinates the workers of one replicator or client, which crash together, to find the job that causes the crashes.
+ * They share a lock for running suspected jobs, and one worker at a time can stop the others from claiming jobs.
  */
 export class ColocatedWorkers {
   readonly #shared: Shared
@@ -51,7 +51,10 @@ export class ColocatedWorkers {
   get exist (): boolean { return this.#shared.members.size > 1 }
   get hasLock (): boolean { return this.#shared.locks.has(this) }
 
-  /** The strongest lock with which this worker can claim a further suspect. */
+  /**
+   * The mode in which this worker can take the lock for running crash suspects (jobs whose workers crashed repeatedly):
+   * exclusive if the lock is free, shared if it is held only in that mode, and otherwise undefined.
+   */
   get available (): SuspectLock | undefined {
     const { locks } = this.#shared
     if (locks.size === 0) return 'exclusive'
@@ -68,7 +71,8 @@ export class ColocatedWorkers {
   }
 
   /**
-   * The time until claims may be blocked again. The break lasts as long as the previous block, to prevent starvation.
+   * The time until a worker may again block the others' claims. To prevent starvation, each block is followed by an
+   * equally long period without one.
    */
   get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
 
@@ -97,7 +101,7 @@ export class ColocatedWorkers {
     this.#wakeOthers()
   }
 
-  /** Takes, weakens or releases this worker's lock. */
+  /** Takes, downgrades or (with undefined) releases this worker's lock for running crash suspects. */
   hold (lock: SuspectLock | undefined): void {
     const { locks } = this.#shared
     if (locks.get(this) === lock) return

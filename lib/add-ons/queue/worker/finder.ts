@@ -13,7 +13,10 @@ const RESERVED_MAX = 1000
 /** Reservations are sized to last about this long. */
 const RESERVATION_MS = 1000
 const GROWTH_MAX = 6
-/** The cursor returns to the head this often, for jobs that were reserved and not taken, or were committed late. */
+/**
+ * How often the workers' shared reservation cursor restarts at the band's first key. That picks up jobs that were
+ * reserved but never claimed, or were committed behind the cursor.
+ */
 const CURSOR_MS = 10_000
 const YIELD_MS_MIN = 10
 const YIELD_MS_MAX = 400
@@ -44,7 +47,7 @@ export class Finder {
   readonly #wanted: Conditions
   /** The sorted keys that this worker may claim: the first of the band, or a range reserved during a backlog. */
   #keys: string[] = []
-  /** When the feed showed each key, by the monotonic clock. Reserved keys have no entry. */
+  /** When the feed showed each key, by the monotonic clock. Keys from a range reserved in a backlog have no entry. */
   readonly #seenAt = new Map<string, number>()
   /** The earliest claim time of each crash suspect. Kept separately, so suspects block no other jobs. */
   readonly #suspects = new Map<string, number>()

@@ -31,7 +31,7 @@ type Observation = ReadonlyArray<Uint8Array | number | null | undefined>
 /** A run that reads more keys than this, or ranges with more entries or bytes, is not recorded. */
 const RECORDED_ITEMS_MAX = 10_000
 const RECORDED_RANGE_BYTES_MAX = 8 * 2 ** 20
-/** A run shares a commit only within these limits. */
+/** The limits on a run's reads and writes, above which it is not batched with other jobs. */
 const SMALL_KEYS_MAX = 64
 const SMALL_BYTES_MAX = 16 * 1024
 
@@ -69,7 +69,7 @@ export class RecordedRun {
   #isSettled = false
   #controller: AbortController | null = null
 
-  /** The run reads the state of `reading`, and writes nothing there. */
+  /** `key` is the job's claim. The run reads through the transaction `reading`, but buffers its writes separately. */
   constructor (key: string, reading: Transaction) {
     this.key = key
     this.#tx = Transaction.nestedIn(reading, this.#reads, this)

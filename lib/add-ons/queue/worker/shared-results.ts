@@ -38,7 +38,7 @@ export class SharedResults {
   readonly #storage: Storage
   readonly #claims: Claims
   readonly #signal: AbortSignal
-  /** The group that begins in the next turn. */
+  /** The `RunGroup` that is collecting result functions, to run them in the next turn of the event loop. */
   #group: RunGroup | null = null
   /** How many more result functions must run unbatched and pass `isSmall()` before results are batched. */
   #pause = 1
