@@ -1,4 +1,4 @@
-/** The kinds of store whose keys do not merge between sites. An exchange warns if it includes their sublevels. */
+/** The adapters whose data an exchange cannot merge between sites. It warns if its range includes their sublevels. */
 export type AdapterKind = 'sessions' | 'rate limits'
 
 const defaults: ReadonlyMap<string, AdapterKind> = new Map([['sessions', 'sessions'], ['rate-limit', 'rate limits']])

@@ -7,7 +7,7 @@
  * for such code, it holds up only the later writes of its own subject.
  */
 
-/** The calls on one subject that have not ended. */
+/** The unfinished write calls of a transaction on one row, job id or schedule. */
 interface Subject {
   readonly slots: Set<WriteSlot>
   last: Promise<unknown> | null
@@ -17,7 +17,7 @@ interface Subject {
   readonly reads: Set<() => void>
 }
 
-/** One call's position in the write order. */
+/** A table or queue call's position in the order in which the concurrent calls of its transaction may write. */
 export class WriteSlot {
   /** Null, or resolves when all earlier calls have ended or are suspended. Await it before you write. */
   earlier: Promise<unknown> | null = null
@@ -67,7 +67,10 @@ export class CallOrder {
   last: Promise<unknown> | null = null
   readonly #subjects = new Map<string, Subject>()
 
-  /** Runs `call` after the earlier calls on `name`. Its position in the write order is reserved synchronously. */
+  /**
+   * Runs `call` after the earlier calls on the row or job `name`. Its `WriteSlot` is reserved synchronously, so that
+   * writes take effect in call order.
+   */
   write<Result> (name: string, call: (slot: WriteSlot) => Promise<Result>): Promise<Result> {
     const subject = this.#subjects.get(name) ??
       { slots: new Set(), last: null, isSuspended: false, reads: new Set() }
@@ -101,7 +104,7 @@ export class CallOrder {
   }
 }
 
-/** One value for each transaction and name. */
+/** A map keyed by transaction and name, whose values are created on demand, and collected with the transaction. */
 export class PerTransaction<Value> {
   readonly #values = new WeakMap<object, Map<string, Value>>()
   readonly #create: () => Value

@@ -1,9 +1,9 @@
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 
 /**
- * Declares that this run of a transaction is a write, even if it finds nothing to do, or throws. An observer's state
- * may be stale, so it then has the cluster validate what the run has read. On members and clients, it has no effect.
- * For `isEnsuring`, see `TransactionView`.
+ * Marks the current attempt of a transaction as a write, even if it ends up writing nothing, or throws. An observer,
+ * whose data may be stale, then has the cluster validate the reads. Members and clients are unaffected. `isEnsuring`
+ * marks a create-if-missing call: if it writes nothing, an observer that starts offline skips the validation.
  */
 export function declareWrite (tx: object, isEnsuring = false): void {
   // The class is not imported, because a bundler may have loaded this package twice.

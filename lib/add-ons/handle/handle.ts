@@ -11,31 +11,34 @@ export interface Outage {
   readonly ms: number
   readonly waitingFor: string
   readonly canRead: boolean
-  /** Whether a transaction can start. Even a read-only one waits for undecided writes. */
+  /** Whether a transaction can start during the outage. Even a read-only one waits for uncommitted log entries. */
   readonly canTransact: boolean
 }
 
-/** Reports how long some ephemeral keys are guaranteed to exist. */
+/** A lease on ephemeral keys. `ownedMs` is how much longer they are guaranteed to exist. */
 export interface Owner {
   readonly ownedMs: number
   owning (): Promise<AbortSignal>
 }
 
-/** A range of index entries. `prefix` plus an entry's value is a row's key. All keys are those of the root database. */
+/**
+ * A query for a range of a table's index entries, and their rows. A row's key is `prefix` plus the entry's value.
+ * `first` is one extra key to read with the rows. All keys are those of the root database.
+ */
 export type Lookup = ArgsOf<'lookup'>
 
 export interface LookupResult {
   readonly entries: ReadonlyArray<readonly [key: string, value: string]>
   /**
-   * The value of the query's key `first`, followed by the row that each index entry points to. All come from one
+   * The value of the extra key `Lookup.first`, followed by one row for each of the index `entries`. All come from one
    * snapshot, which is no older than `entries`.
    */
   readonly values: ReadonlyArray<string | undefined>
 }
 
 /**
- * All that differs between a replicator and a client, for the add-ons that take either. What both have in their public
- * API, such as `transaction()`, `changes()`, `task()` and `owning()`, the add-ons call directly.
+ * Hides the differences between a replicator and a client from add-ons that accept either. Add-ons call the public
+ * methods that both have, such as `transaction()`, `changes()`, `task()` and `owning()`, directly.
  */
 export interface Handle {
   readonly db: AnyLevel
@@ -67,9 +70,9 @@ export interface Handle {
    * null if there are none.
    */
   readonly pipeline?: { readonly progressAt: number, settled (): Promise<unknown> | null } | undefined
-  /** The hidden space, as far as locks need it. */
+  /** The operations that locks need on the hidden key space: replicated keys that the user's database does not show. */
   readonly hidden: Pick<HiddenSpace, 'exists' | 'write' | 'writeIn' | 'lastIn'> & {
-    /** Only on a client: returns the lease of one lock ticket, which is independent of the client's other keys. */
+    /** Only on a client: returns the lease on one key in a lock's queue. It expires independently of other keys. */
     leaseOf? (key: Uint8Array): Owner
   }
   /** A snapshot that is as fresh as a read. Undefined if the store has none, or the node is not ready. */

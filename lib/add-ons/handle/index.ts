@@ -8,7 +8,7 @@ import { ReplicatorHandle } from './replicator-handle.ts'
 
 export type { Handle, LookupResult, Outage, Owner } from './handle.ts'
 
-/** The handle of a client, of a replicator, or of a user's wrapper of one. It imports the code of neither. */
+/** Returns the `Handle` of a client, a replicator, or a user's wrapper of one, without importing either class. */
 export function handleOf (owner: object): Handle {
   return (owner as { [HANDLE]?: Handle } | undefined)?.[HANDLE] ?? new ReplicatorHandle(owner)
 }

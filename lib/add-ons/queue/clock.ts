@@ -4,9 +4,9 @@ import type { Environment } from '../../base/env.ts'
 export const SKEW_MS_MAX = 60_000
 
 /**
- * The wall clock, checked against the log times in a worker's feed. Only a fast clock is corrected, because it would
- * schedule jobs in the future, where they never count as late. A clock that seems slow may be right, since log time
- * never goes back.
+ * A wall clock that falls back to the replicated log's time when it runs far ahead of that. A fast clock would schedule
+ * jobs in the future, where they never count as late. A clock that seems slow is not corrected: it may be right, since
+ * log time never goes back.
  */
 export class QueueClock {
   /**

@@ -23,7 +23,7 @@ export interface DeadLetter {
 }
 
 interface Outlived {
-  /** The id's dead letters whose cursor suffix is at most this are older than its last successful job. */
+  /** The cursor suffix that marks the id's last successful job. `get()` hides dead letters up to this suffix. */
   readonly suffix: string
   /** Whether the id has died again since its last success. */
   readonly hasDiedSince?: boolean
@@ -44,7 +44,7 @@ export function deathKeysOf (storage: Storage, id: string): string[] {
   return [storage.deadPrefix + id, storage.revivedKey(id), storage.outlivedKey(id)]
 }
 
-/** Stores the latest death of an id under that id, which is the only place where 0.6.0 looks for it. */
+/** Stores a dead job under its id, the only key where 0.6.0 looks. A dead letter already there is moved aside. */
 export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: number): Promise<void> {
   const { storage } = draft
   await draft.load(deathKeysOf(storage, job.id))
@@ -52,9 +52,9 @@ export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: numbe
   const outlived = await readOutlived(draft, job.id)
   const cursors = [previous?.cursor, draft.loaded(storage.revivedKey(job.id))].filter(cursor => cursor !== undefined)
   const before = [...cursors.map(suffixOf), ...outlived === undefined ? [] : [outlived.suffix]]
-  // The suffix sorts after those of the earlier deaths, whatever the clocks of their workers said.
+  // Make the new cursor sort after those of the id's earlier dead letters, even if the workers' clocks differ.
   const time = Math.max(storage.clock.now(), ...before.map(suffix => timeOf(suffix) + 1))
-  // The suffix also orders a group's deaths within one millisecond.
+  // A job with a group also needs a `dueKey`, to order the group's dead letters within one millisecond.
   const isOrdered = before.length > 0 || job.group !== undefined
   const mark = before.length > 0 ? '' : FIRST_DEATH_MARK
   const dead = { ...publicJob(job), ...isOrdered && { dueKey: storage.newKey(time) + mark } }
@@ -73,7 +73,7 @@ export async function outliveDeaths (draft: QueueDraft, id: string, keepMs: numb
   const outlived = await readOutlived(draft, id)
   if (outlived !== undefined && outlived.hasDiedSince !== true) return
   const death = await read(draft, storage.deadPrefix + id)
-  // The suffix is at least the current time, so that deaths under other keys are outlived too, without a range scan.
+  // Use at least the current time, so that the record covers the id's other dead letters without scanning for them.
   const suffix = [digitsOf(storage.clock.now()), suffixOf(death?.cursor ?? ''), outlived?.suffix ?? ''].sort().at(-1)
   const leftMs = death === undefined ? 0 : await draft.timeLeft(death.key)
   draft.put(storage.outlivedKey(id), JSON.stringify({ suffix }), Math.max(keepMs, leftMs))
@@ -118,12 +118,12 @@ export async function takeDeath (draft: QueueDraft, idOrCursor: string): Promise
   if (death === undefined) return undefined
   await (isCursor(idOrCursor) ? deleteDeath(draft, death) : deleteLatest(draft, death))
   const { diedAt, onDeadError, ...job } = publicJob(death.job)
-  // A dead letter has another key if its id died again later.
+  // A dead letter that is not stored under its bare id shows that the id has died more than once.
   const mayHaveOthers = hasPredecessor(death) || death.key !== draft.storage.deadPrefix + death.id
   return { ...job, attempts: 0, ...mayHaveOthers && { hasDeaths: true } }
 }
 
-/** Deletes this death alone. If it was the latest, the one before it becomes the latest. */
+/** Deletes one dead letter. If it was stored under the bare job id, the id's previous one moves to that key. */
 async function deleteDeath (draft: QueueDraft, death: DeadLetter): Promise<void> {
   const { storage } = draft
   del(draft, death.key)
@@ -137,11 +137,11 @@ async function deleteDeath (draft: QueueDraft, death: DeadLetter): Promise<void>
 async function deleteLatest (draft: QueueDraft, latest: DeadLetter): Promise<void> {
   const [, previous] = await readLastTwoDeaths(draft, latest.id)
   del(draft, latest.key)
-  // Record the revival in a marker, since 0.7.0 may have left too many dead letters to move.
+  // Hide the older dead letters from lookups by id with a marker, since 0.7.0 may have left too many to move.
   if (previous !== undefined) draft.put(draft.storage.revivedKey(latest.id), previous.cursor)
 }
 
-/** Deletes the death with this cursor, or all of this id. False if there is none. */
+/** Deletes the dead letter with this cursor, or all dead letters with this job id. Returns false if there is none. */
 export async function deleteDead (draft: QueueDraft, idOrCursor: string): Promise<boolean> {
   const { storage, tx } = draft
   if (isCursor(idOrCursor)) {
@@ -183,7 +183,7 @@ export async function listLatest (draft: QueueDraft, after: string | undefined, 
   }
 }
 
-/** The deaths after the cursor `after`, in the order of their ids, and the oldest of an id first. */
+/** Reads a page of dead letters after the cursor `after`, sorted by job id, and oldest first within an id. */
 export async function listDeaths (draft: QueueDraft, after: string | undefined, limit: number): Promise<DeadLetter[]> {
   const { storage, tx } = draft
   // Read one extra key: the dead letter under the bare id sorts first, but may be the newest.
@@ -220,19 +220,19 @@ export async function latestAmong (
 }
 
 /**
- * Adds a candidate for the key of an id's latest dead letter. Of an id's sorted keys, only the first or the last can be
- * the latest, so those between are dropped.
+ * Adds `place` to the keys that may hold an id's latest dead letter. Pass keys in sorted order: only the first or the
+ * last can be the latest, so those between are dropped.
  */
 export function withPlace (places: string[] | undefined, place: string): string[] {
   return [...places?.slice(0, 1) ?? [], place]
 }
 
-/** Yields each id after `after`, with the candidate keys of its latest dead letter. Reads no values. */
+/** Yields each dead job's id after `after`, with the keys that may hold its latest dead letter. Reads no values. */
 async function * placesById (
   { storage, tx }: QueueDraft, after: string | undefined
 ): AsyncGenerator<[id: string, places: string[]], void> {
   const { deadPrefix, handle: { db } } = storage
-  // Ids whose keys the scan has not yet passed. Only ids that extend them with a NUL can interleave.
+  // The ids for which more keys may follow. There can be several, if one id begins with another id and a NUL.
   const open = new Map<string, string[]>()
   for await (const key of tx.keys<string>({ db, ...rangeAfter(deadPrefix, after), ...TEXT })) {
     const place = key.slice(deadPrefix.length)

@@ -3,7 +3,7 @@ import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Operation, Storage } from './storage.ts'
 import { BATCH_CHARS } from './storage.ts'
 
-/** Up to this many jobs are read in one call with other keys, since the payload limit bounds their size. */
+/** Up to this many jobs can be read without a byte limit, since the limit on payloads bounds their total size. */
 export const FEW_JOBS = 64
 
 /**
@@ -43,7 +43,7 @@ export class QueueDraft {
     missing.forEach((key, i) => this.#values.set(key, values[i]))
   }
 
-  /** Loads `keys`, and as many of the `jobs` as fit, in one round trip. */
+  /** Caches the values of all `keys`, and of as many keys in `jobs` as fit into one read, in one round trip. */
   loadWithJobs (keys: readonly string[], jobs: readonly string[]): Promise<unknown> {
     if (jobs.length <= FEW_JOBS) return this.load([...keys, ...jobs])
     const missing = jobs.filter(key => !this.#values.has(key))
@@ -77,7 +77,7 @@ export class QueueDraft {
     return this.#values.get(key)
   }
 
-  /** In milliseconds; Infinity for a key without a TTL. */
+  /** Returns the key's remaining TTL in milliseconds, taking buffered puts into account; Infinity if it has none. */
   async timeLeft (key: string): Promise<number> {
     const written = this.#operations.filter(operation => operation.key === key).at(-1)
     if (written?.type === 'put') return written.ttlMs ?? Infinity

@@ -20,7 +20,7 @@ export interface Policy {
   readonly rate: Rate | undefined
 }
 
-/** A running job as it is stored. Only a transaction that finds `key` may end it. */
+/** A job that a worker has claimed. A transaction may end the job only if `key` still exists, so it ends only once. */
 export interface Claim {
   readonly key: string
   readonly text: string
@@ -30,14 +30,14 @@ export interface Claim {
 
 /** The outcome of a running job: its next state, and the job as it will be stored there. */
 export interface JobEnding {
-  /** The key of the claim. */
+  /** The database key of the running job. */
   readonly key: string
   readonly to: Destination
   readonly job: StoredJob
   readonly delayMs?: number
 }
 
-/** A replacement error, short enough that the stored job does not grow. */
+/** Replaces a job's error text if the database refuses to store it. It is short, so that the job does not grow. */
 const SHORT_ERROR = 'Too large to keep'
 /** After this many `onDead` failures, the job dies anyway, so that the alert for dead jobs fires. */
 export const ON_DEAD_TRIES = 10
@@ -94,7 +94,10 @@ export class EndingRules {
     return { ...ending, job: { ...job, error: SHORT_ERROR, onDeadError: job.onDeadError && SHORT_ERROR } }
   }
 
-  /** Writes the ending. Resolves with the job key if requeued. The common case allocates no promise. */
+  /**
+   * Moves a running job to its next state. Resolves with the job's new key if it was requeued. Returns undefined if
+   * nothing needs to be read, to save a promise in the common case.
+   */
   write (draft: QueueDraft, { key, to, job, delayMs }: JobEnding): Promise<string | void> | undefined {
     draft.del(key)
     if (to === 'retry' || to === 'returned') return requeue(draft, job, delayMs)

@@ -8,14 +8,14 @@ const CAUSES_MAX = 5
 export const DELAY_MS_MAX = 2 ** 46
 export const LEASE_LOST = 'Its worker stopped renewing its lease'
 
-/** A global symbol, because a bundler may load this module twice. */
+/** The property that identifies these error classes. A global symbol, because a bundler may load this module twice. */
 const KIND = Symbol.for('quorum-level.queue.error')
 
 /** Throw this from a handler to make the job dead immediately, even with attempts left. */
 export class PermanentError extends Error {
   override readonly name = 'PermanentError'
 
-  // Undeclared, so that any error with this name satisfies the type.
+  // `KIND` is not declared as a member, so that any error with this name satisfies the type.
   static { Object.defineProperty(this.prototype, KIND, { value: 'permanent' }) }
 }
 

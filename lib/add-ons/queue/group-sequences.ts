@@ -7,7 +7,7 @@ import { groupPrefix } from './job.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf } from './storage.ts'
 
-/** How many sequence numbers are prefetched with a group's tail. */
+/** How many sequence numbers are checked for being free in the round trip that reads a group's last number. */
 const READ_AHEAD = 4
 /**
  * When adding to a non-empty group, a client rounds the range of sequence numbers that it checks up to a multiple of
@@ -18,7 +18,7 @@ const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
 interface FreeSequences {
-  /** The drafts of the transaction's calls that add to the group. Their count sets how many numbers are read ahead. */
+  /** One draft for each call of the transaction that adds to the group. That many numbers are checked together. */
   readonly drafts: Set<QueueDraft>
   /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number
@@ -28,7 +28,10 @@ interface FreeSequences {
 
 const freeByTransaction = new WeakMap<object, Map<string, FreeSequences>>()
 
-/** Loads `keys`, the group's tail and the next sequence numbers: in one round trip if the tail is as expected. */
+/**
+ * Loads `keys` and the group's last sequence number, and checks that the following numbers are free. One round trip
+ * suffices if `Storage.lastTails` has predicted the last number.
+ */
 export async function loadWithGroup (draft: QueueDraft, keys: string[], group: string | undefined): Promise<void> {
   if (group === undefined) return await draft.load(keys)
   const { storage } = draft
@@ -46,7 +49,7 @@ export async function loadWithGroup (draft: QueueDraft, keys: string[], group: s
   if (isFirstLoad && (tail !== undefined || drafts.size > 1)) await firstFree(draft, group, Number(tail ?? 0) + 1)
 }
 
-/** Resolves with the number of the group's new last job: 0 if the group was empty. */
+/** Allocates the sequence number for a new job at the end of the group: 0 if the group was empty. */
 export async function extendGroup (draft: QueueDraft, group: string): Promise<number> {
   const { lastTails } = draft.storage
   const key = draft.storage.tailKey(group)

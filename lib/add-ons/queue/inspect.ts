@@ -12,13 +12,13 @@ import type { Storage } from './storage.ts'
 import { isQueueName, parseObject, REGISTRY, SAMPLE_RATE, TEXT, timeOf, within } from './storage.ts'
 import type { Counts } from './types.ts'
 
-/** Larger counts are estimated from samples. */
+/** Jobs are counted exactly up to this number. Larger counts are estimated from samples. */
 const EXACT_MAX = 10_000
-/** How many jobs per band are checked for lateness when counts are estimated. */
+/** When counts are estimated, the oldest due job is sought among this many leading keys of each priority's range. */
 const HEAD_MAX = 1000
 /** How many schedules are checked for a late tick. */
 const SCHEDULES_MAX = 1000
-/** How many successor jobs are checked for lateness. Each check downloads a payload. */
+/** The most jobs waiting for their id to become free whose due time is read. Each read downloads a payload. */
 const SUCCESSORS_MAX = 16
 const SUCCESSOR_PREFIX = '/successor/'
 
@@ -96,7 +96,10 @@ async function earliestTick (storage: Storage, tx: Transaction): Promise<number>
   }
 }
 
-/** Counts all dead letters of the ids that `dead()` lists, so the count is 0 exactly if that list is empty. */
+/**
+ * Counts dead letters, including older ones with the same job id. Skips ids whose latest dead letter was revived, as
+ * `dead()` does, so the count is 0 exactly if that list is empty.
+ */
 async function countDeaths (
   storage: Storage, tx: Transaction, exactMax: number
 ): Promise<{ count: number, isEstimate: boolean }> {
@@ -192,7 +195,10 @@ async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: 
   return Math.min(...ids.map((id, i) => dueTimeOf(parseJob(SUCCESSOR_PREFIX + id, texts[i] ?? '')) ?? Infinity))
 }
 
-/** Sorts ids by their running job's age. Running keys have no time, so each worker's claim order approximates it. */
+/**
+ * Sorts ids so that those whose job has been running longest come first. The keys of running jobs contain no start
+ * time, so the order of each worker's claims approximates it.
+ */
 async function byAgeOfHolder (
   storage: Storage, tx: Transaction, ids: readonly string[], runningKeys: readonly string[]
 ): Promise<string[]> {

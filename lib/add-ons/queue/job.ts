@@ -12,8 +12,8 @@ import type { DeadJob } from './types.ts'
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
   /**
-   * For a running job, its key while it waited. For a job waiting behind another, the time it was added. For a dead
-   * job, the cursor's suffix. All releases drop this field when the job enters its band.
+   * The meaning depends on the job's state. Running: the key that it had while waiting. Waiting behind another job: the
+   * time it was added. Dead: the suffix of its cursor. All releases drop the field when the job becomes claimable.
    */
   readonly dueKey: string
   /** When a delayed job is due, while it waits behind another job. */
@@ -23,11 +23,11 @@ interface Bookkeeping {
   readonly replace: true
   /** The number of consecutive attempts whose worker crashed. */
   readonly crashes: number
-  /** The number of attempts not counted, because another job may have caused the crash. */
+  /** The number of crashed attempts that do not count against the limit, because another job may be to blame. */
   readonly excused: number
   /** The number of `onDead` failures. Its presence, even as 0, marks a job whose handler will not run again. */
   readonly onDeadFailures: number
-  /** Set if earlier jobs with this id may have died. A success is then recorded, so that `get()` omits them. */
+  /** Set if dead letters with this id may exist. This job's success is then recorded, so that `get()` hides them. */
   readonly hasDeaths: true
   /** The real job id, if 0.7.0 stored a dead letter's key in `id`. */
   readonly ownId: string
@@ -39,7 +39,7 @@ export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
 /** Names the default key range (band) of waiting jobs: the sublevel `due`. Workers of 0.6.0 claim only from it. */
 export const PLAIN = ''
-/** After this many consecutive crashes, a job is a *suspect*. After one more, it runs alone. */
+/** After this many crashes in a row, a job is a *suspect*. After one more, it runs as its worker's only job. */
 export const SUSPECT_CRASHES = 2
 /** Separates the job id from the suffix in a dead letter's cursor. */
 export const DEATH_SEPARATOR = '\0death\0'
@@ -50,8 +50,8 @@ export const DEATH_SEPARATOR = '\0death\0'
 const DYING_MARK = '~dying'
 
 /**
- * How a job suspected of crashes is isolated: `'apart'` runs under the lock for suspects, and `'alone'` as its worker's
- * only job. Used as a band name, or a key suffix in the plain band.
+ * How a job suspected of causing crashes is isolated. `'apart'` may run beside ordinary jobs, while a lock limits which
+ * other suspects run. `'alone'` runs as its worker's only job. The value is part of the waiting job's key.
  */
 export type SuspectClass = 'apart' | 'alone'
 
@@ -62,18 +62,20 @@ export function parseJob (key: string, text: string): StoredJob {
   return { id: key, payload: text, attempts: Number.MAX_SAFE_INTEGER, error: 'The stored value is no job' }
 }
 
-/** The reverse of `encodeWaiting()`. */
+/** Parses a waiting job, and restores the `onDeadFailures` that `encodeWaiting()` has moved into its key. */
 export function parseWaiting (place: string, text: string): StoredJob {
   const job = parseJob(place, text)
   return isPlain(place) && place.includes(DYING_MARK) ? { ...job, onDeadFailures: 0 } : job
 }
 
-/** Whether a job may be dying, judging only by `place`, its entry in the id index. */
+/**
+ * Whether a job may be waiting only for `onDead`, judging by its entry in the id index. False saves reading the job.
+ */
 export function mayBeDyingAt (place: string): boolean {
   return place.startsWith('>') || place.startsWith('/lane/') || (isPlain(place) && place.includes(DYING_MARK))
 }
 
-/** Returns the job key and value for storing a job in its band. */
+/** Returns the key (without the sublevel prefix) and the value for storing a job where workers can claim it. */
 export function encodeWaiting (job: StoredJob, dueKey: string): [place: string, job: StoredJob] {
   const band = bandOf(job)
   if (band !== PLAIN) return [bandPrefix(band) + dueKey, job]
@@ -98,8 +100,8 @@ export const suspectClassOf = ({ crashes = 0 }: JobChange): SuspectClass =>
   crashes > SUSPECT_CRASHES ? 'alone' : 'apart'
 
 /**
- * Whether this suspect must run without other suspects. Two crashes may have an external cause, so suspects run
- * together once more if they can spare an attempt.
+ * Whether the job is suspected of causing crashes, and must run while no other suspect does. Two crashes may have an
+ * external cause, so suspects run together once more if they can spare an attempt.
  */
 export function isExclusive (job: StoredJob, attempts: number): boolean {
   return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)
@@ -111,8 +113,8 @@ export function refunded (job: StoredJob): StoredJob {
 }
 
 /**
- * Chooses the band in which a job waits. Workers of 0.6.0 read only the plain band, so a job stays there, even after
- * crashes, unless it uses a feature that they lack.
+ * Chooses the band (key range) in which a job waits to be claimed. Workers of 0.6.0 read only `PLAIN`, so a job stays
+ * there, even after crashes, unless it uses a feature that they lack.
  */
 export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job
@@ -122,10 +124,10 @@ export function bandOf (job: JobChange): string {
 }
 
 export const bandPrefix = (band: string): string => band === PLAIN ? '' : `/lane/${band}/`
-/** JSON quoting keeps one group's name from being a prefix of another. */
+/** The key prefix of the jobs behind a group's first. JSON quoting keeps it from matching another group's keys. */
 export const groupPrefix = (group: string): string => `/group/${JSON.stringify(group)}/`
 
-/** Extracts the group prefix; undefined unless the job waits behind its group's first. */
+/** Extracts the `groupPrefix()` from a job's key; undefined unless the job waits behind the first of its group. */
 export function groupPrefixAt (place: string): string | undefined {
   return place.startsWith('/group/') ? place.slice(0, place.lastIndexOf('/') + 1) : undefined
 }
@@ -137,19 +139,22 @@ export function tagOf (text: string): string {
   return (hash & 0x3fffffff).toString(32)
 }
 
-/** The suffix of a running job's key in the plain band: a hash of its id, since the id index omits these keys. */
+/**
+ * A hash of the job id, appended to the key of a running job that was claimed from the sublevel `due`. The id index
+ * does not point to such keys, so a search by id filters them by this suffix.
+ */
 export const idMark = (id: string): string => `#${tagOf(id)}`
 
 /**
- * Returns a test for whether a running job's key, without its sublevel prefix, may belong to this id in the plain band.
- * Keys from workers before 0.8.0 have no `idMark()`, so they always pass.
+ * Returns a filter for the keys of running jobs (without the sublevel prefix), which accepts those that end with this
+ * id's `idMark()`. Workers before 0.8.0 appended no such hash, so their keys of jobs from `due` always pass.
  */
 export function runningKeyMayHave (id: string): (key: string) => boolean {
   const mark = idMark(id)
   return key => key.endsWith(mark) || /^\w+\/\d+$/.test(key)
 }
 
-/** Extracts the due key; undefined if the job waits behind another. */
+/** Extracts the due time and its unique suffix from a waiting job's key; undefined if the job is behind another. */
 export function dueKeyOf (place: string): string | undefined {
   return place.startsWith('/') ? /^\/lane\/[^/]+\/(.*)/.exec(place)?.[1] : place
 }

@@ -1,8 +1,8 @@
 /**
- * Computes a queue's lateness from its keys. See `spec/queues.md`, "Lateness".
+ * Computes from a queue's keys how long its oldest job has been due. See `spec/queues.md`, "Lateness".
  *
- * A due key records when the job entered its band. A group's first job, and the replacement of a failed job, represent
- * older work, so their keys end with a *lateness mark* holding the original due time.
+ * A waiting job's key begins with the time at which it becomes claimable. A group's first job, and the replacement of a
+ * failed job, represent older work, so their keys end with a *lateness mark* holding the original due time.
  */
 import { dueKeyOf, groupPrefix, groupPrefixAt, tagOf } from './job.ts'
 import { timeOf, timingOf } from './storage.ts'
@@ -14,14 +14,14 @@ export interface Lateness {
   readonly isFailing?: boolean
 }
 
-/** In a lateness mark, takes the place of the group hash if the job has replaced a failed one. */
+/** Ends the key of a job that has replaced a failed one. Such a job counts as late even while it runs. */
 const FAILING = 'failing'
 /**
- * Once a group's started first job seems this late, the due time of its second job is read. That job is the one being
- * kept waiting, and it may have become due much later.
+ * Once a group's first job has started, the group is only as late as the second job, which is kept waiting. That job's
+ * due time costs a read, so the first job's is used instead until it is this old.
  */
 const CHECK_THRESHOLD_MS = 60_000
-/** The most groups to check, since each check downloads a payload. */
+/** The most groups whose second job is read for its due time, since each read downloads a payload. */
 const CHECKS_MAX = 16
 
 /** Builds the key suffix that records the original due time; empty if unneeded. */
@@ -30,7 +30,7 @@ export function latenessMark (since: number, isFailing: boolean, group: string |
   return group === undefined ? '' : `@${Math.floor(since)}-${tagOf(groupPrefix(group))}`
 }
 
-/** Extracts a key's lateness mark; empty if it has none. */
+/** Extracts the key suffix that records a job's original due time; empty if there is none. */
 export function latenessMarkAt (key: string): string {
   const at = key.lastIndexOf('@')
   return at === -1 ? '' : key.slice(at)
@@ -67,8 +67,8 @@ export class OldestDue {
   }
 
   /**
-   * Returns the oldest due time, or Infinity. Without `hasAllGroups`, any group may have unseen jobs. `readDue` reads
-   * the due time of a group's second job.
+   * Returns the oldest due time, or Infinity. `hasAllGroups` is false if only some waiting keys were scanned; every
+   * group is then assumed to have jobs behind its first. `readDue` reads the due time of a group's second job.
    */
   async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
     const seconds = new Map([...this.#secondJobs].map(([prefix, place]) => [tagOf(prefix), place]))

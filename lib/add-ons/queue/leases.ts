@@ -12,7 +12,7 @@ import { STOPWATCH_MS, within } from './storage.ts'
 
 /** The status that a worker publishes in its lease. */
 export interface LeaseNotes {
-  /** Whether other workers in the process may run jobs, and so cause a crash. */
+  /** Whether other workers in the process may be running jobs. If so, a crash need not be due to this worker's job. */
   readonly hasNeighbours?: boolean
   /** How long the worker has been unable to commit a settled job's outcome. */
   readonly stuckMs?: number
@@ -24,7 +24,7 @@ export interface Lease extends LeaseNotes {
   readonly renewedAt: number
   /** The renewal time by the log's clock, if known. */
   readonly logTime?: number | undefined
-  /** Makes the value of each renewal differ. */
+  /** A counter that makes each renewal change the stored value, which shows other workers that this one is alive. */
   readonly renewals: number
   /** How many times other workers found the lease unchanged since its last renewal. */
   readonly misses: number
@@ -36,14 +36,14 @@ export interface Lease extends LeaseNotes {
 }
 
 export const RENEWALS_PER_LEASE = 4
-/** After this many misses, the next one revokes the lease. */
+/** The number of missed renewals that a lease survives. The next one revokes it. */
 const MISSES_MAX = 2
 export const RETURNED_MAX = 32
 export const WORKER_CHARS = 16
 
 /**
- * Returns a worker's two lease keys. A worker of 0.6.0 that revokes the first requeues only jobs of the plain band, so
- * the second remains to cover the jobs of other bands.
+ * Returns the two keys that can hold a worker's lease. A worker of 0.6.0 revokes only the first, and requeues only the
+ * jobs that came from the sublevel `due`. The second key remains, so that a newer worker requeues the rest.
  */
 export function leaseKeys ({ controlPrefix }: Storage, worker: string): [plain: string, other: string] {
   return [`${controlPrefix}lease/${worker}`, `${controlPrefix}lease+/${worker}`]
@@ -67,7 +67,7 @@ export function overdueMsOf ({ leaseMs, renewedAt, logTime = renewedAt, stuckMs 
   return Math.max(stuckMs, Math.min(Math.abs(now - renewedAt), Math.abs(now - logTime)) - leaseMs)
 }
 
-/** For how long another worker must see the lease unchanged before `challenge()`. The steps add up to `leaseMs`. */
+/** How long a lease must stay unchanged before the next `challenge()`. The delays until revocation total `leaseMs`. */
 export function challengeDelayOf ({ leaseMs, misses }: Lease): number {
   return (misses === 0 ? RENEWALS_PER_LEASE - MISSES_MAX : 1) * leaseMs / RENEWALS_PER_LEASE
 }
@@ -111,7 +111,10 @@ export async function challenge (
   }
 }
 
-/** Replaces the lease if it is still `seen`. The TTL lets workers that start later compute its age. */
+/**
+ * Writes `lease` if the stored value is still `seen`, and returns the resulting value. The key gets a practically
+ * infinite TTL, from which workers that start later compute the age of this write.
+ */
 export async function stamp (storage: Storage, key: string, seen: string, lease: Lease): Promise<string | undefined> {
   const put = (ttlMs: number): Promise<string | undefined> =>
     storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
@@ -143,7 +146,7 @@ function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedC
   const lost = { ...job, crashes, error: LEASE_LOST, stack: undefined, excused: undefined }
   const isLast = job.attempts >= attempts
   if (wasAlone || !retrySharedCrashes) return isLast ? { ...lost, crashes: undefined, onDeadFailures: 0 } : lost
-  // On its last attempt, the job must leave the plain band, where 0.6.0 would declare it dead.
+  // On its last attempt, make the job a suspect. That moves it out of `due`, where 0.6.0 would declare it dead.
   return { ...lost, excused: (job.excused ?? 0) + 1, crashes: Math.max(crashes, isLast ? SUSPECT_CRASHES : 0) }
 }
 

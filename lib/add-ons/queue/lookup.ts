@@ -15,7 +15,7 @@ export interface LocatedJob {
   readonly job: StoredJob
 }
 
-/** The most concurrent searches per transaction, because a client's iterators are limited. */
+/** The most concurrent range scans for jobs per transaction, because a client has a limit on open iterators. */
 const SEARCHES_MAX = 3
 
 /** The batch size for reading running jobs in search of an id. */
@@ -24,8 +24,8 @@ const CANDIDATES_MAX = 64
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
 /**
- * Finds the waiting or running job with this id. A running job of the default (plain) band is not found, because its
- * claim does not update the id index.
+ * Finds the waiting or running job with this id. Misses a running job that was claimed from the sublevel `due`, because
+ * such a claim does not update the id index.
  */
 export async function findHolder (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage } = draft
@@ -72,7 +72,7 @@ export async function getJob (storage: Storage, id: string): Promise<FoundJob | 
       return holder ?? await findEnded(draft, id) ?? (isDueKey(id) ? await findRunning(draft, id) : undefined)
     }
     const first = holder ?? await findRunning(draft, id)
-    // A dying job never runs again, so prefer its successor.
+    // A job that only awaits `onDead` never runs again, so prefer the next job with its id.
     return first === undefined || isDying(first.job) ? await findSuccessor(draft, id) ?? first : first
   })
   return found && toFound(found)
@@ -124,7 +124,7 @@ async function findRunning (draft: QueueDraft, id: string): Promise<LocatedJob |
   return await findAmongRunning(draft, id, await storage.keysIn(tx, within(storage.runningPrefix)))
 }
 
-/** Finds a running job of the plain band. */
+/** Finds the job with this id among the running jobs at `keys`. Only considers jobs claimed from the sublevel `due`. */
 async function findAmongRunning (draft: QueueDraft, id: string, keys: string[]): Promise<LocatedJob | undefined> {
   const { runningPrefix } = draft.storage
   const places = keys.map(key => key.slice(runningPrefix.length)).filter(runningKeyMayHave(id))

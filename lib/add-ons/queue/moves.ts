@@ -33,7 +33,7 @@ export function loadToAdd (draft: QueueDraft, job: StoredJob): Promise<void> {
   return loadToEnqueue(draft, job, [draft.storage.idKey(job.id), draft.storage.successorKey(job.id)])
 }
 
-/** Loads what `addJob()` reads first. Resolves with whether a death is stored under the job's id. */
+/** Prefetches the keys that `addJob()` reads first. Resolves with whether a dead letter has the job's id. */
 export async function loadAddition (draft: QueueDraft, job: StoredJob): Promise<boolean> {
   const { storage, tx } = draft
   const [[hasDeaths]] =
@@ -41,7 +41,10 @@ export async function loadAddition (draft: QueueDraft, job: StoredJob): Promise<
   return hasDeaths === true
 }
 
-/** Loads `keys`, the keys needed to end these jobs, and as many of `jobs` as fit, in at most two round trips. */
+/**
+ * Prefetches, in at most two round trips, the keys needed to write `endings`, the extra `keys`, and as many of the keys
+ * in `jobs` as fit into one read.
+ */
 export async function loadEndings (
   draft: QueueDraft, endings: ReadonlyArray<{ to: Destination, job: StoredJob }>, keys: string[],
   jobs: readonly string[] = []
@@ -59,7 +62,7 @@ export async function loadEndings (
     groups.set(job.group, storage.keyAt(groupPrefix(job.group) + digitsOf(job.sequence + 1)))
   }
   await draft.loadWithJobs([...keys, ...wanted], [...groups.values(), ...jobs])
-  // Read a group's tail only when necessary, since it conflicts with every add.
+  // Read a group's last sequence number only if no next job was found, since that read conflicts with every add.
   const emptied = [...groups].filter(([, key]) => draft.isLoaded(key) && draft.loaded(key) === undefined)
   if (emptied.length > 0) await draft.load(emptied.map(([group]) => storage.tailKey(group)))
 }
@@ -83,7 +86,7 @@ export async function addRevived (draft: QueueDraft, job: StoredJob): Promise<bo
   return true
 }
 
-/** Whether the index has a current job or a successor for this id. Both index keys must already be loaded. */
+/** Whether the id index lists a job that holds this id, or waits for it. Both index keys must already be loaded. */
 function isIndexed (draft: QueueDraft, id: string): boolean {
   return (draft.loaded(draft.storage.idKey(id)) ?? draft.loaded(draft.storage.successorKey(id))) !== undefined
 }
@@ -101,7 +104,7 @@ export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boole
   return holder !== undefined && isDying(holder.job)
 }
 
-/** Replaces the waiting job with this id, or else queues the new job as its successor. */
+/** Adds a job whose id is in use. It replaces a waiting job with that id, or else waits until the id is free. */
 async function addToTaken (draft: QueueDraft, job: StoredJob): Promise<Added> {
   const { storage } = draft
   const { id } = job
@@ -145,9 +148,9 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 }
 
 /**
- * Enqueues `job` in place of `old`, which the caller has already removed. If both have the same group, `job` becomes
- * its first job. With `hasTurn`, an undelayed `job` then also inherits the queue position of `old`, so that frequent
- * replacements cannot postpone it forever.
+ * Enqueues `job` in place of `old`, which the caller has already removed. If both have the same group (or none), `job`
+ * takes over the position in that group. If `old` was also due (`hasTurn`), an undelayed `job` inherits its queue
+ * position, so that frequent replacements cannot postpone it forever.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {
@@ -179,7 +182,7 @@ function isDue ({ clock }: Storage, dueKey: string): boolean {
   return timingOf(dueKey) === 'immediate' || timeOf(dueKey) <= clock.now()
 }
 
-/** Enqueues a job whose id is free: at its group's end, or in its band. */
+/** Enqueues a job whose id is free: behind the other jobs of its group, if any, or else where workers can claim it. */
 export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void> {
   const { storage } = draft
   const sequence = job.group === undefined ? undefined : await extendGroup(draft, job.group)
@@ -187,7 +190,7 @@ export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void>
   else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), asBlocked(storage, job, sequence))
 }
 
-/** Moves a group's next job to the end of its band, so that groups take turns. */
+/** Makes the next job of this job's group claimable. It goes to the back of the queue, so that groups take turns. */
 async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }: StoredJob): Promise<void> {
   if (group === undefined || sequence === undefined) return
   const { storage } = draft
@@ -196,7 +199,7 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
   let text = await draft.get(key)
   const tail = text === undefined ? Number(await draft.get(storage.tailKey(group)) ?? -1) : sequence
   if (tail !== sequence) {
-    // Either cancelled jobs left a gap, or the tail was set back and later jobs have lower numbers.
+    // Scan for the next job: cancelled jobs left a gap, or a raw write lowered the group's last sequence number.
     await draft.flush()
     const gte = tail > sequence ? key : prefix
     const [entry] = await storage.entries(draft.tx, { ...within(prefix), gte, limit: 1 })
@@ -211,7 +214,10 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
   await putInBand(draft, job, undefined, { since: Math.max(own, latenessAt(dueKey).since ?? 0) })
 }
 
-/** Stores a job in its band, and returns its job key. Delayed jobs ignore `lateness`. */
+/**
+ * Stores a job where workers can claim it, and returns its key within the sublevel. `key` sets its queue position.
+ * `lateness` carries over an earlier due time for `counts()`, unless the job is delayed.
+ */
 async function putInBand (
   draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string, lateness: Lateness = {}
 ): Promise<string> {
@@ -232,7 +238,10 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
   draft.put(draft.storage.idKey(job.id), place)
 }
 
-/** Whether ending the job must release its id or group. False if its id is just its generated due key. */
+/**
+ * Whether ending this running job must release its id and group. False if its id is the generated key under which it
+ * waited: such a job has no group, and no entry in the id index.
+ */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
 /** Releases the id and group of a finished or cancelled job to the next jobs. */
@@ -252,7 +261,7 @@ export async function adoptSuccessor (draft: QueueDraft, id: string): Promise<bo
   return false
 }
 
-/** Gives a free id to its successor, if it has one. */
+/** Gives an id that has become free to the job that is waiting for it, if any. */
 async function passIdOn (draft: QueueDraft, id: string): Promise<void> {
   const { storage } = draft
   if (await draft.get(storage.successorKey(id)) === undefined) return
@@ -266,8 +275,8 @@ async function passIdOn (draft: QueueDraft, id: string): Promise<void> {
 }
 
 /**
- * Requeues a running job: after `delayMs`, or else at its old position. Resolves with its job key, or that of the
- * successor that replaced it.
+ * Requeues a running job: after `delayMs`, or else at its old position. If a newer job is waiting for the same id, that
+ * job replaces it. Resolves with the new key within the sublevel, unless the replacement has another group.
  */
 export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: number): Promise<string | void> {
   const { storage } = draft
@@ -286,7 +295,7 @@ function deleteSuccessor (draft: QueueDraft, { place, job }: LocatedJob): void {
   draft.del(draft.storage.successorKey(job.id))
 }
 
-/** Moves a job from its band to a running key, and returns what is stored there. */
+/** Moves the waiting job at `place` to `key` in the sublevel `running`, and returns the stored JSON. */
 export function putRunning (draft: QueueDraft, key: string, job: StoredJob, place: string): string {
   const { storage } = draft
   const text = JSON.stringify(job)
@@ -305,7 +314,7 @@ export async function putDead (draft: QueueDraft, job: StoredJob, keepMs: number
   await (holdsId(job) ? release(draft, job) : passIdOn(draft, job.id))
 }
 
-/** False if there is no such dead job, or if another job with its id is waiting or running. */
+/** Requeues a dead job. Returns false if there is none, or if another job with its id is waiting or running. */
 export async function revive (draft: QueueDraft, idOrCursor: string): Promise<boolean> {
   const taking = new QueueDraft(draft.storage, draft.tx)
   const job = await takeDeath(taking, idOrCursor)

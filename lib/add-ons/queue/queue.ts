@@ -29,9 +29,9 @@ import { Worker } from './worker/worker.ts'
 
 /** Small enough that a job and its error fit into an observer's write. */
 const PAYLOAD_BYTES_MAX = 512 * 1024
-/** Each priority that is in use costs each worker a feed. */
+/** The range of priorities is small, because each worker opens a change feed for each priority in use. */
 const PRIORITY_MAX = 10
-/** How long a producer caches that the queue is registered. Another process may remove it. */
+/** How long `add()` trusts that the queue is listed in the registry. Short, as another process may remove the queue. */
 const REGISTERED_MS = 1000
 const STATES: readonly JobState[] = ['waiting', 'running', 'dead', 'done']
 const NAME = 'a string of 1 to 512 characters, without a lone surrogate'
@@ -96,7 +96,7 @@ export class Queue<Payload = any, Input = Payload> {
   readonly #storage: Storage
   readonly #policy: Policy
   readonly #schema: Schema | undefined
-  /** When the cached registration expires, by the monotonic clock. */
+  /** Until this monotonic time, `add()` assumes that the registry lists the queue, and skips writing that entry. */
   #registeredUntil = -Infinity
   #isCheckingRegistry = false
 
@@ -143,7 +143,7 @@ export class Queue<Payload = any, Input = Payload> {
       if (!isTaken && (isHeld === true || hasDeaths === true || isDueKey(id))) {
         return await this.#addWith(tx, turn, describe(), false, text)
       }
-      // Wait for earlier calls, because jobs run in key order.
+      // Generate the job's key only after the transaction's earlier calls, so that jobs run in call order.
       await turn?.earlier
       return isTaken ? { id, added: false } : await put(tx, text)
     })
@@ -158,7 +158,7 @@ export class Queue<Payload = any, Input = Payload> {
       console.error(`quorum-level: in the queue ${quoted(this.name)}, ${subject} failed: ${quoted(why)}`)
     }
     const { onError = print, ...settings } = readWork(options)
-    // Each worker corrects the clock of its own storage.
+    // Each worker gets its own `Storage`, because it adjusts that object's clock from its own feed.
     const storage = new Storage(this.#storage.owner, this.name)
     return new Worker(storage, this.#policy, handler, { ...settings, onError })
   }
@@ -197,8 +197,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Finds the job with this id: running, else waiting, else the last finished one, if kept. Never returns a death from
-   * before a success.
+   * Finds the job with this id: running, else waiting, else the last finished one, if kept. A dead job is not returned
+   * if a later job with its id has succeeded.
    */
   async get (id: string): Promise<FoundJob<Payload> | undefined> {
     assertName(id, 'An id')
@@ -232,7 +232,7 @@ export class Queue<Payload = any, Input = Payload> {
     return removeQueue(this.#storage).finally(() => { this.#registeredUntil = -Infinity })
   }
 
-  /** A page of the latest death of each id, in the order of the ids. `list('dead')` has the earlier ones too. */
+  /** A page of dead jobs, sorted by id, with only the latest for each id. `list('dead')` has the earlier ones too. */
   async dead (options: DeadOptions = {}): Promise<Array<DeadJob<Payload>>> {
     const { after, limit } = readDead(options)
     return await listDead(this.#storage, after, limit)
@@ -294,16 +294,17 @@ export class Queue<Payload = any, Input = Payload> {
       change(new QueueDraft(this.#storage, tx), turn))
   }
 
-  /** Adds a job with a priority, a group or `replace`. Such jobs wait outside the default (plain) band. */
+  /** Adds a job with a priority, a group or `replace`. Such jobs are stored in the sublevel `waiting`, not `due`. */
   async #addToBand (tx: Transaction | undefined, job: StoredJob, isNew: boolean, encoding: Encoded): Promise<Added> {
-    // Grouped jobs keep their call order during asynchronous validation. Its error is thrown later, in order.
+    // A job with a group keeps its position among the transaction's calls while its payload is validated
+    // asynchronously. `#addWith()` throws any validation error later.
     const keepsTurn = tx !== undefined && job.group !== undefined
     if (encoding instanceof Promise) encoding.catch(() => {})
     return await this.#runOrdered(tx, job.id, keepsTurn ? undefined : encoding, (tx, _, turn) =>
       this.#addWith(tx, turn, job, isNew, encoding))
   }
 
-  /** `isNew`: the id was generated for this job, so nothing is stored under it. */
+  /** Adds a job in `tx`, after the earlier calls. `isNew` means that its id was just generated, so cannot be taken. */
   #addWith (
     tx: Transaction, turn: WriteSlot | undefined, job: StoredJob, isNew: boolean, encoding: Encoded
   ): Promise<Added> {
@@ -340,7 +341,10 @@ export class Queue<Payload = any, Input = Payload> {
     return result
   }
 
-  /** Runs a call on the job or schedule `name` once its payload is encoded, after the earlier ones of `tx`. */
+  /**
+   * Runs `fn` with the encoded payload, in `tx` or else in a new transaction. In `tx`, it first waits for earlier calls
+   * on the same job id or schedule `name`.
+   */
   async #runOrdered<Result>(
     tx: Transaction | undefined,
     name: string,
@@ -361,7 +365,10 @@ export class Queue<Payload = any, Input = Payload> {
     return await orderByQueue.get(tx, this.name).write(name, async turn => fn(tx, await turn.suspend(encoding), turn))
   }
 
-  /** Adds the queue's registration to every write until a read confirms it, since writes may abort. */
+  /**
+   * Appends the queue's registry entry to `operations`, unless a recent read has found it. Writing it just once would
+   * not suffice, since that write may abort.
+   */
   #register (operations: OperationSink): void {
     const { handle: { db }, env, registryKey } = this.#storage
     const now = env.now()

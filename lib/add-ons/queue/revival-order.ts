@@ -7,26 +7,26 @@ export interface LatestDeath {
   readonly diedAt?: number | undefined
 }
 
-/** The memory budget of one pass, in characters. A scan may temporarily hold twice that. */
+/** How many characters of dead letters are kept for sorting per scan. A scan may temporarily hold twice that. */
 const PASS_CHARS = 16 * 2 ** 20
 /** The memory cost of a dead letter, excluding its strings. */
 const OVERHEAD_CHARS = 64
 
 /**
- * Yields ungrouped jobs in scan order, then grouped jobs by time of death, which preserves each group's order. Rescans
- * if they exceed the memory budget. Batches may be empty or large.
+ * Yields dead jobs in the order in which to revive them: ungrouped ones as scanned, then grouped ones by time of death,
+ * which preserves each group's order. Scans repeatedly if they exceed `passChars`. Batches may be empty or large.
  */
 export async function * inRevivalOrder<Death extends LatestDeath> (
   scan: () => AsyncIterable<Death[]>, passChars = PASS_CHARS
 ): AsyncGenerator<Death[], void> {
   /** The last dead job with a group that was yielded. The next pass continues after it. */
   let after: Death | undefined
-  /** The newest grouped death of the first scan. Later scans skip newer ones, as revived jobs may have died again. */
+  /** The newest dead job with a group in the first scan. Later scans skip newer ones: revived jobs may die again. */
   let last: Death | undefined
   for (;;) {
     const kept: Death[] = []
     let chars = 0
-    /** The first death that does not fit into this pass. */
+    /** The oldest dead job that exceeded the memory budget. It and all newer ones are left for the next scan. */
     let limit: Death | undefined
     for await (const page of scan()) {
       for (const death of page) {

@@ -32,7 +32,7 @@ export function parseSchedule (text: string): StoredSchedule {
   return { ...stored as StoredSchedule, cron: String(stored.cron).slice(0, -1), next: nextTick }
 }
 
-/** Whether `next` skips future ticks, because a fast clock computed it. */
+/** Whether a schedule's `next` lies beyond a tick that is still to come, as happens if a fast clock computed it. */
 export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: number): boolean {
   const { next, last = 0 } = schedule
   const after = Math.max(now + SKEW_MS_MAX, last)
@@ -74,13 +74,13 @@ export async function putSchedule (
   const value = encodeSchedule({ ...definition, next, last: old?.last })
   if (value === text) return
   const operations: Operation[] = [{ type: 'put', key, value }]
-  // This clock may be wrong, so a worker checks `next` against the time since this write.
+  // This process's clock may be wrong. The stopwatch's TTL lets a worker date this write, and so check `next`.
   if (!keepsNext) operations.push({ type: 'put', key: storage.stopwatchKey(name), value: '', ttlMs: STOPWATCH_MS })
   storage.register(operations)
   await storage.write(tx, operations)
 }
 
-/** `after` is the name of the last schedule of the previous page. */
+/** Reads a page of schedules in name order, starting after the name `after`. */
 export async function listSchedules (storage: Storage, after = '', limit = Infinity): Promise<Schedule[]> {
   const prefix = storage.scheduleKey('')
   const range = { gt: prefix + after, lt: within(prefix).lt, limit }

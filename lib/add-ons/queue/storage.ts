@@ -41,7 +41,7 @@ export const STOPWATCH_MS = 2 ** 46
 /** The options for writing text. They are frozen, so that a write need not copy them. */
 const WRITE_TEXT = Object.freeze(cheapToSpread({ ...TEXT }))
 const TIME_DIGITS = 16
-/** The clocks that a due time can refer to: see `timingOf()`. A due key stores the index at offset `TIMING_AT`. */
+/** The clocks that a due time can refer to: see `timingOf()`. A job's key has an index into this at `TIMING_AT`. */
 const TIMINGS = ['wall', 'immediate', 'corrected'] as const
 const TIMING_AT = 33
 const COUNTER_DIGITS = 7
@@ -99,7 +99,7 @@ export class Storage {
   readonly waitingPrefix: string
   readonly runningPrefix: string
   readonly deadPrefix: string
-  /** Holds dead letters whose id died again later. */
+  /** The prefix to which a dead letter moves when another job with the same id dies. */
   readonly earlierPrefix: string
   readonly donePrefix: string
   /** Holds the leases, schedules and flags that every worker follows. */
@@ -108,15 +108,15 @@ export class Storage {
   readonly registryKey: string
   readonly pausedKey: string
   readonly rateKey: string
-  /** The job ids that must be checked for a successor when their job ends. A worker's feed fills this set. */
+  /** The ids that have a `watchKey()`: another job is waiting to take them over. `Supervisor` maintains this set. */
   readonly watchedIds = new Set<string>()
-  /** The last sequence number this process wrote for each group. Only a read-ahead hint. */
+  /** The last sequence number that this process assigned in each group. Only used to guess which keys to prefetch. */
   readonly lastTails = new Map<string, number>()
   readonly #revivedPrefix: string
   readonly #jobReader: ValueReader
   #origin = ''
   #count = 0
-  /** The counter value of the one key in the current `SAMPLE_RATE` keys that is sampled for estimating counts. */
+  /** The `#count` of the key to sample for count estimates. One is chosen randomly per `SAMPLE_RATE` new keys. */
   #sampled = 0
 
   /** `root` is prepended to all keys, to reach a queue whose producers and workers use a sublevel as their database. */
@@ -143,7 +143,7 @@ export class Storage {
     this.duePrefix = `${root}!${name}!!due!`
     this.runningPrefix = `${root}!${name}!!running!`
     this.deadPrefix = `${root}!${name}!!dead!`
-    // These two prefixes sort before `dead-end`: see `fences`.
+    // These two prefixes sort before the sentinel key `dead-end`, so they need none of their own: see `fences`.
     this.earlierPrefix = `${root}!${name}!!dead+earlier!`
     this.#revivedPrefix = `${root}!${name}!!dead+revived!`
     this.controlPrefix = `${root}!${name}!!control!`
@@ -165,7 +165,7 @@ export class Storage {
     return (high * 256 + low) / 65536
   }
 
-  /** Returns a unique due key, by default for now. Keys of one millisecond sort in call order. */
+  /** Returns a unique key for a job due at `dueAt`, by default now. Keys of one millisecond sort in call order. */
   newKey (dueAt?: number, timing: typeof TIMINGS[number] = dueAt === undefined ? 'immediate' : 'wall'): string {
     const count = this.#count++ % 16 ** COUNTER_DIGITS
     if (count === 0) this.#origin = toHex(this.env.randomBytes(8))
@@ -175,15 +175,15 @@ export class Storage {
     return `${digitsOf(dueAt ?? this.clock.now())}-${this.#origin}${TIMINGS.indexOf(timing)}${counter}`
   }
 
-  /** Returns a unique due key that sorts next to `dueKey`. */
+  /** Returns a unique key that sorts next to `dueKey`, so that a requeued job keeps its position. */
   keyBeside (dueKey: string): string {
     return `${dueKey.slice(0, DUE_KEY_CHARS)}.${this.newKey().slice(TIME_DIGITS + 1)}`
   }
 
-  /** Returns a fresh key, so that reading it bypasses all caches. */
+  /** Returns a key that was never used. No cache has it, so reading it tests whether the database responds. */
   newProbeKey (): string { return `${this.indexPrefix}probe/${this.newKey()}` }
 
-  /** Returns the database key of the waiting job with this job key. */
+  /** Prepends the right sublevel prefix, `due` or `waiting`, to a waiting job's key. */
   keyAt (place: string): string { return (isPlain(place) ? this.duePrefix : this.waitingPrefix) + place }
   idKey (id: string): string { return `${this.indexPrefix}id/${id}` }
   successorKey (id: string): string { return `${this.indexPrefix}successor/${id}` }
@@ -216,7 +216,7 @@ export class Storage {
     if (sample !== undefined) operations.push({ type: 'del', key: sample })
   }
 
-  /** Returns a dead letter's sample key, if it is sampled. */
+  /** Returns the index key that represents this dead letter in count estimates; undefined if it is not sampled. */
   deathSample (key: string): string | undefined {
     const isEarlier = key.startsWith(this.earlierPrefix)
     const place = key.slice((isEarlier ? this.earlierPrefix : this.deadPrefix).length)
@@ -228,7 +228,10 @@ export class Storage {
     return isSampled(place) ? `${this.indexPrefix}waiting${place}` : undefined
   }
 
-  /** Lets monitors find the queue. Nothing reads the key in a transaction, so it causes no conflict. */
+  /**
+   * Adds a write that lists the queue in the registry, where monitors find it. Workers and `add()` never read that key
+   * in a transaction, so the write causes them no conflict.
+   */
   register (operations: OperationSink): void {
     operations.push({ type: 'put', key: this.registryKey, value: '' })
   }
@@ -260,7 +263,7 @@ export class Storage {
     return keys.length === 0 ? [] : await tx.getMany<string, string>(keys, { db: this.handle.db, ...TEXT })
   }
 
-  /** Reads as many leading keys as fit into `READ_BYTES`. */
+  /** Reads the values of `keys` in order, up to `READ_BYTES`. The result may therefore be shorter than `keys`. */
   getFirst (tx: Transaction, keys: readonly string[]): Promise<Array<string | undefined>> {
     const { db } = this.handle
     return this.#jobReader.read(keys, (some, options) => tx.getMany<string, Uint8Array>(some, { db, ...options }))

@@ -10,23 +10,26 @@ export interface Choice {
   readonly places: string[]
   /** If no job was chosen: the delay before asking again, unless woken earlier. */
   readonly waitMs: number
-  /** The lock to take before claiming, if some jobs are crash suspects. */
+  /** If some chosen jobs are suspected of causing crashes: the mode in which to take the lock that isolates them. */
   readonly lock?: SuspectLock | undefined
 }
 
 /** A worker's capacity for jobs suspected of causing crashes. */
 export interface SuspectCapacity {
-  /** The mode in which the worker can take the lock for running crash suspects: exclusive if possible. */
+  /** The mode in which the worker can now take the lock that isolates such jobs: exclusive if possible. */
   readonly lock: SuspectLock
   readonly slots: number
   /** Returns how soon the worker could run the crash suspect with this job key as its only job. */
   isolation (place: string): Isolation
 }
 
-/** How often a worker that waits for jobs to end, to run a crash suspect alone, checks whether to keep waiting. */
+/** How often a worker reconsiders while it waits for running jobs to end, to isolate a job suspected of crashes. */
 const DRAIN_CHECK_MS = 1000
 
-/** Chooses the jobs that one worker claims next, from a `Finder` for each band that the queue uses. */
+/**
+ * Chooses the jobs that one worker claims next. Claimable jobs are stored in *bands*: separate key ranges for each
+ * priority, and for jobs suspected of causing crashes. Each band in use has a `Finder`.
+ */
 export class Bands {
   readonly #storage: Storage
   readonly #concurrency: number
@@ -34,13 +37,16 @@ export class Bands {
   readonly #wake: () => void
   readonly #run: (finder: Finder) => void
   readonly #finders = new Map<string, Finder>()
-  /** The bands of each priority, from the highest. */
+  /** The names of the bands, grouped by priority, highest first. */
   #ranks: string[][] = []
   /** Whether the queue is paused. Starts as true, so that nothing is claimed before the feed has listed the bands. */
   #isPaused = true
   /** The earliest time for another claim, by the monotonic clock. */
   #notBefore = 0
-  /** Whether a crash suspect must run without other suspects. If so, none is claimed until their lock is free. */
+  /**
+   * Whether a job suspected of causing crashes is waiting for the exclusive lock. No further suspects are claimed until
+   * the lock is free, so that they cannot starve that job.
+   */
   #needsExclusive = false
 
   constructor (
@@ -67,7 +73,7 @@ export class Bands {
     this.#wake()
   }
 
-  /** Chooses up to `count` job keys. With `suspects`, crash suspects come first. */
+  /** Chooses up to `count` jobs to claim. Jobs suspected of causing crashes come first, if `suspects` allows any. */
   next (count: number, suspects?: SuspectCapacity): Choice {
     const blockedMs = this.#isPaused ? Infinity : Math.ceil(this.#notBefore - this.#storage.env.now())
     if (blockedMs > 0) return { places: [], waitMs: blockedMs }

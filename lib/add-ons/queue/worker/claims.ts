@@ -25,14 +25,14 @@ import type { Rate, Results } from '../types.ts'
 
 /** The outcome of one `endAndClaim()` transaction. */
 export interface BatchResult {
-  /** One verdict per recorded run. */
+  /** For each of the `runs` (the buffered writes of a job's result function): whether it committed, or why not. */
   readonly verdicts: readonly Verdict[]
-  /** For each ending that fitted into the transaction, whether its claim still existed. */
+  /** For each of the `endings` that fitted into the transaction: whether this worker still held the job. */
   readonly ended: boolean[]
   /** The keys of jobs that were requeued without starting. */
   readonly returned: string[]
   readonly claims: Claim[]
-  /** The requested job keys that no longer exist. */
+  /** The keys of the requested jobs that are no longer waiting: claimed by this transaction, or already missing. */
   readonly gone: string[]
   /** Whether another worker took some of the requested jobs. */
   wasRace: boolean
@@ -60,13 +60,16 @@ interface Admitted {
 const FIRST_CLAIMS = 16
 /** The retry delay after a claim finds the queue paused, unless the feed reports the pause first. */
 const PAUSED_MS = 100
-/** `Storage.fences` are written once per this many claims. */
+/** The sentinel keys that bound LevelDB's scans (`Storage.fences`) are rewritten once per this many claims. */
 const FENCE_CLAIMS = 4096
 
-/** The writes of one worker. Apart from renewals and `complete()`, one runs at a time. */
+/**
+ * Performs a worker's writes: claiming jobs, ending them, and storing its lease. Apart from lease renewals and
+ * `complete()`, only one call may be in progress at a time.
+ */
 export class Claims {
   readonly worker: string
-  /** Whether this worker's lease may be stored. */
+  /** Whether the database may contain this worker's lease, which must then be renewed or deleted. */
   hasLease = false
   /** Whether the last stored lease says that colocated workers may be running jobs. */
   hasNotedNeighbours = false
@@ -77,13 +80,15 @@ export class Claims {
   readonly #rules: EndingRules
   readonly #lease: LeaseSource
   readonly #prefixes: [plain: string, other: string]
-  /** The keys of jobs to claim without their error text, to save space. */
+  /** The keys of jobs whose claim the database has refused. The next try omits their error text, to be smaller. */
   readonly #shrunk = new Set<string>()
-  /** The keys under which the lease is written: one at first, and both `leaseKeys()` once a non-plain band is used. */
+  /**
+   * The keys of this worker's lease. The second of `leaseKeys()` is added once it claims outside the sublevel `due`.
+   */
   #leaseKeys: string[]
   #count = 0
   #renewals = 0
-  /** The lowest claim number used by a transaction with an unknown outcome. */
+  /** The number from which `recover()` scans this worker's running keys; null if all claims have a known outcome. */
   #firstInDoubt: number | null = null
 
   constructor (storage: Storage, policy: Policy, rules: EndingRules, lease: LeaseSource) {
@@ -113,9 +118,10 @@ export class Claims {
   }
 
   /**
-   * Commits recorded runs, ends jobs and claims others, in that order, in one transaction. Only `slots` claimed jobs
-   * start immediately, assuming all runs commit. Suspects need a `lock`. With runs, it rejects with LEVEL_CONFLICT
-   * instead of queuing for a contended key, which would stall all the worker's jobs.
+   * In one transaction, commits the buffered writes of result functions (`runs`), writes `endings`, and claims the jobs
+   * at `places`, in that order. `slots` is how many of those can start immediately if all runs commit. Jobs suspected
+   * of crashes need a `lock`. With runs, rejects with LEVEL_CONFLICT instead of queuing for a contended key, which
+   * would stall all the worker's jobs.
    */
   endAndClaim (
     runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,
@@ -128,7 +134,8 @@ export class Claims {
   }
 
   /**
-   * Runs `commit`. If a death is too large, moves the id's previous dead letter in a separate transaction, and retries.
+   * Runs `commit`. Storing a dead job also moves its id's previous dead letter. If the two are too large for one
+   * transaction, commits that move separately, and retries.
    */
   async #commitOrSplit<Result>({ to, job }: JobEnding, commit: () => Promise<Result>): Promise<Result> {
     const storage = this.#storage
@@ -151,7 +158,7 @@ export class Claims {
     const first = this.#count
     this.#count += places.length
     if (!places.every(isPlain)) this.#leaseKeys = leaseKeys(storage, this.worker)
-    // One read is cheaper than two, although it needlessly fetches the ending jobs' values.
+    // Only the existence of these keys matters, but fetching them with the other values saves a separate read.
     const keys = endings.map(({ key }) => key)
     const rate = places.length > 0 ? this.#policy.rate : undefined
     const hasNeighbours = this.#lease.hasNeighbours()
@@ -228,14 +235,17 @@ export class Claims {
     return entries.flat().map(([key, text]) => ({ key, text, job: parseJob(key, text) }))
   }
 
-  /** Ends one job together with the user's writes. False: the claim was gone, and nothing is written. */
+  /**
+   * Ends one job in its own transaction, together with the writes of the user's function `results`. Returns false,
+   * writing nothing, if this worker no longer holds the job.
+   */
   async complete (ending: JobEnding, results: Results, options: TransactionOptions): Promise<boolean> {
     const storage = this.#storage
     return await this.#commitOrSplit(ending, () => storage.transaction(tx =>
       this.endIn(tx, ending, results, storage.has(tx, [ending.key]).then(([isHeld]) => isHeld)), options))
   }
 
-  /** Ends the job and runs `results` in `tx`. Returns false, writing nothing, unless `holding` confirms the claim. */
+  /** Like `complete()`, but within `tx`. `holding` resolves with whether this worker still holds the job. */
   async endIn (
     tx: Transaction, ending: JobEnding, results: Results, holding: Promise<boolean | undefined>
   ): Promise<boolean> {
@@ -304,7 +314,7 @@ export class Claims {
     }
   }
 
-  /** Claims jobs in order, stopping at the first that is not loaded. */
+  /** Claims the jobs at `places` in order, and records them in `result`. Stops at one that `draft` has not loaded. */
   #claim (
     draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number,
     lock: SuspectLock | undefined

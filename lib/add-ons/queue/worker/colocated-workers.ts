@@ -1,12 +1,12 @@
-/** When a worker can run a job alone: now, after draining its other jobs, or never. */
+/** When a worker can run a job in isolation: now, once its other jobs end, or never, as one of them seems endless. */
 export type Isolation = 'now' | 'soon' | 'never'
 
-/** Whether a crash suspect may run beside other suspects. */
+/** The lock mode for a job suspected of causing crashes: whether other such jobs may run at the same time. */
 export type SuspectLock = 'shared' | 'exclusive'
 
 /**
- * Why a worker blocks the claims of colocated workers: its crash suspect is waiting for their jobs to end
- * (`'draining'`), or is running alone (`'alone'`).
+ * Why a worker keeps colocated workers from claiming jobs. It has a job suspected of causing crashes, which is either
+ * waiting for their jobs to end (`'draining'`), or running alone (`'alone'`).
  */
 export type ClaimStop = 'draining' | 'alone'
 
@@ -16,9 +16,9 @@ interface ColocatedHost {
   wake (): void
   /** Returns how soon the worker can be idle: 'never' if a job has exceeded `leases` lease periods. */
   isolation (leases: number): Isolation
-  /** Whether all of the worker's suspects have run for so long that other workers no longer wait for them. */
+  /** Whether the worker runs jobs suspected of crashes, all for so long that other workers no longer wait for them. */
   hasOnlyLongSuspects (): boolean
-  /** The queue's option. If false, a job suspected of crashes can lose its last attempt to another job's crash. */
+  /** The queue option of this name. If false, a job can lose its last attempt to a crash that another job caused. */
   readonly retrySharedCrashes: boolean
 }
 
@@ -76,14 +76,14 @@ export class ColocatedWorkers {
    */
   get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
 
-  /** How soon all other workers can be without jobs. */
+  /** Returns how soon all other workers can be idle: 'never' if a job of theirs has exceeded `leases` lease periods. */
   isolation (leases: number): Isolation {
     const others = [...this.#shared.members].filter(member => member !== this)
     const all = others.map(member => member.#host.isolation(leases))
     return all.includes('never') ? 'never' : all.includes('soon') ? 'soon' : 'now'
   }
 
-  /** Whether another worker blocks this one's claims. Wakes that worker once this one has drained. */
+  /** Whether another worker forbids this one to claim jobs. If it is waiting, and this one is now idle, wakes it. */
   mustYield (): boolean {
     const { stop } = this.#shared
     if (stop === undefined || stop.of === this) return false
@@ -91,7 +91,7 @@ export class ColocatedWorkers {
     return true
   }
 
-  /** Sets or clears this worker's block on the others' claims. Never start one while `mustYield()`. */
+  /** Forbids the other workers to claim jobs, or (with undefined) allows it again. Never forbid while `mustYield()`. */
   setClaimStop (kind: ClaimStop | undefined): void {
     if (this.claimStop === kind) return
     const now = this.#host.now()

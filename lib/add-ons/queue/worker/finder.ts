@@ -7,15 +7,15 @@ import type { Storage } from '../storage.ts'
 import { digitsOf, parseObject, TEXT, timeOf, timingOf, within } from '../storage.ts'
 import { WALL_CHECK_MS } from './supervisor.ts'
 
-/** The minimum backlog of due jobs at which a worker switches from the feed to reservations. */
+/** With more due jobs than this, a worker may stop following the change feed, and reserve ranges of keys instead. */
 const BACKLOG_MIN = 256
 const RESERVED_MAX = 1000
-/** Reservations are sized to last about this long. */
+/** During a backlog, a worker reserves about as many jobs as it can process in this time. */
 const RESERVATION_MS = 1000
 const GROWTH_MAX = 6
 /**
- * How often the workers' shared reservation cursor restarts at the band's first key. That picks up jobs that were
- * reserved but never claimed, or were committed behind the cursor.
+ * During a backlog, workers reserve jobs by advancing a shared cursor. It restarts at the first key this often, to pick
+ * up jobs that were reserved but never claimed, or were committed behind it.
  */
 const CURSOR_MS = 10_000
 const YIELD_MS_MIN = 10
@@ -33,9 +33,12 @@ const REFUSED_MS = 60_000
  * With a rate limit, workers always follow: a range could take arbitrarily long, and all claims contend anyway.
  */
 export class Finder {
-  /** Whether the band may have unseen due jobs, which lower priorities must wait for. */
+  /** Whether this key range may have due jobs that are not known yet. If so, no job of a lower priority is claimed. */
   mayHaveMore = true
-  /** Whether the last rate-limited `next()` left a due job to other workers. Lower priorities must then wait. */
+  /**
+   * Whether the last `next()` held back a due job, because this worker is backing off after losing a race to claim. Set
+   * only with a rate limit. No job of a lower priority is claimed meanwhile.
+   */
   isYielding = false
   readonly #storage: Storage
   readonly #hasRate: boolean
@@ -49,9 +52,9 @@ export class Finder {
   #keys: string[] = []
   /** When the feed showed each key, by the monotonic clock. Keys from a range reserved in a backlog have no entry. */
   readonly #seenAt = new Map<string, number>()
-  /** The earliest claim time of each crash suspect. Kept separately, so suspects block no other jobs. */
+  /** The earliest claim time of each job suspected of crashes, by key. Kept out of `#keys`, to block no other jobs. */
   readonly #suspects = new Map<string, number>()
-  /** The backoff before claiming a job, after a lost race. */
+  /** How long this worker leaves a due job to others, after one of them beat it to a claim; otherwise 0. */
   #yieldMs = 0
   #isWanted = false
 
@@ -91,7 +94,7 @@ export class Finder {
     return { keys: this.#pickRange(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
   }
 
-  /** Like `next()`, for crash suspects of this class. */
+  /** Like `next()`, but returns the jobs suspected of causing crashes that need the kind of isolation `mark`. */
   nextSuspects (mark: SuspectClass, count: number): { keys: string[], waitMs: number | undefined } {
     const now = this.#storage.env.now()
     const marked = [...this.#suspects].filter(([key]) => suspectClassAt(key) === mark)
@@ -118,7 +121,7 @@ export class Finder {
     else this.#remove(key)
   }
 
-  /** Rejects when `signal` aborts, or at an error of the database. */
+  /** Keeps the list of claimable keys up to date. Runs until `signal` aborts or the database fails, then rejects. */
   async run (signal: AbortSignal): Promise<void> {
     try {
       for (;;) {
@@ -134,7 +137,10 @@ export class Finder {
     }
   }
 
-  /** Mirrors the keys before `bound`, until a backlog forms or the bound must change. Returns the new bound. */
+  /**
+   * Keeps `#keys` in sync with the waiting jobs below the key `bound`, through a change feed. Returns when a backlog
+   * forms or the range must be resized, with the next bound: undefined for the whole range.
+   */
   async #follow (bound: string | undefined, stop: AbortSignal): Promise<string | undefined> {
     const { owner, handle, env, clock } = this.#storage
     const prefix = this.#prefix
@@ -169,7 +175,7 @@ export class Finder {
         : Promise.race([mirror(signal), reach(timeOf(bound), signal)]))
   }
 
-  /** Reserves key ranges until no due jobs remain after the cursor. */
+  /** Reserves the next range of due jobs whenever this worker runs out of keys, until the backlog is exhausted. */
   async #reserveAll (signal: AbortSignal): Promise<void> {
     const { env } = this.#storage
     let size = this.#concurrency
@@ -183,7 +189,7 @@ export class Finder {
       size = Math.min(RESERVED_MAX, Math.max(fitting, this.#concurrency))
       const reserved = await this.#reserve(size, signal)
       const ordinary = reserved.filter(key => !this.#insertSuspect(key))
-      // Jobs may have been returned meanwhile.
+      // Keep the keys that `onReturned()` has inserted during the reservation.
       this.#replace([...new Set([...this.#keys, ...ordinary])].sort())
       isFull = reserved.length === size
     }
@@ -214,7 +220,7 @@ export class Finder {
     return !this.#hasRate && key !== undefined && timeOf(key) <= this.#storage.clock.now()
   }
 
-  /** Picks the first `count` keys, or a random range after a lost race. */
+  /** Picks the first `count` keys. After losing a claim to another worker, picks a random range, to avoid a repeat. */
   #pickRange (keys: string[], count: number): string[] {
     if (keys.length <= count) return keys
     const from = this.#yieldMs === 0 ? 0 : count * Math.floor(this.#storage.random() * keys.length / count)
@@ -227,7 +233,7 @@ export class Finder {
     this.#seenAt.clear()
   }
 
-  /** Records the key if it is a suspect's, and returns whether it is. */
+  /** Adds the key to `#suspects` if it marks its job as suspected of causing crashes. Returns whether it does. */
   #insertSuspect (key: string): boolean {
     if (suspectClassAt(key) === undefined) return false
     if (!this.#suspects.has(key)) this.#suspects.set(key, -Infinity)

@@ -6,8 +6,8 @@ const JOBS_PER_SLOT = 3
 const HOLD_MS = 200
 
 /**
- * The claims that wait for a slot. While handlers are quicker than a transaction, a worker claims more jobs than it has
- * slots. That saves transactions, but can keep a job from an idle worker for `HOLD_MS`.
+ * Holds jobs that are claimed but not yet started. While handlers are quicker than a transaction, a worker claims more
+ * jobs than its `concurrency`. That saves transactions, but can keep a job from an idle worker for `HOLD_MS`.
  */
 export class PrefetchedClaims {
   readonly claims: Claim[] = []
@@ -23,7 +23,7 @@ export class PrefetchedClaims {
     this.#giveBack = giveBack
   }
 
-  /** How many more jobs to claim for each slot. */
+  /** How many jobs to prefetch per unit of the worker's `concurrency`; 0 while prefetching does not pay. */
   get perSlot (): number { return this.#isWorthwhile ? JOBS_PER_SLOT : 0 }
 
   /**
@@ -35,7 +35,10 @@ export class PrefetchedClaims {
     this.#isWorthwhile &&= !hasResults
   }
 
-  /** Call when a transaction starts. If it ends jobs, pass its duration to the returned function. */
+  /**
+   * Call when a transaction starts. If it ends jobs, pass its duration to the returned function, which turns
+   * prefetching on if recent handlers were quick by comparison, and off otherwise.
+   */
   onTransaction (): (tookMs: number) => void {
     const slowestMs = this.#slowestMs
     this.#slowestMs = 0

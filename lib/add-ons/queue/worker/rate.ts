@@ -2,12 +2,15 @@ import type { QueueDraft } from '../draft.ts'
 import { STOPWATCH_MS } from '../storage.ts'
 import type { Rate } from '../types.ts'
 
-/** Buckets per rate window. Each is stored as one entry, with its last claim's time. */
+/** The rate window is divided into this many time buckets. Each stores only a count, and its last claim's time. */
 const BUCKETS = 64
 
 type Claimed = [time: number, count: number]
 
-/** The claims of all workers in the last `perMs`. Its clock is the TTL of its own key, so no wall clock matters. */
+/**
+ * The rate limit's sliding window: the claims of all workers in the last `perMs`. Time is measured by how much of the
+ * stored key's TTL has elapsed, so wrong wall clocks do not matter.
+ */
 export class RateWindow {
   readonly #draft: QueueDraft
   readonly #rate: Rate

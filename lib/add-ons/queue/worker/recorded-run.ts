@@ -35,7 +35,7 @@ const RECORDED_RANGE_BYTES_MAX = 8 * 2 ** 20
 const SMALL_KEYS_MAX = 64
 const SMALL_BYTES_MAX = 16 * 1024
 
-/** Keeps the keys that were read, where a transaction keeps only their hashes. */
+/** A `ReadTracker` that keeps the keys themselves, not only their hashes, so that the reads can be repeated. */
 class KeyRecorder extends ReadTracker {
   readonly keys = new Map<string, Uint8Array>()
   readonly ttlKeys = new Map<string, Uint8Array>()
@@ -51,13 +51,13 @@ class KeyRecorder extends ReadTracker {
   }
 }
 
-/** Whether a function has read no range, and has read and written little. */
+/** Whether a job's result function can share a commit with others: it has read no range, and touched little data. */
 export function isSmall ({ reads, bytes }: TransactionView): boolean {
   return reads.size === reads.hashes.size && reads.size <= SMALL_KEYS_MAX && bytes <= SMALL_BYTES_MAX
 }
 
 export class RecordedRun {
-  /** The key of the claim that this run ends. */
+  /** The database key of the running job whose results these are. */
   readonly key: string
   /** Null until the function has returned or thrown. */
   result: CallResult | null = null
@@ -69,7 +69,7 @@ export class RecordedRun {
   #isSettled = false
   #controller: AbortController | null = null
 
-  /** `key` is the job's claim. The run reads through the transaction `reading`, but buffers its writes separately. */
+  /** `key` is the running job's. The function reads through the transaction `reading`, but its writes are buffered. */
   constructor (key: string, reading: Transaction) {
     this.key = key
     this.#tx = Transaction.nestedIn(reading, this.#reads, this)
@@ -79,10 +79,10 @@ export class RecordedRun {
   /** The transaction's abort signal, created lazily because few functions use it. */
   get signal (): AbortSignal { return (this.#controller ??= new AbortController()).signal }
 
-  /** Whether a later transaction can check its reads. */
+  /** Whether the values that the function read were captured, so that a later transaction can validate them. */
   get isRecorded (): boolean { return this.#observed !== null }
 
-  /** Whether the function attempted a write that reads first, such as a conditional one, even if it wrote nothing. */
+  /** Whether the function attempted a conditional write or an add-on's write, even one that changed nothing. */
   get isWrite (): boolean { return this.#view.isWrite || this.#view.isEnsuring }
 
   /** The size of the run's reads and writes. */
@@ -128,14 +128,17 @@ export class RecordedRun {
     })
   }
 
-  /** Resolves when the events of its writes are emitted. */
+  /** Marks the run as committed. Resolves once the database has emitted the events for its writes. */
   onCommitted (): Promise<void> {
     this.#isSettled = true
     this.#view.settle({ value: undefined })
     return this.#tx.settled()
   }
 
-  /** Adds the writes of still-valid runs to `tx`, in order. The verdicts apply only if `tx` commits. */
+  /**
+   * Validates each run's reads in `tx`, and copies the writes of the valid runs into `tx`, in order. Returns each run's
+   * outcome, which holds only if `tx` commits.
+   */
   static async adopt (
     storage: Storage, tx: Transaction, runs: readonly RecordedRun[], isBatch: boolean
   ): Promise<Verdict[]> {

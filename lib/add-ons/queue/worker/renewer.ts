@@ -18,7 +18,7 @@ interface RenewerHost {
 
 /** Renews a worker's lease. The lease briefly outlasts the last job, so that sporadic jobs do not each rewrite it. */
 export class LeaseRenewer {
-  /** Whether the worker should delete its lease between transactions. */
+  /** Whether the worker has been idle for a renewal interval, and so should delete its lease. */
   isReleaseDue = false
   readonly #host: RenewerHost
   /** Whether no job was claimed during this renewal interval. */
@@ -55,8 +55,9 @@ export class LeaseRenewer {
   }
 
   /**
-   * On a client, the renewals of `run()` wait behind uploads. This loop's renewals overtake the uploads, but only once
-   * half of the lease has elapsed, because they make the worker's queued claims conflict. Rejects like `run()`.
+   * A second renewal loop for clients, where the writes of `run()` can be stuck behind uploads. Its renewals overtake
+   * the uploads, but make the worker's queued claims conflict, so it waits until half of the lease has elapsed. Rejects
+   * like `run()`.
    */
   async runAhead (signal: AbortSignal): Promise<void> {
     const { env, claims, leaseMs, changed, isBusy, isUploading } = this.#host

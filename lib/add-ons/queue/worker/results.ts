@@ -20,9 +20,9 @@ const STRIKES_MAX = 3
 const READ_SHARE = 0.05
 
 /**
- * Commits `results` with the job's ending, and returns whether the claim still existed. Rejects if the function fails,
- * or `signal` aborts. After a database error, awaits `onRetry`, and retries. `firstTry` replaces `claims.complete()`
- * once.
+ * Ends a job together with the writes of the user's function `results`, and returns whether the worker still held the
+ * job. Rejects if the function fails, or `signal` aborts. After a database error, awaits `onRetry`, and retries. If
+ * given, `firstTry` makes the first try in place of `claims.complete()`.
  */
 export async function commitResults (
   storage: Storage, claims: Claims, ending: JobEnding, results: Results, signal: AbortSignal,
@@ -52,7 +52,7 @@ export async function commitResults (
     } catch (error) {
       if (signal.aborted || !isTransient(error)) throw error
       const isOwn = lastRun?.ownError === error
-      // An overloaded node may refuse one read of a transaction, and answer the next.
+      // Retry after `queueFull` even if the probe succeeded: an overloaded node may refuse only some reads.
       if (isOwn && (error as ReplicatorError).code !== codes.queueFull) throw error
       const now = env.now()
       const hasStalled = lastRun !== undefined && (lastRun.ended ?? now) - lastRun.began >= handle.writeTimeoutMs / 2 &&

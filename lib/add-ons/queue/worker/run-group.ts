@@ -8,7 +8,7 @@ import { Transaction } from '../../../replicator/transactions/transaction.ts'
 import { RecordedRun } from './recorded-run.ts'
 import type { Storage } from '../storage.ts'
 
-/** Ends a job in `tx`. `isHeld`: whether its claim still exists. */
+/** Ends a job and runs its result function in `tx`. `isHeld` resolves with whether the worker still holds the job. */
 type Body = (tx: Transaction, isHeld: Promise<boolean | undefined>) => Promise<boolean>
 
 interface Member {
@@ -21,7 +21,7 @@ interface Member {
   isFinished?: boolean
 }
 
-/** Finished runs wait this long for the others of their group, so that they reach the same batch. */
+/** How long finished result functions wait for the rest of their group, so that all can commit together. */
 const WAIT_MS = 10
 
 /**
@@ -35,7 +35,7 @@ export class RunGroup {
   #hasBegun = false
   #running = 0
   #timer: Timer | undefined
-  /** Whether the runs read from a snapshot. Determined only when a function is slow. */
+  /** Whether the group's transaction reads from a snapshot; undefined until a slow function makes that matter. */
   #isSnapshot: boolean | undefined
 
   constructor (storage: Storage) {
@@ -45,8 +45,8 @@ export class RunGroup {
   get size (): number { return this.#members.size }
 
   /**
-   * Resolves with the finished run, or null if its reads may be inconsistent. Rejects if the group's transaction fails
-   * first.
+   * Adds a job's result function, for `run()` to execute. Resolves with its recorded reads and writes, or with null if
+   * the reads may be inconsistent. Rejects if the group's transaction fails first.
    */
   add (key: string, body: Body): Promise<RecordedRun | null> {
     assert(!this.#hasBegun, 'no run reads a state from before its handler has returned')
@@ -55,7 +55,7 @@ export class RunGroup {
     })
   }
 
-  /** Never rejects. */
+  /** Executes all added functions in one transaction. Never rejects: errors go to the callers of `add()`. */
   async run (signal: AbortSignal): Promise<void> {
     const options = { signal, [UNTRACED]: true }
     try {

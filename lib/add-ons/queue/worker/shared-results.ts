@@ -21,15 +21,15 @@ import { RunGroup } from './run-group.ts'
 import type { Storage } from '../storage.ts'
 import type { Results } from '../types.ts'
 
-/** Offers a run to the worker's next batch. */
+/** Submits a result function's buffered writes to the worker's next transaction, and resolves with the outcome. */
 export type Offer = (run: RecordedRun) => Promise<Verdict>
 
 const GROUP_MAX = 256
-/** After a large run, batching resumes after this many small runs. */
+/** After a result function was too large to batch, this many small ones commit separately before batching resumes. */
 const PAUSE_AFTER_LARGE = 64
 /**
- * Batching pauses for this many small runs once the runs that failed to commit in a batch outnumber those that
- * succeeded by `MISSES_MAX`.
+ * Once failures to commit in a batch outnumber successes by `MISSES_MAX`, this many small result functions commit
+ * separately before batching resumes.
  */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
@@ -51,12 +51,12 @@ export class SharedResults {
     this.#signal = signal
   }
 
-  /** Like `Claims.complete()`. */
+  /** Ends a job with the writes of `results`, batched if possible. Returns whether the worker still held the job. */
   complete (ending: JobEnding, results: Results, offer: Offer): Promise<boolean> {
     if (this.#pause > 0) {
       return this.#claims.complete(ending, async tx => {
         await results(tx)
-        // A bundler may have loaded this package twice. Without a snapshot, a run cannot be recorded.
+        // `tx` may come from a second copy of this package, or lack a snapshot. Either rules out batching.
         const view = tx instanceof Transaction ? Transaction.viewOf(tx) : null
         if (view?.snapshot != null && isSmall(view)) this.#pause = Math.max(0, this.#pause - 1)
         else this.#pauseFor(PAUSE_AFTER_LARGE)

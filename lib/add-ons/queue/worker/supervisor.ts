@@ -23,7 +23,7 @@ interface SupervisorHost {
   onFailed (job: StoredJob): void
 }
 
-/** A scheduled action for one control key, cancelled if the key changes. */
+/** A timed action for a key of the sublevel `control`, such as a lease or schedule. Cancelled if the key changes. */
 interface Duty {
   waitMs (): number
   /** Resolves with the key's new value, or with how long to wait before the next try. */
@@ -33,12 +33,15 @@ interface Duty {
 
 /** A timer for a time of the wall clock is checked this often, because that clock may be set. */
 export const WALL_CHECK_MS = 60_000
-/** Staggers workers with the same deadline, so that most see the first one's write. */
+/** The maximum random delay added to a timer, so that one worker acts first, and most others see its write in time. */
 const JITTER_MS = 50
 const RETRY_MS = 1000
 const TICK_CONCURRENCY = 8
 
-/** Follows the sublevel `control` for one worker: revokes expired leases, adds scheduled jobs, and reports bands. */
+/**
+ * Follows the sublevel `control` for one worker. Revokes expired leases, adds scheduled jobs, and notifies the worker
+ * of pauses, and of new key ranges (bands) to claim from.
+ */
 export class Supervisor {
   readonly #storage: Storage
   readonly #host: SupervisorHost
@@ -67,7 +70,7 @@ export class Supervisor {
         if (changes.length > 0) clock.observe(time)
         for (const [key, text] of entries) this.#set(key, text, true)
         for (const { key, value } of changes) this.#set(key, value)
-        // The pause and the bands sort before all large values, so the first piece has them.
+        // The pause flag and the band keys sort before all large values, so the snapshot's first piece has them.
         if (range !== undefined && (range.gte ?? controlPrefix) <= pausedKey) {
           this.#host.bands.setPaused(entries.some(([key]) => key === pausedKey))
         }
@@ -81,7 +84,7 @@ export class Supervisor {
     }
   }
 
-  /** `isInitial`: the value comes from the feed's snapshot, so its age is unknown. */
+  /** Reacts to a control key's new value. `isInitial`: it comes from the feed's snapshot, so its age is unknown. */
   #set (key: string, text: string | undefined, isInitial = false): void {
     const band = this.#storage.bandAt(key)
     const watch = this.#storage.watchKey('')
@@ -204,7 +207,7 @@ export class Supervisor {
     else this.#set(key, next)
   }
 
-  /** Limits concurrent duties, so that thousands of midnight ticks cannot starve the worker's other transactions. */
+  /** Limits concurrent work on schedules, so that thousands due at midnight cannot starve other transactions. */
   #throttled (key: string, duty: Duty, run: Duty['run']): ReturnType<Duty['run']> {
     const turn = this.#ticks++ % TICK_CONCURRENCY
     const ticked = Promise.allSettled([this.#ticking[turn]])
@@ -213,7 +216,7 @@ export class Supervisor {
     return ticked
   }
 
-  /** Adds due ticks, bounded by log time, so that a clock jumping ahead cannot consume future ticks. */
+  /** Adds jobs for a schedule's due ticks. Checks log time too, so that a clock jump cannot consume future ticks. */
   async #tick (key: string, next: number): ReturnType<Duty['run']> {
     const storage = this.#storage
     let until = storage.clock.now()
