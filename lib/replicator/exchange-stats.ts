@@ -15,7 +15,9 @@ export interface ExchangeStats {
   conflicts: number
   /** Deleted and expired keys that are remembered. */
   tombstones: number
-  /** The number of keys whose imported versions are not visible yet, because local writes keep overwriting them. */
+  /**
+   * The number of keys whose versions from other sites are not visible yet, because local writes keep overwriting them.
+   */
   pending: number
   /** The size of the version vector. */
   writers: number
@@ -31,7 +33,7 @@ export interface ExchangeStats {
    * 1,000. It stays empty if the folder is mistyped.
    */
   sites: SiteStats[]
-  /** One for each entry of its option `secret`, in that order. */
+  /** The usage of each entry of the exchange's option `secret`, in order. */
   secrets: SecretUse[]
 }
 
@@ -53,7 +55,7 @@ export interface LinkStats {
   /** The site at the other end of a stream, once that is known. */
   site: string | null
   connected: boolean
-  /** In milliseconds since 1970; null: never since this node started. */
+  /** The last contact with the other side, in milliseconds since 1970; null if none since this node started. */
   lastContact: number | null
   /** How many writes the other side is not known to have; null if nothing is known of it. */
   unsent: number | null

@@ -11,19 +11,22 @@ import type { Destroyer } from '../store/leveldb/lock.ts'
 import type { LevelDbClass } from '../store/leveldb/staged-image.ts'
 import type { StoreReopener } from './life/store-reopener.ts'
 
-/** Getters, because neither part exists yet when the `LevelDbImageStore` is created. */
+/** The dependencies of `LevelDbImageStore`. They are functions, because neither exists yet when it is created. */
 export interface ImageStoreHost {
   interception (): Interception
   reopener (): StoreReopener | null | undefined
 }
 
-/** An override of these methods may transform the stored bytes, or expect to see every write. */
+/**
+ * A database that overrides one of these methods cannot use images: it may transform the stored bytes, or expect to see
+ * every write.
+ */
 const STORAGE_METHODS = [
   '_open', '_close', '_get', '_getSync', '_getMany', '_has', '_hasMany', '_put', '_del', '_batch', '_chainedBatch',
   '_clear', '_iterator', '_keys', '_values'
 ]
 
-/** The `ImageStore` of a root database in a directory. */
+/** Gives snapshot transfers by table files (images) access to a root LevelDB database. */
 export class LevelDbImageStore implements ImageStore {
   readonly location: string
   readonly Store: LevelDbClass

@@ -28,9 +28,12 @@ const POLL_MS = 250
 export class MoveCheck implements AddressPolicy {
   readonly #host: ExtensionHost
   readonly #makeNetwork: () => Network
-  /** The fingerprint of this run's address and peers, until it is stored. */
+  /**
+   * A fingerprint of this node's configured address and peers, by which the next start detects a move. Null if it need
+   * not be stored.
+   */
   #placement: string | null = null
-  /** Null unless the check is running. */
+  /** The timer of the move check's next poll; null unless the check is running. */
   #timer: Timer | null = null
   #probing: { readonly probe: Probe, readonly network: Network } | null = null
 

@@ -17,7 +17,10 @@ export interface GateHost {
   readonly env: Environment
   readonly lifecycle: Lifecycle
   readonly trust: Trust
-  /** The current node. Unlike `lifecycle.run.node`, this first starts it if the database has opened unnoticed. */
+  /**
+   * Returns the current node. Unlike `lifecycle.run.node`, it first starts the node if the database is open but has not
+   * reported that yet.
+   */
   readonly node: () => Node
   readonly transact: Gate['transact']
   readonly warn: (message: string) => void
@@ -56,7 +59,10 @@ export class NodeGate implements Gate {
   onUnknownOption (option: string): void { this.#host.warn(ignoredOptionWarning(option)) }
   warn (warning: string): void { this.#host.warn(warning) }
 
-  /** Warns if `sync` has no effect. An observer's writes get their durability from the members. */
+  /**
+   * Warns that a write's option `sync` has no effect without `durability: 'disk'`. Not on observers, whose durability
+   * comes from the members.
+   */
   onSync (): void {
     const { durability, role } = this.#host.settings
     if (durability === 'disk' || role === 'observer') return

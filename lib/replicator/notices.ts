@@ -9,7 +9,7 @@ import { quoted } from '../base/quoted.ts'
 import type { Logger } from '../config/options.ts'
 import type { TraceEvent, TraceName } from '../node/trace.ts'
 
-/** Caps the distinct messages, since unknown peers can cause them. */
+/** The most distinct warnings, and errors, that are logged. Unknown peers could otherwise cause any number. */
 const TEXTS_MAX = 50
 /** Connection errors are logged only after this long, since a restarting peer is briefly unreachable. */
 const GRACE_PERIOD_MS = 5000

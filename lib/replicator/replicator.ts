@@ -487,7 +487,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     return this.#level.snapshot()
   }
 
-  /** Reads that begin in the turn in which this resolves are consistent, unless this replicator reads locally. */
+  /**
+   * Waits until this node has all acknowledged writes, unless it reads locally. To be consistent, a read must begin in
+   * the turn in which this resolves.
+   */
   async #syncForRead (): Promise<void> {
     if (!this.#runner.gate.readsLocally) await this.#runner.node.requests.sync()
   }

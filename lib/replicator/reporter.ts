@@ -125,7 +125,7 @@ export class Reporter {
     else this.#host.notices.error(error)
   }
 
-  /** The exception of a listener is rethrown in a later turn, so that it cannot interrupt the protocol. */
+  /** Emits an event. A listener's exception is rethrown in a later turn, so that it cannot interrupt the protocol. */
   emit<E extends keyof ReplicatorEvents> (event: E, ...args: ReplicatorEvents[E]): void {
     try {
       this.#host.context(() => { this.#program.emit(event, ...args) })
@@ -134,7 +134,10 @@ export class Reporter {
     }
   }
 
-  /** A node that restarts with an empty database joins under a new id. Only autopilot removes its old one. */
+  /**
+   * Warns if a new member has an absent one's address. A node that restarts empty joins under a new id, and only
+   * autopilot removes its old one.
+   */
   #warnOfDisplacedMembers (): void {
     for (const id of this.#newMembers.splice(0)) {
       const node = this.#host.node()

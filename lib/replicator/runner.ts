@@ -58,17 +58,19 @@ export class Runner {
     new Trust(key => this.interception.store.peek(key) !== undefined, () => this.directory?.guard?.markedError)
 
   readonly reporter: Reporter
-  /** One trace for all nodes, so that it still shows what happened before the database was reopened. */
+  /**
+   * The event trace. Successive nodes share it, so that it still shows what happened before the database was reopened.
+   */
   readonly trace: Trace
   readonly interception: Interception
   readonly directory: Directory | null
   readonly autopilot: Autopilot | null
   readonly splitKeys: GuardRegistration | null | undefined
-  /** Set by the replicator; never in a browser. */
+  /** Implements `erase()`. The replicator sets it, except in a browser. */
   declare eraser: Eraser | undefined
   /** The hooks registered with `beforeClose()`. */
   readonly hooks = new Set<{ readonly fn: () => unknown }>()
-  /** Set by `serve()`. */
+  /** Accepts client connections; null unless `serve()` has set it. */
   clients: ClientAcceptor | null = null
   readonly #settings: Settings
   readonly #internals: Internals
@@ -165,7 +167,10 @@ export class Runner {
     this.lifecycle.begin(this.#makeRun(network))
   }
 
-  /** The current run. If the database has opened unnoticed, as in a `postopen` hook, this starts it first. */
+  /**
+   * The current run. This starts it first if the database is open but has not reported that yet, as in a `postopen`
+   * hook.
+   */
   get run (): Run {
     this.interception.checkOpened()
     return this.lifecycle.run
@@ -261,14 +266,17 @@ export class Runner {
     }
   }
 
-  /** Restores the methods of the database that are wrapped below the interception. */
+  /** Restores the database methods that the reopener, autopilot and the split-key guard have wrapped. */
   uninstallGuards (): void {
     this.#restarter?.reopener?.uninstall()
     this.autopilot?.uninstall()
     this.splitKeys?.uninstall()
   }
 
-  /** Opens the storage. Resolves with false if it stays closed until autopilot has replaced it, or there is room. */
+  /**
+   * Opens the storage. Resolves with false if it must stay closed until autopilot has replaced its data, or disk space
+   * is freed.
+   */
   #openStore (attempt: () => Promise<void>): Promise<boolean> {
     const run = this.lifecycle.onOpenAttempt()
     const restarter = run.stopping ? null : this.#restarter

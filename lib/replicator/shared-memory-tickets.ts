@@ -26,7 +26,10 @@ const TICKETS_MAX = 1000
  */
 const TICKET_NAME = /^quorum-level-ticket-[0-9a-f]{32}(-[0-9a-f-]{36})?$/
 const FRESH_MS = 2 * 3_600_000
-/** The tolerated drift between the wall clock, the monotonic clock, and the link's ctime. */
+/**
+ * A ticket counts as fresh only if the wall clock, the monotonic clock and its symbolic link's ctime agree on its age
+ * within this.
+ */
 const TOLERANCE_MS = 1000
 
 /** The time since the machine has started, without the time in which it was suspended. */

@@ -21,7 +21,7 @@ import { ownVersions } from '../wire/handshake.ts'
 export type ReplicatorStatus = 'opening' | 'notready' | 'ready' | 'failed' | 'closed'
 
 export interface PeerStats {
-  /** 32 hex digits. */
+  /** The peer's id, as 32 hex digits. */
   id: string
   /** A member keeps the name with which it joined. */
   name: string
@@ -61,12 +61,12 @@ export interface AutopilotStats {
 
 /** What a node knows of itself and its cluster. */
 export interface ReplicatorStats {
-  /** 32 hex digits; empty until the store has been read. */
+  /** This node's id, as 32 hex digits; empty until the store has been read. */
   id: string
   /** The name with which a member joined; for other nodes, the option `name`. */
   name: string
   role: 'member' | 'witness' | 'observer'
-  /** `'eventual'`: this node writes alone, and its connections are among `exchanges`. */
+  /** With `'eventual'`, this node commits without its peers, and its connections are listed in `exchanges`. */
   consistency: 'strong' | 'eventual'
   /** The version of this package. */
   version: string
@@ -75,14 +75,14 @@ export interface ReplicatorStats {
   status: ReplicatorStatus
   /** When `status` last changed, in milliseconds since 1970. */
   statusSince: number
-  /** Null unless the status is `'ready'` and writes wait, as during a failover. */
+  /** Describes the current pause of writes on a `'ready'` node, as during a failover; else null. */
   pause: WritePause | null
   /**
    * The number of this node's starts, including this one; 0 until the store has been read. All counters reset at each
    * start.
    */
   start: number
-  /** 32 hex digits; empty until a cluster has formed. */
+  /** The cluster's id, as 32 hex digits; empty until a cluster has formed. */
   cluster: string
   /** The level of the protocol at which the cluster works; 0 if there is none. */
   level: number
@@ -93,7 +93,7 @@ export interface ReplicatorStats {
   heldBackBy: string[]
   /** The version of the application's data that all members read; 0 if there is no cluster. */
   schema: number
-  /** How far the time that the log gives to writes is ahead of the clocks of the live members, in milliseconds. */
+  /** How far the log's timestamps are ahead of the live members' clocks, in milliseconds. */
   timeAheadMs: number
   /** The epoch of the view that is installed here; 0 if none. */
   epoch: number
@@ -108,7 +108,7 @@ export interface ReplicatorStats {
   live: string[]
   /** The members that are slow now, or were demoted since this node started; also this node itself. */
   slowMembers: SlowMember[]
-  /** How many live peers must hold a write that is called here. */
+  /** How many live peers must hold each write made on this node. */
   minConsensus: number
   /** False if `minConsensus` has its default: all other members with data. */
   hasMinConsensus: boolean
@@ -150,15 +150,15 @@ export interface ReplicatorStats {
    * observers' writes that this node has coordinated, from arrival to commit.
    */
   latency: { write: Latency, append: Latency, apply: Latency, observerWrite: Latency }
-  /** Writes called here that are submitted and undecided. */
+  /** The number of this node's writes that are submitted, and have no outcome yet. */
   pendingWrites: number
-  /** Writes called here that are not submitted yet. */
+  /** The number of this node's writes that are not submitted yet. */
   queuedWrites: number
   /** The bytes of pending and queued writes. */
   waitingBytes: number
-  /** Reads called here that wait. */
+  /** The number of reads that are waiting on this node. */
   waitingReads: number
-  /** Writes called here that are committed. */
+  /** The number of this node's writes that have committed. */
   committedWrites: number
   /** The rejected writes, by error code. */
   rejectedWrites: Partial<Record<ErrorCode, number>>

@@ -25,7 +25,7 @@ import type { HandoverHost } from './writer-handover.ts'
 import { WriterHandover } from './writer-handover.ts'
 
 export interface ImageSupport {
-  /** Before the storage opens: deletes what a crash has left of images. */
+  /** Deletes the table files left by a snapshot transfer that crashed. Called before the storage opens. */
   readonly makeRoom: () => Promise<void>
   readonly forNode: (host: ImageHost) => Images
 }
@@ -44,7 +44,7 @@ export interface SystemInternals {
   readonly splitKeys?: (db: AnyLevel, host: RegistrationHost) => GuardRegistration | null
   /** Creates the restarter. Without one, a resource shortage is an ordinary failure. */
   readonly restarter?: (host: RestarterHost) => Restarter | undefined
-  /** Without this, `erase()` is not supported. */
+  /** Creates the `Eraser`. Without one, `erase()` is not supported. */
   readonly eraser?: (host: ErasureHost) => Eraser
   /** Creates the heap budget of one transaction attempt. Default: no limit. */
   readonly heapBudget?: () => HeapBudget
@@ -55,8 +55,8 @@ export interface SystemInternals {
   /** Lets an exchange pass its writer id to the next process. Without it, the id ends with the process. */
   readonly handover?: (db: AnyLevel, host: HandoverHost) => WriterHandover | null
   /**
-   * Creates each node's link extensions, even in a simulator. Browsers have none, and always dial their stored
-   * addresses.
+   * Creates each node's `MoveCheck` and `KnownObservers`, even in a simulator. Browsers have neither, and always dial
+   * their stored addresses.
    */
   readonly links?: typeof linkExtensions
 }

@@ -1,14 +1,14 @@
 /**
- * Passes the writer of an exchange on to the next process. See `spec/exchange.md`, "Resuming a writer". Exchanges get
- * this through `Internals`, because pages have no use for it.
+ * Passes an exchange's writer, its id and counter in version vectors, on to the next process. See `spec/exchange.md`,
+ * "Resuming a writer". Exchanges get this through `Internals`, because pages have no use for it.
  */
 import type { Environment } from '../base/env.ts'
 import { abortable, withSignal } from '../base/wait.ts'
 import type { Tickets } from './shared-memory-tickets.ts'
 
 /**
- * How long `resume()` waits for the other sites to report their highest version counter for a writer id. The exchange
- * commits no new version meanwhile, so this is shorter than the time allowed for its final flush.
+ * How long `resume()` waits for other sites to confirm the last counter used under the previous process's writer id.
+ * The exchange records no writes meanwhile, so this is shorter than the time allowed for its final flush.
  */
 const SURVEY_MS = 1500
 const TICKET = /^([0-9a-f]{16}) ([1-9]\d{0,14}) (true|false)$/
@@ -17,7 +17,7 @@ export interface HandedWriter {
   readonly id: string
   readonly counter: number
   readonly isShared: boolean
-  /** Whether the writer was offered to the next process. Only the run that redeems the ticket may use it. */
+  /** Whether this writer id was offered to the next process in a `Ticket`. Only whoever redeems that may use it. */
   hasTicket?: boolean
 }
 
@@ -56,8 +56,8 @@ export class WriterHandover {
   }
 
   /**
-   * Offers the writer to the next process, once the exchange has stopped. A run without new versions keeps the existing
-   * ticket.
+   * Issues a ticket with which the next process can reuse the writer id, once the exchange has stopped. If the exchange
+   * made no versions, the existing ticket stays.
    */
   async leave (writer: HandedWriter): Promise<void> {
     const { id, counter, isShared } = writer

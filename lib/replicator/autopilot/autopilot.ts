@@ -32,9 +32,9 @@ import { decideRejoin, kindOf } from './rejoin-rules.ts'
 import { emptyState, withSetAside } from './set-aside-records.ts'
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
-/** How often a stopped node checks its probe's results. */
+/** How often a node that waits to rejoin checks the peer statuses that its `Probe` has collected. */
 const POLL_MS = 100
-/** A wait is reported when it has lasted this long. */
+/** A node that cannot rejoin yet reports the action 'wait' after waiting this long for the same reason. */
 const REPORT_DELAY_MS = 2000
 
 export interface AutopilotHost {
@@ -56,7 +56,8 @@ export interface AutopilotHost {
 type RestartReason = AsideKind | 'full'
 
 /**
- * Whether to create an `Autopilot`. Observers lack the option, but also use the class to set a damaged LevelDB aside.
+ * Whether to create an `Autopilot`: with the option `autopilot`, or for an observer on LevelDB, which needs it to set
+ * damaged data aside.
  */
 export function needsAutopilot (db: AnyLevel, settings: Settings, internals: Internals): boolean {
   return settings.autopilot !== null ||
@@ -78,7 +79,7 @@ export class Autopilot implements Restarter {
   readonly #actions: Record<AutopilotAction, number> =
     { join: 0, replace: 0, remove: 0, leave: 0, wait: 0, 'set-aside': 0 }
 
-  /** Callers that wait for the next node. */
+  /** The reads and writes that wait for the node's restart. */
   readonly #waiting: HeldCalls
   #state: AutopilotState | null = null
   /** Resolves when the volume is locked and the state is read; null while the database is closed. */
@@ -92,7 +93,7 @@ export class Autopilot implements Restarter {
   #wasMember = false
   #describeWait: () => string = () => ''
 
-  /** Must run before the database is intercepted. Throws LEVEL_NOT_SUPPORTED if its data cannot be set aside. */
+  /** Call this before `intercept()` wraps the database. Throws LEVEL_NOT_SUPPORTED if its data cannot be set aside. */
   constructor (settings: Settings, host: AutopilotHost) {
     const options = this.#options = settings.autopilot
     this.#host = host
@@ -110,7 +111,7 @@ export class Autopilot implements Restarter {
         }
   }
 
-  /** Describes why the node is waiting; empty if the node's own description suffices. */
+  /** Describes why autopilot keeps `node` waiting; empty if there is nothing to add to `node.waitingFor`. */
   waitingFor (node: Node): string {
     if (node.isRestarting) return this.#describeWait()
     if (this.#options === null || this.#state === null || node.core?.knownView !== null) return ''
@@ -137,7 +138,10 @@ export class Autopilot implements Restarter {
 
   uninstall (): void { this.#volume.uninstall?.() }
 
-  /** Opens the storage. Resolves with false if it stays closed until its files are set aside, or room is made. */
+  /**
+   * Opens the storage. Resolves with false if it must stay closed until autopilot has set its files aside, or freed
+   * disk space.
+   */
   async openStore (open: () => Promise<void>): Promise<boolean> {
     let isOpening = false
     try {
@@ -174,7 +178,10 @@ export class Autopilot implements Restarter {
     }
   }
 
-  /** `hasRoom`: whether a node whose disk was full can start again without deleting anything. */
+  /**
+   * Implements `Restarter.restart()`. After a full disk, `hasRoom` checks whether the node can start without deleting
+   * anything.
+   */
   restart (run: Run, error: ReplicatorError, hasRoom?: () => Promise<boolean>): ReplicatorError | null {
     const { node } = run
     this.remember(node)
@@ -244,7 +251,7 @@ export class Autopilot implements Restarter {
     return path == null ? '' : `. The damaged data in ${path} take room: move them elsewhere, or delete them`
   }
 
-  /** Reports a membership action of the core, or stores an expulsion. */
+  /** Emits an `autopilot` event for a membership action of the core. An expulsion is stored instead. */
   onEffect (node: Node, { action, member }: AutopilotEffect): void {
     if (action === 'expel') return this.remember(node)
     const messages = {
@@ -278,7 +285,10 @@ export class Autopilot implements Restarter {
 
   #canMakeRoom (error: unknown): boolean { return isFullDisk(error) && this.#volume.kept?.('removed') != null }
 
-  /** Points a full-disk error to the set-aside damaged data. They are evidence, so only an operator deletes them. */
+  /**
+   * Adds the path of set-aside damaged data to a full-disk error. Only an operator deletes them, since they are
+   * evidence.
+   */
   #withDiskAdvice<Failure extends Error> (error: Failure): Failure {
     if (isFullDisk(error)) error.message += this.fullDiskAdvice
     return error
@@ -380,7 +390,7 @@ export class Autopilot implements Restarter {
     await this.#save(this.#knownState, true)
   }
 
-  /** Falls back to the option `cluster` if the stored state is missing or unreadable. */
+  /** Autopilot's state, with the cluster id taken from the option `cluster` if none was stored or it is unreadable. */
   get #knownState (): AutopilotState {
     const state = this.#state ?? emptyState
     return { ...state, cluster: state.cluster || this.settings.cluster }
@@ -447,7 +457,10 @@ export class Autopilot implements Restarter {
     })
   }
 
-  /** `error` is null if an earlier start began the set-aside. */
+  /**
+   * Reports that data were set aside. `error` is the failure that caused it; null if an interrupted set-aside was
+   * resumed.
+   */
   #reportSetAside (kind: AsideKind, path: string | null, error: ReplicatorError | null): void {
     const record = kind === 'damaged' ? this.#state?.setAsides?.at(-1) : undefined
     const why = `${reasons[kind]}${record === undefined ? '' : ` (${record.code}: ${record.cause})`}`

@@ -6,7 +6,7 @@ import { privateApi } from '../../database/private-api.ts'
 import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
 import { withoutGuard } from '../split-keys/split-key-guard.ts'
 
-/** Garbage collections to try, each with a turn of the event loop for the finalizers. */
+/** The most garbage collections that `abandon()` forces. Finalizers get a turn of the event loop after each. */
 const COLLECTIONS_MAX = 10
 
 /**
@@ -20,7 +20,10 @@ export class CacheOwner {
   readonly #properties: OwnProperties
   #owner: AnyLevel | null = null
 
-  /** Must be installed before the interception. `Store` is the class that implements `db`. */
+  /**
+   * Wraps the opening and closing of `db`, so call it before `intercept()` does. `Store` is the class that implements
+   * `db`.
+   */
   constructor (db: AnyLevel, Store: new (location: string) => AnyLevel, location: string) {
     const properties = this.#properties = new OwnProperties(db)
     const [open, close] = [properties.original('_open'), properties.original('_close')]
@@ -66,7 +69,10 @@ export class CacheOwner {
     }
   }
 
-  /** Keeps the wrappers while the database is open, since closing it must close the hidden instance. */
+  /**
+   * Restores the database's `_open()` and `_close()`, unless the hidden instance is open: the wrapper must still close
+   * it.
+   */
   uninstall (): void { if (this.#owner === null) this.#properties.restore() }
 
   async #close (): Promise<void> {

@@ -16,9 +16,11 @@ import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
 /** Matches LevelDB's files, except LOCK. Other files belong to the user. */
 const STORE_FILE = /^(CURRENT|IDENTITY|LOG(\.old)?|(MANIFEST|OPTIONS)-\d+|\d+\.(log|ldb|sst|dbtmp))$/
-/** The directory of the replicator's log. It may be a link or a mount point, so only the node's files move. */
+/**
+ * The directory of the replicator's log. It may be a link or a mount point, so a set-aside moves its files one by one.
+ */
 const LOG_DIRECTORY = 'quorum-level'
-/** An id may be empty, if a damaged store could not supply it. */
+/** Matches a stored cluster or node id. It may be empty, if a damaged store could not supply it. */
 const ID = /^([0-9a-f]{32})?$/
 
 type StoreClass = new (location: string, options?: object) => AnyLevel
@@ -26,7 +28,10 @@ type StoreClass = new (location: string, options?: object) => AnyLevel
 const isStoreFile = (name: string): boolean => STORE_FILE.test(name) || name === 'LOCK'
 const isNodeFile = (name: string): boolean => parseName(name) !== null || GUARD_FILES.includes(name)
 
-/** A LevelDB directory. It may be a mount point, so autopilot's files are inside it. */
+/**
+ * The `Volume` of a LevelDB directory. Autopilot's files go into a subdirectory, since the directory may be a mount
+ * point.
+ */
 export class DirectoryVolume implements Volume {
   readonly #location: string
   /** The unresolved location, by which classic-level identifies a shared database. */
@@ -94,8 +99,8 @@ export class DirectoryVolume implements Volume {
   }
 
   /**
-   * Closing a shared classic-level frees a cache that other threads may use, and their number is unknown. So this
-   * closes one only if a `CacheOwner` holds the cache, and then probes for remaining users.
+   * Calls `close`, and throws if other threads may share the database. Closing a shared classic-level frees a cache
+   * that they may use, so one is closed only if a `CacheOwner` holds that cache.
    */
   async closeStore (close: () => Promise<void>): Promise<void> {
     const owner = this.#cacheOwner?.isOpen === true ? this.#cacheOwner : null
@@ -105,7 +110,10 @@ export class DirectoryVolume implements Volume {
     if (owner !== null && await this.#probe() === 'shared') throw sharedError()
   }
 
-  /** Can be repeated after any crash: the `.partial` directory exists until all files are moved. */
+  /**
+   * Moves the data and the log to `autopilot/<kind>`. Safe to repeat after a crash: that directory is named
+   * `<kind>.partial` until all files are moved.
+   */
   async setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string> {
     const user = await this.#probe()
     if (user !== null) throw user === 'shared' ? sharedError() : user
@@ -147,7 +155,10 @@ export class DirectoryVolume implements Volume {
     }
   }
 
-  /** LevelDB's files come last, so that `kept()` still finds data whose deletion was interrupted. */
+  /**
+   * Lists the files of `autopilot/removed` to delete. LevelDB's come last, so that `kept()` still finds the data after
+   * an interrupted deletion.
+   */
   async #removedFiles (): Promise<string[]> {
     const removed = path.join(this.#own, 'removed')
     const files = await filesIn(removed, isStoreFile)
@@ -191,7 +202,7 @@ function storeClassOf (db: AnyLevel): StoreClass {
   return prototype.constructor as StoreClass
 }
 
-/** Returns no files if the directory is missing or a symbolic link. */
+/** Lists the paths of a directory's matching files; none if it is missing or a symbolic link. */
 async function filesIn (directory: string, isWanted: (name: string) => boolean): Promise<string[]> {
   if ((await unless(['ENOENT'], fs.promises.lstat(directory)))?.isDirectory() !== true) return []
   const entries = await fs.promises.readdir(directory, { withFileTypes: true })
@@ -239,7 +250,10 @@ function sharedError (): ReplicatorError {
   )
 }
 
-/** A damaged file still proves that this node had a cluster. The details are relearned from the database. */
+/**
+ * Parses `state.json`. A damaged file gives an empty state, not null, since it still proves that this node had a
+ * cluster. The details are relearned from the database.
+ */
 function parseState (text: string): AutopilotState {
   const unknown: AutopilotState = { cluster: '', id: '', repairedAt: null, expulsions: [] }
   try {

@@ -1,6 +1,6 @@
 import type { AsideKind, AutopilotState, Volume } from './volume.ts'
 
-/** For a database that ends with its process. Data that are set aside are deleted. */
+/** The `Volume` of an in-memory database. Setting its data aside deletes them. */
 export class MemoryVolume implements Volume {
   readonly #clear: () => Promise<void>
   #state: AutopilotState | null = null

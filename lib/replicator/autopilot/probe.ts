@@ -15,7 +15,10 @@ export interface ProbeOptions {
   readonly settings: Settings
   readonly env: Environment
   readonly resolver: Resolver | undefined
-  /** Accepts only nodes of this cluster or its successor after a recovery; empty accepts any. */
+  /**
+   * The id of the cluster to probe. Only its nodes, or its successor's after `recover()`, are accepted; if empty, any
+   * are.
+   */
   readonly cluster: string
   readonly peers: readonly Address[]
 }
@@ -57,7 +60,7 @@ export class Probe {
   /** The addresses and names without a connected peer, each with its last error. */
   get missing (): string[] { return this.#links.missing }
 
-  /** The caller must also close the network. */
+  /** Stops probing. The caller must close the network itself. */
   stop (): void { this.#links.stop() }
 
   #take (input: Input): void {

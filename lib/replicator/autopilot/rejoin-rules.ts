@@ -1,4 +1,4 @@
-/** When a node that was removed, or is damaged, may set its data aside. Pure. See `spec/autopilot.md`. */
+/** Pure rules that decide when a removed or damaged node may set its data aside and rejoin. See `spec/autopilot.md`. */
 import { codes } from '../../base/errors.ts'
 import { isSuccessorCluster } from '../../core/members/successor-cluster.ts'
 import type { Expulsion } from '../../core/model/autopilot.ts'
@@ -30,7 +30,10 @@ export interface RejoinFacts {
   /** Why the node restarts. `'full'`: its disk is full, so it must delete the data in `autopilot/removed`. */
   readonly kind: AsideKind | 'full'
   readonly isObserver?: boolean
-  /** Whether the data are merely outdated, which does not suggest a bad disk. */
+  /**
+   * Whether the node failed with LEVEL_STALE_IDENTITY. Outdated data suggest no bad disk, so `REPAIR_INTERVAL_MS` does
+   * not apply.
+   */
   readonly isStale?: boolean
   /**
    * Whether this process has been a member. If so, another member with its name is its replacement. If not, this node
@@ -96,7 +99,10 @@ function hasLiveMember (statuses: RejoinFacts['statuses'], isOwn: (cluster: stri
     view !== null && fit && isOwn(view.cluster) && installed === view.epoch && isLive(view, id))
 }
 
-/** For a node that cannot read its id: the member with its name in the newest view; empty if there is none. */
+/**
+ * Returns the id of the member called `name` in the newest reported view, or ''. For a node that cannot read its own
+ * id.
+ */
 function idOfName (
   statuses: RejoinFacts['statuses'], name: string, isOwn: (cluster: string) => boolean
 ): MemberId {

@@ -8,7 +8,10 @@ export const emptyState: AutopilotState = { cluster: '', id: '', repairedAt: nul
 
 const unknownCause: DamageCause = { code: codes.corruption, cause: 'The cause of the damage was not recorded' }
 
-/** The state once a set-aside has begun. Idempotent, since a move that was interrupted begins again. */
+/**
+ * Returns `state` with a record of the set-aside that has just begun. Idempotent, since an interrupted set-aside is
+ * repeated.
+ */
 export function withSetAside (state: AutopilotState, wall: number): AutopilotState {
   const { pending, setAsides = [] } = state
   if (pending === undefined && state.isUnreported === true) return state

@@ -15,9 +15,11 @@ export interface AutopilotState {
   readonly expulsions: readonly Expulsion[]
   /** The set-asides of damaged data that nobody has acknowledged, oldest first. */
   readonly setAsides?: readonly DamageRecord[] | undefined
-  /** The cause of a set-aside that is about to begin. */
+  /** The damage that the next set-aside is for, stored beforehand so that a crash does not lose it. */
   readonly pending?: DamageCause | undefined
-  /** The last of `setAsides` has begun, and its event has not been emitted. */
+  /**
+   * Set until the `autopilot` event for the newest of `setAsides` is emitted, so that a crash does not lose that event.
+   */
   readonly isUnreported?: true | undefined
 }
 
@@ -28,9 +30,9 @@ export interface Volume {
   /** Keeps other processes out, also while the store is closed. Rejects with LEVEL_LOCKED. Idempotent. */
   lock (): Promise<void>
   unlock (): Promise<void>
-  /** Null if this node has never known a cluster. */
+  /** Reads autopilot's stored state; null if this node has never known a cluster. */
   readState (): Promise<AutopilotState | null>
-  /** Atomic and durable. Null deletes the state. */
+  /** Replaces the stored state, atomically and durably. Null deletes it. */
   writeState (state: AutopilotState | null): Promise<void>
   /** The kind of a `setAside()` that has begun and not ended; null if there is none. */
   interrupted (): Promise<AsideKind | null>
@@ -39,8 +41,8 @@ export interface Volume {
   /** Restores the methods of the database. */
   uninstall? (): void
   /**
-   * Empties the closed store, and returns the path of its old data, or null if they were deleted. Awaits `onBegun` once
-   * `interrupted()` would detect a crash.
+   * Empties the closed store, and returns the path of its old data, or null if they were deleted. Awaits `onBegun`
+   * before moving data, but after leaving the marker that `interrupted()` finds.
    */
   setAside (kind: AsideKind, onBegun: () => Promise<void>): Promise<string | null>
   /** Where data of this kind are kept; null if none are. */

@@ -2,7 +2,10 @@ import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import type { Store } from '../../store/store.ts'
 import { ByteReader } from '../../wire/bytes.ts'
 
-/** Each exchange has one record of this kind, which begins with its name. See `spec/exchange.md`, "Records". */
+/**
+ * The key tag of the record that registers an exchange. Its value begins with the exchange's name. See
+ * `spec/exchange.md`, "Records".
+ */
 const REGISTRY = 0x6e
 
 /** The names of the exchanges that have records in a store, and so a second copy of each value in their range. */

@@ -1,4 +1,7 @@
-/** The indexes of a table copy values of its rows into keys, in a sublevel beside them. See `spec/tables.md`. */
+/**
+ * Finds the index keys of the `table` add-on, which contain values of rows, and so must be erased with them. See
+ * `spec/tables.md`.
+ */
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { Store } from '../../store/store.ts'
 import { compareBytes } from '../../wire/bytes.ts'

@@ -18,7 +18,10 @@ import type { Waiter } from './host.ts'
 import { isIndexEntry } from './index-keys.ts'
 
 const BLOCKS_PER_TURN = 16
-/** How long to wait for open snapshots to close, if one has kept the eraser's own writes from being compacted away. */
+/**
+ * The pause before compacting again if keys that `#compact()` wrote have survived, so that snapshots that pin them can
+ * close.
+ */
 const SNAPSHOT_WAIT_MS = 1000
 const WRITE_AHEAD_LOG = /^(\d+)\.log$/
 const TABLE = /^(\d+)\.(ldb|sst)$/
@@ -35,7 +38,10 @@ export class TableEraser {
   readonly #location: string
   readonly #waiter: Waiter
   readonly #tail: ManifestTail
-  /** The keys that `#compact()` has written. Each begins with a key that is being erased. */
+  /**
+   * The keys that `#compact()` has written to force compactions. Each begins with a key that is being erased, so it may
+   * need erasing too.
+   */
   readonly #written = new Set<string>()
 
   /** Opens the MANIFEST, which only `erase()` closes. */
@@ -142,8 +148,9 @@ export class TableEraser {
   }
 
   /**
-   * `compactRange()` rewrites a table of the deepest level only if a newer one overlaps it. So each such table gets a
-   * write between its bounds first: the deletion of a key that does not exist or, where none fits, one of its own keys.
+   * Compacts the tables that hold `keys`. `compactRange()` rewrites a table of the deepest level only if a newer one
+   * overlaps it. So this first writes within each table's bounds: it deletes a nonexistent key or, if none fits,
+   * rewrites an existing one.
    */
   async #compact (keys: readonly Uint8Array[]): Promise<void> {
     const span = [keys[0], keys.at(-1)] as [Uint8Array, Uint8Array]

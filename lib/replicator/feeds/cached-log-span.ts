@@ -8,7 +8,7 @@ import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { operationAt } from '../../wire/operations.ts'
 
-/** The part of one write that lies in a range. */
+/** The operations of one logged write that fall within a key range. */
 export interface Touch {
   readonly group: Group
   /** The index of the write's entry in `group`. */
@@ -20,9 +20,9 @@ export interface Touch {
 
 /** A key index over consecutive operations of the log. */
 interface IndexSegment {
-  /** The index in the span of the last group covered. */
+  /** The last log group that this segment covers, as an index into the span's groups. */
   readonly lastGroup: number
-  /** `FIELDS` numbers per operation, in log order. */
+  /** The location of each operation and its key, in log order. `FIELDS` gives the layout. */
   readonly fields: Uint32Array
   /** For each operation, the body of its write. */
   readonly bodies: readonly Uint8Array[]
@@ -34,7 +34,7 @@ interface IndexSegment {
 const FIELDS = 5
 /** The most operations sorted in one turn of the event loop. */
 const SEGMENT_OPS_MAX = 8192
-/** Indexing costs about as much as this many full scans. */
+/** A span indexes its groups after this many full scans of them, which is about what indexing costs. */
 const SCANS_MAX = 4
 
 /** Consecutive log groups in memory; never empty. Feeds scan them, until enough scans justify an index by key. */
@@ -79,7 +79,10 @@ export class CachedLogSpan {
     return group?.first === first ? group : undefined
   }
 
-  /** Starts indexing if that pays. Await a non-null result before `touches()`. */
+  /**
+   * Starts indexing by key once feeds have scanned often enough. While that runs, returns a promise to await before
+   * `touches()`.
+   */
   prepare (): Promise<void> | null {
     if (this.#tail.scanned > SCANS_MAX * this.#tail.bytes) {
       this.#indexing ??= this.#index().finally(() => { this.#indexing = null })
@@ -87,7 +90,10 @@ export class CachedLogSpan {
     return this.#indexing
   }
 
-  /** Returns the writes to `range` in the groups that begin from `first` to `end`, and where those groups end. */
+  /**
+   * Returns the writes to `range` in the groups that begin between positions `first` and `end`, and the last position
+   * of those groups.
+   */
   touches (first: number, end: number, range: KeyRange): { touches: Touch[], last: number } {
     const [from, to] = [this.#groupsBefore(first), this.#groupsBefore(end + 1)]
     const touches: Touch[] = []

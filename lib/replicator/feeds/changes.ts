@@ -63,7 +63,7 @@ export interface ChangesOptions<K, V> {
 export type Lasts = { ttlMs?: number, ephemeral?: true }
 
 export type Change<K, V> = ({ type: 'put', key: K, value: V } & Lasts | { type: 'del', key: K, value?: undefined }) & {
-  /** Only if an exchange has made the change: the site whose write it is. */
+  /** The site that made the write, if an exchange has imported it. */
   site?: string
 }
 
@@ -112,9 +112,9 @@ interface KernelFeedOptions {
    * Whether the initial snapshot is compared with other members. Keys and values are then shared: do not modify them.
    */
   readonly isCompared?: boolean
-  /** Whether keys and values share the log's memory: do not modify or keep them. */
+  /** Whether keys and values are returned as uncopied bytes of the log. The caller must not modify or keep them. */
   readonly givesViews?: boolean
-  /** The changes of a large write come as a `LazyList`, for a caller that only passes them on. */
+  /** Decodes a large write's changes on demand, as a `LazyList`, for a caller that only passes them on. */
   readonly isLazy?: true
   readonly pacer?: Pacer
 }
@@ -135,9 +135,12 @@ interface Feed<K, V> {
 const PIECE_BYTES = 256 * 1024
 /** Up to this many changes are decoded once, into an array, even with `isLazy`. */
 const ARRAY_CHANGES_MAX = 4096
-/** The size of the cache of recent log, as a multiple of the piece size. */
+/** The size of the cache of recent log groups, as a multiple of a snapshot piece's size. */
 const RECENT_PIECES = 16
-/** An idle feed emits a new position after this share of `logBytesMax` is written. The log always retains a quarter. */
+/**
+ * An idle feed emits a new position after this fraction of `logBytesMax` is written. The log always retains a quarter,
+ * so that position stays resumable.
+ */
 const LATE_SHARE = 1 / 8
 
 /** Creates a database's feeds. `nodeOf()` returns the current node, which a restart replaces. */
@@ -153,7 +156,7 @@ export class Changes {
   readonly #pieceBytes: number
   #hub: { readonly node: Node, readonly hub: FeedHub } | null = null
 
-  /** `opened` waits out an opening of the database, and rejects if that fails. */
+  /** `opened` resolves once the database is not opening or restarting its node, and rejects if that fails. */
   constructor (
     db: AnyLevel,
     store: Store,
@@ -288,7 +291,10 @@ export class Changes {
     }
   }
 
-  /** With `retries`, waits for an unavailable cluster until `signal` aborts; otherwise times out like a read. */
+  /**
+   * Connects a feed to the current node. With `retries`, waits for an unavailable cluster until `signal` aborts;
+   * otherwise times out like a read.
+   */
   async #source (
     signal: AbortSignal | undefined, retries: boolean, isLocal = false
   ): Promise<FeedSource & { readonly node: Node }> {

@@ -5,7 +5,7 @@ import { DIGITS, fromHex, toHex } from '../../wire/hex.ts'
 
 /** A feed's progress through the log and its initial snapshot. */
 export interface FeedCursor {
-  /** The history id at the last delivered position. */
+  /** Identifies the log's history up to the last delivered position. See `replicator.lineage()`. */
   readonly line: string
   /** The first position of the next group to read. */
   readonly first: number

@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/env.ts'
 
-/** The most feed steps before yielding to the event loop. */
+/** The most wake-ups and log reads of feeds before yielding to the event loop. */
 const STEPS_MAX = 256
 
 /** Spreads the work of many feeds over turns of the event loop, first come, first served. */
@@ -14,7 +14,7 @@ export class FeedScheduler {
     this.#env = env
   }
 
-  /** Calls `step` now, or in a later turn if this slice is used up. */
+  /** Calls `step` now or, once `STEPS_MAX` steps have run, in a later turn of the event loop. */
   run (step: () => void): void {
     if (this.#take()) step()
     else this.#defer(step)

@@ -39,9 +39,9 @@ export interface FeedSource {
   readonly store: Store
   /** The approximate size of a snapshot piece. */
   readonly pieceBytes: number
-  /** Returns a function that tells whether the data are trusted, and were not repaired since this call. */
+  /** Returns a check that is true if this node's data may be served, and no scrub has repaired them since this call. */
   watchTrust (): () => boolean
-  /** Resolves when everything is applied that was acknowledged anywhere before. */
+  /** Resolves when this node has applied every write that any node acknowledged before the call. */
   sync (): Promise<void>
   /** Returns the history id at an applied position, or null if unknown. */
   lineAt (position: number): string | null
@@ -80,7 +80,7 @@ export async function * follow (
     // A corrupt cursor must not lead outside the range.
     const next = since?.next ?? null
     let place = next !== null && (compareBytes(next, range[0]) < 0 || compareBytes(next, range[1]) > 0) ? null : since
-    /** The cursor at the last GapError. */
+    /** The cursor at the last GapError. A second gap there restarts the feed from a snapshot. */
     let gap: FeedCursor | null = null
     if (place === null || !isKnown(place)) {
       await sync()
@@ -91,7 +91,10 @@ export async function * follow (
       const isTrusted = watchTrust()
       try {
         place ??= at(hub.applied + 1, 0, range[0])
-        /** A fixed end lets a non-live feed finish even if writers outpace it. */
+        /**
+         * The position at which a non-live feed ends. It is fixed, so that the feed finishes even if writers outpace
+         * it.
+         */
         const last = isLive ? Infinity : hub.applied
         while (place.next !== null) {
           if (pacer !== undefined) await pacer.beforeRead()
@@ -150,7 +153,9 @@ export async function * follow (
       }
     }
 
-    /** Drains `touches` into feed items, and advances the cursor. */
+    /**
+     * Converts the logged writes in `touches` to feed items, emptying that array, and advances the cursor past `last`.
+     */
     function takeWrites ({ touches, last }: { touches: Touch[], last: number }): RawFeedItem[] {
       const { first, skip, next }: FeedCursor = place as FeedCursor
       const items: RawFeedItem[] = []
@@ -188,7 +193,7 @@ interface Piece {
   readonly time: number
 }
 
-/** Moves the entries out of `piece`. */
+/** Makes a feed item of a snapshot piece, and empties `piece`, so that a suspended feed holds no data. */
 function takePiece (piece: Piece, place: FeedCursor, from: Uint8Array): RawFeedItem[] {
   const { time, entries } = piece
   piece.entries = []

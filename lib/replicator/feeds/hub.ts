@@ -14,10 +14,11 @@ import type { CachedLogSpan, Touch } from './cached-log-span.ts'
 
 /** One feed's subscription to the log. */
 export interface Watch {
-  /** The watched keys. With null, the feed wakes only when it is late, or the data are replaced. */
+  /** The watched keys. With null, the feed wakes only when `isLate` is set, or the node's data are replaced. */
   readonly range: KeyRange | null
   /**
-   * The position of the first group that wrote to the range since the feed cleared this; null if none, 0 if unknown.
+   * The log position of the first group that wrote to `range` since the feed reset this field to null. 0 means that any
+   * group may have.
    */
   touched: number | null
   /** Whether the feed should emit a new position, before the log is truncated past its last one. */
@@ -43,13 +44,22 @@ export class FeedHub implements LogWatcher {
   #bytes = 0
   #resets = 0
   #error: Error | null = null
-  /** The last position that a feed waits for, or that may touch its range. Later applies can be deferred. */
+  /**
+   * The log position up to which feeds need entries applied, because they wait for them or may watch their keys. Later
+   * applies can be deferred.
+   */
   #needed = 0
-  /** The position up to which the log was searched for watched writes. `#cuts` detects that its tail was cut since. */
+  /**
+   * The position up to which the log was searched for writes to watched keys. `#cuts` detects whether entries were
+   * dropped from the log's end since.
+   */
   #searched = 0
   #cuts = 0
 
-  /** `recentBytes` of the log are cached. A feed is late once `lateBytes` were written since its last position. */
+  /**
+   * `recentBytes` is the size of the log cache. A watch gets `isLate` once `lateBytes` were written since its feed last
+   * emitted a position.
+   */
   constructor (node: Node, env: Environment, recentBytes: number, lateBytes: number) {
     this.#node = node
     this.#env = env
@@ -66,7 +76,10 @@ export class FeedHub implements LogWatcher {
 
   get applied (): number { return this.#node.core?.applied ?? 0 }
 
-  /** The last position that reads can see. Its apply may be deferred, unless it touches a watch. */
+  /**
+   * The last log position that reads can see. It may be ahead of `applied`, since applying unwatched keys can be
+   * deferred.
+   */
   get visible (): number { return this.#node.core?.visible ?? 0 }
 
   /** The last position of the apply in flight. */
@@ -110,7 +123,7 @@ export class FeedHub implements LogWatcher {
     this.#timely.add(watch)
   }
 
-  /** Resolves when the watch's range is written, or the watch is late. */
+  /** Resolves when the watch's range is written, or its feed should emit a new position (`isLate`). */
   async wait (watch: Watch, signal?: AbortSignal): Promise<void> {
     await watch.changed.until(() => {
       this.assertRunning()

@@ -15,8 +15,8 @@ export function isImport (body: Uint8Array): boolean {
 }
 
 /**
- * Returns a lookup from each imported key, which must be a view of `body`, to its site. Null unless the write is an
- * import.
+ * For an imported write, returns a function that gives the site that wrote a key; else null. The key must be a subarray
+ * of `body`.
  */
 export function sitesIn (body: Uint8Array): ((key: Uint8Array) => string) | null {
   if (!isImport(body)) return null

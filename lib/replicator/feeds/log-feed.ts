@@ -43,7 +43,7 @@ export async function * followLog (
   const isKnown = ({ line, first, skip }: FeedCursor): boolean =>
     first > hub.base && first + skip - 1 <= hub.applied && lineAt(first + skip - 1) === line
 
-  /** The cursor at the last GapError. */
+  /** The cursor at the last GapError. A second gap there ends the feed. */
   let gap: FeedCursor | null = null
   try {
     for (;;) {

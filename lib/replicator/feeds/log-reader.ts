@@ -47,7 +47,7 @@ export class LogReader {
     }
   }
 
-  /** Frees the memory. */
+  /** Empties the caches. Unlike `reset()`, it keeps the disk read in flight. */
   forget (): void {
     this.#recent = []
     this.#chunks.length = 0

@@ -36,13 +36,13 @@ export class HiddenSpace {
   /** Whether the known protocol level supports hidden keys. */
   get exists (): boolean { return this.level >= HIDDEN_LEVEL }
 
-  /** Raises the cluster to `HIDDEN_LEVEL`. `what` names the feature in errors. */
+  /** Raises the cluster's protocol level to one that supports hidden keys. `what` names the feature in errors. */
   async create (what: string): Promise<void> {
     await this.#parts.runner.lifecycle.until('node')
     await reachLevel(this.#parts.runner.node, what, HIDDEN_LEVEL)
   }
 
-  /** One write, in order with the other writes of this node. None of its keys is ephemeral. */
+  /** Writes hidden keys atomically, in order with this node's other writes. The keys must not be ephemeral. */
   async write (operations: readonly Operation[], idempotencyKey = ''): Promise<void> {
     const { runner } = this.#parts
     if (runner.lifecycle.phase !== 'open') await runner.lifecycle.until('node')

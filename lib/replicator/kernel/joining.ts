@@ -1,15 +1,21 @@
-/** Kept out of `Kernel`, so that a page using only `versioned()` need not bundle that class. */
+/**
+ * Lets `versioned()` detect a node that is still joining. Separate from `Kernel`, so that pages need not bundle that
+ * class.
+ */
 import { kernelParts } from './kernel-parts.ts'
 
 /** A node that does not know its cluster's view yet. */
 export interface Joining {
-  /** The highest schema that the node can learn by joining. */
+  /** The newest schema version that this node supports, and so the highest that it can have after joining. */
   readonly newestSchema: number
   /** Writes a warning to the logger or console, once for each text. */
   warn (message: string): void
 }
 
-/** Null if the node has joined or is closed, and for anything but a replicator or a user's wrapper of one. */
+/**
+ * Describes a replicator's node that has yet to join its cluster. Null if it has joined or is closed, or if `owner` is
+ * neither a replicator nor a wrapper of one.
+ */
 export function joiningOf (owner: object): Joining | null {
   const parts = kernelParts.get(owner) ?? kernelParts.get((owner as { db?: object }).db as object)
   if (parts === undefined) return null

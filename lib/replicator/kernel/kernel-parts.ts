@@ -15,5 +15,5 @@ export interface KernelParts {
   transaction<Result> (fn: (tx: Transaction) => Promise<Result>): Promise<Result>
 }
 
-/** Keyed by replicator, and by database while that is wrapped. */
+/** The `KernelParts` of each replicator, also keyed by its database until `release()`. */
 export const kernelParts = new WeakMap<object, KernelParts>()

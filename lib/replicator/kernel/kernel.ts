@@ -96,7 +96,10 @@ export class Kernel {
     return { line, number, since: encodeFeedCursor({ line, first: number + 1, skip: 0, next: null }, range) }
   }
 
-  /** Waits until the node is ready, and returns its position, which includes any seeded data. */
+  /**
+   * Waits until the node is ready, and returns its visible log position, which covers any data that predate
+   * replication.
+   */
   async readyPosition (signal: AbortSignal): Promise<number> {
     const { run } = this.#runner
     let position = -1
@@ -125,7 +128,9 @@ export class Kernel {
     return new RawSnapshot(this.#parts, node, signal)
   }
 
-  /** Call it before stored data leave the cluster. Checks a range (null: all) on disk and against other members. */
+  /**
+   * Checks a range (null: all data) on disk and against other members. Call it before stored data leave the cluster.
+   */
   async verify (range: KeyRange | null, signal: AbortSignal): Promise<void> {
     if (this.#lifecycle.phase !== 'open') await abortable(this.#lifecycle.until('node'), signal)
     await this.#runner.node.integrity.verify(range, signal)
@@ -140,7 +145,7 @@ export class Kernel {
     }
   }
 
-  /** The entries that repairs have overwritten on this node. They can be read while it is under repair. */
+  /** Reads the entries that scrub repairs have overwritten on this node. Works even during a repair. */
   overwritten (): ReturnType<Scrubber['overwritten']> { return this.#runner.node.scrubber.overwritten() }
 
   /** Checks only this node's LevelDB tables: the cheap half of `verify()`. */

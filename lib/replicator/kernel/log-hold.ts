@@ -13,9 +13,9 @@ interface Held {
 }
 
 /**
- * Prevents truncation of the log that must follow a snapshot. The hold is not persisted, and ends when the node stops,
- * or at the same log and disk limits as for an image. It does nothing without a directory, where the log may be in
- * memory.
+ * Prevents truncation of the log entries written after a snapshot began. The hold is not persisted, and ends when the
+ * node stops, the log grows too long, or disk space runs low. It does nothing without a directory, where the log may be
+ * in memory.
  */
 export class LogHold {
   readonly #parts: KernelParts

@@ -1,4 +1,4 @@
-/** Kept out of `Kernel`, which a page would otherwise bundle for `versioned()` alone. */
+/** Gives `versioned()` a replicator's logger. Separate from `Kernel`, so that pages need not bundle that class. */
 import { kernelParts } from './kernel-parts.ts'
 
 /** Where the warnings of a replicator, or of a user's wrapper of one, go. For any other object, the console. */

@@ -25,7 +25,7 @@ interface GroupCursor {
   readonly done: number
 }
 
-/** The local writes of one group of the log, as far as they touch a range. */
+/** One log group's changes to a key range, without those that an exchange has imported. */
 export interface LocalGroup {
   readonly first: number
   readonly time: number
@@ -61,7 +61,7 @@ export class RawSnapshot {
   readonly #line: string
   readonly #snapshot: AbstractSnapshot | null
 
-  /** `signal` ends the wait of `commit()`. */
+  /** `signal` makes `commit()` stop waiting for its outcome. */
   constructor (parts: KernelParts, node: Node, signal: AbortSignal) {
     const { db } = parts.runner
     this.#signal = signal
@@ -79,7 +79,7 @@ export class RawSnapshot {
   /** The node's applied position now, which may be beyond `position`. */
   get applied (): number { return this.#core.applied }
 
-  /** False on a store without snapshots. */
+  /** Whether all reads see the same state. False on a store without snapshots. */
   get isIsolated (): boolean { return this.#snapshot !== null }
 
   /** The current reading of the log's monotonic clock, by which keys expire. */
@@ -101,7 +101,10 @@ export class RawSnapshot {
     return first - 1 <= this.position && this.placeAt(first).line === line
   }
 
-  /** Yields the range's writes from `first` on, except imports. Rejects with a GapError if they are truncated. */
+  /**
+   * Yields the writes to `range` from log position `first` on, except those imported by an exchange. Rejects with a
+   * GapError if they are truncated.
+   */
   async * localWrites (range: KeyRange, first: number): AsyncGenerator<LocalGroup, void, void> {
     while (first <= this.position) {
       const { touches, last } = await this.#hub.touches(first, this.position, range)
@@ -119,7 +122,10 @@ export class RawSnapshot {
     }
   }
 
-  /** Whether `key` was written locally from `first` on. True if the log is truncated. */
+  /**
+   * Whether `key` was written from log position `first` on, other than by an exchange's import. True if that part of
+   * the log is truncated.
+   */
   async wasWritten (key: Uint8Array, first: number): Promise<boolean> {
     try {
       return (await this.localWrites([key, Uint8Array.of(...key, 0)], first).next()).done !== true

@@ -14,7 +14,7 @@ import { kernelParts } from './kernel-parts.ts'
 
 const LOG_BYTES = 1 << 20
 
-/** A log position with its history id. */
+/** A log position, with the id of the log's history up to there (see `replicator.lineage()`). */
 export interface Mark {
   readonly line: string
   readonly position: number
@@ -65,7 +65,7 @@ export class Serving {
     return db.snapshot({ [STORE_ONLY]: true })
   }
 
-  /** Like `mark()`, but waits for the first history id, which a new cluster applies only after becoming ready. */
+  /** Like `mark()`, but waits if the log has no history id (`line`) yet, as just after a new cluster becomes ready. */
   async namedMark (): Promise<Mark> {
     if (this.mark().line === NO_LINE) await this.#runner.node.requests.waitForAll()
     return this.mark()
@@ -80,7 +80,7 @@ export class Serving {
     })
   }
 
-  /** Submits a write that rejects with LEVEL_CONFLICT unless its reads still hold. */
+  /** Submits a write that rejects with LEVEL_CONFLICT if anything in `reads` has changed since it was read. */
   async transact (body: Uint8Array, reads: ReadSet, deadline: number): Promise<void> {
     await this.#runner.node.requests.transact(body, '', false, reads, deadline)
   }

@@ -78,7 +78,10 @@ export class BusyWait {
     return this.#retry(listen, isBusy, isCancelled, settings.awaitsPort ? 'the port' : null)
   }
 
-  /** Whether this is a long-running service. A member that never dials may be recognizable only by its directory. */
+  /**
+   * Whether the program seems to be a long-running service rather than a batch job. For a member that never dials, only
+   * its directory may show that.
+   */
   async #isService (): Promise<boolean> {
     const { settings, directory, hasAddedPeers } = this.#host
     return settings.awaitsDirectory || this.#listens || hasAddedPeers() ||
@@ -103,7 +106,10 @@ export class BusyWait {
     })
   }
 
-  /** Retries while busy, up to `busyTimeoutMs`. Logs the wait unless `what` is null. */
+  /**
+   * Retries `attempt` while its error satisfies `isBusy`, for up to `busyTimeoutMs`. Logs that it waits for `what`,
+   * unless that is null.
+   */
   async #retry<Result> (
     attempt: () => Promise<Result>,
     isBusy: (error: CodedError) => boolean | Promise<boolean>,

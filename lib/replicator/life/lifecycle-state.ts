@@ -22,7 +22,7 @@ export type LifecycleState =
   | { readonly is: 'drained', readonly reason: CloseReason }
   /** The node shuts down, and the run's resources are released. */
   | { readonly is: 'stopping', readonly reason: CloseReason }
-  /** Final if the reason is `'replicator'`. Else the database may open again. */
+  /** The run has ended. The database may open again with a new run, unless `reason` is `'replicator'`. */
   | { readonly is: 'stopped', readonly reason: CloseReason }
 
 export type LifecycleEvent =
@@ -49,10 +49,13 @@ type DatabaseStatus = 'opening' | 'open' | 'closing' | 'closed'
 
 const after = { draining: 'flushing', flushing: 'drained', stopping: 'stopped' } as const
 
-/** Close reasons by rising precedence, for overlapping shutdowns. */
+/** The reasons for closing, by rising precedence: when shutdowns overlap, the later one in this list wins. */
 const finality: readonly CloseReason[] = ['leaving', 'database', 'replicator']
 
-/** Every transition. Returns `life` itself for an event that changes nothing, so any event may come at any time. */
+/**
+ * Returns the state that follows `event`. An event that does not apply returns `life` itself, so any event may come at
+ * any time.
+ */
 export function nextState (life: LifecycleState, event: LifecycleEvent): LifecycleState {
   const canOpen = life.is === 'waiting' || life.is === 'unopened' || (life.is === 'stopped' && !isClosed(life))
   switch (event.type) {

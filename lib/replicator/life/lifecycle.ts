@@ -17,11 +17,16 @@ export type Need =
   | 'database'
   /** The phase is `'open'`. Rejects if the database cannot open, the node has failed or the replicator is closed. */
   | 'node'
-  /** Neither an opening nor a restart is under way. The database may be closed, but the node has not failed. */
+  /**
+   * A feed can start: no opening or restart is under way. The database may be closed. Rejects if the node has failed.
+   */
   | 'feed'
   /** The restarter has replaced the node, or has given up. Rejects after the timeout of a read, or of a write. */
   | 'read' | 'write'
-  /** A task would be accepted, or the replicator is closed. Outlasts a closed database and a refused shutdown. */
+  /**
+   * A task would be accepted, or the replicator is closed. The wait continues while the database is closed or shutting
+   * down.
+   */
   | 'task'
 
 /** The methods of `Gate` through which the database reports that it opens and closes. */
@@ -51,7 +56,7 @@ export interface LifecycleHost {
  */
 export class Lifecycle implements DatabaseEvents {
   readonly #host: LifecycleHost
-  /** Like `run.changed`, but it outlives a run. */
+  /** Wakes waiters at each state change. Unlike `run.changed`, it keeps them when the database reopens. */
   readonly #changed: Conditions
   #run!: Run
   /** The last status, and when it began by the wall clock. */
@@ -209,9 +214,9 @@ export class Lifecycle implements DatabaseEvents {
   }
 
   /**
-   * A database closes its resources before its storage, and a chained batch waits for its write, which may be unable to
-   * commit. Stopping the node rejects that write. If a resource refuses to close, the database stays open, and a new
-   * run starts.
+   * Stops the node if `db.close()` is still pending after one turn. A database closes its resources before its storage,
+   * and a chained batch waits for its write, which may be unable to commit; stopping rejects that write. If a resource
+   * refuses to close, the database stays open, and a new run starts.
    */
   async #stopWhileClosing (run: Run): Promise<void> {
     const { db, env } = this.#host

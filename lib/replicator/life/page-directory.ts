@@ -10,7 +10,7 @@ import { onAbort } from '../../base/wait.ts'
 import type { Directory, WriteFence } from '../../store/files.ts'
 import { fenceKey } from '../../store/layout.ts'
 
-/** After a reload, the browser may take a moment to release the locks of the page before. */
+/** How long to wait for the database's lock. After a reload, the browser may be slow to release the previous page's. */
 const WAIT_MS = 2000
 
 /**
@@ -22,11 +22,14 @@ export class PageDirectory implements Directory {
   readonly #name: string
   readonly #key: Uint8Array<ArrayBuffer>
   readonly #onLost: () => void
-  /** The last lock, which may be lost or released. */
+  /** The lock that this page last acquired on the database. It may have been lost or released since. */
   #lock: PageLock | undefined
   #acquiring: Promise<PageLock> | undefined
 
-  /** `prefix` is the replicated sublevel's. `onLost` reports a lock lost after a node began using the store. */
+  /**
+   * `prefix` is the key prefix of the replicated sublevel. `onLost` is called if the lock is lost after a node began
+   * using the store.
+   */
   constructor (store: BrowserStore, prefix: string, onLost: () => void) {
     this.#keys = guardKeys(store, [prefix])
     this.#name = store.namePrefix + store.location + prefix
@@ -47,7 +50,7 @@ export class PageDirectory implements Directory {
     })
   }
 
-  /** Waits for as long as another page has the lock, or keeps the store busy. */
+  /** Reacquires the lost lock, waiting for as long as another page holds it or keeps the store busy. */
   async regain (signal: AbortSignal): Promise<void> {
     do await (await this.#acquire(signal)).claim(this.#keys, this.#key)
     while (this.isLost)

@@ -28,13 +28,13 @@ export class PageRestarter implements Restarter {
   readonly #host: RestarterHost
   readonly #held: HeldCalls
   #logRepair: LogRepair | undefined
-  /** The node of the current or latest restart, and the reason. */
+  /** The failed node that is being replaced, or was last, and a description of why. */
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
   /** Aborts when the run has ended. */
   #released = new AbortController()
 
-  /** Undefined unless the database is in IndexedDB. Call it before the database is intercepted. */
+  /** Creates a restarter if the database is in IndexedDB. Call it before `intercept()` wraps the database. */
   static of (host: RestarterHost, repair?: LogRepair): PageRestarter | undefined {
     const store = browserStoreOf(host.db)
     return store && new PageRestarter(host, store, repair)

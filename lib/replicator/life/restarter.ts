@@ -5,7 +5,7 @@ import type { Node } from '../../node/node.ts'
 import type { Directory } from '../../store/files.ts'
 import type { StoreReopener } from './store-reopener.ts'
 
-/** A `Run`, as a restarter needs it. */
+/** The part of `Run` that a restarter uses. */
 export interface RestartableRun {
   readonly node: Node
   readonly network: Network
@@ -18,7 +18,10 @@ export interface RestartableRun {
 
 /** Replaces a failed node by another in the same run: after a shortage or a lost lock, or under autopilot. */
 export interface Restarter {
-  /** The database's only reopener; null if its storage cannot be reopened. */
+  /**
+   * Closes and reopens the storage under the open database, which has only one such object. Null if the store cannot be
+   * reopened.
+   */
   readonly reopener: StoreReopener | null
   /** In a browser, the lock that replaces the node's directory. */
   readonly directory?: Directory
@@ -30,7 +33,7 @@ export interface Restarter {
   restart (run: RestartableRun, error: ReplicatorError): ReplicatorError | null
   /** Holds a call while the node is being replaced. */
   hold (run: RestartableRun, isWrite: boolean): Promise<void> | undefined
-  /** Describes why the node is waiting; empty if the node's own description suffices. */
+  /** Describes why the restarter keeps `node` waiting; empty if there is nothing to add to `node.waitingFor`. */
   waitingFor (node: Node): string
   /** Called when the run ends. Never rejects. */
   release (): Promise<void>

@@ -11,7 +11,7 @@ const LOW_SPACE_BYTES = 16 * 1024 * 1024
 /** Decides when a node that has found its disk full starts again. See `spec/storage.md`, "A full disk". */
 export class RoomWatcher {
   readonly #env: Environment
-  /** Returns undefined for a store without a directory, whose free space is unknown. */
+  /** Gives access to the disk's free space; undefined for a store without a directory. */
   readonly #room: () => DiskRoom | undefined
   #delayMs = 0
   #fullAt = 0
@@ -33,7 +33,7 @@ export class RoomWatcher {
     this.#delayMs = waitsLong ? DELAY_MS.max : Math.min(DELAY_MS.max, delayMs)
   }
 
-  /** Whether to restart now. */
+  /** Whether the node should restart now: the disk accepts writes, and the backoff has passed or space was freed. */
   async hasRoom (): Promise<boolean> {
     const room = this.#room()
     const free = await room?.free() ?? Infinity

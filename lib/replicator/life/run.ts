@@ -42,7 +42,7 @@ export class Run implements NodeLifecycle, RestartableRun {
   network: ServedNetwork
   node: Node
   readonly tasks: Tasks
-  /** Checked whenever `life` or `status` changes. */
+  /** Lets callers wait for a condition, which is rechecked whenever `life` or `status` changes. */
   readonly changed: Conditions
   readonly #host: RunHost
   #life: LifecycleState = { is: 'waiting' }
@@ -181,7 +181,7 @@ export class Run implements NodeLifecycle, RestartableRun {
     }
   }
 
-  /** Leaves `state` when `work` settles, even on failure; synchronously if it is null. */
+  /** Sends the 'done' event for `state` when `work` settles, even on failure; immediately if `work` is null. */
   #work (state: 'draining' | 'flushing' | 'stopping', work: Promise<void> | null): void {
     const done = (): void => { this.send({ type: 'done', state }) }
     if (work === null) done()

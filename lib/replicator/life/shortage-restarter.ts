@@ -40,7 +40,7 @@ export interface RestarterHost {
   readonly db: AnyLevel
   readonly env: Environment
   readonly settings: Settings
-  /** Handles all other failures, and may free space on a full disk. */
+  /** Autopilot, if present, handles the failures other than shortages, and may free space on a full disk. */
   readonly autopilot: StoreReplacer | null
   readonly trust: Trust
   node (): Node
@@ -66,7 +66,7 @@ export class ShortageRestarter implements Restarter {
   readonly reopener: StoreReopener | null
   readonly #host: RestarterHost
   readonly #held: HeldCalls
-  /** The node of the current or latest restart, and the reason. */
+  /** The failed node that is being replaced, or was last, and a description of why. */
   #replaced: { readonly node: Node, readonly reason: string } | null = null
   #restarting: Promise<void> = Promise.resolve()
   #pauseMs = PAUSE_MS.first
@@ -78,7 +78,7 @@ export class ShortageRestarter implements Restarter {
   /** The error of opening the store, kept until `prepare()` passes it to the node. */
   #openError: ReplicatorError | null = null
 
-  /** Must run before the database is intercepted. */
+  /** May wrap the database's read methods, so call it before `intercept()` does. */
   constructor (host: RestarterHost) {
     const { db, autopilot } = host
     this.#host = host
@@ -163,7 +163,7 @@ export class ShortageRestarter implements Restarter {
     await this.#host.autopilot?.release()
   }
 
-  /** After a failed write, LevelDB may refuse all later ones until it is reopened. */
+  /** Whether a write to the store has failed. LevelDB may then refuse all later ones until it is reopened. */
   get #needsReopening (): boolean {
     return writeStateOf(rootOf(privateApi(this.#host.db))).failure !== null
   }
@@ -252,7 +252,8 @@ export class ShortageRestarter implements Restarter {
   }
 
   /**
-   * Deletes the log's spare files, but only if this process has LevelDB's lock, or had it when LevelDB raised `error`.
+   * Frees disk space by deleting the log's spare files. Another process may be using them, so this requires that this
+   * one has LevelDB's lock, or had it when `error` occurred.
    */
   async #deleteSpares (error: ReplicatorError): Promise<void> {
     if (this.#host.interception().isDetached && 'syscall' in rootCause(error)) return

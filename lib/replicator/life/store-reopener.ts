@@ -9,7 +9,7 @@ interface Resource {
   close (): Promise<void>
 }
 
-/** These methods take their options as the last argument. */
+/** The asynchronous reads to guard. Each takes its options, and so any snapshot, as the last argument. */
 const asyncReads = ['_get', '_getMany', '_has', '_hasMany']
 const resourceMakers = ['_iterator', '_keys', '_values', '_snapshot']
 const propertyNames = ['stats', 'sstables', 'approximate-memory-usage']
@@ -24,7 +24,7 @@ const propertyNames = ['stats', 'sstables', 'approximate-memory-usage']
 export class StoreReopener {
   readonly #properties: OwnProperties
   readonly #resources = new Set<Resource>()
-  /** The iterators and snapshots from before a reopening. */
+  /** The iterators and snapshots that a reopening has closed. Reads from such a snapshot are refused. */
   readonly #retired = new WeakSet<object>()
 
   readonly #db: AnyLevel

@@ -81,7 +81,10 @@ export class Tasks {
   }
 }
 
-/** The names of all callers, including the async functions that await them. Source maps would rename them. */
+/**
+ * Returns the function names on the call stack, including awaiting async functions. Bypasses source maps, which would
+ * rename them.
+ */
 function wholeStack (): string {
   const { stackTraceLimit, prepareStackTrace } = Error
   const names = (_error: Error, calls: NodeJS.CallSite[]): string => calls.map(call => call.getFunctionName()).join()

@@ -16,7 +16,10 @@ import { readSync } from './sync-read.ts'
 
 type Value = Data | undefined
 
-/** One kind of point read. */
+/**
+ * The operations behind `get()` and `getMany()`, or behind `has()` and `hasMany()`, so that both share the correcting
+ * code.
+ */
 interface PointRead<Result> {
   readonly one: (key: Data, options: PrivateOptions) => Promise<Result>
   readonly many: (keys: Data[], options: PrivateOptions) => Promise<Result[]>
@@ -215,7 +218,10 @@ export class CorrectedReads {
     }
   }
 
-  /** For each key, whether LevelDB's own `get()` disagrees with its iterators, or finds a key that is deleted. */
+  /**
+   * For each key, whether LevelDB's own `get()` is wrong: it disagrees with iterators or, with `areDeleted`, finds any
+   * value.
+   */
   async #misread (keys: Data[], { snapshot = null }: PrivateOptions, areDeleted = false): Promise<boolean[]> {
     const native = this.#native
     const options = { ...BYTES, snapshot }
@@ -260,13 +266,17 @@ function isFound (keys: readonly Data[], since: Finding): boolean {
   return false
 }
 
-/** In classic-level, `gte` and `lte` override `gt` and `lt`. */
+/**
+ * Returns inclusive bounds that cover an iterator's range. As in classic-level, `gte` and `lte` override `gt` and `lt`.
+ */
 function rangeOf ({ gte, gt, lte, lt }: PrivateRangeOptions): ByteRange {
   const [from, to] = [gte ?? gt, lte ?? lt]
   return { ...from != null && { gte: bufferOf(from) }, ...to != null && { lte: bufferOf(to) } }
 }
 
-/** classic-level would use a closed snapshot's freed memory, so substitute one that makes reads fail. */
+/**
+ * Replaces a closed snapshot in `options` with a stub that makes reads fail. classic-level would use its freed memory.
+ */
 function withoutClosedSnapshot (options: PrivateRangeOptions): PrivateRangeOptions {
   const snapshot = options.snapshot as AbstractSnapshot
   try {

@@ -4,7 +4,10 @@
  */
 import type { PrivateLevel } from '../../database/private-api.ts'
 
-/** Watches classic-level's native handle, which each of its methods reads. Until one does, LevelDB is still open. */
+/**
+ * Detects whether LevelDB may have closed, by watching accesses to classic-level's native handle. Closing needs that
+ * handle, so without an access it is still open.
+ */
 export function watchNativeCalls (root: PrivateLevel): { readonly mayHaveClosed: boolean, stop (): void } {
   // The first such symbol is classic-level's, since its constructor runs before that of a subclass.
   const key = Object.getOwnPropertySymbols(root).find(symbol => symbol.description === 'context')
@@ -19,7 +22,10 @@ export function watchNativeCalls (root: PrivateLevel): { readonly mayHaveClosed:
   return calls
 }
 
-/** Makes the running `close()` reject after the status has become 'closed'. Only a listener can do that. */
+/**
+ * Makes the pending `db.close()` reject, but with the status 'closed'. Only throwing from a 'closed' listener can do
+ * that.
+ */
 export function rejectOnceClosed (root: PrivateLevel, cause: unknown): void {
   if (root.status !== 'closing') return
   const reject = (): never => {

@@ -8,7 +8,10 @@ import { unanswerableError } from './snapshot-view.ts'
 // The public types have neither the private options of the constructor nor the private methods.
 const Base = AbstractIterator as unknown as new (db: object, options: PrivateRangeOptions) => object
 
-/** An iterator without the deleted keys that LevelDB has brought back. Made only for a range that may have one. */
+/**
+ * An iterator that skips deleted keys whose old values a split has made visible again. Used only for ranges that may
+ * have one.
+ */
 export class FilteredIterator extends Base implements NativeIterator {
   readonly #inner: NativeIterator
   readonly #answers: Promise<ReadonlyMap<string, Answer> | null>

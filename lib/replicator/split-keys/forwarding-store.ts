@@ -17,7 +17,7 @@ export class ForwardingStore {
   readonly #location: string
   readonly #properties: OwnProperties
   readonly #native: NativeStore
-  /** Null before `add()`, and after `stop()`. */
+  /** The replicated key prefix to guard; null before `add()`, and after `stop()`. */
   #part: CheckedPart | null = null
   #hasSeenOpening = false
   #attached: { readonly guard: SplitKeyGuard, readonly part: CheckedPart, readonly inner: PrivateLevel } | null = null

@@ -9,12 +9,12 @@ import { BYTES, idOf, isSameValue, keyOf } from './native-store.ts'
 import type { Answer, SnapshotView } from './snapshot-view.ts'
 import { answerOf } from './snapshot-view.ts'
 
-/** The most keys per round, which blocks writes and holds their values in memory. */
+/** The most keys that are rewritten in one batch. Meanwhile other writes wait, and the values are held in memory. */
 const ROUND_KEYS_MAX = 16
 
 /**
- * A linked list of detected split keys. Each read keeps the tail from when it began, so older items are garbage
- * collected.
+ * An item in the linked list of detected split keys. A read remembers the list's tail when it begins, to see which keys
+ * are found meanwhile. Older items are garbage collected.
  */
 export interface Finding {
   readonly id: string
@@ -46,10 +46,13 @@ interface KeyState {
  * Other writes wait during the rewrite. See `spec/leveldb.md`, "Split keys".
  */
 export class Healer {
-  /** The keys to heal, by `idOf()`, with their splits. The list is empty for a key found by comparing reads. */
+  /**
+   * The keys to heal, by `idOf()`, each with its splits from the MANIFEST. A key found otherwise, as by `StoreCheck`,
+   * has none.
+   */
   readonly pending = new Map<string, readonly Split[]>()
   lastFinding: Finding = { id: '', next: null }
-  /** Set while writes have to wait. Never rejects. */
+  /** While keys are being rewritten, a promise that other writes must wait for; else null. Never rejects. */
   holdsWrites: Promise<unknown> | null = null
   /** The promise of `heal()`, until it settles. */
   running: Promise<void> | null = null
@@ -65,13 +68,15 @@ export class Healer {
     this.lastFinding = this.lastFinding.next = { id, next: null }
   }
 
-  /** Whether LevelDB may already answer wrongly for this key. */
+  /**
+   * Whether this key awaits healing, and an old version may already lie above its newest, so that LevelDB misreads it.
+   */
   isDisplaced (id: string): boolean {
     const splits = this.pending.get(id)
     return splits !== undefined && (splits.length === 0 || !splits.every(split => this.#host.tail.isInPlace(split)))
   }
 
-  /** The present value of a pending key, read synchronously from LevelDB's files. */
+  /** The correct current value of a key that awaits healing, read synchronously from LevelDB's files. */
   valueOf (id: string): Value {
     const newest = this.#host.versions.newest(keyOf(id))
     const isOverwritten = ({ sequence }: Version): boolean =>
@@ -79,7 +84,9 @@ export class Healer {
     return newest === undefined || isOverwritten(newest) ? undefined : newest.value ?? undefined
   }
 
-  /** Resolves when no key is pending. After a failure, the keys stay pending for the next call. */
+  /**
+   * Rewrites all keys in `pending`, and resolves when none is left. After a failure, the rest stay for the next call.
+   */
   heal (): Promise<void> {
     this.running ??= this.#healAll()
     return this.running
@@ -159,7 +166,10 @@ export class Healer {
     return { value: present === 'absent' ? undefined : seen[0], answers: inViews }
   }
 
-  /** Returns matching results of `#seek()` and `#obsoleteVersions()`, retrying if a compaction changes the latter. */
+  /**
+   * Reads a key's values through iterators, and its obsolete versions from the tables. Retries if a compaction changes
+   * those versions meanwhile.
+   */
   async #seekWithObsolete (
     id: string, views: readonly SnapshotView[]
   ): Promise<{ seen: Value[], obsolete: Version[] }> {

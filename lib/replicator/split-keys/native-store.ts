@@ -31,9 +31,9 @@ interface Methods extends PointApi, Pick<PrivateLevel, '_batch' | '_open' | '_cl
 
 export const BYTES = { keyEncoding: 'buffer', valueEncoding: 'buffer', fillCache: false } as const
 
-/** A snapshot with this owner is not closed with the database. */
+/** Snapshot options with a dummy owner, so that closing the database does not close the snapshot. */
 const UNOWNED = { owner: { attachResource () {}, detachResource () {} } }
-/** Sorts after all user keys. */
+/** A key beyond all user keys, so that compacting it moves no data. */
 const BEYOND = new Uint8Array(64).fill(0xff)
 const CHUNK_BYTES = 256 * 1024
 /** The most concurrent seeks. Each takes a pool thread and an iterator. */
@@ -69,10 +69,13 @@ export function withMethod<Result> (prototype: object, name: string, method: unk
   }
 }
 
-/** The methods of a LevelDB database as they were before they were guarded. */
+/** Gives the split-key guard access to a LevelDB database's methods without the guard's own wrappers. */
 export class NativeStore {
   readonly root: PrivateLevel
-  /** The methods for the program's calls. A subclass or a patch may transform keys and values in them. */
+  /**
+   * The database's methods, including overrides by a subclass or patch, which may transform keys and values. Used for
+   * the program's calls.
+   */
   readonly call: Methods
   /** classic-level's own methods, which take and give the bytes of the files. Checks and healing use only these. */
   readonly raw: Methods
@@ -141,12 +144,12 @@ export class NativeStore {
     }
   }
 
-  /** A snapshot that only its caller closes. */
+  /** Takes a snapshot that the caller must close: closing the database does not. */
   snapshot (methods = this.call): NativeSnapshot {
     return methods._snapshot(UNOWNED)
   }
 
-  /** An iterator that only its caller closes. */
+  /** Creates an iterator that the caller must close: closing the database does not. */
   iterator (methods: Methods, options: PrivateRangeOptions): NativeIterator {
     const db = this.root as unknown as AnyLevel
     // An override may rely on every option that abstract-level passes.
@@ -161,7 +164,7 @@ export class NativeStore {
     return iterator
   }
 
-  /** The first entries of a range. Empty at its end. */
+  /** Reads up to `limit` entries from the start of a range. Only an empty result means that there are no more. */
   async entries (methods: Methods, range: ByteRange, limit: number, options: PrivateOptions): Promise<Entry[]> {
     const iterator =
       this.iterator(methods, { ...options, ...range, reverse: false, limit, highWaterMarkBytes: CHUNK_BYTES })
@@ -186,7 +189,7 @@ export class NativeStore {
     return values
   }
 
-  /** Resolves when the compaction that is running has ended. The database's `status` must be 'open'. */
+  /** Waits for any running compaction, by compacting an empty range. The database's `status` must be 'open'. */
   compactNothing (): Promise<void> {
     return this.raw.compactRange(BEYOND, BEYOND, BYTES)
   }

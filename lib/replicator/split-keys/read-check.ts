@@ -7,7 +7,7 @@ import type { NativeStore, StoredValue } from './native-store.ts'
 import { bufferOf, BYTES, isSameValue } from './native-store.ts'
 import type { SnapshotView } from './snapshot-view.ts'
 
-/** A slice of the key space ends after this many tables. */
+/** Keys are checked in slices, each spanning about this many LevelDB tables. */
 const SLICE_TABLES = 8
 const CHUNK_KEYS = 1000
 /** The table bytes read synchronously in one turn of the event loop. */
@@ -22,10 +22,10 @@ export interface ReadCheckHost {
   isCorrected (key: Uint8Array, view: SnapshotView): boolean
 }
 
-/** A key that `get()` reads differently, and its value according to iterators. */
+/** A key on which `get()` and iterators disagree, with the iterators' value. */
 export type Misread = [key: Uint8Array, value: StoredValue]
 
-/** Both bounds are included. */
+/** A key range that is checked in one step. Both bounds are inclusive. */
 export interface Slice {
   readonly gte: Uint8Array
   readonly lte: Uint8Array
@@ -52,7 +52,7 @@ export async function * misreadKeys (
   yield * compareEntries(host, slice, prefix, pace)
 }
 
-/** Checks `get()` for the keys that iterators return. */
+/** Iterates over a slice, and yields the entries for which `get()` gives a different result. */
 async function * compareEntries (
   host: ReadCheckHost, { gte, lte }: Slice, prefix: Uint8Array, pace: Throttle
 ): AsyncGenerator<Misread[]> {

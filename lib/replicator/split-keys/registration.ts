@@ -17,12 +17,15 @@ export interface RegistrationHost {
 /** One replicator's use of the `SplitKeyGuard` of its root database. */
 export interface GuardRegistration {
   start (interception: Interception): void
-  /** Resolves when `uninstall()` is safe. `purges` also deletes the `checked` marker. */
+  /**
+   * Stops checking and healing, and resolves when `uninstall()` is safe. `purges` also deletes the file with the
+   * check's progress.
+   */
   stop (purges?: boolean): Promise<void>
   uninstall (): void
 }
 
-/** Returns null for a store that needs no guard. */
+/** Guards a replicator's database against split keys. Returns null for a store other than LevelDB. */
 export function registerWithGuard (db: AnyLevel, { warn, onReadError }: RegistrationHost): GuardRegistration | null {
   const location = levelDbLocationOf(db)
   if (location === null) return null

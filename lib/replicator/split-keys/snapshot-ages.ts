@@ -1,4 +1,4 @@
-/** The snapshots that were taken after the same number of writes had ended. */
+/** The snapshots taken when exactly `writes` writes had finished. `open` counts those still open. */
 export interface Generation {
   readonly writes: number
   open: number
@@ -17,9 +17,12 @@ export class SnapshotAges {
   #begun = 0
   #ended = 0
   #newest: Generation = { writes: 0, open: 0 }
-  /** The generations with an open snapshot, plus the newest one; oldest first. */
+  /**
+   * The snapshots, grouped by the write count at which they were taken, oldest first. Empty groups are dropped, except
+   * the newest.
+   */
   readonly #generations = new Set([this.#newest])
-  /** The newest generation of snapshots that may have been open when a compaction began; null if none. */
+  /** Snapshots taken after at most `writes` writes may have been open when a compaction began. Null if none were. */
   #exposed: { readonly writes: number } | null = null
   #hasUnknown = false
 
@@ -60,8 +63,8 @@ export class SnapshotAges {
   }
 
   /**
-   * Called when the MANIFEST has grown. LevelDB runs one compaction at a time, so once any has finished, none that
-   * began under an already closed snapshot is still running.
+   * Called when the MANIFEST has grown, which may mean that a compaction begins. `isCompaction`: one has finished.
+   * LevelDB runs one at a time, so none that began under an already closed snapshot is then still running.
    */
   onRecord (isCompaction: boolean): void {
     if (isCompaction) this.onCompactionEnded(this.exposure)
@@ -70,8 +73,8 @@ export class SnapshotAges {
   }
 
   /**
-   * Clears `exposure`, a value from the getter of that name. Before calling this, wait for any compaction that was
-   * running when the getter was read, and then read the MANIFEST again.
+   * Records that no compaction is running any more for the closed snapshots of `exposure`. Callers first read the
+   * getter `exposure`, then wait for any running compaction, and then reread the MANIFEST.
    */
   onCompactionEnded (exposure: object | null): void {
     if (this.#exposed === exposure) this.#exposed = null

@@ -2,12 +2,15 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { NativeSnapshot } from './native-store.ts'
 
-/** A longer value is not kept in memory, since a snapshot can meet any number of split keys. */
+/**
+ * The longest value of a split key that a snapshot keeps in memory, since it can have any number of them. Of longer
+ * ones, it keeps a checksum.
+ */
 const VALUE_BYTES_MAX = 16 * 1024
 
 /**
  * A split key's correct state in one snapshot: its value, or the checksum of a long value, which iterators still find.
- * `'unknown'` means that LevelDB has dropped the evidence.
+ * `'unknown'` means that compactions have dropped the versions needed to decide.
  */
 export type Answer = { readonly value: Uint8Array } | { readonly checksum: number } | 'absent' | 'unknown'
 
@@ -24,7 +27,10 @@ export function unanswerableError (): ReplicatorError {
   )
 }
 
-/** An open snapshot, with what it needs to read split keys: rewriting such a key helps only later snapshots. */
+/**
+ * An open snapshot, with the correct values of its split keys. It needs those because rewriting a key fixes only later
+ * snapshots.
+ */
 export class SnapshotView {
   readonly snapshot: NativeSnapshot
   /** False if the snapshot was taken before the store had been checked, so that any `get()` may be wrong. */

@@ -14,12 +14,13 @@ import type { StoreWatch } from './store-watch.ts'
 
 const RETRY_MS = { first: 1000, max: 600_000 }
 /**
- * More misread keys in a slice are implausible: it has eight tables, and a compaction splits at most one key per table.
+ * The check gives up if more keys than this are misread in one slice of eight tables. Splits cannot explain that: a
+ * compaction splits at most one key per table.
  */
 const MISREAD_KEYS_MAX = 32
 
 export interface CheckedPart {
-  /** Empty, or the prefix of a replicated sublevel. */
+  /** The key prefix of the replicated sublevel; empty for a whole database. */
   readonly prefix: Uint8Array
   /** The directory of the node that replicates this prefix, where the check's progress is stored. */
   readonly directory: string
@@ -43,7 +44,10 @@ export class StoreCheck {
   /** The first key that is not checked; null if all are. */
   #next: Uint8Array | null
 
-  /** `earlier`: the tables at the previous opening, if all splits since then are known. */
+  /**
+   * Starts the check. `earlier` describes the tables at the previous opening; null unless all splits since then are
+   * known.
+   */
   constructor (
     part: CheckedPart, watch: StoreWatch, native: NativeStore, location: string, earlier: TablesSummary | null
   ) {
@@ -59,7 +63,10 @@ export class StoreCheck {
     this.ended = this.#run()
   }
 
-  /** Compares `get()` with iterators for all keys, and heals those that differ. The tables must have been checked. */
+  /**
+   * Compares `get()` with iterators for all keys, and heals those that differ. Check the tables for damage first, which
+   * could crash LevelDB.
+   */
   async compare (pace: Throttle): Promise<void> {
     await this.#compareFrom(this.#part.prefix, (_, compare) => compare(pace))
   }
@@ -115,7 +122,10 @@ export class StoreCheck {
     if (isComplete) this.#next = null
   }
 
-  /** Calls `step` for each slice from `from` on. Stops with false if one has implausibly many misread keys. */
+  /**
+   * Divides the keys from `from` on into slices, and calls `step` for each, with a function that checks and heals it.
+   * Stops with false if `step` returns false.
+   */
   async #compareFrom (
     from: Uint8Array, step: (slice: Slice, compare: (pace: Throttle) => Promise<boolean>) => Promise<boolean>
   ): Promise<boolean> {

@@ -6,7 +6,10 @@ import { bufferOf, BYTES, idOf, isSameValue, valueOf } from './native-store.ts'
 import { unanswerableError } from './snapshot-view.ts'
 import type { StoreWatch } from './store-watch.ts'
 
-/** `_getSync()`, with the right result for a split key or an error. It cannot wait for a healing, so it reads files. */
+/**
+ * Like `_getSync()`, but returns a split key's correct value, or throws if that is unknown. It cannot wait for the
+ * key's rewrite, so it reads LevelDB's files itself.
+ */
 export function readSync (
   native: NativeStore, watch: StoreWatch, key: Data, options: PrivateOptions
 ): Data | undefined {

@@ -3,20 +3,23 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Call } from './call.ts'
 import type { Progress } from './deadline.ts'
 
-/** The concurrency limit that all bursts with waiting calls share. */
+/** The limit on concurrent transactions, divided among the bursts (see `Burst`) that have queued calls. */
 const RUNNING_MAX = 512
-/** The concurrency that each burst is guaranteed. */
+/** Each `Burst` may run at least this many transactions concurrently. */
 const RUNNING_MIN = 32
-/** A function running this long frees its slot, since it may be waiting for a queued call. */
+/**
+ * A transaction function that runs this long stops counting towards the concurrency limit, since it may be waiting for
+ * a queued call.
+ */
 const SLOW_MS = 100
 
-/** The calls of one turn of the event loop. */
+/** The `transaction()` calls made in one turn of the event loop, which share a queue and a concurrency limit. */
 interface Burst extends Progress {
   readonly running: Set<Call>
   /** The queued calls, from index `next` on, with their start callbacks. Null once started or ended. */
   readonly waiting: Array<readonly [Call, () => void] | null>
   next: number
-  /** The running calls whose function is slow, as of the last check. */
+  /** The calls whose function had run for over `SLOW_MS` at the last check. They do not count towards the limit. */
   readonly slow: Set<Call>
   /** When a call of this burst last finished before its deadline. */
   endedAt: number
@@ -28,8 +31,8 @@ function backlogFullError (count: number): ReplicatorError {
 }
 
 /**
- * Starts a large burst of transactions a few hundred at a time. All at once, they would share the machine until all
- * time out. Each burst has a window of its own, so a call from elsewhere does not wait behind it.
+ * Starts a large burst of transactions a few hundred at a time. Started together, they would compete until all time
+ * out. Each burst has its own queue, so unrelated calls do not wait behind it.
  */
 export class Backlog {
   readonly #env: Environment
@@ -67,7 +70,10 @@ export class Backlog {
     }
   }
 
-  /** Like `run()`, but while `work` runs, progress of `#ahead` extends the call's default timeout. */
+  /**
+   * Like `run()`, but the call's default timeout keeps being extended while earlier work, such as a client's writes,
+   * makes progress.
+   */
   runBehind<Result> (call: Call, work: () => Promise<Result>): Promise<Result> {
     return this.run(call, () => {
       call.waitBehind(this.#ahead)

@@ -34,19 +34,28 @@ export const transactionOptions = {
 /** An internal option: reject with `contendedError()` instead of queueing for a retry. */
 export const ONCE = Symbol.for('quorum-level.once')
 
-/** An internal option: the attempts already made elsewhere, so that the call claims its keys sooner. */
+/**
+ * An internal option: the number of attempts already made elsewhere. They count towards the threshold at which a call
+ * reserves its keys at the coordinator.
+ */
 export const EARLIER_RUNS = Symbol.for('quorum-level.earlier-runs')
 
 /** An internal option: a client does not trace this transaction, because the calls that it serves are traced. */
 export const UNTRACED = Symbol.for('quorum-level.untraced')
 
-/** An internal option: the transaction is an adapter's own, and its function waits for no code of the application. */
+/**
+ * An internal option for the transactions of store adapters and job lease renewals. Their functions never wait for
+ * application code, so they get a separate `Backlog`.
+ */
 export const OF_ADAPTER = Symbol.for('quorum-level.of-adapter')
 
 /** An internal option: the transaction renews a lease, so on a client it overtakes earlier writes and their uploads. */
 export const RENEWAL = Symbol.for('quorum-level.renewal')
 
-/** A first attempt throws this to commit nothing, and queue for the keys that it has read and written. */
+/**
+ * A transaction function throws this on its first attempt to commit nothing, and be retried in the `Lane` for the keys
+ * that it has used.
+ */
 export class TurnRequest extends Error {
   /** The expected duration of the next attempt. */
   readonly runMs: number
@@ -61,18 +70,26 @@ export function contendedError (): ReplicatorError {
   return new ReplicatorError(codes.conflict, 'The transaction had one attempt', { outcome: 'aborted' })
 }
 
-/** Calls may share a deadline that differs from their own by at most this fraction of their time. */
+/**
+ * The fraction of a call's time limit by which its deadline may shift, so that calls batched together can share one.
+ */
 export const DEADLINE_SHARE = 0.05
-/** How long a group of contending calls accepts more, before it yields the keys to others. */
+/**
+ * How long contending transactions are added to one commit, before others get a turn at their keys. Clients with slow
+ * round trips take longer.
+ */
 export const SLICE_MS = 100
-/** A function may take twice as long as its last attempt, plus this, before its group continues without it. */
+/**
+ * A retried transaction function may take twice as long as last time, plus this, before the calls queued with it
+ * continue without it.
+ */
 export const GRACE_MS = 50
-/** Caps the wait for one function, as a fraction of the default timeout. */
+/** The longest that queued transactions wait for another's function, as a fraction of the default timeout. */
 const WAIT_SHARE_MAX = 0.75
 
 const readOptions = optionsOf<TransactionOptions>('any argument')(transactionOptions)
 
-/** A queue of more calls than this is a backlog. */
+/** A queue of more calls than this counts as a backlog, whose progress extends their timeouts. See `QueueProgress`. */
 export const BACKLOG_MIN = 32
 
 /**
@@ -105,9 +122,9 @@ export class Call implements TimeLimit {
   readonly calledAt: number
   /** When the call times out, by `env.now()`. */
   deadline: number
-  /** See `ONCE`. */
+  /** Whether a conflict rejects the call instead of retrying it. See `ONCE`. */
   readonly isOnce: boolean
-  /** See `OF_ADAPTER`. */
+  /** Whether the call's function never waits for application code. See `OF_ADAPTER`. */
   readonly isOfAdapter: boolean
   attempts: number
   /** The duration of the last attempt. */
@@ -120,15 +137,21 @@ export class Call implements TimeLimit {
   context: Context = fn => fn()
   /** Whether the log already has this idempotency key, so that the function is skipped. */
   isRepeated = false
-  /** Whether a conflict of this call is in the log, so that retries see all writes acknowledged before the call. */
+  /**
+   * Whether a commit of this call was refused as a conflict. The refusal went through the log, so retries see all
+   * writes acknowledged before the call.
+   */
   hasLoggedConflict = false
-  /** Created lazily, since most functions never use their signal. */
+  /** The controller of `tx.signal`. Created lazily, since most functions never use it. */
   #controller: AbortController | null = null
   /** The error that has ended the call, such as a timeout or abort. */
   #interruption: Error | null = null
   #interrupt: ((error: Error) => void) | null = null
   #conflicts = 0
-  /** The health check created at the last conflict. */
+  /**
+   * Checks whether the cluster has stayed healthy since the last conflict. If so, a timeout is reported as
+   * LEVEL_CONFLICT.
+   */
   #hasStayedHealthy: HealthCheck | null = null
   readonly #timer: DeadlineTimer
   readonly #waitingFor: () => string
@@ -161,7 +184,7 @@ export class Call implements TimeLimit {
       })
   }
 
-  /** Backs `tx.signal`. */
+  /** The signal that the function gets as `tx.signal`. It aborts when the call is interrupted. */
   get signal (): AbortSignal {
     if (this.#controller === null) {
       this.#controller = new AbortController()

@@ -16,7 +16,10 @@ interface Entry {
   deadline: number
 }
 
-/** These errors may be due to one attempt, or to the group's size, so each call retries alone. */
+/**
+ * If a shared commit fails with one of these codes, each call retries alone: one attempt, or their combined size, may
+ * be the cause.
+ */
 const retryAloneCodes = new Set<unknown>([codes.tooLarge, codes.notSupported, codes.timeout])
 
 /**
@@ -68,7 +71,10 @@ function toEntries (
   return { entries, free }
 }
 
-/** Whether an observer's write may have read data older than its call. */
+/**
+ * Whether the attempt called a write on an observer, whose snapshot may be outdated. The coordinator must then validate
+ * its reads, even if it wrote nothing.
+ */
 function isStaleWrite ({ isObserver }: TransactionsHost, { view, call }: TransactionRun): boolean {
   const isWrite = view.isWrite || view.isEnsuring
   return isObserver === true && isWrite && call.idempotencyKey === '' && !call.hasLoggedConflict

@@ -6,7 +6,7 @@
 import type { Environment, Timer } from '../../base/env.ts'
 import { assert } from '../../base/errors.ts'
 
-/** Work that calls wait behind. */
+/** Earlier work, such as a queue, whose progress extends the default timeouts of the calls that wait for it. */
 export interface Progress {
   /** When part of the work last finished before its deadline. */
   readonly progressAt: number
@@ -20,7 +20,10 @@ export interface TimeLimit {
   deadline: number
 }
 
-/** When a call that waits behind `ahead` times out, if that makes no further progress. */
+/**
+ * Returns the deadline of a call that waits for `ahead`. A default timeout restarts at the last progress of `ahead`; an
+ * explicit one does not.
+ */
 export function deadlineBehind ({ timeoutMs, hasOwnTimeout, deadline }: TimeLimit, ahead: Progress): number {
   assert(timeoutMs > 0, 'a call has a positive timeout')
   const extended = ahead.progressAt + timeoutMs
@@ -71,7 +74,7 @@ export class DeadlineTimer {
     }, delayMs)
   }
 
-  /** Returns whether the deadline has moved. */
+  /** Extends the deadline and resets the timer if the awaited work has progressed. Returns whether it did. */
   #extend (): boolean {
     const limit = this.#limit
     assert(limit.deadline >= this.#deadline, 'a deadline never moves to an earlier time')

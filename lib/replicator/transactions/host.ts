@@ -167,7 +167,10 @@ export function transactionsOf (
   })
 }
 
-/** Returns the history id at the applied position. Before the log has one, `NO_LINE` makes the transaction retry. */
+/**
+ * Returns the id of the log's history at the applied position. Until there is one, returns `NO_LINE`, which makes the
+ * transaction retry.
+ */
 function lineOf (core: Core | null): string {
   return (core && lineAt(core.lineageApplied, core.applied)) ?? NO_LINE
 }

@@ -12,7 +12,10 @@ export interface Waiting {
   readonly call: Call
   /** The call's order in the queue, from `LaneHost.next()`; lowest first. */
   age: number
-  /** The value of `LaneHost.next()` when the call last entered a lane. */
+  /**
+   * A sequence number taken when the call last entered a lane. It shows whether the call arrived after a snapshot or
+   * claim was requested.
+   */
   entered: number
   /** The keys that the last attempt read and wrote. */
   footprint: Footprint
@@ -25,13 +28,13 @@ export interface LaneHost {
   tripMs: number
   /** Returns an increasing sequence number. */
   next (): number
-  /** Makes one attempt outside all lanes. Returns the attempt if it needs a retry. */
+  /** Runs and commits one attempt without queueing. Returns the call's result, or the attempt if it needs a retry. */
   runAlone (call: Call, isFirst: boolean): Promise<CallResult | TransactionRun>
   /** Queues a call in the lane for the keys that `run` has touched. */
   enter (waiting: Waiting, run: TransactionRun): void
 }
 
-/** After this many attempts, a call claims its keys before retrying. */
+/** After this many attempts, a call reserves (claims) its keys at the coordinator before retrying. */
 const OPTIMISTIC_ATTEMPTS = 4
 const POLL_MS_MAX = 20
 const [GROUP_MIN, GROUP_MAX] = [64, 1000]
@@ -43,11 +46,14 @@ const [GROUP_MIN, GROUP_MAX] = [64, 1000]
  */
 export class Lane {
   /**
-   * The keys of all queued and running calls, and those that the last group contended for. While the queue is long, it
-   * may also include the keys of calls that have left.
+   * The keys that send a transaction to this lane: those of its queued and running calls, and those that its last group
+   * contended for. While the queue is long, keys of finished calls may remain.
    */
   footprint = new Footprint()
-  /** When the lane became idle; -Infinity if its last group had at most one call, and null while busy. */
+  /**
+   * When the lane became idle; null while busy. -Infinity, so that it is dropped without delay, if its last commit had
+   * at most one call.
+   */
   idleSince: number | null = -Infinity
   readonly #lanes: LaneHost
   readonly #host: TransactionsHost
@@ -106,8 +112,8 @@ export class Lane {
   }
 
   /**
-   * Polls until the coordinator grants the lane's claim. Returns a sequence number: calls with a higher `entered` were
-   * queued after the claim was requested.
+   * Polls until the coordinator reserves the queued calls' keys for this lane. Returns a sequence number: calls with a
+   * higher `entered` were queued after that request.
    */
   async #awaitClaim (): Promise<number> {
     const { env } = this.#host
@@ -122,7 +128,10 @@ export class Lane {
     }
   }
 
-  /** Runs and commits one group. Returns how many calls ran, and how many need no retry. */
+  /**
+   * Runs the next queued calls on one snapshot, and commits them together. Returns how many ran, and how many need no
+   * retry.
+   */
   async #round (claimed: number | null): Promise<[runs: number, ended: number]> {
     const [first] = this.#queue
     if (first === undefined) return [0, 0]
@@ -143,7 +152,10 @@ export class Lane {
     return [group.size, ended]
   }
 
-  /** Runs calls until the group is full. `apart` collects the completions of calls that ran but finish separately. */
+  /**
+   * Runs queued calls in order, adding their attempts to `group` until it is full. Slow, interrupted or already
+   * committed calls finish separately: `apart` collects their promises.
+   */
   async #fill (
     group: Map<TransactionRun, Waiting>, apart: Array<Promise<unknown>>, state: ReadSnapshot, claimed: number | null
   ): Promise<void> {
@@ -193,8 +205,8 @@ export class Lane {
   }
 
   /**
-   * Finishes a call outside its group; a retry goes to the back of the queue. `state` is null if the attempt may have
-   * seen uncommitted writes.
+   * Finishes an attempt that was left out of the shared commit; a retry goes to the back of the queue. A null `state`
+   * discards the attempt, which may have seen uncommitted writes.
    */
   async #finishApart (
     waiting: Waiting, run: TransactionRun, state: ReadSnapshot | null, excusedMs: number

@@ -12,7 +12,10 @@ export class OutageTimer {
   readonly #env: Environment
   readonly #pending = new Set<{ readonly deadline: number }>()
   readonly #changed: Conditions
-  /** When the wait for an answer began; Infinity if none is due. A timed-out request stays unanswered. */
+  /**
+   * Since when requests have gone unanswered; Infinity if none is outstanding. A timed-out request counts as
+   * outstanding.
+   */
   #since = Infinity
   #answeredAt = -Infinity
 

@@ -20,11 +20,11 @@ import { Transaction } from './transaction.ts'
 
 /** The database state that a transaction reads, with its log position. */
 export interface ReadSnapshot {
-  /** Null if the store has no snapshots. Reads may then be newer, and inconsistent. */
+  /** The store's snapshot; null if it supports none. Reads may then see later writes, and be inconsistent. */
   readonly snapshot: AbstractSnapshot | null
   /** The committed writes that belong to this state, and may be missing from the snapshot. */
   readonly overlay: Overlay | null
-  /** The history id at `position`. */
+  /** Identifies the log's history up to `position`. See `replicator.lineage()`. */
   readonly line: string
   readonly position: number
   /** Whether the snapshot is still known to include every acknowledged write. */
@@ -40,12 +40,15 @@ export interface TransactionsHost {
   readonly env: Environment
   readonly timeoutMs: number
   readonly writeBytesMax: number
-  /** The most calls that wait for their start. */
+  /** The most transactions that may be queued before their first attempt. */
   readonly backlogMax: number
   readonly heapBudget?: (() => HeapBudget) | undefined
   /** The key prefix that an observer replicates; null for all data. */
   readonly part: ReplicatedPrefix | null
-  /** An observer's snapshots may lack acknowledged writes, unless the call has an idempotency key. */
+  /**
+   * Whether this node is an observer, whose snapshots may lack acknowledged writes unless the call has an idempotency
+   * key.
+   */
   readonly isObserver?: boolean
   /**
    * Waits until this node has all acknowledged writes, or returns null if no wait is needed. Call `takeSnapshot()` in
@@ -53,7 +56,7 @@ export interface TransactionsHost {
    */
   sync (isKeyed: boolean): Promise<void> | null
   takeSnapshot (): ReadSnapshot
-  /** Only an observer needs this: see `Node.startsOffline()`. */
+  /** Resolves with true if the node cannot make its first connection to a peer in time. Only observers use this. */
   startsOffline? (timeoutMs: number): Promise<boolean>
   /** Whether the log already has a write with this idempotency key. */
   hasKey (idempotencyKey: string): boolean
@@ -62,9 +65,15 @@ export interface TransactionsHost {
   healthCheck (): HealthCheck
   /** Rejects with LEVEL_CONFLICT if the reads are stale. Resolves with true if the idempotency key was already used. */
   submit (operations: readonly Operation[], idempotencyKey: string, reads: ReadSet, deadline: number): Promise<boolean>
-  /** Returns 1, 2, 3, … to number the entries that must commit consecutively. */
+  /**
+   * Returns 1, 2, 3, … to number the log entries of a shared commit, each of which may commit only directly after the
+   * previous one.
+   */
   nextLink (): number
-  /** Claims keys for `claimMs`. Resolves with false if an older claim is in the way. Never rejects. */
+  /**
+   * Reserves keys at the coordinator for `claimMs`. Resolves with false if an older reservation overlaps them. Never
+   * rejects.
+   */
   probe (footprint: Footprint, claimMs: number, deadline: number): Promise<boolean>
 }
 
@@ -92,7 +101,7 @@ export class TransactionRun {
   readonly view: TransactionView
   /** Resolves when the function returns or throws; rejects if the call is interrupted first. */
   readonly done: Promise<void>
-  /** Valid once `done` has resolved. */
+  /** The function's return value or error. Valid once `done` has resolved. */
   result: CallResult = { value: undefined }
   readonly #tx: Transaction
   readonly #env: Environment

@@ -9,9 +9,12 @@ import type { CallResult, TransactionsHost } from './run.ts'
 import { begin, TransactionRun } from './run.ts'
 import type { Transaction } from './transaction.ts'
 
-/** How long an idle lane keeps queueing new calls, since contended keys are soon wanted again. */
+/**
+ * How long an idle `Lane` is kept, so that new calls on its keys still queue there. Contended keys are soon wanted
+ * again.
+ */
 const LINGER_MS = 50
-/** Beyond this, calls that do not contend with each other share a lane. */
+/** The most lanes (retry queues). Beyond this, calls that do not contend with each other share one. */
 const LANES_MAX = 128
 
 /**
@@ -22,7 +25,10 @@ export class Transactions implements LaneHost {
   readonly host: TransactionsHost
   tripMs = 0
   readonly #backlog: Backlog
-  /** Separate, because functions in `#backlog` may be waiting for adapters' calls. */
+  /**
+   * The queue for add-ons' own transactions (`OF_ADAPTER`). It is separate, because functions in `#backlog` may be
+   * waiting for them.
+   */
   readonly #adapterBacklog: Backlog
   /** The calls in progress. */
   readonly #calls = new Set<Call>()
@@ -87,8 +93,8 @@ export class Transactions implements LaneHost {
   }
 
   /**
-   * Lets an observer that starts offline accept the attempt's local result. It first waits for a peer, for half the
-   * call's remaining time, or the default timeout if that is less.
+   * Lets a create-if-missing attempt that wrote nothing succeed from local data, if this observer starts offline. First
+   * waits for a peer, for half the call's remaining time, or the default timeout if that is less.
    */
   async #allowOfflineStart ({ call, view }: TransactionRun): Promise<void> {
     const { host } = this
