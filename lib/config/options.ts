@@ -41,7 +41,8 @@ export interface AutopilotOptions {
    */
   members: number
   /**
-   * A member that has been disconnected for this many milliseconds is removed, once `members` others are live.
+   * A member that has been disconnected for this many milliseconds is removed, once at least `members` other nodes are
+   * live.
    * @defaultValue 600,000
    */
   deadAfterMs?: number | undefined
@@ -50,8 +51,8 @@ export interface AutopilotOptions {
 export interface ReplicatorOptions {
   /**
    * The address at which other nodes connect to this node. Any port may be a string of digits, such as
-   * `process.env.PORT`. `port` alone means `localhost`, which, like `0.0.0.0`, is used only until a peer has seen a
-   * better address.
+   * `process.env.PORT`. With only `port`, the host is `localhost`. That host, like `0.0.0.0`, is used only until a peer
+   * has seen a better address.
    * @defaultValue learned from the peers
    */
   host?: string | undefined
@@ -217,16 +218,16 @@ export interface ReplicatorOptions {
    */
   sublevel?: string | readonly string[] | undefined
   /**
-   * The id of the only cluster that this node may join, as in `stats().cluster`. Its successor after `recover()` counts
-   * too. With this option, the node never founds a cluster.
+   * The id of the only cluster that this node may join, as in `stats().cluster`. The node may also join a cluster that
+   * `recover()` has formed from that cluster. With this option, the node never founds a cluster.
    * @defaultValue any
    */
   cluster?: string | undefined
   /**
    * How many nodes must be present to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or
    * `srv` peers, a node without this option only joins; start exactly this many nodes. With peers given by address, the
-   * option needs `minConsensus` and disables `overwrite`. This many nodes then begin without the missing peers, if they
-   * are a majority and hold no data.
+   * option needs `minConsensus` and disables `overwrite`. Once this many nodes are present, they found the cluster
+   * without the missing peers, if they are a majority and hold no data.
    * @defaultValue all peers
    */
   founders?: number | undefined
@@ -240,7 +241,7 @@ export interface ReplicatorOptions {
   /**
    * How long the node waits while another process holds its directory or its port, for example during a reload. With 0,
    * it fails immediately. See docs/reference/replicator.md#a-directory-or-port-that-is-in-use.
-   * @defaultValue 30,000 for a service, and no wait for a job
+   * @defaultValue 30,000 for a service, and no wait for a batch job
    */
   busyTimeoutMs?: number | undefined
   /**

@@ -27,8 +27,9 @@ export interface PutOptions {
    */
   ephemeral?: boolean | undefined
   /**
-   * Keeps the key's current expiry deadline. If the key has none, it stays permanent, unless you also pass `ttlMs`. If
-   * the deadline has passed at commit, the key is deleted. A put with this option runs as a small transaction.
+   * Keeps the key's current expiry deadline. If the key has none, the put sets `ttlMs` if you pass it, and otherwise
+   * acts as a plain put. If the deadline has passed at commit, the key is deleted. A put with this option runs as a
+   * small transaction.
    */
   keepTtl?: boolean | undefined
 }

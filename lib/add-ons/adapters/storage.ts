@@ -34,8 +34,8 @@ export interface StoreOptions {
    * calls that cannot be served, with LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts,
    * and with `Infinity` all calls do.
    *
-   * Rate limits fail sooner than the other stores, because they run before every request. Sessions and Keyv wait out a
-   * restart as a write would.
+   * Rate limits fail sooner than the other stores, because they run before every request. Sessions and Keyv wait for a
+   * restart to finish, as an ordinary write does.
    * @defaultValue 2,000 for rate limits; else the longest of `writeTimeoutMs`, the store's `timeoutMs` and 2 s
    */
   failFastAfterMs?: number | undefined

@@ -25,8 +25,8 @@ export interface ArchiveOptions {
   keepMs?: number | undefined
   /**
    * Called with each error, but not again while the same error repeats. The archive retries automatically, except after
-   * LEVEL_ARCHIVE_BEHIND. It continues after LEVEL_ARCHIVE_GAP (moments are lost) and LEVEL_ARCHIVE_FORKED (another
-   * cluster writes to the folder). Default: a process warning.
+   * LEVEL_ARCHIVE_BEHIND. It continues after LEVEL_ARCHIVE_GAP (some points in time cannot be restored) and
+   * LEVEL_ARCHIVE_FORKED (another cluster writes to the folder). Default: a process warning.
    */
   onError?: ((error: Error) => void) | undefined
 }

@@ -34,7 +34,10 @@ export interface RestoreRangeOptions extends SourceOptions {
   overwrite?: boolean | undefined
   /** Whether to only count the keys, without writing any. */
   dryRun?: boolean | undefined
-  /** The approximate memory limit for entries. A larger range rereads the logs. Default: 64 MiB. */
+  /**
+   * The approximate memory limit for entries. If the range needs more, the archived logs are read several times.
+   * Default: 64 MiB.
+   */
   memoryBytes?: number | undefined
 }
 

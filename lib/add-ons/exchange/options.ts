@@ -48,9 +48,12 @@ export interface ExchangeOptions<K = any, V = any>
    * @defaultValue 30 days
    */
   keepMs?: number | undefined
-  /** How long other sites keep an ephemeral key without hearing from this one. Default: 60,000. */
+  /** How long other sites keep an ephemeral key after they last heard from this site. Default: 60,000. */
   leaseMs?: number | undefined
-  /** Called once for each error; the exchange retries automatically. Default: the replicator's event `'error'`. */
+  /**
+   * Called once for each new error, not at every retry. The exchange retries automatically. Default: the replicator's
+   * event `'error'`.
+   */
   onError?: ((error: Error) => void) | undefined
 }
 

@@ -39,7 +39,7 @@ export interface LiveOptions {
   secret: string | Uint8Array
   /**
    * A sublevel that records the last mutation of each device. Required for `mutators`. A stream whose range includes
-   * this sublevel causes a `TypeError`. On an eventual node, `live()` throws LEVEL_NOT_SUPPORTED.
+   * this sublevel causes a `TypeError`. On an eventual node, this option makes `live()` throw LEVEL_NOT_SUPPORTED.
    * @defaultValue none
    */
   devices?: AnyLevel | undefined
@@ -51,8 +51,8 @@ export interface LiveOptions {
   mutatorTimeoutMs?: number | undefined
   /**
    * A mutation that keeps failing with database errors for this long, and at least five times, is rejected. An attempt
-   * counts only if the database accepts another write right after it, so an outage rejects nothing. `LEVEL_ABORTED` is
-   * such an error, even from the mutator's own `signal`.
+   * counts only if the database accepts another write right after it, so an outage rejects nothing. `LEVEL_ABORTED`
+   * counts as a database error, even if it comes from the mutator's own `signal`.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined

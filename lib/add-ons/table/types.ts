@@ -148,7 +148,7 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
   /**
    * The description of a strict table's rows, as JSON Schema 2020-12. Only the data tools use it: your program's writes
    * are validated by `schema`.
-   * @defaultValue what the library of `schema` gives through Standard JSON Schema
+   * @defaultValue the description that the `schema` library provides through Standard JSON Schema
    */
   readonly jsonSchema?: object | undefined
   /**
@@ -374,7 +374,7 @@ export interface CheckReport {
   /**
    * Not repaired: the keys of rows whose key or index has a time that is not in the `toISOString()` format, which the
    * data tools use. The check covers the time fields of the stored description: see docs/tables.md#times. At most 100
-   * are listed, and it is absent if there are none.
+   * are listed, and the field is absent if there are none.
    */
   otherTimeForms?: string[]
 }

@@ -35,7 +35,7 @@ export interface MirrorOptions<M extends Mutators = Mutators> {
   /**
    * Called after a 401 or 403, in the tab that has the connection, to renew the credentials. The request is then
    * repeated. Return `false` if the user is logged out; throw if that is unknown, and the page tries again later. The
-   * copy is emptied after `false` or a second refusal, unless the request was a push.
+   * copy is emptied after `false` or a second refusal, unless the request was a POST with mutations.
    */
   renew?: (() => unknown) | undefined
   /**
