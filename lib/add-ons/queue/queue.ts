@@ -282,8 +282,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `change` on an id's dead letters, after the transaction's earlier calls on that id. It may read through
-   * `search` without waiting for calls on other ids, since those cannot change these dead letters.
+   * Runs `change` on an id's dead letters, after the transaction's earlier calls on that id. `change` gets a
+   * draft, `search`, from which it may read immediately: pending calls on other ids cannot affect these dead letters.
    */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>

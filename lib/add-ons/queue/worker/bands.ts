@@ -16,7 +16,7 @@ export interface Choice {
 
 /** A worker's capacity for jobs suspected of causing crashes. */
 export interface SuspectCapacity {
-  /** The mode in which the worker can now take the lock that isolates such jobs: exclusive if possible. */
+  /** The mode in which the worker can now take the lock for running crash suspects: exclusive if possible. */
   readonly lock: SuspectLock
   readonly slots: number
   /** Returns how soon the worker could run the crash suspect with this job key as its only job. */

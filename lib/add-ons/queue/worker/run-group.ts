@@ -99,8 +99,8 @@ export class RunGroup {
   }
 
   /**
-   * Resolves `add()` for the finished runs, without waiting for the slow ones. They are discarded unless they read from
-   * a snapshot on which no read has failed, since a function may have caught that error and continued.
+   * Resolves `add()` for the finished runs, without waiting for the slow ones. Their results are discarded if `tx` has
+   * no snapshot. They are also discarded if a read has failed, since a function may have caught and ignored the error.
    */
   #releaseEarly (tx: Transaction): void {
     if (tx.signal.aborted) return
