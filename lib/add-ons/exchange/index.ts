@@ -30,7 +30,5 @@ export function exchange<T, K = KeyOf<T>, V = ValueOf<T>> (
 ): Exchange<K, V> {
   const kernel = requireKernel(replicator)
   const warnings = new MergeWarnings(kernel.db, message => { kernel.warn(message) })
-  return new Exchange(replicator, options, {}, { folderTransport, onCommit: draft => {
-    warnings.inspect(draft)
-  } })
+  return new Exchange(replicator, options, {}, { folderTransport, onCommit: draft => { warnings.inspect(draft) } })
 }

@@ -5,9 +5,9 @@ import { ownSublevel } from '../../base/own-sublevel.ts'
 import type { Handle, Owner } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 
-type TicketUpdate = { readonly entries: readonly unknown[] } | { readonly changes: ReadonlyArray<{
-  readonly type: string
-}> }
+type TicketUpdate =
+  | { readonly entries: readonly unknown[] }
+  | { readonly changes: ReadonlyArray<{ readonly type: string }> }
 
 export interface Watched {
   readonly db: AnyLevel
