@@ -4,14 +4,14 @@ import type { Environment } from '../../base/env.ts'
 export const SKEW_MS_MAX = 60_000
 
 /**
- * A wall clock that falls back to the replicated log's time when it runs far ahead of that. A fast clock would schedule
- * jobs in the future, where they never count as late. A clock that seems slow is not corrected: it may be right, since
- * log time never goes back.
+ * Gives the wall time, or the replicated log's time if the wall clock is far ahead of the log. A fast clock would
+ * schedule jobs in the future, where they never count as late. A wall clock behind the log is trusted: log time never
+ * goes back, so the log may be the one that is wrong.
  */
 export class QueueClock {
   /**
-   * Called when the wall clock's lead over log time has changed by more than `SKEW_MS_MAX`. A late feed or a suspended
-   * process also appears as such a lead, until the next write arrives.
+   * Called when the skew (how far the wall clock is ahead of log time) changes by more than `SKEW_MS_MAX`. A late feed
+   * or a suspended process also looks like skew, until the next write arrives.
    */
   onSkew = (): void => {}
   readonly #env: Environment

@@ -23,7 +23,7 @@ export interface DeadLetter {
 }
 
 interface Outlived {
-  /** The cursor suffix that marks the id's last successful job. `get()` hides dead letters up to this suffix. */
+  /** When the id last succeeded, in the form of a cursor suffix. `get()` hides dead letters up to this suffix. */
   readonly suffix: string
   /** Whether the id has died again since its last success. */
   readonly hasDiedSince?: boolean
@@ -65,8 +65,8 @@ export async function putDeath (draft: QueueDraft, job: StoredJob, keepMs: numbe
 }
 
 /**
- * Records that a job with this id has succeeded, so that `get()` no longer returns the id's earlier dead letters.
- * Writes nothing if the existing record covers them all.
+ * Records that a job with this id has succeeded, so that `get()` hides the id's earlier dead letters. An existing
+ * record is rewritten only if a job with this id has died since.
  */
 export async function outliveDeaths (draft: QueueDraft, id: string, keepMs: number): Promise<void> {
   const { storage } = draft
@@ -123,7 +123,7 @@ export async function takeDeath (draft: QueueDraft, idOrCursor: string): Promise
   return { ...job, attempts: 0, ...mayHaveOthers && { hasDeaths: true } }
 }
 
-/** Deletes one dead letter. If it was stored under the bare job id, the id's previous one moves to that key. */
+/** Deletes one dead letter. If its key was the job id without a suffix, moves the id's previous dead letter there. */
 async function deleteDeath (draft: QueueDraft, death: DeadLetter): Promise<void> {
   const { storage } = draft
   del(draft, death.key)
@@ -220,8 +220,8 @@ export async function latestAmong (
 }
 
 /**
- * Adds `place` to the keys that may hold an id's latest dead letter. Pass keys in sorted order: only the first or the
- * last can be the latest, so those between are dropped.
+ * Adds the key `place` to the candidates for an id's latest dead letter. Call with keys in sorted order. Only the first
+ * or the last key can hold the latest dead letter, so only these two are kept.
  */
 export function withPlace (places: string[] | undefined, place: string): string[] {
   return [...places?.slice(0, 1) ?? [], place]
@@ -248,8 +248,8 @@ async function * placesById (
 }
 
 /**
- * Reads an id's dead letters in the sublevel `dead`, newest first: up to three, which include the two newest. Only
- * 0.7.0 stores more than one per id there.
+ * Reads up to three of an id's dead letters from the sublevel `dead`, newest first. The two newest are always included.
+ * Only version 0.7.0 stores several dead letters per id in this sublevel.
  */
 async function readLastTwoDeaths (draft: QueueDraft, id: string): Promise<DeadLetter[]> {
   const key = draft.storage.deadPrefix + id

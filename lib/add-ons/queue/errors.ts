@@ -71,7 +71,7 @@ const transient = new Set<unknown>([
   codes.diverged, codes.internal, codes.removed, codes.upgrade, 'LEVEL_DATABASE_NOT_OPEN', 'LEVEL_IO_ERROR'
 ])
 
-/** Whether the error is about the database, and not about what was written. */
+/** Whether the error is a failure of the database, such as a timeout, rather than a rejection of the written data. */
 export function isTransient (error: unknown): boolean {
   const { code, outcome } = (error ?? {}) as Partial<ReplicatorError>
   return outcome === 'unknown' || transient.has(code)
@@ -87,7 +87,10 @@ export function textOf (error: unknown): string {
   }
 }
 
-/** The error and its causes, each with its code and first frames. Undefined if that says no more than `textOf()`. */
+/**
+ * Formats an error and its causes, each with its code and first stack frames. Returns undefined if the result would
+ * only repeat `textOf(error)`.
+ */
 export function stackOf (error: unknown, framesMax = FRAMES_MAX): string | undefined {
   const chain = new Set<any>([error])
   const parts: string[] = []

@@ -10,15 +10,15 @@ import { digitsOf } from './storage.ts'
 /** How many sequence numbers are checked for being free in the round trip that reads a group's last number. */
 const READ_AHEAD = 4
 /**
- * When adding to a non-empty group, a client rounds the range of sequence numbers that it checks up to a multiple of
- * this. Contending adds and retries then mostly read keys that are already cached or prefetched.
+ * For a group that already has jobs, a client looks for free sequence numbers in blocks of this size. Competing adds
+ * and retries then mostly read the same keys, which are already cached or prefetched.
  */
 const CLIENT_BLOCK = 32
 const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
 interface FreeSequences {
-  /** One draft for each call of the transaction that adds to the group. That many numbers are checked together. */
+  /** The drafts of the transaction's calls that add to this group. One sequence number per draft is read ahead. */
   readonly drafts: Set<QueueDraft>
   /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number
@@ -71,7 +71,10 @@ async function firstFree (draft: QueueDraft, group: string, start: number): Prom
   return free.from
 }
 
-/** Stores in `free` a range of unused sequence numbers at or after `start`: ideally one for each call that adds. */
+/**
+ * Finds a range of unused sequence numbers at or after `start`, and stores the range in `free`. Aims for one number per
+ * job that the transaction is adding to the group.
+ */
 async function check (draft: QueueDraft, group: string, start: number, free: FreeSequences): Promise<void> {
   let first = Number.isSafeInteger(start) ? Math.max(1, start) : 1
   for (let wanted = Math.max(1, free.drafts.size); ; wanted *= 2) {

@@ -18,7 +18,10 @@ const EXACT_MAX = 10_000
 const HEAD_MAX = 1000
 /** How many schedules are checked for a late tick. */
 const SCHEDULES_MAX = 1000
-/** The most jobs waiting for their id to become free whose due time is read. Each read downloads a payload. */
+/**
+ * The most successors (jobs that wait for an earlier job with the same id) to read when looking for the oldest due
+ * time. Each read downloads a payload.
+ */
 const SUCCESSORS_MAX = 16
 const SUCCESSOR_PREFIX = '/successor/'
 
@@ -97,8 +100,8 @@ async function earliestTick (storage: Storage, tx: Transaction): Promise<number>
 }
 
 /**
- * Counts dead letters, including older ones with the same job id. Skips ids whose latest dead letter was revived, as
- * `dead()` does, so the count is 0 exactly if that list is empty.
+ * Counts dead letters, including older ones with the same job id. Like `dead()`, skips ids whose latest dead letter was
+ * revived, so the count is 0 exactly when `dead()` is empty.
  */
 async function countDeaths (
   storage: Storage, tx: Transaction, exactMax: number
@@ -184,8 +187,8 @@ async function readDue (storage: Storage, tx: Transaction, place: string): Promi
 }
 
 /**
- * Returns the earliest due time among jobs that wait for another job with the same id, or Infinity. Jobs that wait in
- * that other job's group are not included.
+ * Returns the earliest due time among successors (jobs that wait for an earlier job with the same id), or Infinity.
+ * Skips successors that are in the same group as the earlier job.
  */
 async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: readonly string[]): Promise<number> {
   let ids: string[] = []
@@ -196,8 +199,8 @@ async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: 
 }
 
 /**
- * Sorts ids so that those whose job has been running longest come first. The keys of running jobs contain no start
- * time, so the order of each worker's claims approximates it.
+ * Sorts job ids by running time, longest first. The order is approximate: keys contain no start time, so each job is
+ * ranked by the order in which its worker claimed it.
  */
 async function byAgeOfHolder (
   storage: Storage, tx: Transaction, ids: readonly string[], runningKeys: readonly string[]
@@ -216,7 +219,7 @@ async function byAgeOfHolder (
     .sort((a, b) => a.rank - b.rank).map(({ id }) => id)
 }
 
-/** The due time of a job waiting behind another. Undefined if 0.7.0 added it without a delay. */
+/** The due time of a job that waits for another job. Version 0.7.0 stored this time only for delayed jobs. */
 function dueTimeOf ({ dueAt, dueKey }: StoredJob): number | undefined {
   return dueAt ?? (dueKey === undefined ? undefined : timeOf(dueKey))
 }

@@ -12,8 +12,8 @@ import type { DeadJob } from './types.ts'
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
   /**
-   * The meaning depends on the job's state. Running: the key that it had while waiting. Waiting behind another job: the
-   * time it was added. Dead: the suffix of its cursor. All releases drop the field when the job becomes claimable.
+   * For a running job: the key under which the job waited. For a job blocked by another job: the time when the blocked
+   * job was added. For a dead job: the cursor's suffix. All releases drop the field when a job becomes claimable.
    */
   readonly dueKey: string
   /** When a delayed job is due, while it waits behind another job. */
@@ -27,9 +27,9 @@ interface Bookkeeping {
   readonly excused: number
   /** The number of `onDead` failures. Its presence, even as 0, marks a job whose handler will not run again. */
   readonly onDeadFailures: number
-  /** Set if dead letters with this id may exist. This job's success is then recorded, so that `get()` hides them. */
+  /** Set if the job's id may have dead letters. A success is then recorded, so that `get()` hides the dead letters. */
   readonly hasDeaths: true
-  /** The real job id, if 0.7.0 stored a dead letter's key in `id`. */
+  /** The real job id. Present in dead letters where version 0.7.0 overwrote `id` with the dead letter's key. */
   readonly ownId: string
 }
 
@@ -44,14 +44,14 @@ export const SUSPECT_CRASHES = 2
 /** Separates the job id from the suffix in a dead letter's cursor. */
 export const DEATH_SEPARATOR = '\0death\0'
 /**
- * A key suffix for a job in the plain band that has no attempts left. It is not a field of the job, because 0.6.0 would
- * keep such a field even after reviving the job.
+ * A key suffix for a job in the sublevel `due` that has used all its attempts. The mark is in the key because version
+ * 0.6.0 would keep an unknown field in the value even after reviving the job.
  */
 const DYING_MARK = '~dying'
 
 /**
- * How a job suspected of causing crashes is isolated. `'apart'` may run beside ordinary jobs, while a lock limits which
- * other suspects run. `'alone'` runs as its worker's only job. The value is part of the waiting job's key.
+ * The isolation level of a crash suspect (a job whose workers crashed repeatedly), as stored in its key. An `'apart'`
+ * job may run beside ordinary jobs, but needs the lock for suspects. An `'alone'` job runs as its worker's only job.
  */
 export type SuspectClass = 'apart' | 'alone'
 
@@ -69,7 +69,8 @@ export function parseWaiting (place: string, text: string): StoredJob {
 }
 
 /**
- * Whether a job may be waiting only for `onDead`, judging by its entry in the id index. False saves reading the job.
+ * A cheap check of a job's entry in the id index. True means that the job may be waiting only for `onDead`, and the
+ * caller must read the job to be sure.
  */
 export function mayBeDyingAt (place: string): boolean {
   return place.startsWith('>') || place.startsWith('/lane/') || (isPlain(place) && place.includes(DYING_MARK))
@@ -100,8 +101,8 @@ export const suspectClassOf = ({ crashes = 0 }: JobChange): SuspectClass =>
   crashes > SUSPECT_CRASHES ? 'alone' : 'apart'
 
 /**
- * Whether the job is suspected of causing crashes, and must run while no other suspect does. Two crashes may have an
- * external cause, so suspects run together once more if they can spare an attempt.
+ * Whether the job is suspected of causing crashes, and must be the only suspect running. Two crashes may have an
+ * external cause, so a suspect with an attempt to spare first runs beside other suspects once more.
  */
 export function isExclusive (job: StoredJob, attempts: number): boolean {
   return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)
@@ -113,8 +114,8 @@ export function refunded (job: StoredJob): StoredJob {
 }
 
 /**
- * Chooses the band (key range) in which a job waits to be claimed. Workers of 0.6.0 read only `PLAIN`, so a job stays
- * there, even after crashes, unless it uses a feature that they lack.
+ * Chooses the band (key range) in which a job waits to be claimed. Workers of version 0.6.0 read only `PLAIN`, so every
+ * job that uses only features of 0.6.0 goes there, even after crashes.
  */
 export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job
@@ -140,21 +141,24 @@ export function tagOf (text: string): string {
 }
 
 /**
- * A hash of the job id, appended to the key of a running job that was claimed from the sublevel `due`. The id index
- * does not point to such keys, so a search by id filters them by this suffix.
+ * A key suffix with a hash of the job id, for running jobs claimed from the sublevel `due`. The id index lacks the keys
+ * of these jobs, so a search by id scans the running keys for this suffix.
  */
 export const idMark = (id: string): string => `#${tagOf(id)}`
 
 /**
- * Returns a filter for the keys of running jobs (without the sublevel prefix), which accepts those that end with this
- * id's `idMark()`. Workers before 0.8.0 appended no such hash, so their keys of jobs from `due` always pass.
+ * Returns a predicate for whether a running job's key (without the sublevel prefix) may belong to this id. Accepts keys
+ * that end with the id's `idMark()`, and the unmarked keys that workers before 0.8.0 wrote for jobs from `due`.
  */
 export function runningKeyMayHave (id: string): (key: string) => boolean {
   const mark = idMark(id)
   return key => key.endsWith(mark) || /^\w+\/\d+$/.test(key)
 }
 
-/** Extracts the due time and its unique suffix from a waiting job's key; undefined if the job is behind another. */
+/**
+ * Extracts the due time and unique suffix from a waiting job's key. Returns undefined if the job is blocked by an
+ * earlier job with the same group or id.
+ */
 export function dueKeyOf (place: string): string | undefined {
   return place.startsWith('/') ? /^\/lane\/[^/]+\/(.*)/.exec(place)?.[1] : place
 }

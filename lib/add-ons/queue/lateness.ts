@@ -14,11 +14,11 @@ export interface Lateness {
   readonly isFailing?: boolean
 }
 
-/** Ends the key of a job that has replaced a failed one. Such a job counts as late even while it runs. */
+/** A key suffix for the replacement of a failed job. The replacement counts as late even while running. */
 const FAILING = 'failing'
 /**
- * Once a group's first job has started, the group is only as late as the second job, which is kept waiting. That job's
- * due time costs a read, so the first job's is used instead until it is this old.
+ * Once a group's first job has started, the group's lateness is measured from the second job's due time. To save a
+ * read, the first job's due time serves as an estimate while it is less than this old.
  */
 const CHECK_THRESHOLD_MS = 60_000
 /** The most groups whose second job is read for its due time, since each read downloads a payload. */
@@ -67,8 +67,8 @@ export class OldestDue {
   }
 
   /**
-   * Returns the oldest due time, or Infinity. `hasAllGroups` is false if only some waiting keys were scanned; every
-   * group is then assumed to have jobs behind its first. `readDue` reads the due time of a group's second job.
+   * Returns the oldest due time, or Infinity. Pass false for `hasAllGroups` after a partial scan of the waiting keys,
+   * to assume that every group has a second job waiting. `readDue` reads the due time of a group's second job.
    */
   async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
     const seconds = new Map([...this.#secondJobs].map(([prefix, place]) => [tagOf(prefix), place]))

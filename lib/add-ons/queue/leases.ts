@@ -12,7 +12,7 @@ import { STOPWATCH_MS, within } from './storage.ts'
 
 /** The status that a worker publishes in its lease. */
 export interface LeaseNotes {
-  /** Whether other workers in the process may be running jobs. If so, a crash need not be due to this worker's job. */
+  /** Whether other workers in the process may be running jobs, any of which could be the cause of a crash. */
   readonly hasNeighbours?: boolean
   /** How long the worker has been unable to commit a settled job's outcome. */
   readonly stuckMs?: number
@@ -29,8 +29,8 @@ export interface Lease extends LeaseNotes {
   /** How many times other workers found the lease unchanged since its last renewal. */
   readonly misses: number
   /**
-   * Whether an unfinished revocation has already requeued some of the worker's jobs. If so, a single remaining job must
-   * not be blamed for the crash as if it had run alone.
+   * Whether an unfinished revocation has already requeued some of the worker's jobs. Without this flag, the last
+   * remaining job would seem to have run alone, and be blamed for the crash.
    */
   readonly isPartial?: boolean
 }
@@ -42,8 +42,8 @@ export const RETURNED_MAX = 32
 export const WORKER_CHARS = 16
 
 /**
- * Returns the two keys that can hold a worker's lease. A worker of 0.6.0 revokes only the first, and requeues only the
- * jobs that came from the sublevel `due`. The second key remains, so that a newer worker requeues the rest.
+ * Returns the two keys that can hold a worker's lease. When version 0.6.0 revokes a lease, it deletes only the first
+ * key, and requeues only jobs from the sublevel `due`. The second key lets a newer worker requeue the remaining jobs.
  */
 export function leaseKeys ({ controlPrefix }: Storage, worker: string): [plain: string, other: string] {
   return [`${controlPrefix}lease/${worker}`, `${controlPrefix}lease+/${worker}`]
@@ -60,8 +60,8 @@ export function workerOf (storage: Storage, key: string): string | undefined {
 }
 
 /**
- * Returns how long ago the lease expired, or `stuckMs` if that is greater. Uses whichever of the two renewal timestamps
- * is closer to `now`, in case one clock is wrong.
+ * Returns the time since the lease expired, but at least `stuckMs`. A lease records its renewal in both wall time and
+ * log time. Either clock may be wrong, so the timestamp closer to `now` is used.
  */
 export function overdueMsOf ({ leaseMs, renewedAt, logTime = renewedAt, stuckMs = 0 }: Lease, now: number): number {
   return Math.max(stuckMs, Math.min(Math.abs(now - renewedAt), Math.abs(now - logTime)) - leaseMs)
@@ -73,9 +73,10 @@ export function challengeDelayOf ({ leaseMs, misses }: Lease): number {
 }
 
 /**
- * Counts a missed renewal against another worker's lease, or revokes the lease after `MISSES_MAX` misses, provided that
- * its value is still `seen`. Each miss needs a commit, so a database outage of any length causes at most one. Resolves
- * with the lease's new value. `onFailed` gets each job that spent an attempt and has more left.
+ * Records a missed renewal in another worker's lease, if the stored value still equals `seen`. After `MISSES_MAX`
+ * misses, revokes the lease instead. Recording a miss needs a commit, so a database outage of any length causes at most
+ * one miss. Resolves with the lease's new value. Calls `onFailed` for each job that lost an attempt and will be
+ * retried.
  */
 export async function challenge (
   storage: Storage, key: string, seen: string, policy: Policy, onFailed: (job: StoredJob) => void
@@ -135,8 +136,8 @@ export async function ageOf (storage: Storage, key: string): Promise<number | nu
 }
 
 /**
- * Updates a job after its worker crashed. If the job ran alone, it is blamed: this attempt counts against its limit,
- * and so do the earlier ones that were `excused`.
+ * Updates a job after its worker crashed. A job that ran alone is blamed for the crash: this attempt and all previously
+ * `excused` attempts then count against the limit.
  */
 function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedCrashes }: Policy): StoredJob {
   const crashes = (job.crashes ?? 0) + 1

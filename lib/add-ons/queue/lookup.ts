@@ -24,8 +24,8 @@ const CANDIDATES_MAX = 64
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
 /**
- * Finds the waiting or running job with this id. Misses a running job that was claimed from the sublevel `due`, because
- * such a claim does not update the id index.
+ * Finds the waiting or running job with this id, through the id index. Running jobs claimed from the sublevel `due` are
+ * missed, because the index lacks their running keys.
  */
 export async function findHolder (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage } = draft
@@ -41,9 +41,9 @@ export async function findSuccessor (draft: QueueDraft, id: string): Promise<Loc
 }
 
 /**
- * Whether a job waits or runs under an id that the id index lacks, as is possible for generated ids. Running jobs are
- * listed outside the transaction, to avoid conflicts with claims. A job requeued meanwhile is not missed, because
- * requeuing writes an index key that the transaction has read.
+ * Whether a waiting or running job has this generated id. Generated ids can be missing from the id index, so this lists
+ * the running jobs, outside the transaction to avoid conflicts with claims. If the job is requeued during the listing,
+ * its new index entry makes the transaction conflict.
  */
 export async function isHeldUnindexed (draft: QueueDraft, id: string): Promise<boolean> {
   if (!isDueKey(id)) return false

@@ -92,8 +92,8 @@ function isIndexed (draft: QueueDraft, id: string): boolean {
 }
 
 /**
- * Whether the only job with this id just waits for its `onDead`. Its handler never runs again, so it must not block
- * adding a new job with that id.
+ * Whether the only job with this id has failed for good, and is just waiting for `onDead`. Its handler is finished, so
+ * a new job with the same id may be added.
  */
 export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
@@ -104,7 +104,7 @@ export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boole
   return holder !== undefined && isDying(holder.job)
 }
 
-/** Adds a job whose id is in use. It replaces a waiting job with that id, or else waits until the id is free. */
+/** Adds a job whose id is in use. The new job replaces a waiting job with that id, or waits until the id is free. */
 async function addToTaken (draft: QueueDraft, job: StoredJob): Promise<Added> {
   const { storage } = draft
   const { id } = job
@@ -148,9 +148,9 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 }
 
 /**
- * Enqueues `job` in place of `old`, which the caller has already removed. If both have the same group (or none), `job`
- * takes over the position in that group. If `old` was also due (`hasTurn`), an undelayed `job` inherits its queue
- * position, so that frequent replacements cannot postpone it forever.
+ * Enqueues `job` in place of `old`, which the caller has already removed. If the group is unchanged, `job` inherits the
+ * position of `old` in the group. If `old` was also due (`hasTurn`) and `job` has no delay, `job` inherits the queue
+ * position too, so that frequent replacements cannot postpone the work forever.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {
@@ -170,8 +170,8 @@ function keyBeside (storage: Storage, { dueKey = '' }: StoredJob): string {
 }
 
 /**
- * Returns the stored form of a job that waits behind another. Unless the job is delayed, `dueKey` records when it was
- * added, or when the job that it replaces was.
+ * Returns the stored form of a job that must wait for another job. For a job without a delay, `dueKey` records when the
+ * wait began: now, or the time inherited from `replaced`.
  */
 function asBlocked (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
   if (job.dueAt !== undefined) return { ...job, sequence, dueKey: undefined }
@@ -190,7 +190,7 @@ export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void>
   else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), asBlocked(storage, job, sequence))
 }
 
-/** Makes the next job of this job's group claimable. It goes to the back of the queue, so that groups take turns. */
+/** Makes the group's next job claimable, at the back of the queue so that groups take turns. */
 async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }: StoredJob): Promise<void> {
   if (group === undefined || sequence === undefined) return
   const { storage } = draft
@@ -215,8 +215,8 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
 }
 
 /**
- * Stores a job where workers can claim it, and returns its key within the sublevel. `key` sets its queue position.
- * `lateness` carries over an earlier due time for `counts()`, unless the job is delayed.
+ * Stores a job where workers can claim it, and returns the job's key within the sublevel. `key` is the queue position.
+ * `lateness` gives an earlier due time for `counts()` to report, and is ignored for a delayed job.
  */
 async function putInBand (
   draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string, lateness: Lateness = {}
@@ -239,8 +239,8 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
 }
 
 /**
- * Whether ending this running job must release its id and group. False if its id is the generated key under which it
- * waited: such a job has no group, and no entry in the id index.
+ * Whether this running job has an id index entry or a group to release when it ends. Both are absent if the job's id is
+ * simply the generated key under which the job waited.
  */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
@@ -252,7 +252,10 @@ export async function release (draft: QueueDraft, job: StoredJob): Promise<void>
   await advanceGroup(draft, job)
 }
 
-/** If no job holds the id any more, enqueues the job waiting for it. Resolves with whether that job must still wait. */
+/**
+ * If the id has become free, enqueues its successor (the next job with this id). Resolves with whether a successor is
+ * still waiting for the id.
+ */
 export async function adoptSuccessor (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   if (await draft.get(storage.successorKey(id)) === undefined) return false
@@ -275,8 +278,9 @@ async function passIdOn (draft: QueueDraft, id: string): Promise<void> {
 }
 
 /**
- * Requeues a running job: after `delayMs`, or else at its old position. If a newer job is waiting for the same id, that
- * job replaces it. Resolves with the new key within the sublevel, unless the replacement has another group.
+ * Requeues a running job: after `delayMs`, or else at its old position. If a newer job with the same id is waiting,
+ * enqueues the newer job instead. Resolves with the new key within the sublevel, or with undefined if the newer job is
+ * in a different group.
  */
 export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: number): Promise<string | void> {
   const { storage } = draft

@@ -282,8 +282,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `change` on an id's dead letters, after the transaction's earlier calls on that id. `change` gets a
-   * draft, `search`, from which it may read immediately: pending calls on other ids cannot affect these dead letters.
+   * Runs `change` on an id's dead letters, after the transaction's earlier calls on that id. `change` may read the dead
+   * letters from the draft `search` before awaiting `turn`, because calls on other ids leave them unchanged.
    */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>
@@ -294,7 +294,7 @@ export class Queue<Payload = any, Input = Payload> {
       change(new QueueDraft(this.#storage, tx), turn))
   }
 
-  /** Adds a job with a priority, a group or `replace`. Such jobs are stored in the sublevel `waiting`, not `due`. */
+  /** Adds a job to the sublevel `waiting`, which is used instead of `due` for a priority, a group or `replace`. */
   async #addToBand (tx: Transaction | undefined, job: StoredJob, isNew: boolean, encoding: Encoded): Promise<Added> {
     // A job with a group keeps its position among the transaction's calls while its payload is validated
     // asynchronously. `#addWith()` throws any validation error later.
@@ -304,7 +304,7 @@ export class Queue<Payload = any, Input = Payload> {
       this.#addWith(tx, turn, job, isNew, encoding))
   }
 
-  /** Adds a job in `tx`, after the earlier calls. `isNew` means that its id was just generated, so cannot be taken. */
+  /** Adds a job in `tx`, after the transaction's earlier calls. `isNew` skips the duplicate check for generated ids. */
   #addWith (
     tx: Transaction, turn: WriteSlot | undefined, job: StoredJob, isNew: boolean, encoding: Encoded
   ): Promise<Added> {
@@ -322,9 +322,9 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `move` after the transaction's earlier calls, which may change the same group. On a client, a waiting call
-   * runs `prefetch` meanwhile, to overlap the round trips. The values go into the call's own draft, because the
-   * transaction's cache is limited.
+   * Runs `move` after the transaction's earlier calls, which may change the same group. While waiting, a client runs
+   * `prefetch`, so that the calls' round trips overlap. Prefetched values are kept in this call's draft, because the
+   * transaction's cache has a size limit.
    */
   async #move<Result>(
     tx: Transaction,
@@ -366,8 +366,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Appends the queue's registry entry to `operations`, unless a recent read has found it. Writing it just once would
-   * not suffice, since that write may abort.
+   * Appends a write that lists the queue in the registry. Any one write may abort, so every call appends one until a
+   * read confirms the entry. The confirmation is valid for `REGISTERED_MS`.
    */
   #register (operations: OperationSink): void {
     const { handle: { db }, env, registryKey } = this.#storage

@@ -19,14 +19,14 @@ const OVERHEAD_CHARS = 64
 export async function * inRevivalOrder<Death extends LatestDeath> (
   scan: () => AsyncIterable<Death[]>, passChars = PASS_CHARS
 ): AsyncGenerator<Death[], void> {
-  /** The last dead job with a group that was yielded. The next pass continues after it. */
+  /** The last grouped job yielded so far. The next scan considers only jobs that died later. */
   let after: Death | undefined
-  /** The newest dead job with a group in the first scan. Later scans skip newer ones: revived jobs may die again. */
+  /** The newest grouped job of the first scan. Later scans skip newer deaths, since revived jobs may die again. */
   let last: Death | undefined
   for (;;) {
     const kept: Death[] = []
     let chars = 0
-    /** The oldest dead job that exceeded the memory budget. It and all newer ones are left for the next scan. */
+    /** The cutoff once the memory budget is full: this dead job and all newer ones are left for the next scan. */
     let limit: Death | undefined
     for await (const page of scan()) {
       for (const death of page) {

@@ -17,8 +17,9 @@ export type Definition = Omit<Schedule, 'name' | 'next'>
 const TICKS_MAX = 100
 
 /**
- * Encodes a schedule. If it uses options that 0.6.0 lacks, `next` is hidden from that version's workers, and a space is
- * appended to `cron`, so that its `schedule()` recomputes `next`.
+ * Encodes a schedule. Version 0.6.0 lacks `replace` and `catchUpMs`, so a schedule with either option stores `next` as
+ * `nextTick`, which old workers ignore. A space is also appended to `cron`, so that an old `schedule()` call sees a
+ * change and recomputes `next`.
  */
 function encodeSchedule (schedule: StoredSchedule): string {
   const { cron, next, replace, catchUpMs } = schedule
@@ -32,7 +33,7 @@ export function parseSchedule (text: string): StoredSchedule {
   return { ...stored as StoredSchedule, cron: String(stored.cron).slice(0, -1), next: nextTick }
 }
 
-/** Whether a schedule's `next` lies beyond a tick that is still to come, as happens if a fast clock computed it. */
+/** Whether waiting for the schedule's `next` would skip a future tick, as when a fast clock computed `next`. */
 export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: number): boolean {
   const { next, last = 0 } = schedule
   const after = Math.max(now + SKEW_MS_MAX, last)
@@ -40,8 +41,8 @@ export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: numb
 }
 
 /**
- * Returns a function that gives the first tick after a time, or null. Throws a TypeError that names the mistake. That
- * function holds about 80 KB, so concurrent calls must not keep it while they wait.
+ * Returns a function that gives the first tick after a time, or null. The function retains about 80 KB, so callers
+ * should drop it before an `await`. Throws a TypeError for an invalid cron expression or time zone.
  */
 export function ticksOf ({ cron, timeZone }: Pick<Definition, 'cron' | 'timeZone'>): (after: number) => number | null {
   // Croner would read a text with a colon as a single date.
@@ -90,7 +91,10 @@ export async function listSchedules (storage: Storage, after = '', limit = Infin
   })
 }
 
-/** Returns the next tick, recomputed if a slow clock put it before the schedule was stored. */
+/**
+ * Returns the schedule's next tick. A slow clock can produce a tick from before the schedule was stored; in that case,
+ * returns the first tick after the schedule was stored.
+ */
 async function checkedNext (
   draft: QueueDraft, name: string, schedule: StoredSchedule, now: number
 ): Promise<number | null> {
@@ -102,7 +106,7 @@ async function checkedNext (
 }
 
 /**
- * Recomputes a new schedule's first tick if a slow clock put it before the schedule was stored. Then deletes the
+ * Corrects a new schedule whose first tick predates the schedule itself, as a slow clock can cause. Then deletes the
  * stopwatch key, which measures the schedule's age for this check.
  */
 export async function checkStart (storage: Storage, name: string, now: () => number): Promise<void> {

@@ -41,7 +41,7 @@ export const STOPWATCH_MS = 2 ** 46
 /** The options for writing text. They are frozen, so that a write need not copy them. */
 const WRITE_TEXT = Object.freeze(cheapToSpread({ ...TEXT }))
 const TIME_DIGITS = 16
-/** The clocks that a due time can refer to: see `timingOf()`. A job's key has an index into this at `TIMING_AT`. */
+/** The ways to interpret a due time: see `timingOf()`. A job's key stores the array index at offset `TIMING_AT`. */
 const TIMINGS = ['wall', 'immediate', 'corrected'] as const
 const TIMING_AT = 33
 const COUNTER_DIGITS = 7
@@ -108,7 +108,7 @@ export class Storage {
   readonly registryKey: string
   readonly pausedKey: string
   readonly rateKey: string
-  /** The ids that have a `watchKey()`: another job is waiting to take them over. `Supervisor` maintains this set. */
+  /** The job ids that have a `watchKey()`, because a newer job is waiting for the id. Maintained by `Supervisor`. */
   readonly watchedIds = new Set<string>()
   /** The last sequence number that this process assigned in each group. Only used to guess which keys to prefetch. */
   readonly lastTails = new Map<string, number>()
@@ -116,7 +116,10 @@ export class Storage {
   readonly #jobReader: ValueReader
   #origin = ''
   #count = 0
-  /** The `#count` of the key to sample for count estimates. One is chosen randomly per `SAMPLE_RATE` new keys. */
+  /**
+   * Job counts are estimated by sampling one random key in each block of `SAMPLE_RATE` new keys. This is the `#count`
+   * of the current block's sample.
+   */
   #sampled = 0
 
   /** `root` is prepended to all keys, to reach a queue whose producers and workers use a sublevel as their database. */
@@ -194,8 +197,8 @@ export class Storage {
   scheduleKey (name: string): string { return `${this.controlPrefix}schedule/${name}` }
   stopwatchKey (name: string): string { return `${this.controlPrefix}stopwatch/${name}` }
   /**
-   * The key that tells workers to watch for this id becoming free. The job that holds the id may end without passing it
-   * on to the next job with that id (its successor).
+   * The key that makes workers watch a job id, and enqueue the next job with this id once the id is free. Needed
+   * because a job from the sublevel `due` can end without handing over its id, as on a worker of version 0.6.0.
    */
   watchKey (id: string): string { return `${this.controlPrefix}watch/${id}` }
 

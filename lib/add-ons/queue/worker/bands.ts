@@ -44,8 +44,8 @@ export class Bands {
   /** The earliest time for another claim, by the monotonic clock. */
   #notBefore = 0
   /**
-   * Whether a job suspected of causing crashes is waiting for the exclusive lock. No further suspects are claimed until
-   * the lock is free, so that they cannot starve that job.
+   * Whether a job suspected of causing crashes is waiting for the exclusive lock. To prevent starvation, the worker
+   * stops claiming other suspects until the lock is free.
    */
   #needsExclusive = false
 

@@ -25,9 +25,12 @@ import type { Rate, Results } from '../types.ts'
 
 /** The outcome of one `endAndClaim()` transaction. */
 export interface BatchResult {
-  /** For each of the `runs` (the buffered writes of a job's result function): whether it committed, or why not. */
+  /** The commit outcome of each result function's writes, in the order of the `runs` passed to `endAndClaim()`. */
   readonly verdicts: readonly Verdict[]
-  /** For each of the `endings` that fitted into the transaction: whether this worker still held the job. */
+  /**
+   * Whether this worker still held each job that it tried to end, in the order of `endings`. Shorter than `endings` if
+   * the transaction filled up.
+   */
   readonly ended: boolean[]
   /** The keys of jobs that were requeued without starting. */
   readonly returned: string[]
@@ -45,7 +48,7 @@ export interface BatchResult {
 /** Supplies the status stored in a worker's lease. */
 export interface LeaseSource {
   notes (): LeaseNotes
-  /** Whether colocated workers may run jobs. A claim rewrites the lease if this differs from the stored value. */
+  /** Whether colocated workers may be running jobs. When the answer changes, the next claim updates the lease. */
   hasNeighbours (): boolean
 }
 
@@ -58,7 +61,7 @@ interface Admitted {
 
 /** How many jobs a worker requests before it knows their size. */
 const FIRST_CLAIMS = 16
-/** The retry delay after a claim finds the queue paused, unless the feed reports the pause first. */
+/** How long to wait after a claim finds the queue paused. Bridges the time until the feed reports the pause. */
 const PAUSED_MS = 100
 /** The sentinel keys that bound LevelDB's scans (`Storage.fences`) are rewritten once per this many claims. */
 const FENCE_CLAIMS = 4096
@@ -83,7 +86,8 @@ export class Claims {
   /** The keys of jobs whose claim the database has refused. The next try omits their error text, to be smaller. */
   readonly #shrunk = new Set<string>()
   /**
-   * The keys of this worker's lease. The second of `leaseKeys()` is added once it claims outside the sublevel `due`.
+   * The keys that store this worker's lease: the first of `leaseKeys()`, or both once the worker tries to claim a job
+   * from the sublevel `waiting`.
    */
   #leaseKeys: string[]
   #count = 0
@@ -119,9 +123,9 @@ export class Claims {
 
   /**
    * In one transaction, commits the buffered writes of result functions (`runs`), writes `endings`, and claims the jobs
-   * at `places`, in that order. `slots` is how many of those can start immediately if all runs commit. Jobs suspected
-   * of crashes need a `lock`. With runs, rejects with LEVEL_CONFLICT instead of queuing for a contended key, which
-   * would stall all the worker's jobs.
+   * at `places`, in that order. `slots` is how many claimed jobs can start immediately if all runs commit. Claiming a
+   * crash suspect requires `lock`. A transaction with `runs` rejects with LEVEL_CONFLICT on a contended key, because
+   * waiting for the key would stall all the worker's jobs.
    */
   endAndClaim (
     runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,
@@ -218,8 +222,8 @@ export class Claims {
   }
 
   /**
-   * Finds the claims made by transactions with an unknown outcome. Those transactions have read the lease, so rewriting
-   * it ensures that they cannot commit later.
+   * Finds the jobs claimed by transactions with an unknown outcome. Also rewrites the lease, which every claim reads,
+   * so that any claim still in flight conflicts instead of committing later.
    */
   async recover (): Promise<Claim[]> {
     const storage = this.#storage
@@ -245,7 +249,10 @@ export class Claims {
       this.endIn(tx, ending, results, storage.has(tx, [ending.key]).then(([isHeld]) => isHeld)), options))
   }
 
-  /** Like `complete()`, but within `tx`. `holding` resolves with whether this worker still holds the job. */
+  /**
+   * Ends a job and runs the user's function `results`, both in `tx`. Returns false, writing nothing, if `holding`
+   * reports that this worker has lost the job.
+   */
   async endIn (
     tx: Transaction, ending: JobEnding, results: Results, holding: Promise<boolean | undefined>
   ): Promise<boolean> {
@@ -260,8 +267,8 @@ export class Claims {
   }
 
   /**
-   * Renews the lease with a plain write, which cannot conflict. A busy worker also rewrites the queue's registry entry.
-   * An idle one does not, since that would bring back a removed queue.
+   * Renews the lease with a plain write, which cannot conflict. Rewrites the queue's registry entry only if `isBusy`,
+   * because an idle worker would otherwise bring back a removed queue.
    */
   async renew (isBusy: boolean): Promise<void> {
     const hasNeighbours = this.#lease.hasNeighbours()
@@ -356,8 +363,8 @@ export class Claims {
   }
 
   /**
-   * Adds the lease to a claiming transaction if it is missing or outdated, because other workers find running jobs only
-   * through their lease. Also writes `Storage.fences` once per `FENCE_CLAIMS` claims.
+   * Writes the worker's lease along with new claims if the stored lease is missing or outdated. Other workers need the
+   * lease to find these jobs after a crash. Also writes `Storage.fences` once per `FENCE_CLAIMS` claims.
    */
   #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
     const storage = this.#storage
@@ -369,8 +376,8 @@ export class Claims {
   }
 
   /**
-   * Returns the job as it is stored while running. A job without attempts left is claimed too, marked to skip its
-   * handler, because only running jobs can become dead.
+   * Converts a waiting job to its stored form while running. Only running jobs can become dead, so a job that has used
+   * all its attempts is claimed too, and marked so that the worker skips the handler.
    */
   #toRunning (waiting: StoredJob, dueKey: string): StoredJob {
     const job = this.#shrunk.has(dueKey) ? { ...waiting, error: undefined, stack: undefined } : waiting

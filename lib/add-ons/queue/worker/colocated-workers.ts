@@ -1,12 +1,15 @@
-/** When a worker can run a job in isolation: now, once its other jobs end, or never, as one of them seems endless. */
+/**
+ * When a worker can run a job alone: `'now'`, `'soon'` (after the running jobs end), or `'never'` (a running job seems
+ * endless).
+ */
 export type Isolation = 'now' | 'soon' | 'never'
 
-/** The lock mode for a job suspected of causing crashes: whether other such jobs may run at the same time. */
+/** The lock mode for running jobs suspected of causing crashes: several at a time (shared), or one (exclusive). */
 export type SuspectLock = 'shared' | 'exclusive'
 
 /**
- * Why a worker keeps colocated workers from claiming jobs. It has a job suspected of causing crashes, which is either
- * waiting for their jobs to end (`'draining'`), or running alone (`'alone'`).
+ * Why a worker keeps colocated workers from claiming jobs. `'draining'`: a job suspected of causing crashes is waiting
+ * for all running jobs to end. `'alone'`: the suspected job is running.
  */
 export type ClaimStop = 'draining' | 'alone'
 
@@ -16,7 +19,10 @@ interface ColocatedHost {
   wake (): void
   /** Returns how soon the worker can be idle: 'never' if a job has exceeded `leases` lease periods. */
   isolation (leases: number): Isolation
-  /** Whether the worker runs jobs suspected of crashes, all for so long that other workers no longer wait for them. */
+  /**
+   * Whether the worker is running jobs suspected of causing crashes, and each has exceeded the time for which other
+   * workers wait (`isolationLeases()`).
+   */
   hasOnlyLongSuspects (): boolean
   /** The queue option of this name. If false, a job can lose its last attempt to a crash that another job caused. */
   readonly retrySharedCrashes: boolean
@@ -33,8 +39,9 @@ interface Shared {
 const sharedByOwner = new WeakMap<object, Shared>()
 
 /**
- * Coordinates the workers of one replicator or client, which crash together, to find the job that causes the crashes.
- * They share a lock for running suspected jobs, and one worker at a time can stop the others from claiming jobs.
+ * Coordinates the workers of one replicator or client. These workers crash together, so finding the job at fault
+ * involves them all. A common lock limits which suspected jobs run, and one worker at a time can pause the claims of
+ * all other workers.
  */
 export class ColocatedWorkers {
   readonly #shared: Shared
@@ -71,19 +78,22 @@ export class ColocatedWorkers {
   }
 
   /**
-   * The time until a worker may again block the others' claims. To prevent starvation, each block is followed by an
-   * equally long period without one.
+   * The time until any worker may again stop colocated workers from claiming jobs. To prevent starvation, all workers
+   * may claim for as long as the last stop lasted.
    */
   get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
 
-  /** Returns how soon all other workers can be idle: 'never' if a job of theirs has exceeded `leases` lease periods. */
+  /** Returns how soon all other workers can be idle: 'never' if any has run a job for over `leases` lease periods. */
   isolation (leases: number): Isolation {
     const others = [...this.#shared.members].filter(member => member !== this)
     const all = others.map(member => member.#host.isolation(leases))
     return all.includes('never') ? 'never' : all.includes('soon') ? 'soon' : 'now'
   }
 
-  /** Whether another worker forbids this one to claim jobs. If it is waiting, and this one is now idle, wakes it. */
+  /**
+   * Whether another worker has stopped this worker from claiming jobs. If the other worker is waiting for running jobs
+   * to end, and this worker is now idle, also wakes the other worker.
+   */
   mustYield (): boolean {
     const { stop } = this.#shared
     if (stop === undefined || stop.of === this) return false

@@ -14,8 +14,8 @@ const RESERVED_MAX = 1000
 const RESERVATION_MS = 1000
 const GROWTH_MAX = 6
 /**
- * During a backlog, workers reserve jobs by advancing a shared cursor. It restarts at the first key this often, to pick
- * up jobs that were reserved but never claimed, or were committed behind it.
+ * How often the shared cursor, with which workers reserve jobs during a backlog, restarts at the first key. A restart
+ * picks up jobs that were reserved but never claimed, and jobs that were added behind the cursor.
  */
 const CURSOR_MS = 10_000
 const YIELD_MS_MIN = 10
@@ -36,8 +36,8 @@ export class Finder {
   /** Whether this key range may have due jobs that are not known yet. If so, no job of a lower priority is claimed. */
   mayHaveMore = true
   /**
-   * Whether the last `next()` held back a due job, because this worker is backing off after losing a race to claim. Set
-   * only with a rate limit. No job of a lower priority is claimed meanwhile.
+   * Whether the last `next()` left a due job to other workers, after this worker lost a race for a claim. While set,
+   * jobs of lower priorities wait too. Applies only with a rate limit.
    */
   isYielding = false
   readonly #storage: Storage
@@ -138,8 +138,8 @@ export class Finder {
   }
 
   /**
-   * Keeps `#keys` in sync with the waiting jobs below the key `bound`, through a change feed. Returns when a backlog
-   * forms or the range must be resized, with the next bound: undefined for the whole range.
+   * Follows a change feed, to keep `#keys` equal to the waiting keys below `bound`. Stops when a backlog forms or
+   * `bound` must change. Returns the `bound` for the next call, or undefined to follow the whole band.
    */
   async #follow (bound: string | undefined, stop: AbortSignal): Promise<string | undefined> {
     const { owner, handle, env, clock } = this.#storage
@@ -233,7 +233,7 @@ export class Finder {
     this.#seenAt.clear()
   }
 
-  /** Adds the key to `#suspects` if it marks its job as suspected of causing crashes. Returns whether it does. */
+  /** Returns whether the key belongs to a job suspected of causing crashes, and if so adds the key to `#suspects`. */
   #insertSuspect (key: string): boolean {
     if (suspectClassAt(key) === undefined) return false
     if (!this.#suspects.has(key)) this.#suspects.set(key, -Infinity)

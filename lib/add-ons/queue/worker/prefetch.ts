@@ -36,8 +36,8 @@ export class PrefetchedClaims {
   }
 
   /**
-   * Call when a transaction starts. If it ends jobs, pass its duration to the returned function, which turns
-   * prefetching on if recent handlers were quick by comparison, and off otherwise.
+   * Call when a transaction starts. If the transaction ends jobs, pass its duration to the returned function.
+   * Prefetching is then enabled only if all recent handlers were faster than both the transaction and `HOLD_MS / 8`.
    */
   onTransaction (): (tookMs: number) => void {
     const slowestMs = this.#slowestMs

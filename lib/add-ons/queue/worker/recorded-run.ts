@@ -28,7 +28,7 @@ export type Verdict = 'committed' | 'lost' | 'conflict' | 'apart'
 /** The values, the deadlines of TTLs, and the entries of ranges that a run has read, in a fixed order. */
 type Observation = ReadonlyArray<Uint8Array | number | null | undefined>
 
-/** A run that reads more keys than this, or ranges with more entries or bytes, is not recorded. */
+/** The most keys, or range entries, that a run may read and still be recorded. Ranges also have a byte limit. */
 const RECORDED_ITEMS_MAX = 10_000
 const RECORDED_RANGE_BYTES_MAX = 8 * 2 ** 20
 /** The limits on a run's reads and writes, above which it is not batched with other jobs. */

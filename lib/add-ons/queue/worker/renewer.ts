@@ -55,9 +55,9 @@ export class LeaseRenewer {
   }
 
   /**
-   * A second renewal loop for clients, where the writes of `run()` can be stuck behind uploads. Its renewals overtake
-   * the uploads, but make the worker's queued claims conflict, so it waits until half of the lease has elapsed. Rejects
-   * like `run()`.
+   * A fallback renewal loop for clients, where uploads can delay the renewals of `run()`. A fallback renewal overtakes
+   * the uploads, but makes the worker's queued claims conflict, so the loop waits until half of the lease has elapsed.
+   * Rejects like `run()`.
    */
   async runAhead (signal: AbortSignal): Promise<void> {
     const { env, claims, leaseMs, changed, isBusy, isUploading } = this.#host

@@ -45,8 +45,8 @@ export class RunGroup {
   get size (): number { return this.#members.size }
 
   /**
-   * Adds a job's result function, for `run()` to execute. Resolves with its recorded reads and writes, or with null if
-   * the reads may be inconsistent. Rejects if the group's transaction fails first.
+   * Adds a job's result function, for `run()` to execute. Resolves with the function's recorded reads and writes, or
+   * with null if the reads may be inconsistent. Rejects if the group's transaction fails first.
    */
   add (key: string, body: Body): Promise<RecordedRun | null> {
     assert(!this.#hasBegun, 'no run reads a state from before its handler has returned')
@@ -99,8 +99,8 @@ export class RunGroup {
   }
 
   /**
-   * Resolves `add()` for the finished runs, without waiting for the slow ones. Their results are discarded if `tx` has
-   * no snapshot. They are also discarded if a read has failed, since a function may have caught and ignored the error.
+   * Resolves `add()` for the finished runs while slow runs continue. The results are kept only if `tx` reads from a
+   * snapshot and every read has succeeded, since a user's function may have swallowed a read error.
    */
   #releaseEarly (tx: Transaction): void {
     if (tx.signal.aborted) return

@@ -28,8 +28,8 @@ const GROUP_MAX = 256
 /** After a result function was too large to batch, this many small ones commit separately before batching resumes. */
 const PAUSE_AFTER_LARGE = 64
 /**
- * Once failures to commit in a batch outnumber successes by `MISSES_MAX`, this many small result functions commit
- * separately before batching resumes.
+ * Batching pauses once failed attempts to batch outnumber successful ones by `MISSES_MAX`. The pause lasts until this
+ * many small result functions have committed separately.
  */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
@@ -40,7 +40,7 @@ export class SharedResults {
   readonly #signal: AbortSignal
   /** The `RunGroup` that is collecting result functions, to run them in the next turn of the event loop. */
   #group: RunGroup | null = null
-  /** How many more result functions must run unbatched and pass `isSmall()` before results are batched. */
+  /** A countdown until results are batched. Each small result function (`isSmall()`) that runs unbatched counts one. */
   #pause = 1
   #misses = 0
 

@@ -31,9 +31,12 @@ interface Duty {
   timer?: Timer
 }
 
-/** A timer for a time of the wall clock is checked this often, because that clock may be set. */
+/** The longest sleep while waiting for a wall-clock time, since the system clock may be adjusted during the sleep. */
 export const WALL_CHECK_MS = 60_000
-/** The maximum random delay added to a timer, so that one worker acts first, and most others see its write in time. */
+/**
+ * The maximum random delay added to a timer. All workers set the same timers, so the jitter lets one worker act first.
+ * Most other workers then see the write, and skip the duplicate work.
+ */
 const JITTER_MS = 50
 const RETRY_MS = 1000
 const TICK_CONCURRENCY = 8
@@ -161,8 +164,8 @@ export class Supervisor {
   }
 
   /**
-   * Checks a new schedule's first tick. Postponed while this worker's clock is behind the log, since it then cannot
-   * compute when the schedule was stored.
+   * Returns the task that checks a new schedule's first tick against the time when the schedule was stored. Computing
+   * that time needs a correct clock, so the task waits while this worker's clock is far behind the log.
    */
   #stopwatchDuty (key: string): Duty {
     const storage = this.#storage
@@ -227,8 +230,8 @@ export class Supervisor {
   }
 
   /**
-   * Returns the current log time; undefined if the feed is late. Writes first, because an idle log's time is that of
-   * its last write.
+   * Gets the current log time by making a write and watching the feed, because log time advances only with writes.
+   * Returns undefined if the feed shows no newer time within `RETRY_MS`.
    */
   async #askLogTime (): Promise<number | undefined> {
     const known = this.#logTime
