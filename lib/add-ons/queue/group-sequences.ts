@@ -18,7 +18,7 @@ const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
 interface FreeSequences {
-  /** The drafts of the transaction's calls that add to this group. One sequence number per draft is read ahead. */
+  /** One draft per call that adds to this group in the transaction. Their count is how many free numbers to find. */
   readonly drafts: Set<QueueDraft>
   /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number

@@ -17,8 +17,8 @@ export interface Lateness {
 /** A key suffix for the replacement of a failed job. The replacement counts as late even while running. */
 const FAILING = 'failing'
 /**
- * Once a group's first job has started, the group's lateness is measured from the second job's due time. To save a
- * read, the first job's due time serves as an estimate while it is less than this old.
+ * Below this lateness, a group's lateness is only estimated, from the due time of its first job. Once that job has
+ * started, the exact value depends on the second job's due time, which costs a read.
  */
 const CHECK_THRESHOLD_MS = 60_000
 /** The most groups whose second job is read for its due time, since each read downloads a payload. */

@@ -26,7 +26,7 @@ interface SupervisorHost {
 /** A timed action for a key of the sublevel `control`, such as a lease or schedule. Cancelled if the key changes. */
 interface Duty {
   waitMs (): number
-  /** Resolves with the key's new value, or with how long to wait before the next try. */
+  /** Resolves with the control key's new value (undefined if deleted), or the delay in ms before running again. */
   run (): Promise<string | undefined | number>
   timer?: Timer
 }
