@@ -171,7 +171,7 @@ export interface ReplicatorOptions {
   /**
    * Where the log is stored. Files in the subdirectory `quorum-level` are faster. They need `durability: 'disk'`, and a
    * database with a `location`, such as classic-level. Otherwise, or with `'store'`, the log is in the database. After
-   * a change, the next start moves it.
+   * you change this option, the node moves the log at its next start.
    * @defaultValue `'files'`
    */
   log?: 'files' | 'store' | undefined

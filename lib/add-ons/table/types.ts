@@ -288,7 +288,7 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
 export interface Query<Row = any, Fields = readonly string[]> extends CountQuery<Row, Fields> {
   /** Descending order. */
   reverse?: boolean | undefined
-  /** The `cursor` of the previous page, which is `undefined` on the last one. */
+  /** To get the next page, pass the previous page's `cursor`. The last page's `cursor` is `undefined`. */
   after?: string | null | undefined
 }
 

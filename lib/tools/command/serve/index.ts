@@ -58,7 +58,7 @@ interface Plan extends NodeSettings {
 export const serve = command({
   summary: 'Runs a node that holds the data and serves clients, until it is stopped.',
   notes: `A PEER is HOST:PORT, dns:NAME:PORT for all addresses of a name, or srv:NAME. This node may be among them.
-Without peers, it serves the processes of this machine, and keeps a secret for them in DIR.
+Without peers, the node serves only clients on this machine, and stores a generated client secret in DIR.
 In place of --clients-file, QUORUM_LEVEL_CLIENT_SECRET may hold one secret, and QUORUM_LEVEL_CLIENTS the file's lines.
 In place of --data-tokens-file, QUORUM_LEVEL_DATA_TOKENS may hold its lines.
 
