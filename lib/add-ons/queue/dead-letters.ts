@@ -23,7 +23,10 @@ export interface DeadLetter {
 }
 
 interface Outlived {
-  /** When the id last succeeded, in the form of a cursor suffix. `get()` hides dead letters up to this suffix. */
+  /**
+   * The time when a job with this id last succeeded, formatted like the suffix of a dead letter's cursor. `get()` hides
+   * the dead letters up to that time.
+   */
   readonly suffix: string
   /** Whether the id has died again since its last success. */
   readonly hasDiedSince?: boolean
@@ -112,7 +115,10 @@ export async function findDeath (draft: QueueDraft, idOrCursor: string): Promise
   return (await readAll(draft, keys)).find(death => death.cursor === idOrCursor || isFirst(death))
 }
 
-/** Deletes a dead letter, and returns the job to revive. Flush the draft only if that job is added. */
+/**
+ * Deletes a dead letter in `draft`, and returns its job with the attempts reset. If the caller cannot enqueue the job,
+ * it must discard the draft, or the job is lost.
+ */
 export async function takeDeath (draft: QueueDraft, idOrCursor: string): Promise<StoredJob | undefined> {
   const death = await findDeath(draft, idOrCursor)
   if (death === undefined) return undefined
@@ -220,8 +226,8 @@ export async function latestAmong (
 }
 
 /**
- * Adds the key `place` to the candidates for an id's latest dead letter. Call with keys in sorted order. Only the first
- * or the last key can hold the latest dead letter, so only these two are kept.
+ * Collects the first and the last of a job id's dead-letter keys, since only these two can hold its latest dead letter.
+ * Call it for each key (`place`) in sorted order, passing the previous result as `places`.
  */
 export function withPlace (places: string[] | undefined, place: string): string[] {
   return [...places?.slice(0, 1) ?? [], place]
@@ -248,8 +254,8 @@ async function * placesById (
 }
 
 /**
- * Reads up to three of an id's dead letters from the sublevel `dead`, newest first. The two newest are always included.
- * Only version 0.7.0 stores several dead letters per id in this sublevel.
+ * Reads a job id's two newest dead letters from the sublevel `dead`, and possibly a third, newest first. Only version
+ * 0.7.0 stores several dead letters per id in this sublevel.
  */
 async function readLastTwoDeaths (draft: QueueDraft, id: string): Promise<DeadLetter[]> {
   const key = draft.storage.deadPrefix + id
@@ -282,7 +288,7 @@ function compareKeys (a: string, b: string): number {
   return (a.codePointAt(i) ?? -1) - (b.codePointAt(i) ?? -1)
 }
 
-/** The key of a death, without the prefix of its sublevel. */
+/** Strips the sublevel prefix from a dead letter's key. */
 function placeOf ({ deadPrefix, earlierPrefix }: Storage, key: string): string {
   return key.slice((key.startsWith(deadPrefix) ? deadPrefix : earlierPrefix).length)
 }

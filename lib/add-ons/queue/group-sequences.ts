@@ -18,7 +18,10 @@ const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
 interface FreeSequences {
-  /** One draft per call that adds to this group in the transaction. Their count is how many free numbers to find. */
+  /**
+   * Counts the calls that add a job to this group in the transaction, each identified by its draft. Every call needs
+   * one unused sequence number.
+   */
   readonly drafts: Set<QueueDraft>
   /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number
@@ -84,7 +87,10 @@ async function check (draft: QueueDraft, group: string, start: number, free: Fre
   }
 }
 
-/** Checks at least `count` sequence numbers from `first` on, and sets `free` to those after the last one in use. */
+/**
+ * Checks which of a group's sequence numbers are in use, for at least `count` numbers starting at `first`. Stores the
+ * unused range at the end of these numbers in `free`.
+ */
 async function read (
   draft: QueueDraft, group: string, first: number, count: number, free: FreeSequences
 ): Promise<void> {

@@ -100,8 +100,8 @@ async function earliestTick (storage: Storage, tx: Transaction): Promise<number>
 }
 
 /**
- * Counts dead letters, including older ones with the same job id. Like `dead()`, skips ids whose latest dead letter was
- * revived, so the count is 0 exactly when `dead()` is empty.
+ * Counts dead letters. A job id that died several times counts several times. Ids whose latest dead letter was revived
+ * are skipped, so that the count is 0 exactly when `dead()` is empty.
  */
 async function countDeaths (
   storage: Storage, tx: Transaction, exactMax: number

@@ -12,8 +12,11 @@ import type { DeadJob } from './types.ts'
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
   /**
-   * For a running job: the key under which the job waited. For a job blocked by another job: the time when the blocked
-   * job was added. For a dead job: the cursor's suffix. All releases drop the field when a job becomes claimable.
+   * The meaning depends on the job's state. All releases drop the field when a job becomes claimable.
+   *
+   * - running: the key under which the job waited
+   * - blocked by another job: the time when this job was added
+   * - dead: the suffix of the dead letter's cursor
    */
   readonly dueKey: string
   /** When a delayed job is due, while it waits behind another job. */
@@ -101,8 +104,8 @@ export const suspectClassOf = ({ crashes = 0 }: JobChange): SuspectClass =>
   crashes > SUSPECT_CRASHES ? 'alone' : 'apart'
 
 /**
- * Whether the job is suspected of causing crashes, and must be the only suspect running. Two crashes may have an
- * external cause, so a suspect with an attempt to spare first runs beside other suspects once more.
+ * Whether the job is a crash suspect that must not run concurrently with other suspects. A job with only two crashes is
+ * exempt unless this is its last attempt, since the crashes may have had an external cause.
  */
 export function isExclusive (job: StoredJob, attempts: number): boolean {
   return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)

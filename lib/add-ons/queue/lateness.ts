@@ -14,14 +14,14 @@ export interface Lateness {
   readonly isFailing?: boolean
 }
 
-/** A key suffix for the replacement of a failed job. The replacement counts as late even while running. */
+/** The key suffix of a job that has replaced a failed job. Such a job counts as late even while it runs. */
 const FAILING = 'failing'
 /**
- * Below this lateness, a group's lateness is only estimated, from the due time of its first job. Once that job has
- * started, the exact value depends on the second job's due time, which costs a read.
+ * A group that seems at least this late gets an exact check, which costs a read of its second job. Otherwise the due
+ * time of the group's first job is a good enough estimate.
  */
 const CHECK_THRESHOLD_MS = 60_000
-/** The most groups whose second job is read for its due time, since each read downloads a payload. */
+/** The maximum number of jobs to read when computing how late groups are. Each read downloads a payload. */
 const CHECKS_MAX = 16
 
 /** Builds the key suffix that records the original due time; empty if unneeded. */
@@ -67,8 +67,8 @@ export class OldestDue {
   }
 
   /**
-   * Returns the oldest due time, or Infinity. Pass false for `hasAllGroups` after a partial scan of the waiting keys,
-   * to assume that every group has a second job waiting. `readDue` reads the due time of a group's second job.
+   * Returns the oldest due time, or Infinity. `hasAllGroups` says whether all waiting keys were scanned; if not, every
+   * group is assumed to have more jobs waiting. `readDue` fetches the due time of the job with a given key.
    */
   async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
     const seconds = new Map([...this.#secondJobs].map(([prefix, place]) => [tagOf(prefix), place]))

@@ -113,8 +113,8 @@ export async function challenge (
 }
 
 /**
- * Writes `lease` if the stored value is still `seen`, and returns the resulting value. The key gets a practically
- * infinite TTL, from which workers that start later compute the age of this write.
+ * Replaces the stored lease with `lease` if it still equals `seen`, and returns the value now stored. Sets a stopwatch
+ * TTL, so that a worker that starts later can tell how old this write is.
  */
 export async function stamp (storage: Storage, key: string, seen: string, lease: Lease): Promise<string | undefined> {
   const put = (ttlMs: number): Promise<string | undefined> =>

@@ -28,7 +28,7 @@ export function loadToEnqueue (draft: QueueDraft, job: StoredJob, keys: string[]
   return loadWithGroup(draft, [...keys, draft.storage.bandKey(bandOf(job))], job.group)
 }
 
-/** Like `loadToEnqueue()`, for a job whose id may be taken. */
+/** Prefetches the keys needed to add a job whose id may already be in use. */
 export function loadToAdd (draft: QueueDraft, job: StoredJob): Promise<void> {
   return loadToEnqueue(draft, job, [draft.storage.idKey(job.id), draft.storage.successorKey(job.id)])
 }
@@ -148,9 +148,9 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 }
 
 /**
- * Enqueues `job` in place of `old`, which the caller has already removed. If the group is unchanged, `job` inherits the
- * position of `old` in the group. If `old` was also due (`hasTurn`) and `job` has no delay, `job` inherits the queue
- * position too, so that frequent replacements cannot postpone the work forever.
+ * Enqueues `job` as the replacement of `old`, which the caller has already removed. Within the same group, `job` takes
+ * the position of `old`. It then inherits the queue position too if both jobs are due, so that frequent replacements
+ * cannot postpone the work forever. `hasTurn` says whether `old` was due.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {
@@ -170,8 +170,8 @@ function keyBeside (storage: Storage, { dueKey = '' }: StoredJob): string {
 }
 
 /**
- * Returns the stored form of a job that must wait for another job. For a job without a delay, `dueKey` records when the
- * wait began: now, or the time inherited from `replaced`.
+ * Returns the stored form of a job that must wait for another job. Unless the job has a delay, `dueKey` is set to the
+ * current time, from which lateness is measured. A replacement keeps the time of the `replaced` job.
  */
 function asBlocked (storage: Storage, job: StoredJob, sequence: number | undefined, replaced?: StoredJob): StoredJob {
   if (job.dueAt !== undefined) return { ...job, sequence, dueKey: undefined }
@@ -215,8 +215,8 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
 }
 
 /**
- * Stores a job where workers can claim it, and returns the job's key within the sublevel. `key` is the queue position.
- * `lateness` gives an earlier due time for `counts()` to report, and is ignored for a delayed job.
+ * Stores a job where workers can claim it, and returns the job's key within the sublevel. `key` sets the job's position
+ * in the queue. `lateness` says when the work was originally due, for `counts()`; a delayed job ignores it.
  */
 async function putInBand (
   draft: QueueDraft, { dueKey, dueAt, ...job }: StoredJob, key?: string, lateness: Lateness = {}
@@ -239,8 +239,8 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
 }
 
 /**
- * Whether this running job has an id index entry or a group to release when it ends. Both are absent if the job's id is
- * simply the generated key under which the job waited.
+ * Whether ending this running job must release an id index entry or a group. A job whose id is simply its generated key
+ * has neither.
  */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 

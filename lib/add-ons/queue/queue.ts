@@ -27,7 +27,7 @@ import type {
 } from './types.ts'
 import { Worker } from './worker/worker.ts'
 
-/** Small enough that a job and its error fit into an observer's write. */
+/** The payload size limit. A job and its error text must fit into the largest write that an observer accepts. */
 const PAYLOAD_BYTES_MAX = 512 * 1024
 /** The range of priorities is small, because each worker opens a change feed for each priority in use. */
 const PRIORITY_MAX = 10
@@ -282,8 +282,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `change` on an id's dead letters, after the transaction's earlier calls on that id. `change` may read the dead
-   * letters from the draft `search` before awaiting `turn`, because calls on other ids leave them unchanged.
+   * Runs `change`, which revives or deletes the dead letters of one job id, after earlier calls on that id in the same
+   * transaction. Calls on other ids cannot affect these dead letters, so `change` can start reading them immediately.
    */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>
@@ -322,9 +322,9 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `move` after the transaction's earlier calls, which may change the same group. While waiting, a client runs
-   * `prefetch`, so that the calls' round trips overlap. Prefetched values are kept in this call's draft, because the
-   * transaction's cache has a size limit.
+   * Changes jobs by calling `move`, once the earlier queue calls in `tx` have finished: those calls may change the same
+   * group. Meanwhile, a client calls `prefetch` to load the keys that `move` needs, which saves sequential round trips.
+   * The values are cached in a draft, because the transaction's own cache has a size limit.
    */
   async #move<Result>(
     tx: Transaction,
@@ -366,8 +366,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Appends a write that lists the queue in the registry. Any one write may abort, so every call appends one until a
-   * read confirms the entry. The confirmation is valid for `REGISTERED_MS`.
+   * Appends a write that adds the queue's name to the registry. The write might not commit, so every call repeats it
+   * until a read finds the entry. The write is then skipped for `REGISTERED_MS`.
    */
   #register (operations: OperationSink): void {
     const { handle: { db }, env, registryKey } = this.#storage

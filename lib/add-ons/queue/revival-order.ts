@@ -21,7 +21,10 @@ export async function * inRevivalOrder<Death extends LatestDeath> (
 ): AsyncGenerator<Death[], void> {
   /** The last grouped job yielded so far. The next scan considers only jobs that died later. */
   let after: Death | undefined
-  /** The newest grouped job of the first scan. Later scans skip newer deaths, since revived jobs may die again. */
+  /**
+   * The grouped job that died last, as of the first scan. Later scans ignore jobs that died after it, so that a job
+   * that dies again is not revived twice.
+   */
   let last: Death | undefined
   for (;;) {
     const kept: Death[] = []

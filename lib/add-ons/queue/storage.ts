@@ -33,9 +33,12 @@ export const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
 export const REGISTRY = '!quorum-level.queues!'
 /** One in this many waiting or dead jobs gets a sample key, for estimating counts. */
 export const SAMPLE_RATE = 256
-/** A transaction takes no more jobs after writing this many characters. An observer writes at most 1 MiB. */
+/** A transaction takes no more jobs after writing this many characters, to stay within an observer's 1 MiB limit. */
 export const BATCH_CHARS = 128 * 1024
-/** A practically infinite TTL. Its elapsed part gives a key's age by the cluster's clock. */
+/**
+ * A TTL so long that the key never expires. Such a key serves as a stopwatch: this constant minus the remaining TTL is
+ * the key's age, by the cluster's clock.
+ */
 export const STOPWATCH_MS = 2 ** 46
 
 /** The options for writing text. They are frozen, so that a write need not copy them. */
@@ -102,7 +105,7 @@ export class Storage {
   /** The prefix to which a dead letter moves when another job with the same id dies. */
   readonly earlierPrefix: string
   readonly donePrefix: string
-  /** Holds the leases, schedules and flags that every worker follows. */
+  /** The prefix of the sublevel `control`, which holds leases, schedules and flags. Every worker watches it. */
   readonly controlPrefix: string
   readonly indexPrefix: string
   readonly registryKey: string
@@ -117,8 +120,8 @@ export class Storage {
   #origin = ''
   #count = 0
   /**
-   * Job counts are estimated by sampling one random key in each block of `SAMPLE_RATE` new keys. This is the `#count`
-   * of the current block's sample.
+   * The value of `#count` at which the new key is marked as a sample. One random key in every `SAMPLE_RATE` is marked,
+   * so that job counts can be estimated.
    */
   #sampled = 0
 
@@ -197,8 +200,8 @@ export class Storage {
   scheduleKey (name: string): string { return `${this.controlPrefix}schedule/${name}` }
   stopwatchKey (name: string): string { return `${this.controlPrefix}stopwatch/${name}` }
   /**
-   * The key that makes workers watch a job id, and enqueue the next job with this id once the id is free. Needed
-   * because a job from the sublevel `due` can end without handing over its id, as on a worker of version 0.6.0.
+   * Returns the key that asks workers to poll a job id, and to enqueue its successor once the id is free. Polling is
+   * needed because a job from the sublevel `due` can end without enqueuing its successor, for example on version 0.6.0.
    */
   watchKey (id: string): string { return `${this.controlPrefix}watch/${id}` }
 

@@ -92,7 +92,10 @@ export class Claims {
   #leaseKeys: string[]
   #count = 0
   #renewals = 0
-  /** The number from which `recover()` scans this worker's running keys; null if all claims have a known outcome. */
+  /**
+   * The sequence number of this worker's first claim that may or may not have committed; null if there is none.
+   * `recover()` starts its scan there.
+   */
   #firstInDoubt: number | null = null
 
   constructor (storage: Storage, policy: Policy, rules: EndingRules, lease: LeaseSource) {
@@ -279,8 +282,8 @@ export class Claims {
   }
 
   /**
-   * Renews the lease in a transaction that overtakes a client's pending uploads. It uses the transaction slots reserved
-   * for adapters, because uploads may occupy all the others.
+   * Renews the lease on a client, without waiting behind pending uploads. Uploads may exhaust the client's limit on
+   * concurrent transactions, so the renewal uses the separate allowance for adapters.
    */
   async renewAhead (): Promise<void> {
     const hasNeighbours = this.#lease.hasNeighbours()
@@ -321,7 +324,10 @@ export class Claims {
     }
   }
 
-  /** Claims the jobs at `places` in order, and records them in `result`. Stops at one that `draft` has not loaded. */
+  /**
+   * Claims the jobs with the keys `places`, in order, and adds the claims to `result`. Stops at the first job that was
+   * not read into `draft`.
+   */
   #claim (
     draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number,
     lock: SuspectLock | undefined

@@ -19,10 +19,7 @@ interface ColocatedHost {
   wake (): void
   /** Returns how soon the worker can be idle: 'never' if a job has exceeded `leases` lease periods. */
   isolation (leases: number): Isolation
-  /**
-   * Whether the worker is running jobs suspected of causing crashes, and each has exceeded the time for which other
-   * workers wait (`isolationLeases()`).
-   */
+  /** Whether the worker is running crash suspects, and all of them have exceeded the `isolationLeases()` timeout. */
   hasOnlyLongSuspects (): boolean
   /** The queue option of this name. If false, a job can lose its last attempt to a crash that another job caused. */
   readonly retrySharedCrashes: boolean
@@ -59,8 +56,8 @@ export class ColocatedWorkers {
   get hasLock (): boolean { return this.#shared.locks.has(this) }
 
   /**
-   * The mode in which this worker can take the lock for running crash suspects (jobs whose workers crashed repeatedly):
-   * exclusive if the lock is free, shared if it is held only in that mode, and otherwise undefined.
+   * The mode in which this worker could take the suspect lock now: `'exclusive'` if the lock is free, `'shared'` if all
+   * holders share it, and otherwise undefined.
    */
   get available (): SuspectLock | undefined {
     const { locks } = this.#shared
@@ -71,15 +68,15 @@ export class ColocatedWorkers {
     return held.some(([, lock]) => lock === 'exclusive') ? undefined : 'shared'
   }
 
-  /** Why this worker stops the claims of the others, if it does. */
+  /** The reason why this worker is keeping colocated workers from claiming jobs; undefined if it is not. */
   get claimStop (): ClaimStop | undefined {
     const { stop } = this.#shared
     return stop?.of === this ? stop.kind : undefined
   }
 
   /**
-   * The time until any worker may again stop colocated workers from claiming jobs. To prevent starvation, all workers
-   * may claim for as long as the last stop lasted.
+   * The remaining cooldown before a worker may again pause its colocated workers. To prevent starvation, the cooldown
+   * is as long as the previous pause.
    */
   get freeMs (): number { return Math.max(0, Math.ceil(this.#shared.freeUntil - this.#host.now())) }
 

@@ -48,9 +48,14 @@ export class Finder {
   readonly #backlog: number
   readonly #onKeys: () => void
   readonly #wanted: Conditions
-  /** The sorted keys that this worker may claim: the first of the band, or a range reserved during a backlog. */
+  /**
+   * The keys of the jobs that this worker may claim next, sorted. Normally these are the earliest jobs of the band.
+   * During a backlog, they are the jobs that this worker has reserved.
+   */
   #keys: string[] = []
-  /** When the feed showed each key, by the monotonic clock. Keys from a range reserved in a backlog have no entry. */
+  /**
+   * When the change feed delivered each job key, by the monotonic clock. Keys obtained by reservation have no entry.
+   */
   readonly #seenAt = new Map<string, number>()
   /** The earliest claim time of each job suspected of crashes, by key. Kept out of `#keys`, to block no other jobs. */
   readonly #suspects = new Map<string, number>()
@@ -69,7 +74,7 @@ export class Finder {
     this.#wanted = new Conditions(storage.env)
   }
 
-  /** Returns up to `count` keys to claim. If there are none, ask again after `waitMs` or `onKeys`. */
+  /** Returns up to `count` job keys to claim. If there are none, retry after `waitMs`, or when `onKeys` is called. */
   next (count: number): { keys: string[], waitMs: number | undefined } {
     const clocks = { wall: this.#storage.env.wall(), corrected: this.#storage.clock.now(), immediate: Infinity }
     const now = this.#storage.env.now()
@@ -94,7 +99,7 @@ export class Finder {
     return { keys: this.#pickRange(ready, count), waitMs: waitMs === Infinity ? undefined : Math.ceil(waitMs) }
   }
 
-  /** Like `next()`, but returns the jobs suspected of causing crashes that need the kind of isolation `mark`. */
+  /** Like `next()`, but returns the keys of crash suspects whose isolation level is `mark`. */
   nextSuspects (mark: SuspectClass, count: number): { keys: string[], waitMs: number | undefined } {
     const now = this.#storage.env.now()
     const marked = [...this.#suspects].filter(([key]) => suspectClassAt(key) === mark)
@@ -138,8 +143,8 @@ export class Finder {
   }
 
   /**
-   * Follows a change feed, to keep `#keys` equal to the waiting keys below `bound`. Stops when a backlog forms or
-   * `bound` must change. Returns the `bound` for the next call, or undefined to follow the whole band.
+   * Mirrors the band's job keys into `#keys` from a change feed. `bound` is an upper key limit, which keeps the list
+   * small. Returns when a backlog forms or the limit must move, with the next limit (undefined for none).
    */
   async #follow (bound: string | undefined, stop: AbortSignal): Promise<string | undefined> {
     const { owner, handle, env, clock } = this.#storage

@@ -36,8 +36,9 @@ export class PrefetchedClaims {
   }
 
   /**
-   * Call when a transaction starts. If the transaction ends jobs, pass its duration to the returned function.
-   * Prefetching is then enabled only if all recent handlers were faster than both the transaction and `HOLD_MS / 8`.
+   * Decides whether prefetching pays off. Call this when a transaction starts, and if it ends jobs, pass its duration
+   * to the returned function. Prefetching is enabled if every recent handler took less than that duration, and less
+   * than `HOLD_MS / 8`.
    */
   onTransaction (): (tookMs: number) => void {
     const slowestMs = this.#slowestMs

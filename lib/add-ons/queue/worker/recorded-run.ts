@@ -69,7 +69,10 @@ export class RecordedRun {
   #isSettled = false
   #controller: AbortController | null = null
 
-  /** `key` is the running job's. The function reads through the transaction `reading`, but its writes are buffered. */
+  /**
+   * `key` is the database key of the running job. The job's result function will read from the transaction `reading`,
+   * while its writes are buffered here.
+   */
   constructor (key: string, reading: Transaction) {
     this.key = key
     this.#tx = Transaction.nestedIn(reading, this.#reads, this)
@@ -82,7 +85,10 @@ export class RecordedRun {
   /** Whether the values that the function read were captured, so that a later transaction can validate them. */
   get isRecorded (): boolean { return this.#observed !== null }
 
-  /** Whether the function attempted a conditional write or an add-on's write, even one that changed nothing. */
+  /**
+   * Whether the result function tried to write. A conditional write or an add-on's write counts even if it changed
+   * nothing.
+   */
   get isWrite (): boolean { return this.#view.isWrite || this.#view.isEnsuring }
 
   /** The size of the run's reads and writes. */
@@ -90,7 +96,7 @@ export class RecordedRun {
 
   get isSmall (): boolean { return isSmall(this.#view) && this.bytes <= SMALL_BYTES_MAX }
 
-  /** Runs the function, and records the values that it read from `reading`. */
+  /** Runs the result function `fn` on the transaction `reading`, and records the values read, for later validation. */
   async execute (storage: Storage, reading: Transaction, fn: (tx: Transaction) => Promise<unknown>): Promise<void> {
     try {
       const value = await fn(this.#tx)
@@ -171,7 +177,10 @@ export class RecordedRun {
   }
 }
 
-/** Repeats each run's reads in `tx`; null for a run that read too much. */
+/**
+ * Reads from `tx` the keys and ranges that each result function has read. Returns the values for each function, or null
+ * where they exceed the size limit.
+ */
 async function observe (
   storage: Storage, tx: Transaction, reads: readonly KeyRecorder[]
 ): Promise<Array<Observation | null>> {

@@ -8,7 +8,7 @@ interface RenewerHost {
   readonly env: Environment
   readonly claims: Claims
   readonly leaseMs: number
-  /** Lets the renewer wait for a lease to exist. The worker rechecks these waits after each of its transactions. */
+  /** The condition variable on which the renewer waits for a lease. The worker signals it after each transaction. */
   readonly changed: Conditions
   isBusy (): boolean
   isUploading (): boolean

@@ -99,8 +99,8 @@ export class RunGroup {
   }
 
   /**
-   * Resolves `add()` for the finished runs while slow runs continue. The results are kept only if `tx` reads from a
-   * snapshot and every read has succeeded, since a user's function may have swallowed a read error.
+   * Lets the finished result functions proceed without waiting for the slow ones. Their writes are discarded if `tx`
+   * has no snapshot. They are also discarded after a failed read, since a function may have swallowed the error.
    */
   #releaseEarly (tx: Transaction): void {
     if (tx.signal.aborted) return

@@ -28,8 +28,8 @@ const GROUP_MAX = 256
 /** After a result function was too large to batch, this many small ones commit separately before batching resumes. */
 const PAUSE_AFTER_LARGE = 64
 /**
- * Batching pauses once failed attempts to batch outnumber successful ones by `MISSES_MAX`. The pause lasts until this
- * many small result functions have committed separately.
+ * When batching fails too often (see `MISSES_MAX`), it is disabled until this many small result functions have
+ * committed in separate transactions.
  */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
@@ -40,7 +40,7 @@ export class SharedResults {
   readonly #signal: AbortSignal
   /** The `RunGroup` that is collecting result functions, to run them in the next turn of the event loop. */
   #group: RunGroup | null = null
-  /** A countdown until results are batched. Each small result function (`isSmall()`) that runs unbatched counts one. */
+  /** How many more small result functions (see `isSmall()`) must run separately before batching is enabled. */
   #pause = 1
   #misses = 0
 

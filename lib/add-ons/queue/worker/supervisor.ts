@@ -17,7 +17,10 @@ interface SupervisorHost {
   readonly policy: Policy
   readonly bands: { open (band: string): void, setPaused (isPaused: boolean): void }
   report (error: unknown): void
-  /** Called when a restarted feed contains this worker's lease, as after a restore. */
+  /**
+   * Called when the change feed restarts and finds this worker's lease stored. A restore from a backup may have brought
+   * back old claims, so the worker must check for them.
+   */
   onOwnLease (): void
   /** Called when another worker's crash has cost a job an attempt. */
   onFailed (job: StoredJob): void
@@ -26,7 +29,10 @@ interface SupervisorHost {
 /** A timed action for a key of the sublevel `control`, such as a lease or schedule. Cancelled if the key changes. */
 interface Duty {
   waitMs (): number
-  /** Resolves with the control key's new value (undefined if deleted), or the delay in ms before running again. */
+  /**
+   * Performs the action. A numeric result means "run again after this many ms". Any other result is the new value of
+   * the lease, schedule or other key that the action belongs to; undefined if that key is gone.
+   */
   run (): Promise<string | undefined | number>
   timer?: Timer
 }
