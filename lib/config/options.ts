@@ -36,8 +36,8 @@ export interface Logger {
 
 export interface AutopilotOptions {
   /**
-   * How many nodes you run between deployments, from 3 to 63. If nodes have different values, the largest applies:
-   * lower it on the remaining nodes before you stop the others.
+   * How many nodes you normally run, when no deployment is in progress, from 3 to 63. If nodes have different values,
+   * the largest applies. To shrink the cluster, lower the value on the remaining nodes before you stop the others.
    */
   members: number
   /**
@@ -58,29 +58,29 @@ export interface ReplicatorOptions {
   host?: string | undefined
   port?: number | string | undefined
   /**
-   * Some or all nodes: `'db1:3000'`, `'[::1]:3000'` or `{ host, port }`. `{ dns, port }` stands for all addresses of a
-   * name, and `{ srv }` for its SRV targets; both are looked up repeatedly. Without a `transport`, a host is a bare
-   * name or IP address. Repetitions and the node itself are ignored.
+   * The addresses of some or all nodes: `'db1:3000'`, `'[::1]:3000'` or `{ host, port }`. `{ dns, port }` stands for
+   * all addresses of a name, and `{ srv }` for its SRV targets; both are looked up repeatedly. Without a `transport`, a
+   * host is a bare name or IP address. Duplicates and the node's own address are ignored.
    * @defaultValue none
    */
   peers?: ReadonlyArray<PeerAddress | PeerName | { readonly dns: string, readonly port: string }> | undefined
   /**
-   * How many **other** live members must hold a write that is called on this node, from 0 to 63: see
+   * How many **other** live members must store each write made on this node, from 0 to 63: see
    * docs/guarantees.md#when-a-node-dies. Each node may have its own value, and `autopilot` sets it. The node is ready
-   * while this many are live and a majority of the members takes part. A cluster forms only with more nodes than this.
-   * With too few, the node is never ready.
+   * while this many other members are live and a majority of all members is participating. Forming a cluster takes at
+   * least `minConsensus` + 1 nodes. With fewer nodes, the node is never ready.
    * @defaultValue the number of `peers` until a cluster has formed, then all other members that hold data
    */
   minConsensus?: number | undefined
   /**
-   * With `'strong'`, docs/guarantees.md applies. With `'eventual'`, each node writes alone, and all converge: see
-   * docs/eventual.md.
+   * With `'strong'`, docs/guarantees.md applies. With `'eventual'`, each node accepts writes independently, and the
+   * nodes converge later: see docs/eventual.md.
    * @defaultValue `'eventual'` with `minConsensus: 0` and `peers`, else `'strong'`
    */
   consistency?: 'strong' | 'eventual' | undefined
   /**
-   * After this many consecutive failed dials of a peer, the node emits `fail`, and keeps dialling. If too few peers are
-   * left then, writes reject immediately. It may be `Infinity`.
+   * After this many consecutive failed dials of a peer, the node emits `fail`, and keeps dialling. If too few peers
+   * remain reachable, writes then reject immediately. The value may be `Infinity`.
    * @defaultValue 16
    */
   failAfter?: number | undefined
@@ -90,15 +90,16 @@ export interface ReplicatorOptions {
    */
   transport?: Transport | undefined
   /**
-   * Encrypts the connections that this node dials, and those that `listen()` accepts: see docs/tls.md. It takes the
-   * options of `node:tls`, files that may be renewed, or a function that gives either. Default: plain text.
+   * Encrypts the connections that this node dials, and those that `listen()` accepts: see docs/tls.md. Pass `node:tls`
+   * options, paths of certificate files (which are reloaded when they change), or a function that returns either.
+   * Default: plain text.
    * @example { certFile: '/etc/db/tls.crt', keyFile: '/etc/db/tls.key', caFile: '/etc/db/ca.crt' }
    */
   tls?: TlsOption | undefined
   /**
-   * At least 16 random bytes (a string counts in UTF-8) that all nodes share: see docs/security.md. A node refuses
-   * peers that do not prove that they have them. For a rotation, give an array of up to 8: the node dials with the
-   * first, and accepts all.
+   * At least 16 random bytes (a string is measured in UTF-8) that all nodes share: see docs/security.md. A node refuses
+   * peers that cannot prove that they know the secret. To rotate it, pass an array of up to 8 secrets: the node dials
+   * with the first, and accepts any of them.
    * @defaultValue none, so any peer that can connect can join
    */
   secret?: string | Uint8Array | ReadonlyArray<string | Uint8Array> | undefined
@@ -109,8 +110,8 @@ export interface ReplicatorOptions {
    */
   durability?: 'disk' | 'memory' | undefined
   /**
-   * Consistent reads wait until they are certain to see every write that was acknowledged before. Local reads never
-   * wait, and may be stale.
+   * Consistent reads wait until they are certain to see every previously acknowledged write. Local reads never wait,
+   * and may be stale.
    * @defaultValue `'consistent'`
    */
   reads?: 'consistent' | 'local' | undefined
@@ -143,7 +144,7 @@ export interface ReplicatorOptions {
    */
   queueMax?: number | undefined
   /**
-   * How many bytes of writes may wait.
+   * The maximum total size of waiting writes, in bytes.
    * @defaultValue 64 MiB
    */
   queueBytesMax?: number | undefined
@@ -176,8 +177,9 @@ export interface ReplicatorOptions {
    */
   log?: 'files' | 'store' | undefined
   /**
-   * How often this node checks its data, at least 1,000: see docs/scrub.md. The first scrub begins a second after each
-   * start. With `Infinity`, the node starts no scrubs, but takes part in scrubs that other nodes start.
+   * The interval at which this node checks its data, at least 1,000 ms: see docs/scrub.md. The first scrub begins a
+   * second after each start. With `Infinity`, the node starts no scrubs, but takes part in scrubs that other nodes
+   * start.
    * @defaultValue 86,400,000, a day
    */
   scrubIntervalMs?: number | undefined
@@ -199,21 +201,22 @@ export interface ReplicatorOptions {
    */
   traceMax?: number | undefined
   /**
-   * A human-readable name, of at most 64 characters, which no other member has. **A member keeps the name with which it
-   * joined.** Whitespace around it counts as part of it, and gets a warning.
+   * A human-readable name of at most 64 characters, unique among the members. **A member keeps the name with which it
+   * joined.** Leading or trailing whitespace is not trimmed, and causes a warning.
    * @defaultValue `''`
    */
   name?: string | undefined
   /**
    * A member holds all data, and votes. A witness only votes, and its database can be neither read nor written: see
    * docs/without-autopilot.md#a-witness. An observer follows the cluster without a vote, and forwards its writes: see
-   * docs/observers.md. It takes no `minConsensus`, `founders`, `replaces` or `observersMax`.
+   * docs/observers.md. An observer does not accept the options `minConsensus`, `founders`, `replaces` or
+   * `observersMax`.
    * @defaultValue `'member'`
    */
   role?: 'member' | 'witness' | 'observer' | undefined
   /**
-   * For an observer that holds only one sublevel: its name, or the path of a nested sublevel as an array of names, with
-   * the default separator. Reads of anything else find nothing, and writes are refused.
+   * Makes an observer replicate only one sublevel. Pass the sublevel's name, or the path of a nested sublevel as an
+   * array of names, with the default separator. Reads of anything else find nothing, and writes are refused.
    * @defaultValue all data
    */
   sublevel?: string | readonly string[] | undefined
@@ -225,9 +228,9 @@ export interface ReplicatorOptions {
   cluster?: string | undefined
   /**
    * How many nodes must be present to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or
-   * `srv` peers, a node without this option only joins; start exactly this many nodes. With peers given by address, the
-   * option needs `minConsensus` and disables `overwrite`. Once this many nodes are present, they found the cluster
-   * without the missing peers, if they are a majority and hold no data.
+   * `srv` peers, start exactly this many nodes; a node without this option can then only join an existing cluster. With
+   * peers given by address, the option needs `minConsensus` and disables `overwrite`. Once this many nodes are present,
+   * they form the cluster without waiting for the missing peers, provided that they are a majority and hold no data.
    * @defaultValue all peers
    */
   founders?: number | undefined
@@ -258,19 +261,19 @@ export interface ReplicatorOptions {
   replaces?: string | undefined
   /**
    * The role of the coordinator moves to a node that makes two thirds of the writes for several seconds, which saves a
-   * round trip. It also moves to a node that can reach a member that the coordinator cannot. With `'fixed'`, this node
-   * keeps the role.
+   * round trip. It also moves to a node that can reach a member that the current coordinator cannot reach. With
+   * `'fixed'`, this node keeps the role.
    * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined
   /**
-   * When this member is slow, writes stop waiting for it, and it serves its callers through the others: see
+   * When this member is slow, writes stop waiting for it, and it relies on other members to serve its callers: see
    * docs/slow-members.md. With `'off'`, its reads stay local, and writes wait for it for up to `failureTimeoutMs`.
    * @defaultValue `'auto'`
    */
   demotion?: 'auto' | 'off' | undefined
   /**
-   * A node that needs all data gets LevelDB's files, where that is safe: see
+   * A node that needs a full copy of the data receives LevelDB's files directly, where that is safe: see
    * docs/operations.md#how-a-new-node-gets-the-data. With `'entries'`, this node sends and receives the data entry by
    * entry.
    * @defaultValue `'auto'`
@@ -279,7 +282,7 @@ export interface ReplicatorOptions {
   /**
    * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. It is both a target and a cap: the cluster moves
    * to this level once all members support it, and never beyond it while this member has the option.
-   * @defaultValue the newest for a new cluster; an existing one rises to 2, and to 3 when a feature needs that
+   * @defaultValue the newest for a new cluster; an existing cluster moves to 2, and to 3 when a feature requires it
    */
   level?: number | undefined
   /**
@@ -289,8 +292,8 @@ export interface ReplicatorOptions {
    */
   schema?: number | { newest: number, oldest: number } | undefined
   /**
-   * An object with `debug`, `info`, `warn` and `error`, such as `console`, pino or winston. It gets events, warnings
-   * and the errors that have no listener, as lines of text, and never keys or values.
+   * An object with `debug`, `info`, `warn` and `error`, such as `console`, pino or winston. The logger receives events,
+   * warnings, and errors that have no listener, as lines of text. Keys and values are never logged.
    * @defaultValue none, so those errors go to the console
    */
   logger?: Logger | undefined

@@ -38,13 +38,13 @@ export interface TlsOptions
    */
   rejectUnauthorized?: boolean | undefined
   /**
-   * For moving a running cluster to TLS. `'allow'`: this node dials in plain text, and accepts both. `'prefer'`: it
-   * dials with TLS, and accepts both. `'require'`: it refuses plain text. A client always uses TLS.
+   * For moving a running cluster to TLS. `'allow'`: this node dials in plain text, and accepts both plain text and TLS.
+   * `'prefer'`: it dials with TLS, and accepts both. `'require'`: it refuses plain text. A client always uses TLS.
    * @defaultValue 'require'
    */
   mode?: TlsMode | undefined
   /**
-   * How long before the certificate expires the warnings begin. Lower it for short-lived certificates.
+   * Warnings begin when the certificate will expire within this time. Lower the value for short-lived certificates.
    * @defaultValue 14 days
    */
   expiryWarningMs?: number | undefined

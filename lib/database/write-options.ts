@@ -18,7 +18,8 @@ export interface WriteOptions {
 export interface PutOptions {
   /**
    * The key expires after this many milliseconds, on all nodes at once, unless it is overwritten first. An integer from
-   * 1 to 2^48. The TTL continues through restarts and failovers, and depends on wall clocks only while no node is up.
+   * 1 to 2^48. The TTL continues through restarts and failovers, and wall clocks are used only to measure periods in
+   * which all nodes are down.
    */
   ttlMs?: number | undefined
   /**
@@ -27,9 +28,9 @@ export interface PutOptions {
    */
   ephemeral?: boolean | undefined
   /**
-   * Keeps the key's current expiry deadline. If the key has none, the put sets `ttlMs` if you pass it, and otherwise
-   * acts as a plain put. If the deadline has passed at commit, the key is deleted. A put with this option runs as a
-   * small transaction.
+   * Keeps the key's current expiry deadline. If the key has no deadline, the put applies `ttlMs` if you pass it, and
+   * otherwise acts as a plain put. If the deadline has passed at commit, the key is deleted. A put with this option
+   * runs as a small transaction.
    */
   keepTtl?: boolean | undefined
 }
@@ -40,7 +41,7 @@ export interface ConditionOptions<V> {
   ifAbsent?: boolean | undefined
   /**
    * The write happens only if the key has this value; with `undefined`, only if it is absent. Values are compared as
-   * they are stored, in the encoding of the write: the same JSON with its keys in another order is another value.
+   * they are stored, in the encoding of the write: the same JSON with its keys in a different order does not match.
    */
   ifValue?: V | undefined
 }

@@ -11,7 +11,7 @@ import { failFastAfterMs, AdapterStorage, sublevelName } from './storage.ts'
 const END_LENGTH = 40
 
 export interface KeyvStoreOptions extends StoreOptions {
-  /** The name of its sublevel. Default: `keyv`. */
+  /** The name of the store's sublevel. Default: `keyv`. */
   name?: string | undefined
 }
 

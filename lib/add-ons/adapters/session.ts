@@ -14,7 +14,8 @@ export interface SessionStoreOptions extends StoreOptions {
    */
   session?: { Store: { prototype: ExpressMethods } } | undefined
   /**
-   * The name of the sublevel, which is also `store.db`. Tombstones are in `NAME~destroyed`.
+   * The name of the sublevel, which is also `store.db`. Destroyed sessions are recorded in the sublevel
+   * `NAME~destroyed`.
    * @defaultValue `'sessions'`
    */
   name?: string | undefined

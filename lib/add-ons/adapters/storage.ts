@@ -30,9 +30,10 @@ export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
 /** The options that all stores take. */
 export interface StoreOptions {
   /**
-   * Once the node has been `notready`, or no node has admitted the client, for this long, the store immediately rejects
-   * calls that cannot be served, with LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts,
-   * and with `Infinity` all calls do.
+   * How long an outage lasts before the store fails fast. An outage means that the node is `notready`, or that no node
+   * admits the client. After this time, calls that cannot be served reject immediately with
+   * LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts. With `Infinity`, every call waits
+   * for its timeout.
    *
    * Rate limits fail sooner than the other stores, because they run before every request. Sessions and Keyv wait for a
    * restart to finish, as an ordinary write does.

@@ -2,13 +2,14 @@ import type { Key } from '../folders/seal.ts'
 
 export interface ArchiveOptions {
   /**
-   * Encrypts the files with AES-256-GCM: 32 bytes, or 64 hex digits, which may be a file's content with its trailing
-   * newline. **Store the key separately**: a restore needs it. A new key needs a new folder.
+   * Encrypts the files with AES-256-GCM. The key is 32 bytes or 64 hex digits. A newline after the digits is allowed,
+   * so you can pass the content of a key file. **Store the key separately**: a restore needs it. A new key needs a new
+   * folder.
    * @defaultValue none
    */
   key?: Key | undefined
   /**
-   * How long writes are collected for one file.
+   * How long the archive buffers writes before it stores them in a file.
    * @defaultValue 10 s
    */
   delayMs?: number | undefined

@@ -21,16 +21,22 @@ import { RestoreSource, sourceOptions } from './source.ts'
 import { adjustTtl, toBatch } from './target.ts'
 
 export interface RestoreRangeOptions extends SourceOptions {
-  /** The replicator of any node of the running cluster that can write, or a client with access to all keys. */
+  /**
+   * The running cluster to restore into. Pass the replicator of any node that can write, or a client with access to all
+   * keys.
+   */
   into: Running
   /** The sublevel to restore, in the database of `into`. Default: all of the database. */
   db?: AnyLevel<any, any> | undefined
-  /** Bounds of the keys, as `db.iterator()` takes them. */
+  /** The key range, as for `db.iterator()`. */
   gt?: unknown
   gte?: unknown
   lt?: unknown
   lte?: unknown
-  /** Whether to overwrite keys that now have another value. Without it, your concurrent writes win. */
+  /**
+   * Whether to overwrite keys that now have a different value. Without this option, existing keys are kept, including
+   * keys written during the restore.
+   */
   overwrite?: boolean | undefined
   /** Whether to only count the keys, without writing any. */
   dryRun?: boolean | undefined

@@ -57,7 +57,7 @@ export interface ConnectOptions<K = string, V = string>
    * @defaultValue false
    */
   readOnly?: boolean | undefined
-  /** Gets events and warnings, as for a replicator; never keys or values. */
+  /** Receives events and warnings, like a replicator's `logger`. Keys and values are never logged. */
   logger?: ReplicatorOptions['logger']
   /**
    * How long locks and ephemeral keys last without a renewal, in milliseconds: from 1 s to 1 h. Raise it for jobs that

@@ -11,8 +11,8 @@ const clusterOptions = [
 export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
   /**
    * Merges values that were written concurrently. The function receives them oldest first, in the encodings of the
-   * wrapped database, and the keys of sublevels with their prefix. It must be synchronous, deterministic, and the same
-   * on all nodes.
+   * wrapped database. A key in a sublevel includes the sublevel's prefix. The function must be synchronous,
+   * deterministic, and the same on all nodes.
    * @defaultValue the last write wins
    */
   merge?: ExchangeOptions['merge']

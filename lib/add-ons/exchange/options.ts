@@ -27,12 +27,13 @@ export interface ExchangeOptions<K = any, V = any>
   /** Labels the writes of this site. Default: the first digits of its cluster's id. */
   site?: string | undefined
   /**
-   * A path, `s3://bucket/prefix`, `s3(…)`, or your own object: see docs/backup.md#destinations. It holds one exchange,
-   * and is cleaned up automatically.
+   * A path, `s3://bucket/prefix`, `s3(…)`, or your own object: see docs/backup.md#destinations. The folder holds one
+   * exchange, and is cleaned up automatically.
    */
   folder?: FolderOptions['folder'] | undefined
   /**
-   * `'push'` only sends. `'pull'` only receives, but reports damaged files through the folder if it may write there.
+   * `'push'` only sends. `'pull'` only receives, but reports damaged files through the folder if the site has write
+   * access.
    * @defaultValue `'both'`
    */
   direction?: Direction | undefined
@@ -44,7 +45,8 @@ export interface ExchangeOptions<K = any, V = any>
    */
   merge?: ((key: K, values: V[]) => V) | undefined
   /**
-   * How long the tombstones of deleted keys are kept. A site that is away for longer gets a list of all keys.
+   * How long the tombstones of deleted keys are kept. A site that is offline for longer catches up from a list of all
+   * keys.
    * @defaultValue 30 days
    */
   keepMs?: number | undefined

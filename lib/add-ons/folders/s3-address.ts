@@ -3,7 +3,7 @@
 export interface Address {
   /** The bucket's name. With an `endpoint`, it may have capitals and underscores. */
   bucket: string
-  /** A service other than Amazon's, like `https://s3.example.com`. */
+  /** The URL of an S3-compatible service other than Amazon's, such as `https://s3.example.com`. */
   endpoint?: string | undefined
   /**
    * The bucket's region. If the service reports a different region, the reported region is used. The option must be set

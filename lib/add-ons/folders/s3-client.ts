@@ -21,8 +21,8 @@ export interface BucketOptions extends Address {
    */
   credentials: Credentials | (() => Credentials | Promise<Credentials>)
   /**
-   * How long to wait for the credentials, for a response, and for each chunk of a response. Uploads get 16 s more per
-   * MB.
+   * How long to wait for the credentials, for a response, and for each chunk of a response. For uploads, the timeout
+   * grows by 16 s per MB.
    * @defaultValue 60,000
    */
   timeoutMs?: number | undefined

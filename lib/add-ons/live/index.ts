@@ -33,8 +33,9 @@ export type {
 
 export interface LiveOptions {
   /**
-   * At least 16 bytes, and the same on all servers. It encrypts and authenticates the positions that pages hold. A
-   * server with another secret sends the whole range again.
+   * Encrypts and authenticates the positions from which browsers resume their streams. The secret must have at least 16
+   * bytes, and be the same on all servers. A server with a different secret cannot resume a stream, and sends the whole
+   * range again.
    */
   secret: string | Uint8Array
   /**
@@ -44,15 +45,15 @@ export interface LiveOptions {
    */
   devices?: AnyLevel | undefined
   /**
-   * A mutator that runs for longer is rejected, and reported to `onError`, unless the database has stalled. A loop that
-   * never yields cannot be interrupted.
+   * The time limit for a mutator. A mutator that exceeds it is rejected, and reported to `onError`, unless the database
+   * has stalled. A loop that never yields cannot be interrupted.
    * @defaultValue 5,000
    */
   mutatorTimeoutMs?: number | undefined
   /**
    * A mutation that keeps failing with database errors for this long, and at least five times, is rejected. An attempt
-   * counts only if the database accepts another write right after it, so an outage rejects nothing. `LEVEL_ABORTED`
-   * counts as a database error, even if it comes from the mutator's own `signal`.
+   * counts only if the database accepts another write right after it, so an outage never causes a rejection.
+   * `LEVEL_ABORTED` counts as a database error, even if it comes from the mutator's own `signal`.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
@@ -63,14 +64,14 @@ export interface LiveOptions {
    */
   origins?: readonly string[] | undefined
   /**
-   * The origins of the site itself. They make the check of origins strict over plain HTTP, and for browsers that send
-   * no `Sec-Fetch-Site`.
+   * The origins of the site itself. This option matters for requests without a `Sec-Fetch-Site` header, for example
+   * over plain HTTP: their `Origin` must then be listed here or in `origins`.
    * @defaultValue none
    */
   ownOrigins?: readonly string[] | undefined
   /**
-   * How often the server checks with `sync()` that it is up to date, and tells its pages. If the check fails, its
-   * streams end. Keep it below the idle timeout of your proxies.
+   * How often the server checks with `sync()` that it is up to date, and sends a heartbeat to the connected pages. If
+   * the check fails, the server ends its streams. Keep the interval below the idle timeout of your proxies.
    * @defaultValue 5,000
    */
   heartbeatMs?: number | undefined

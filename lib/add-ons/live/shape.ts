@@ -19,7 +19,7 @@ export interface StreamOptions<K = any> {
    * not use a secret.
    */
   user: string
-  /** A sublevel, or the database. Its own sublevels are included. */
+  /** The database or sublevel to stream, including its nested sublevels. */
   db: AnyLevel<K>
   /**
    * A range within `db`. A bound that is `undefined` or `null` is a `TypeError`, so that a mistake cannot widen the
@@ -35,8 +35,8 @@ export interface StreamOptions<K = any> {
    */
   keyEncoding?: any
   /**
-   * `{ db, key }`. If the key is absent, the answer is 401. The stream ends soon after the key is deleted or expires,
-   * on any node; a write just after that may still be sent.
+   * The key that stores the user's login session, as `{ db, key }`. If the key is absent, the response is 401. The
+   * stream ends soon after the key is deleted or expires, on any node; a write just after that may still be sent.
    */
   session?: { db: AnyLevel, key: unknown } | undefined
   /**

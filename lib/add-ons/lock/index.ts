@@ -20,7 +20,7 @@ export interface LockOptions {
   signal?: AbortSignal | undefined
   /**
    * Lets several callers on one client or node wait in line. Without this option, the second caller gets
-   * LEVEL_LOCK_HELD, since locks are not reentrant and it might wait for itself.
+   * LEVEL_LOCK_HELD, since locks are not reentrant and a nested call would deadlock.
    * @defaultValue false
    */
   queue?: boolean | undefined

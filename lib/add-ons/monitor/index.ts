@@ -42,8 +42,8 @@ export interface MonitorOptions {
   path?: string | undefined
   /**
    * The URLs of all monitors, each of which is queried with a one-second timeout. This node's own URL may be among
-   * them. `{host}` stands for the host of each connected member: `'http://{host}:9000'`. A login in a URL, as in
-   * `https://user:password@db1`, is never shown.
+   * them. `{host}` stands for the host of each connected member: `'http://{host}:9000'`. Credentials in a URL, such as
+   * `https://user:password@db1`, are never shown.
    */
   others?: readonly string[] | undefined
   /**
@@ -52,8 +52,8 @@ export interface MonitorOptions {
    */
   archive?: Archive | undefined
   /**
-   * A registry of prom-client or `@prometheus-io/client`. It gets the metrics of the replicator, and `/metrics` serves
-   * all that is in it.
+   * A registry of prom-client or `@prometheus-io/client`. The replicator's metrics are added to the registry, and
+   * `/metrics` serves all of the registry's metrics.
    */
   registry?: Registry | undefined
   /** The value of the `level_database` label on all metrics, which distinguishes the databases of one process. */
@@ -61,13 +61,13 @@ export interface MonitorOptions {
   /**
    * Switches on `/admin/…` for the admin commands. Whoever has this token can read and change everything: see
    * docs/security.md#the-admin-token. It has 16 to 1,024 ASCII characters without spaces; whitespace around it is
-   * ignored. The routes take POST requests, so mount the monitor before anything that reads their body.
+   * ignored. The routes take POST requests, so mount the monitor before any body-parsing middleware.
    * @defaultValue none, and there are no such routes
    */
   adminToken?: string | Uint8Array | undefined
   /**
-   * Switches on the HTTP API for tokens that reach only the data. Each can be read-only, or confined to a sublevel.
-   *
+   * Enables the HTTP API for these tokens, which grant access only to data. Each token can be read-only, or confined to
+   * a sublevel.
    * @defaultValue none
    * @example
    * monitor(replicator, { dataTokens: [{ token, sublevel: 'orders', readOnly: true }] })

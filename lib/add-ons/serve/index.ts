@@ -25,11 +25,13 @@ export type { ClientStats }
 
 /** A secret, and what it allows. */
 export interface ClientAccess {
-  /** At least 16 bytes, and not one of the members' secrets. */
+  /**
+   * The secret with which these clients connect. It must have at least 16 bytes, and differ from the members' secrets.
+   */
   secret: string | Uint8Array
   /**
-   * The name of a sublevel, or the names of nested ones. These clients see it as their whole database, and have their
-   * own locks and idempotency keys.
+   * The name of a sublevel, or the path of a nested sublevel as an array of names. These clients see the sublevel as
+   * their whole database, and have their own locks and idempotency keys.
    * @defaultValue the whole database
    */
   sublevel?: string | readonly string[] | undefined

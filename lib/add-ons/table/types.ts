@@ -129,10 +129,10 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
    */
   readonly schema?: Schema<Input, Output> | undefined
   /**
-   * Refuses each write of a row that the schema would change if it validated the row again, or that JSON cannot
-   * represent. So `update()` never changes a field that its function has left alone. `ready()` stores a description of
-   * the rows as JSON Schema. The commands, the HTTP API and the data page validate changes against that description.
-   * See docs/table-changes.md#make-a-table-strict for an existing table, and spec/tables.md#tables-that-are-not-strict:
+   * Rejects a write if validating the row a second time would change it, or if JSON cannot represent the row. As a
+   * result, `update()` never changes a field that its callback did not modify. `ready()` stores a description of the
+   * rows as JSON Schema. The commands, the HTTP API and the data page validate changes against that description. See
+   * docs/table-changes.md#make-a-table-strict for an existing table, and spec/tables.md#tables-that-are-not-strict:
    * such tables infer what their schema intends, and can be wrong.
    * @defaultValue `false`
    * @example
@@ -156,11 +156,15 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
    * key fields, `insert()` and `put()` take a `key` option.
    */
   readonly key?: Fields
-  /** For each name, a list of fields, or `{ fields, unique, each, where }`. A nested field is `'address.city'`. */
+  /**
+   * Maps each index name to a list of fields, or to `{ fields, unique, each, where }`. A nested field is
+   * `'address.city'`.
+   */
   readonly indexes?: Indexes
   /**
    * Adds the schema's defaults to rows that were stored without them, for reads and for the callback of `update()`. In
-   * a strict table, that callback gets the defaults even without this option. A row that the schema refuses gets none.
+   * a strict table, that callback gets the defaults even without this option. No defaults are added to a row that fails
+   * validation.
    * @defaultValue `false`
    */
   readonly defaults?: boolean | undefined
@@ -267,8 +271,8 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
   /** Exact values for the index's leading fields. The bounds apply to the next field. */
   eq?: Prefixes<Terms<Row, Fields>> | undefined
   /**
-   * Bounds for the next field. In an index, a bound matches only values of its type, so `lt: 5` leaves out `null`, and
-   * `lt: '5'` finds no number. `gt: null` matches all but `null`.
+   * Bounds for the first field after the `eq` fields. In an index, a bound matches only values of its type, so `lt: 5`
+   * leaves out `null`, and `lt: '5'` finds no number. `gt: null` matches all but `null`.
    */
   gt?: Bound<Row, Fields> | undefined
   gte?: Bound<Row, Fields> | undefined
@@ -294,8 +298,8 @@ export interface Query<Row = any, Fields = readonly string[]> extends CountQuery
 
 export interface PageQuery<Row = any, Fields = readonly string[]> extends Query<Row, Fields> {
   /**
-   * A page ends when `filter` has seen this many rows, even if it is short or empty. So continue until `cursor` is
-   * `undefined`.
+   * A page ends when `filter` has examined this many rows, even if the page is short or empty. Keep fetching pages
+   * until `cursor` is `undefined`.
    * @defaultValue 10000
    */
   scanLimit?: number | undefined
@@ -320,7 +324,7 @@ export interface Progress {
 }
 
 export interface ReadyOptions {
-  /** Stops this process's part in the build. A later `ready()` continues it. */
+  /** Stops building indexes in this process. A later `ready()` resumes the build. */
   signal?: AbortSignal | undefined
   /** Gets the `index` that is being built, and how many `rows` all processes together have scanned. */
   onProgress?: ((progress: Progress) => void) | undefined
@@ -366,15 +370,16 @@ export interface CheckReport {
    */
   duplicates: Duplicate[]
   /**
-   * Not repaired: the keys of values that are not JSON objects, are stored under the wrong key, or have a field that
-   * its index cannot take: an object, an array without `each`, too long a text, or too many elements. A strict table
-   * also lists the rows that its schema would refuse, change or add fields to. At most 100 are listed.
+   * The keys of invalid rows, which are not repaired. A row is invalid if it is not a JSON object, is stored under the
+   * wrong key, or has a field that cannot be indexed: an object, an array without `each`, an overlong string, or an
+   * array with too many elements. A strict table also lists the rows that its schema would refuse, change or add fields
+   * to. At most 100 are listed.
    */
   invalid: string[]
   /**
-   * Not repaired: the keys of rows whose key or index has a time that is not in the `toISOString()` format, which the
-   * data tools use. The check covers the time fields of the stored description: see docs/tables.md#times. At most 100
-   * are listed, and the field is absent if there are none.
+   * The keys of rows in which a key field or indexed field holds a time in a format other than `toISOString()`. The
+   * data tools use that format. These rows are not repaired. The check covers the time fields of the stored
+   * description: see docs/tables.md#times. At most 100 are listed, and the field is absent if there are none.
    */
   otherTimeForms?: string[]
 }

@@ -17,12 +17,12 @@ export interface WebSocketLike {
 }
 
 export interface WebSocketTransportOptions {
-  /** The URL of the WebSocket server of the node at that address. Default: `ws://host:port`. */
+  /** Returns the WebSocket URL for a node's port and host. Default: `ws://host:port`. */
   url?: ((port: number, host: string) => string) | undefined
   /**
    * The WebSocket constructor to use. The global `WebSocket` of Node.js 22 keeps the process alive if a peer hangs, so
    * prefer the `ws` package, or call `process.exit()`.
-   * @defaultValue the global one, of browsers and of Node.js from version 22 on
+   * @defaultValue the global `WebSocket`, available in browsers and in Node.js 22 or later
    */
   WebSocket?: (new (url: string) => WebSocketLike) | undefined
 }

@@ -8,7 +8,8 @@ export interface EraseOptions<K = unknown> extends Bounds<K> {
   /** The encoding of the bounds, as for an iterator. */
   keyEncoding?: unknown
   /**
-   * How long a node waits for each obstacle, such as an open snapshot or an archive, before it reports it.
+   * How long a node waits for each obstacle to the erasure, such as an open snapshot or an archive, before reporting
+   * the obstacle.
    * @defaultValue 30000
    */
   waitMs?: number | undefined

@@ -45,7 +45,8 @@ export interface ChangesOptions<K, V> {
   keyEncoding?: any
   valueEncoding?: any
   /**
-   * The `position` of the last item that was handled, on any node, for the same range. The feed resumes after it.
+   * Resumes the feed after this position. Pass the `position` of the last item that you handled. The item may come from
+   * any node, but its feed must have had the same range.
    * @defaultValue none, so the feed begins with the present state
    */
   since?: string | undefined

@@ -17,7 +17,7 @@ export interface TransactionOptions {
    */
   idempotencyKey?: string | undefined
   /**
-   * How long all attempts may take together.
+   * The timeout for the whole transaction, including retries.
    * @defaultValue the client's `timeoutMs`, or the node's `writeTimeoutMs`: 10 s
    */
   timeoutMs?: number | undefined

@@ -21,8 +21,8 @@ import { sharedStoreOf } from './tabs.ts'
 
 export interface MirrorOptions<M extends Mutators = Mutators> {
   /**
-   * Must equal the server's `user`, which is `''` for public data. So a login in another tab cannot put its data into
-   * this user's copy.
+   * Must equal the server's `user`, which is `''` for public data. If a different user logs in from another tab, this
+   * check keeps that user's data out of this copy.
    */
   user: string
   /**
@@ -30,16 +30,16 @@ export interface MirrorOptions<M extends Mutators = Mutators> {
    * of the same names.
    */
   mutators?: M | undefined
-  /** Makes each request: add headers or credentials here. Default: the global `fetch`. */
+  /** The function that sends each request. Pass your own to add headers or credentials. Default: the global `fetch`. */
   fetch?: Fetch | undefined
   /**
    * Called after a 401 or 403, in the tab that has the connection, to renew the credentials. The request is then
-   * repeated. Return `false` if the user is logged out; throw if that is unknown, and the page tries again later. The
-   * copy is emptied after `false` or a second refusal, unless the request was a POST with mutations.
+   * repeated. Return `false` if the user is logged out. Throw if you cannot tell, and the page retries later. The local
+   * copy is cleared if you return `false` or the server refuses again, unless the request was a POST with mutations.
    */
   renew?: (() => unknown) | undefined
   /**
-   * How long the server, `renew()` or a mutator may take, and how late a heartbeat may be.
+   * The timeout for a server response, for `renew()`, and for a mutator. A heartbeat may also be late by this much.
    * @defaultValue 15,000
    */
   timeoutMs?: number | undefined
