@@ -50,9 +50,9 @@ export interface AutopilotOptions {
 
 export interface ReplicatorOptions {
   /**
-   * The address at which other nodes connect to this node. Any port may be a string of digits, such as
-   * `process.env.PORT`. With only `port`, the host is `localhost`. That host, like `0.0.0.0`, is used only until a peer
-   * has seen a better address.
+   * The address at which other nodes connect to this node. Here and in other options, a port may be a number or a
+   * string of digits, such as `process.env.PORT`. With only `port`, the host is `localhost`. That host, like `0.0.0.0`,
+   * is used only until a peer has seen a better address.
    * @defaultValue learned from the peers
    */
   host?: string | undefined

@@ -64,8 +64,9 @@ export interface LiveOptions {
    */
   origins?: readonly string[] | undefined
   /**
-   * The origins of the site itself. This option matters for requests without a `Sec-Fetch-Site` header, for example
-   * over plain HTTP: their `Origin` must then be listed here or in `origins`.
+   * The origins of the site itself, which are always allowed. This option also makes the check strict for requests
+   * without a `Sec-Fetch-Site` header, for example over plain HTTP: their `Origin`, if present, must be listed here or
+   * in `origins`.
    * @defaultValue none
    */
   ownOrigins?: readonly string[] | undefined

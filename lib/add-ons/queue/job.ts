@@ -12,7 +12,7 @@ import type { DeadJob } from './types.ts'
 /** The fields that only the queue itself reads. */
 interface Bookkeeping {
   /**
-   * The meaning depends on the job's state. All releases drop the field when a job becomes claimable.
+   * A key or timestamp, which every version of this package removes when the job becomes claimable. By job state:
    *
    * - running: the key under which the job waited
    * - blocked by another job: the time when this job was added
@@ -105,7 +105,8 @@ export const suspectClassOf = ({ crashes = 0 }: JobChange): SuspectClass =>
 
 /**
  * Whether the job is a crash suspect that must not run concurrently with other suspects. A job with only two crashes is
- * exempt unless this is its last attempt, since the crashes may have had an external cause.
+ * exempt if it has an attempt to spare and is not waiting for `onDead`, since the crashes may have had an external
+ * cause.
  */
 export function isExclusive (job: StoredJob, attempts: number): boolean {
   return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)

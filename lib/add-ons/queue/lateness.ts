@@ -17,8 +17,9 @@ export interface Lateness {
 /** The key suffix of a job that has replaced a failed job. Such a job counts as late even while it runs. */
 const FAILING = 'failing'
 /**
- * A group that seems at least this late gets an exact check, which costs a read of its second job. Otherwise the due
- * time of the group's first job is a good enough estimate.
+ * Once a group's first job has started, the group's lateness depends on its second job. Such a group, if it seems at
+ * least this late, gets an exact check, which costs a read. Otherwise the due time of the group's first job is a good
+ * enough estimate.
  */
 const CHECK_THRESHOLD_MS = 60_000
 /** The maximum number of jobs to read when computing how late groups are. Each read downloads a payload. */

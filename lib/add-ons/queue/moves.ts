@@ -149,8 +149,8 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 
 /**
  * Enqueues `job` as the replacement of `old`, which the caller has already removed. Within the same group, `job` takes
- * the position of `old`. It then inherits the queue position too if both jobs are due, so that frequent replacements
- * cannot postpone the work forever. `hasTurn` says whether `old` was due.
+ * the position of `old`. It then inherits the queue position too if `old` was due and `job` has no delay, so that
+ * frequent replacements cannot postpone the work forever. `hasTurn` says whether `old` was due.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {

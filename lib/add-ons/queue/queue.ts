@@ -283,7 +283,8 @@ export class Queue<Payload = any, Input = Payload> {
 
   /**
    * Runs `change`, which revives or deletes the dead letters of one job id, after earlier calls on that id in the same
-   * transaction. Calls on other ids cannot affect these dead letters, so `change` can start reading them immediately.
+   * transaction. Calls on other ids cannot affect these dead letters, so `change` may read them from the draft `search`
+   * before awaiting `turn`, which waits for those calls.
    */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>

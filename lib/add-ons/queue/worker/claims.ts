@@ -94,7 +94,7 @@ export class Claims {
   #renewals = 0
   /**
    * The sequence number of this worker's first claim that may or may not have committed; null if there is none.
-   * `recover()` starts its scan there.
+   * `recover()` starts its scan there. Set to 0 to recheck all claims.
    */
   #firstInDoubt: number | null = null
 

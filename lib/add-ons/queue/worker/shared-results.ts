@@ -28,8 +28,8 @@ const GROUP_MAX = 256
 /** After a result function was too large to batch, this many small ones commit separately before batching resumes. */
 const PAUSE_AFTER_LARGE = 64
 /**
- * When batching fails too often (see `MISSES_MAX`), it is disabled until this many small result functions have
- * committed in separate transactions.
+ * When failed attempts to batch outnumber successful ones by `MISSES_MAX`, batching is disabled until this many small
+ * result functions have committed in separate transactions.
  */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
