@@ -186,7 +186,7 @@ test('what docs/recovery.md says: a node that tries again by itself', { timeout 
 test('what fails at the end is told, and no reason to do anything', { timeout }, async (t) => {
   const [a, b, c] = createTrio(t, { minConsensus, durability: 'memory' })
   await allReady([a, b, c])
-  const told = next(a.replicator, 'error', ({ message }) => message.includes('in order'))
+  const told = next(a.replicator, 'error', ({ message }) => message.includes('clean shutdown'))
   failOn(a.disk, (key) => isEqual(key, intactKey))
   await a.db.close()
   t.equal(
