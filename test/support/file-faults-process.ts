@@ -103,6 +103,8 @@ async function failCall (n: number): Promise<boolean> {
     await write(keys).catch((error: unknown) => { if (calls < n) throw error })
     await root.close()
   }
+  // If the root has failed to open, its `close()` has nothing to wait for, while the sublevel's opening has yet to fail.
+  if (db.status === 'opening') await assert.rejects(db.open({ passive: true }))
   const hasFailed = calls >= n
   firstFailure = Infinity
   assert.deepEqual(openFiles(), [])
