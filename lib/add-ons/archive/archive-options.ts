@@ -3,8 +3,8 @@ import type { Key } from '../folders/seal.ts'
 export interface ArchiveOptions {
   /**
    * Encrypts the files with AES-256-GCM. The key is 32 bytes or 64 hex digits. A newline after the digits is allowed,
-   * so you can pass the content of a key file. **Store the key separately**: a restore needs it. A new key needs a new
-   * folder.
+   * so you can pass the content of a key file. **Store the key separately**: a restore needs it. To change the key, use
+   * a new folder.
    * @defaultValue none
    */
   key?: Key | undefined
@@ -21,12 +21,12 @@ export interface ArchiveOptions {
   /**
    * The retention period. `prune()` runs after each snapshot, and deletes older files one day after a new snapshot has
    * made them unnecessary.
-   * @defaultValue all are kept
+   * @defaultValue all files are kept
    */
   keepMs?: number | undefined
   /**
-   * Called with each error, but not again while the same error repeats. The archive retries automatically, except after
-   * LEVEL_ARCHIVE_BEHIND. It continues after LEVEL_ARCHIVE_GAP (some points in time cannot be restored) and
+   * Called with each error, but only once for an error that keeps repeating. The archive retries automatically, except
+   * after LEVEL_ARCHIVE_BEHIND. It continues after LEVEL_ARCHIVE_GAP (some points in time cannot be restored) and
    * LEVEL_ARCHIVE_FORKED (another cluster writes to the folder). Default: a process warning.
    */
   onError?: ((error: Error) => void) | undefined

@@ -26,7 +26,7 @@ export interface RestoreRangeOptions extends SourceOptions {
    * keys.
    */
   into: Running
-  /** The sublevel to restore, in the database of `into`. Default: all of the database. */
+  /** The sublevel to restore, which must belong to the database of `into`. Default: the whole database. */
   db?: AnyLevel<any, any> | undefined
   /** The key range, as for `db.iterator()`. */
   gt?: unknown

@@ -14,11 +14,14 @@ import { replacedBy } from './timelines.ts'
 import { keepsTtls } from './ttls.ts'
 
 export interface RestoreOptions extends SourceOptions {
-  /** An empty database, or its replicator. If it is not empty, the call rejects with `LEVEL_HAS_DATA`. */
+  /**
+   * The database to restore into, or its replicator. If the database is not empty, the call rejects with
+   * `LEVEL_HAS_DATA`.
+   */
   into: AnyLevel | Replicated
   /**
-   * Called with `{ files, of }` after each file. Each file counts twice: first all files are checked, then they are
-   * written.
+   * Called after each file with the number done (`files`) and the total (`of`). Each file counts twice: once when
+   * checked, and once when restored.
    */
   onProgress?: ((progress: { files: number, of: number }) => void) | undefined
 }

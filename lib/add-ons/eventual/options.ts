@@ -11,7 +11,7 @@ const clusterOptions = [
 export interface EventualOptions extends Omit<ReplicatorOptions, typeof clusterOptions[number]> {
   /**
    * Merges values that were written concurrently. The function receives them oldest first, in the encodings of the
-   * wrapped database. A key in a sublevel includes the sublevel's prefix. The function must be synchronous,
+   * wrapped database. Its `key` argument includes any sublevel prefix. The function must be synchronous,
    * deterministic, and the same on all nodes.
    * @defaultValue the last write wins
    */

@@ -27,13 +27,13 @@ export interface ExchangeOptions<K = any, V = any>
   /** Labels the writes of this site. Default: the first digits of its cluster's id. */
   site?: string | undefined
   /**
-   * A path, `s3://bucket/prefix`, `s3(…)`, or your own object: see docs/backup.md#destinations. The folder holds one
-   * exchange, and is cleaned up automatically.
+   * A path, `s3://bucket/prefix`, `s3(…)`, or your own object: see docs/backup.md#destinations. Each exchange needs its
+   * own folder. Old files are deleted automatically.
    */
   folder?: FolderOptions['folder'] | undefined
   /**
-   * `'push'` only sends. `'pull'` only receives, but reports damaged files through the folder if the site has write
-   * access.
+   * With `'push'`, this site only sends writes. With `'pull'`, it only receives them, but still marks damaged files in
+   * the folder if it has write access.
    * @defaultValue `'both'`
    */
   direction?: Direction | undefined
@@ -45,8 +45,8 @@ export interface ExchangeOptions<K = any, V = any>
    */
   merge?: ((key: K, values: V[]) => V) | undefined
   /**
-   * How long the tombstones of deleted keys are kept. A site that is offline for longer catches up from a list of all
-   * keys.
+   * How long the tombstones of deleted keys are kept. A site that is offline for longer catches up by comparing its
+   * keys with a list of all current keys.
    * @defaultValue 30 days
    */
   keepMs?: number | undefined

@@ -6,8 +6,8 @@ export interface Address {
   /** The URL of an S3-compatible service other than Amazon's, such as `https://s3.example.com`. */
   endpoint?: string | undefined
   /**
-   * The bucket's region. If the service reports a different region, the reported region is used. The option must be set
-   * in China.
+   * The bucket's region. If the service reports a different region, the reported region is used. The option is required
+   * for regions in China.
    * @defaultValue `'us-east-1'`
    */
   region?: string | undefined

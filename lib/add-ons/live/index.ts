@@ -39,34 +39,35 @@ export interface LiveOptions {
    */
   secret: string | Uint8Array
   /**
-   * A sublevel that records the last mutation of each device. Required for `mutators`. A stream whose range includes
-   * this sublevel causes a `TypeError`. On an eventual node, this option makes `live()` throw LEVEL_NOT_SUPPORTED.
+   * A sublevel that records the last mutation of each device (a browser's local database). Required for `mutators`.
+   * Serving a range that includes this sublevel throws a `TypeError`. On an eventually consistent node, this option
+   * makes `live()` throw LEVEL_NOT_SUPPORTED.
    * @defaultValue none
    */
   devices?: AnyLevel | undefined
   /**
-   * The time limit for a mutator. A mutator that exceeds it is rejected, and reported to `onError`, unless the database
-   * has stalled. A loop that never yields cannot be interrupted.
+   * The time limit for a mutator. If a mutator exceeds it, the mutation is rejected and reported to `onError`. If a
+   * stalled database caused the delay, the page retries instead. A loop that never yields cannot be interrupted.
    * @defaultValue 5,000
    */
   mutatorTimeoutMs?: number | undefined
   /**
-   * A mutation that keeps failing with database errors for this long, and at least five times, is rejected. An attempt
+   * A mutation that keeps failing with database errors for this long, and at least five times, is rejected. A failure
    * counts only if the database accepts another write right after it, so an outage never causes a rejection.
    * `LEVEL_ABORTED` counts as a database error, even if it comes from the mutator's own `signal`.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
   /**
-   * Other origins whose pages may write, such as `'https://example.com'`. They also need CORS for POST and
-   * `Content-Type`. See docs/reference/live.md#other-origins.
+   * Other origins whose pages may write, such as `'https://example.com'`. Your CORS rules must also allow POST and
+   * `Content-Type` for these origins. See docs/reference/live.md#other-origins.
    * @defaultValue none
    */
   origins?: readonly string[] | undefined
   /**
-   * The origins of the site itself, which are always allowed. This option also makes the check strict for requests
-   * without a `Sec-Fetch-Site` header, for example over plain HTTP: their `Origin`, if present, must be listed here or
-   * in `origins`.
+   * Your site's own origins, whose pages may always write. Some requests lack a `Sec-Fetch-Site` header, for example
+   * over plain HTTP. If you set this option, the `Origin` of such a request, if present, must be listed here or in
+   * `origins`.
    * @defaultValue none
    */
   ownOrigins?: readonly string[] | undefined
@@ -82,7 +83,7 @@ export interface LiveOptions {
    */
   streamsMax?: number | undefined
   /**
-   * How many streams a user may have open. Further requests get 429. The user `''` is exempt.
+   * How many streams a user may have open. Further requests get 429. Public streams (user `''`) are exempt.
    * @defaultValue 100
    */
   streamsPerUserMax?: number | undefined

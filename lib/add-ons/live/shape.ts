@@ -15,14 +15,14 @@ export interface MutatorContext {
 /** What the application lets one request see. */
 export interface StreamOptions<K = any> {
   /**
-   * The stream's user, or `''` for public data. This value is sent to the page, whose own `user` must match it, so do
-   * not use a secret.
+   * The stream's user, or `''` for public data. It must match the `user` option of `mirror()`. The value is sent to the
+   * page, so do not use a secret.
    */
   user: string
   /** The database or sublevel to stream, including its nested sublevels. */
   db: AnyLevel<K>
   /**
-   * A range within `db`. A bound that is `undefined` or `null` is a `TypeError`, so that a mistake cannot widen the
+   * A range within `db`. A bound that is `undefined` or `null` throws a `TypeError`, so that a mistake cannot widen the
    * range.
    */
   gt?: K
@@ -31,12 +31,13 @@ export interface StreamOptions<K = any> {
   lte?: K
   /**
    * The encoding of the bounds.
-   * @defaultValue that of `db`
+   * @defaultValue the key encoding of `db`
    */
   keyEncoding?: any
   /**
    * The key that stores the user's login session, as `{ db, key }`. If the key is absent, the response is 401. The
-   * stream ends soon after the key is deleted or expires, on any node; a write just after that may still be sent.
+   * stream ends soon after the key expires or is deleted on any node. Until the stream ends, the page may still receive
+   * writes.
    */
   session?: { db: AnyLevel, key: unknown } | undefined
   /**
@@ -44,7 +45,9 @@ export interface StreamOptions<K = any> {
    * option of `live()`, and a `user` other than `''`. Without `mutators`, a POST gets 405.
    */
   mutators?: Mutators<MutatorContext> | undefined
-  /** Ends the stream. With `AbortSignal.timeout()`, pages are authenticated again at that interval. */
+  /**
+   * Ends the stream when aborted. Pass `AbortSignal.timeout(ms)` to make pages reconnect and authenticate every `ms`.
+   */
   signal?: AbortSignal | undefined
 }
 

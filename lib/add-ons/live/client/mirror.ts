@@ -33,13 +33,15 @@ export interface MirrorOptions<M extends Mutators = Mutators> {
   /** The function that sends each request. Pass your own to add headers or credentials. Default: the global `fetch`. */
   fetch?: Fetch | undefined
   /**
-   * Called after a 401 or 403, in the tab that has the connection, to renew the credentials. The request is then
-   * repeated. Return `false` if the user is logged out. Throw if you cannot tell, and the page retries later. The local
-   * copy is cleared if you return `false` or the server refuses again, unless the request was a POST with mutations.
+   * Renews the credentials after a 401 or 403, before the request is retried. It runs in the tab that holds the
+   * connection. Return `false` if the user is logged out. If the login state is unknown, throw, and the page retries
+   * later. The local copy is cleared if you return `false` or the server refuses again, unless the request was a POST
+   * with mutations.
    */
   renew?: (() => unknown) | undefined
   /**
-   * The timeout for a server response, for `renew()`, and for a mutator. A heartbeat may also be late by this much.
+   * The timeout for a server response, for `renew()`, and for a mutator. The page also reconnects if a heartbeat is
+   * this late.
    * @defaultValue 15,000
    */
   timeoutMs?: number | undefined
