@@ -14,7 +14,7 @@ export interface SessionStoreOptions extends StoreOptions {
    */
   session?: { Store: { prototype: ExpressMethods } } | undefined
   /**
-   * The name of the sublevel, which is also `store.db`. Destroyed sessions are recorded in the sublevel
+   * The name of the sublevel, which is exposed as `store.db`. Destroyed sessions are recorded in the sublevel
    * `NAME~destroyed`.
    * @defaultValue `'sessions'`
    */

@@ -31,12 +31,12 @@ export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
 export interface StoreOptions {
   /**
    * How long an outage lasts before the store fails fast. An outage means that the node is `notready`, or that no node
-   * admits the client. After this time, calls that cannot be served reject immediately with
+   * admits the client. Once an outage has lasted this long, calls that cannot be served reject immediately with
    * LEVEL_CONSENSUS_UNREACHABLE. Calls that began earlier wait for their timeouts. With `Infinity`, every call waits
    * for its timeout.
    *
-   * Rate limits fail sooner than the other stores, because they run before every request. Sessions and Keyv wait for a
-   * restart to finish, as an ordinary write does.
+   * Rate limits have a shorter default, because they are checked before every request. The default for sessions and
+   * Keyv lets calls wait for a node to restart, as ordinary writes do.
    * @defaultValue 2,000 for rate limits; else the longest of `writeTimeoutMs`, the store's `timeoutMs` and 2 s
    */
   failFastAfterMs?: number | undefined

@@ -22,14 +22,14 @@ export interface ConnectOptions<K = string, V = string>
   extends Pick<AbstractDatabaseOptions<K, V>, 'keyEncoding' | 'valueEncoding'> {
   /**
    * The addresses of some members, in any form that a replicator accepts, `{ dns, port }` and `{ srv }` included.
-   * Required, unless `transport` has its own destination.
+   * Required, unless `transport` chooses the address itself.
    */
   peers?: ReplicatorOptions['peers']
   /** One of the secrets that the members have given to `serve()`. */
   secret: string | Uint8Array
   /**
-   * Opens a connection, such as a WebSocket or a Unix socket: see docs/reference/transports.md. With this option, `tls`
-   * has no effect, and causes a warning.
+   * A function that opens a custom connection, such as a WebSocket or a Unix socket: see docs/reference/transports.md.
+   * With this option, `tls` has no effect, and causes a warning.
    * @defaultValue TCP
    */
   transport?: ReplicatorOptions['transport']
@@ -46,13 +46,13 @@ export interface ConnectOptions<K = string, V = string>
    */
   timeoutMs?: number | undefined
   /**
-   * How long a node may be silent, in milliseconds, before the client moves to another.
+   * How long a node may be unresponsive, in milliseconds, before the client switches nodes.
    *
    * @defaultValue 1000
    */
   failureTimeoutMs?: number | undefined
   /**
-   * The client rejects its own writes with LEVEL_UNAUTHORIZED. To restrict a program that you do not trust, use a
+   * If true, writes reject with LEVEL_UNAUTHORIZED. Only the client enforces this option, so give untrusted programs a
    * read-only secret.
    * @defaultValue false
    */

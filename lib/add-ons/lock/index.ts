@@ -19,7 +19,7 @@ export interface LockOptions {
   /** Cancels the wait: the call rejects with LEVEL_ABORTED. */
   signal?: AbortSignal | undefined
   /**
-   * Lets several callers on one client or node wait in line. Without this option, the second caller gets
+   * Lets several callers on one client or node wait for the same lock. Without this option, the second caller gets
    * LEVEL_LOCK_HELD, since locks are not reentrant and a nested call would deadlock.
    * @defaultValue false
    */
@@ -28,8 +28,8 @@ export interface LockOptions {
 
 export interface RunOnOneOptions extends LockOptions {
   /**
-   * How the call ends when the replicator or client is closed: it resolves with `undefined`, or rejects with
-   * LEVEL_REPLICATOR_CLOSED. A call that is made after the close always rejects.
+   * Whether `runOnOne()` resolves with `undefined` or rejects with LEVEL_REPLICATOR_CLOSED when the replicator or
+   * client closes. A call that is made after the close always rejects.
    *
    * @defaultValue `'reject'` for a replicator, `'resolve'` for a client
    */

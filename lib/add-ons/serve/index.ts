@@ -30,13 +30,13 @@ export interface ClientAccess {
    */
   secret: string | Uint8Array
   /**
-   * The name of a sublevel, or the path of a nested sublevel as an array of names. These clients see the sublevel as
-   * their whole database, and have their own locks and idempotency keys.
+   * The name of a sublevel, or the path of a nested sublevel as an array of names. Clients with this secret see the
+   * sublevel as their whole database, and have their own locks and idempotency keys.
    * @defaultValue the whole database
    */
   sublevel?: string | readonly string[] | undefined
   /**
-   * These clients cannot write.
+   * If true, clients with this secret cannot write.
    * @defaultValue false
    */
   readOnly?: boolean | undefined
@@ -61,8 +61,8 @@ export interface ClientServer {
    */
   update (clients: readonly ClientAccess[]): void
   /**
-   * Returns the number of connected `clients`, in total and for each of the `secrets`; `pending` calls and open
-   * `handles`; and counts of `connections`, `calls` and `refusals`.
+   * Returns the current numbers of `clients`, `pending` calls and open `handles` (iterators, snapshots, feeds and
+   * transactions). `secrets` counts the clients per secret. `connections`, `calls` and `refusals` are running totals.
    */
   stats (): ClientStats
   /** Disconnects the clients, which move to other nodes. Closing the replicator does the same. */

@@ -123,17 +123,16 @@ export type FieldsOf<Fields, Indexes, Name> = Name extends keyof Indexes
 
 export interface TableOptions<Input, Output, Fields, Indexes> {
   /**
-   * Checks each row that is written: any [Standard Schema](https://standardschema.dev), such as those of zod, valibot
-   * and arktype. Its output is stored. TypeScript takes the rows' type from it, and checks field names, index names,
-   * keys, `eq` and bounds.
+   * Validates each row that is written. Use any [Standard Schema](https://standardschema.dev), such as those of zod,
+   * valibot and arktype. The table stores the schema's output. TypeScript infers the row type from the schema, and
+   * checks field names, index names, keys and query values.
    */
   readonly schema?: Schema<Input, Output> | undefined
   /**
-   * Rejects a write if validating the row a second time would change it, or if JSON cannot represent the row. As a
-   * result, `update()` never changes a field that its callback did not modify. `ready()` stores a description of the
-   * rows as JSON Schema. The commands, the HTTP API and the data page validate changes against that description. See
-   * docs/table-changes.md#make-a-table-strict for an existing table, and spec/tables.md#tables-that-are-not-strict:
-   * such tables infer what their schema intends, and can be wrong.
+   * Rejects a write if validating the row a second time would change it, or if JSON cannot represent the row. See
+   * docs/reference/tables.md#schemas for the guarantees that this gives, and docs/table-changes.md#make-a-table-strict
+   * to convert an existing table. Without `strict`, an update has to guess which of the schema's changes are intended,
+   * and can guess wrong: see spec/tables.md#tables-that-are-not-strict.
    * @defaultValue `false`
    * @example
    * table(db, 'users', { strict: true, schema: z.object({ id: z.uuid(), email: z.email() }), key: ['id'] })
@@ -141,30 +140,30 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
   readonly strict?: boolean | undefined
   /**
    * In a strict table, the fields that the schema may recompute at each write: a timestamp such as `updatedAt`, an
-   * ETag, or a value that it derives from other fields. `'lines.total'` names a field of each element of an array.
+   * ETag, or a value derived from other fields. A path such as `'lines.total'` means `total` in each element of the
+   * array `lines`.
    * @defaultValue `[]`
    */
   readonly stamps?: readonly string[] | undefined
   /**
-   * The description of a strict table's rows, as JSON Schema 2020-12. Only the data tools use it: your program's writes
-   * are validated by `schema`.
+   * The description of a strict table's rows, as JSON Schema 2020-12. Only the commands, the HTTP API and the data page
+   * use it. Your program's writes are validated by `schema`.
    * @defaultValue the description that the `schema` library provides through Standard JSON Schema
    */
   readonly jsonSchema?: object | undefined
   /**
-   * The fields that identify a row. Each holds a string or a safe integer. The key of a table cannot change. Without
-   * key fields, `insert()` and `put()` take a `key` option.
+   * The fields that identify a row. Each holds a string or a safe integer. You cannot choose other key fields later.
+   * Without key fields, `insert()` and `put()` take a `key` option.
    */
   readonly key?: Fields
   /**
-   * Maps each index name to a list of fields, or to `{ fields, unique, each, where }`. A nested field is
+   * Maps each index name to a list of fields, or to `{ fields, unique, each, where }`. Write a nested field as
    * `'address.city'`.
    */
   readonly indexes?: Indexes
   /**
    * Adds the schema's defaults to rows that were stored without them, for reads and for the callback of `update()`. In
-   * a strict table, that callback gets the defaults even without this option. No defaults are added to a row that fails
-   * validation.
+   * a strict table, that callback gets the defaults even without this option. Invalid rows get no defaults.
    * @defaultValue `false`
    */
   readonly defaults?: boolean | undefined
@@ -185,14 +184,14 @@ export interface BulkOptions extends ReadOptions {
   signal?: AbortSignal | undefined
   /** The timeout of each batch of rows. */
   timeoutMs?: number | undefined
-  /** Called after each batch, with the number of rows done. */
+  /** Called after each batch, with the number of rows processed so far. */
   onProgress?: ((progress: { readonly rows: number }) => void) | undefined
 }
 
 export interface PutManyOptions<Input = any> extends BulkOptions {
-  /** Each row and its entries expire after this time. */
+  /** Each row and its index entries expire after this time. */
   ttlMs?: number | undefined
-  /** Gives each row its key, in a table that has no `key` fields. */
+  /** Returns the key for each row, in a table that has no `key` fields. */
   key?: ((row: Input) => string) | undefined
 }
 
@@ -202,7 +201,7 @@ export interface DelOptions extends ReadOptions, TransactionOptions {}
 export interface UpdateOptions extends DelOptions {
   /**
    * The row and its index entries expire after this time. `null` makes the row permanent. Without this option, the row
-   * keeps its deadline.
+   * keeps its expiry time.
    */
   ttlMs?: number | null | undefined
 }
@@ -268,7 +267,7 @@ export type NextBounds<Row, Fields, Eq, Names extends string, Given> = { [Name i
 type RowFilter<Row> = { test (row: never): unknown }['test'] & { test (row: Row): unknown }['test']
 
 export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOptions {
-  /** Exact values for the index's leading fields. The bounds apply to the next field. */
+  /** Exact values for the index's leading fields. Range bounds apply to the next field. */
   eq?: Prefixes<Terms<Row, Fields>> | undefined
   /**
    * Bounds for the first field after the `eq` fields. In an index, a bound matches only values of its type, so `lt: 5`
@@ -280,7 +279,7 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
   lte?: Bound<Row, Fields> | undefined
   /** Matches rows in which the field after the `eq` fields is a string with this prefix. */
   prefix?: string | undefined
-  /** Runs in this process, for each row of the range. It must be synchronous. */
+  /** A synchronous predicate that selects rows. It runs in your process, for each row in the range. */
   filter?: RowFilter<Row> | undefined
   /**
    * The maximum number of rows.
@@ -290,7 +289,7 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
 }
 
 export interface Query<Row = any, Fields = readonly string[]> extends CountQuery<Row, Fields> {
-  /** Descending order. */
+  /** Returns rows in descending order. */
   reverse?: boolean | undefined
   /** To get the next page, pass the previous page's `cursor`. The last page's `cursor` is `undefined`. */
   after?: string | null | undefined
@@ -326,7 +325,7 @@ export interface Progress {
 export interface ReadyOptions {
   /** Stops building indexes in this process. A later `ready()` resumes the build. */
   signal?: AbortSignal | undefined
-  /** Gets the `index` that is being built, and how many `rows` all processes together have scanned. */
+  /** Called with the `index` that is being built, and how many `rows` all processes together have scanned. */
   onProgress?: ((progress: Progress) => void) | undefined
 }
 
@@ -372,14 +371,14 @@ export interface CheckReport {
   /**
    * The keys of invalid rows, which are not repaired. A row is invalid if it is not a JSON object, is stored under the
    * wrong key, or has a field that cannot be indexed: an object, an array without `each`, an overlong string, or an
-   * array with too many elements. A strict table also lists the rows that its schema would refuse, change or add fields
-   * to. At most 100 are listed.
+   * array with too many elements. For a strict table, the list includes rows that the schema would refuse, change or
+   * add fields to. At most 100 are listed.
    */
   invalid: string[]
   /**
-   * The keys of rows in which a key field or indexed field holds a time in a format other than `toISOString()`. The
-   * data tools use that format. These rows are not repaired. The check covers the time fields of the stored
-   * description: see docs/tables.md#times. At most 100 are listed, and the field is absent if there are none.
+   * The keys of rows in which a key field or indexed field holds a time in a format other than that of `toISOString()`.
+   * These rows are not repaired. Only fields that the table's stored JSON Schema declares as times are checked: see
+   * docs/tables.md#times. At most 100 are listed, and the field is absent if there are none.
    */
   otherTimeForms?: string[]
 }
