@@ -65,7 +65,10 @@ test('docs/reference/limits.md has the fixed limits that applications meet', { t
 
 test('docs/reference/limits.md has the fixed limits that clients meet', { timeout }, async (t) => {
   const rows = rowsOf('docs/reference/limits.md')
-  for (const [name, limit] of [['clients', 'Clients of one node'], ['clientHandles', 'Its open iterators']] as const) {
+  for (const [name, limit] of [
+    ['clients', 'Clients of one node'],
+    ['clientHandles', 'Open iterators, snapshots and transactions of one client']
+  ] as const) {
     const [, value = '', beyond] = rows.find(([what]) => what?.startsWith(limit)) ?? []
     t.deepEqual([value.split(', ')[0], codesIn(beyond)], factsOf(name, fixedLimits[name]), name)
   }

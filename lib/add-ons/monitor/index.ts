@@ -47,8 +47,8 @@ export interface MonitorOptions {
    */
   others?: readonly string[] | undefined
   /**
-   * This node's `archive()`. The status page warns if the archive fails, has no writer, shares its folder with another
-   * cluster, or is five minutes behind.
+   * The object that `archive()` returned on this node. The status page warns if no node is writing the archive, or if
+   * the archive fails, shares its folder with another cluster, or is five minutes behind.
    */
   archive?: Archive | undefined
   /**
@@ -59,10 +59,11 @@ export interface MonitorOptions {
   /** The value of the `level_database` label on all metrics, which distinguishes the databases of one process. */
   database?: string | undefined
   /**
-   * Switches on `/admin/…` for the admin commands. Whoever has this token can read and change everything: see
-   * docs/security.md#the-admin-token. It has 16 to 1,024 ASCII characters without spaces; whitespace around it is
-   * ignored. The routes take POST requests, so mount the monitor before any body-parsing middleware.
-   * @defaultValue none, and there are no such routes
+   * Enables `/admin/…` for the admin commands. Whoever has this token can read and change everything: see
+   * docs/security.md#the-admin-token. The token must have 16 to 1,024 ASCII characters without spaces; surrounding
+   * whitespace is ignored. The routes read their POST bodies themselves, so mount the monitor before any body-parsing
+   * middleware.
+   * @defaultValue none, which disables the admin commands
    */
   adminToken?: string | Uint8Array | undefined
   /**
