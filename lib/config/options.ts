@@ -36,7 +36,7 @@ export interface Logger {
 
 export interface AutopilotOptions {
   /**
-   * How many nodes you normally run, when no deployment is in progress, from 3 to 63. If nodes have different values,
+   * The normal cluster size, from 3 to 63, excluding extra nodes during deployments. If nodes have different values,
    * the largest applies. To shrink the cluster, lower the value on the remaining nodes before you stop the others.
    */
   members: number
@@ -51,55 +51,56 @@ export interface AutopilotOptions {
 export interface ReplicatorOptions {
   /**
    * The address at which other nodes connect to this node. Here and in other options, a port may be a number or a
-   * string of digits, such as `process.env.PORT`. With only `port`, the host is `localhost`. That host, like `0.0.0.0`,
-   * is used only until a peer has seen a better address.
+   * string of digits, such as `process.env.PORT`. If you set only `port`, the host is `localhost`. A node whose host is
+   * `localhost` or `0.0.0.0` adopts the address at which a peer reaches it.
    * @defaultValue learned from the peers
    */
   host?: string | undefined
   port?: number | string | undefined
   /**
    * The addresses of some or all nodes: `'db1:3000'`, `'[::1]:3000'` or `{ host, port }`. `{ dns, port }` stands for
-   * all addresses of a name, and `{ srv }` for its SRV targets; both are looked up repeatedly. Without a `transport`, a
-   * host is a bare name or IP address. Duplicates and the node's own address are ignored.
+   * all addresses of a DNS name, and `{ srv }` for the targets of SRV records; both are resolved periodically. Unless
+   * you set `transport`, each host must be a plain host name or IP address. Duplicates and the node's own address are
+   * ignored.
    * @defaultValue none
    */
   peers?: ReadonlyArray<PeerAddress | PeerName | { readonly dns: string, readonly port: string }> | undefined
   /**
    * How many **other** live members must store each write made on this node, from 0 to 63: see
-   * docs/guarantees.md#when-a-node-dies. Each node may have its own value, and `autopilot` sets it. The node is ready
-   * while this many other members are live and a majority of all members is participating. Forming a cluster takes at
-   * least `minConsensus` + 1 nodes. With fewer nodes, the node is never ready.
+   * docs/guarantees.md#when-a-node-dies. Nodes may have different values. `autopilot` sets the value automatically. The
+   * node is ready while this many other members are live and a majority of all members is participating. With fewer
+   * than `minConsensus` + 1 nodes, no cluster forms.
    * @defaultValue the number of `peers` until a cluster has formed, then all other members that hold data
    */
   minConsensus?: number | undefined
   /**
-   * With `'strong'`, docs/guarantees.md applies. With `'eventual'`, each node accepts writes independently, and the
-   * nodes converge later: see docs/eventual.md.
-   * @defaultValue `'eventual'` with `minConsensus: 0` and `peers`, else `'strong'`
+   * `'strong'` provides the consistency described in docs/guarantees.md. With `'eventual'`, each node accepts writes
+   * independently, and the nodes converge later: see docs/eventual.md.
+   * @defaultValue `'eventual'` if you set both `minConsensus: 0` and `peers`, otherwise `'strong'`
    */
   consistency?: 'strong' | 'eventual' | undefined
   /**
-   * After this many consecutive failed dials of a peer, the node emits `fail`, and keeps dialling. If too few peers
-   * remain reachable, writes then reject immediately. The value may be `Infinity`.
+   * After this many consecutive failed attempts to connect to a peer, the node emits `fail`, and keeps trying. If too
+   * few peers remain reachable, writes then reject immediately. The value may be `Infinity`.
    * @defaultValue 16
    */
   failAfter?: number | undefined
   /**
-   * Dials a peer, as `(port, host) => stream`: see docs/reference/transports.md.
+   * A function `(port, host) => stream` that connects to a peer: see docs/reference/transports.md.
    * @defaultValue TCP
    */
   transport?: Transport | undefined
   /**
-   * Encrypts the connections that this node dials, and those that `listen()` accepts: see docs/tls.md. Pass `node:tls`
-   * options, paths of certificate files (which are reloaded when they change), or a function that returns either.
-   * Default: plain text.
+   * Encrypts this node's outgoing connections, and the connections that `listen()` accepts: see docs/tls.md. Pass
+   * `node:tls` options, paths of certificate files (which are reloaded when they change), or a function that returns
+   * either. Default: plain text.
    * @example { certFile: '/etc/db/tls.crt', keyFile: '/etc/db/tls.key', caFile: '/etc/db/ca.crt' }
    */
   tls?: TlsOption | undefined
   /**
-   * At least 16 random bytes (a string is measured in UTF-8) that all nodes share: see docs/security.md. A node refuses
-   * peers that cannot prove that they know the secret. To rotate it, pass an array of up to 8 secrets: the node dials
-   * with the first, and accepts any of them.
+   * A secret shared by all nodes, of at least 16 random bytes (UTF-8 bytes for a string): see docs/security.md. A node
+   * refuses peers that cannot prove that they know the secret. To rotate the secret, pass an array of up to 8: the node
+   * uses the first for outgoing connections, and accepts any of them from peers.
    * @defaultValue none, so any peer that can connect can join
    */
   secret?: string | Uint8Array | ReadonlyArray<string | Uint8Array> | undefined
@@ -126,20 +127,20 @@ export interface ReplicatorOptions {
    */
   readTimeoutMs?: number | undefined
   /**
-   * How long a graceful shutdown waits for hooks and tasks.
+   * How long a graceful shutdown waits for `beforeClose()` hooks and `task()` functions.
    * @defaultValue 10,000
    */
   drainTimeoutMs?: number | undefined
   /**
    * How long a peer may be silent before it is disconnected, and the cluster continues without it. Heartbeats are sent
-   * at least five times per timeout. Too low a value is safe, but excludes nodes that are only slow: see
+   * at least five times per timeout. A low value never endangers data, but treats slow nodes as failed: see
    * docs/performance.md#choosing-failuretimeoutms.
    * @defaultValue 5,000
    */
   failureTimeoutMs?: number | undefined
   /**
-   * The maximum number of waiting writes, whether queued or in flight. The same limit applies to waiting reads. A
-   * healthy node accepts either all or none of the reads that begin in one turn of the event loop.
+   * The maximum number of waiting writes, whether queued or in flight. The same limit applies to waiting reads. Reads
+   * started in one event loop turn can exceed the limit, because a healthy node accepts or rejects them as a group.
    * @defaultValue 100,000
    */
   queueMax?: number | undefined
@@ -160,33 +161,33 @@ export interface ReplicatorOptions {
   keyBytesMax?: number | undefined
   /**
    * The largest value, in bytes.
-   * @defaultValue as large as a write
+   * @defaultValue limited only by `writeBytesMax`
    */
   valueBytesMax?: number | undefined
   /**
-   * How many bytes of the log this node keeps for absent members: at least 64 KiB. A member that falls further behind
-   * gets a snapshot transfer when it returns.
+   * How many bytes of log this node keeps so that offline members can catch up: at least 64 KiB. A member that falls
+   * further behind gets a full copy of the data instead.
    * @defaultValue 256 MiB
    */
   logBytesMax?: number | undefined
   /**
-   * Where the log is stored. Files in the subdirectory `quorum-level` are faster. They need `durability: 'disk'`, and a
-   * database with a `location`, such as classic-level. Otherwise, or with `'store'`, the log is in the database. After
-   * you change this option, the node moves the log at its next start.
+   * Where the replication log is stored: `'store'` uses the database, and the faster `'files'` uses its `quorum-level`
+   * subdirectory. `'files'` falls back to `'store'` unless `durability` is `'disk'` and the database has a `location`,
+   * as classic-level does. After you change this option, the node moves the log at its next start.
    * @defaultValue `'files'`
    */
   log?: 'files' | 'store' | undefined
   /**
-   * The interval at which this node checks its data, at least 1,000 ms: see docs/scrub.md. The first scrub begins a
-   * second after each start. With `Infinity`, the node starts no scrubs, but takes part in scrubs that other nodes
-   * start.
+   * The interval at which this node scrubs (checks) its data, at least 1,000 ms: see docs/scrub.md. The first scrub
+   * begins a second after each start. With `Infinity`, the node starts no scrubs, but takes part in scrubs that other
+   * nodes start.
    * @defaultValue 86,400,000, a day
    */
   scrubIntervalMs?: number | undefined
   /**
-   * The rate limit for comparing data in a scrub that this node leads: at least 64 KiB, or `Infinity`. Each entry
-   * counts as its size plus 64 bytes. Files are checked four times as fast. While writes commit, a scrub uses a third
-   * of this rate.
+   * The rate limit for comparing data in a scrub that this node starts: at least 64 KiB, or `Infinity`. Each entry
+   * counts as its size plus 64 bytes. The limit for checking files is four times this rate. While the cluster is
+   * committing writes, a scrub runs at a third of these rates.
    * @defaultValue 2 MiB
    */
   scrubBytesPerSecond?: number | undefined
@@ -208,35 +209,36 @@ export interface ReplicatorOptions {
   name?: string | undefined
   /**
    * A member holds all data, and votes. A witness only votes, and its database can be neither read nor written: see
-   * docs/without-autopilot.md#a-witness. An observer follows the cluster without a vote, and forwards its writes: see
-   * docs/observers.md. An observer does not accept the options `minConsensus`, `founders`, `replaces` or
+   * docs/without-autopilot.md#a-witness. An observer is a non-voting replica that forwards its writes to the members:
+   * see docs/observers.md. An observer does not accept the options `minConsensus`, `founders`, `replaces` or
    * `observersMax`.
    * @defaultValue `'member'`
    */
   role?: 'member' | 'witness' | 'observer' | undefined
   /**
-   * Makes an observer replicate only one sublevel. Pass the sublevel's name, or the path of a nested sublevel as an
-   * array of names, with the default separator. Reads of anything else find nothing, and writes are refused.
+   * Makes an observer replicate only one sublevel. Pass its name, or an array of names for a nested sublevel. The
+   * sublevel must use the default separator. Outside the sublevel, reads find nothing and writes are refused.
    * @defaultValue all data
    */
   sublevel?: string | readonly string[] | undefined
   /**
-   * The id of the only cluster that this node may join, as in `stats().cluster`. The node may also join a cluster that
-   * `recover()` has formed from that cluster. With this option, the node never founds a cluster.
+   * The id of the only cluster that this node may join, as reported by `stats().cluster`. A successor of that cluster,
+   * formed by `recover()`, is also allowed. With this option, the node never founds a cluster.
    * @defaultValue any
    */
   cluster?: string | undefined
   /**
    * How many nodes must be present to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or
-   * `srv` peers, start exactly this many nodes; a node without this option can then only join an existing cluster. With
-   * peers given by address, the option needs `minConsensus` and disables `overwrite`. Once this many nodes are present,
-   * they form the cluster without waiting for the missing peers, provided that they are a majority and hold no data.
+   * `srv` peers, start exactly `founders` nodes; a node with such peers but without `founders` can only join an
+   * existing cluster. If `peers` lists addresses, `founders` nodes form the cluster without the missing peers, provided
+   * that they are a majority and hold no data. With such a list, the option requires `minConsensus` and disables
+   * `overwrite`.
    * @defaultValue all peers
    */
   founders?: number | undefined
   /**
-   * The cluster admits, replaces and removes its members automatically: see docs/reference/autopilot.md. It needs
-   * `name`, and takes the place of `founders`, `replaces`, `overwrite` and `minConsensus`.
+   * The cluster admits, replaces and removes its members automatically: see docs/reference/autopilot.md. This option
+   * requires `name`, and is used instead of `founders`, `replaces`, `overwrite` and `minConsensus`.
    * @defaultValue none
    * @example { members: 3 }
    */
@@ -244,7 +246,7 @@ export interface ReplicatorOptions {
   /**
    * How long the node waits while another process holds its directory or its port, for example during a reload. With 0,
    * it fails immediately. See docs/reference/replicator.md#a-directory-or-port-that-is-in-use.
-   * @defaultValue 30,000 for a service, and no wait for a batch job
+   * @defaultValue 30,000 for a service, and 0 for a batch job; the linked section defines both
    */
   busyTimeoutMs?: number | undefined
   /**
@@ -254,47 +256,48 @@ export interface ReplicatorOptions {
   overwrite?: boolean | undefined
   /**
    * The name or id of a permanently lost member, whose place this node takes when it joins: see
-   * docs/without-autopilot.md#replace-a-machine. Never name a live member: the cluster cannot always detect that, and
-   * the live member may then answer stale reads.
+   * docs/without-autopilot.md#replace-a-machine. Never name a running member: the cluster cannot always detect the
+   * mistake, and that member may then return stale data.
    * @defaultValue none
    */
   replaces?: string | undefined
   /**
-   * The role of the coordinator moves to a node that makes two thirds of the writes for several seconds, which saves a
-   * round trip. It also moves to a node that can reach a member that the current coordinator cannot reach. With
-   * `'fixed'`, this node keeps the role.
+   * The coordinator is the member that orders all writes. With `'auto'`, the role moves to a node that makes two thirds
+   * of the writes for several seconds, saving those writes a round trip. If the coordinator cannot reach a member, the
+   * role moves to a node that can. With `'fixed'`, this node keeps the role once it is the coordinator.
    * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined
   /**
-   * When this member is slow, writes stop waiting for it, and it relies on other members to serve its callers: see
-   * docs/slow-members.md. With `'off'`, its reads stay local, and writes wait for it for up to `failureTimeoutMs`.
+   * With `'auto'`, this member is demoted while it is slow: writes stop waiting for it, and it serves requests through
+   * other members. See docs/slow-members.md. With `'off'`, the member keeps answering reads itself, and can delay
+   * writes by up to `failureTimeoutMs`.
    * @defaultValue `'auto'`
    */
   demotion?: 'auto' | 'off' | undefined
   /**
-   * A node that needs a full copy of the data receives LevelDB's files directly, where that is safe: see
+   * With `'auto'`, a node that needs a full copy of the data receives LevelDB's files directly, where that is safe: see
    * docs/operations.md#how-a-new-node-gets-the-data. With `'entries'`, this node sends and receives the data entry by
    * entry.
    * @defaultValue `'auto'`
    */
   snapshotTransfer?: 'auto' | 'entries' | undefined
   /**
-   * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. It is both a target and a cap: the cluster moves
-   * to this level once all members support it, and never beyond it while this member has the option.
+   * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. The cluster moves to this level once all members
+   * support it, and goes no higher while this member sets the option.
    * @defaultValue the newest for a new cluster; an existing cluster moves to 2, and to 3 when a feature requires it
    */
   level?: number | undefined
   /**
-   * The versions of your data that this program reads and writes: see docs/migrations.md. A number means that version
-   * and all earlier versions. The cluster uses the newest version that all members support.
+   * The versions of your data format that this program reads and writes: see docs/migrations.md. A plain number
+   * includes all earlier versions: `3` means 1 to 3. The cluster uses the newest version that all members support.
    * @defaultValue 1
    */
   schema?: number | { newest: number, oldest: number } | undefined
   /**
    * An object with `debug`, `info`, `warn` and `error`, such as `console`, pino or winston. The logger receives events,
    * warnings, and errors that have no listener, as lines of text. Keys and values are never logged.
-   * @defaultValue none, so those errors go to the console
+   * @defaultValue none, so errors without a listener go to the console
    */
   logger?: Logger | undefined
 }

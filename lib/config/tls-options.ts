@@ -27,9 +27,9 @@ export interface TlsOptions
    * @defaultValue false
    */
   requestCert?: boolean | undefined
-  /** The name that the certificate of each dialled node must have. Default: the host that is dialled. */
+  /** The host name to expect in every node's certificate. Default: the host that is dialled. */
   servername?: string | undefined
-  /** Replaces the check of the server's name, as in `tls.connect()`. */
+  /** A function that replaces the host name check, as in `tls.connect()`. */
   checkServerIdentity?: ConnectionOptions['checkServerIdentity']
   /**
    * `false` disables certificate verification on both sides, so an attacker on the network path can read the data. This
@@ -38,13 +38,14 @@ export interface TlsOptions
    */
   rejectUnauthorized?: boolean | undefined
   /**
-   * For moving a running cluster to TLS. `'allow'`: this node dials in plain text, and accepts both plain text and TLS.
-   * `'prefer'`: it dials with TLS, and accepts both. `'require'`: it refuses plain text. A client always uses TLS.
+   * Lets you move a running cluster to TLS in steps. With `'allow'` or `'prefer'`, the node accepts both plain text and
+   * TLS. Its outgoing connections use plain text with `'allow'`, and TLS with `'prefer'`. With `'require'`, it uses
+   * only TLS. A client always uses TLS.
    * @defaultValue 'require'
    */
   mode?: TlsMode | undefined
   /**
-   * Warnings begin when the certificate will expire within this time. Lower the value for short-lived certificates.
+   * Warnings begin this many milliseconds before the certificate expires. Lower the value for short-lived certificates.
    * @defaultValue 14 days
    */
   expiryWarningMs?: number | undefined

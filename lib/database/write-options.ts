@@ -7,8 +7,8 @@ import { TTL_MS_MAX } from '../wire/operations.ts'
 export interface WriteOptions {
   /**
    * Makes it safe to repeat a write, on any node. Of all writes with this key, one takes effect, and the others resolve
-   * without writing. The key is a non-empty string of at most 128 bytes in UTF-8, and identifies one write: if it is
-   * reused with different operations, the call rejects with LEVEL_KEY_REUSED. **Retry within ten minutes**: see
+   * without writing. The key is a non-empty string of at most 128 bytes in UTF-8. Reusing it for different operations
+   * rejects with LEVEL_KEY_REUSED. **Retry within ten minutes**: see
    * docs/reference/database.md#how-long-an-idempotency-key-is-kept.
    */
   idempotencyKey?: string | undefined
@@ -17,20 +17,20 @@ export interface WriteOptions {
 /** The options of a put, alone or in a batch. */
 export interface PutOptions {
   /**
-   * The key expires after this many milliseconds, on all nodes at once, unless it is overwritten first. An integer from
-   * 1 to 2^48. The TTL continues through restarts and failovers, and wall clocks are used only to measure periods in
-   * which all nodes are down.
+   * The key expires after this many milliseconds, on all nodes at once, unless it is overwritten first. Pass an integer
+   * from 1 to 2^48. The TTL keeps counting down through restarts and failovers. It depends on wall clocks only while
+   * all nodes are down.
    */
   ttlMs?: number | undefined
   /**
-   * The key is deleted when its owner is gone. The owner is this client, or the current run of this node. See
-   * docs/reference/database.md#ephemeral-keys.
+   * The key is deleted when its owner is gone. The owner is the client or node that wrote it; a node's ownership ends
+   * when it stops. See docs/reference/database.md#ephemeral-keys.
    */
   ephemeral?: boolean | undefined
   /**
    * Keeps the key's current expiry deadline. If the key has no deadline, the put applies `ttlMs` if you pass it, and
-   * otherwise acts as a plain put. If the deadline has passed at commit, the key is deleted. A put with this option
-   * runs as a small transaction.
+   * otherwise acts as a plain put. If the deadline passes before the put commits, the key is deleted. A put with this
+   * option runs as a small transaction.
    */
   keepTtl?: boolean | undefined
 }
@@ -40,15 +40,15 @@ export interface ConditionOptions<V> {
   /** The write happens only if the key is absent. */
   ifAbsent?: boolean | undefined
   /**
-   * The write happens only if the key has this value; with `undefined`, only if it is absent. Values are compared as
-   * they are stored, in the encoding of the write: the same JSON with its keys in a different order does not match.
+   * The write happens only if the key has this value; with `undefined`, only if it is absent. The comparison uses the
+   * write's encoding and is byte for byte, so JSON with a different property order does not match.
    */
   ifValue?: V | undefined
 }
 
 /** Selects the replicated database or one of its sublevels. */
 export interface In<K, V> {
-  /** The sublevel to act on. Both names mean the same. */
+  /** The sublevel to act on. The two options are aliases. */
   db?: AnyLevel<K, V> | undefined
   sublevel?: AnyLevel<K, V> | undefined
 }

@@ -2,18 +2,18 @@ import type { Bounds } from '../../database/decoder.ts'
 
 /** The range is given as for an iterator. Without bounds, it is the whole database or sublevel. */
 export interface EraseOptions<K = unknown> extends Bounds<K> {
-  /** The sublevel that the bounds belong to. `db` means the same. */
+  /** The sublevel that contains the range. `db` is an alias. */
   sublevel?: object | undefined
   db?: object | undefined
   /** The encoding of the bounds, as for an iterator. */
   keyEncoding?: unknown
   /**
-   * How long a node waits for each obstacle to the erasure, such as an open snapshot or an archive, before reporting
-   * the obstacle.
+   * How long a node waits when something, such as an open snapshot or an archive, blocks the erasure. Each obstacle
+   * that lasts longer is reported.
    * @defaultValue 30000
    */
   waitMs?: number | undefined
-  /** Rejects the call with `LEVEL_ABORTED`. The other nodes stop within 30 s. */
+  /** Cancels the erasure, which rejects with `LEVEL_ABORTED`. The other nodes stop within 30 s. */
   signal?: AbortSignal | undefined
 }
 

@@ -31,7 +31,7 @@ import { decodeFeedCursor, encodeFeedCursor } from './feed-cursor.ts'
 /** The options of `changes()`. Bounds and encodings are as for an iterator. */
 export interface ChangesOptions<K, V> {
   /**
-   * The sublevel to follow. Both names mean the same.
+   * The sublevel to follow. The two options are aliases.
    * @defaultValue the whole database
    */
   db?: AnyLevel<K, V> | undefined
@@ -45,14 +45,14 @@ export interface ChangesOptions<K, V> {
   keyEncoding?: any
   valueEncoding?: any
   /**
-   * Resumes the feed after this position. Pass the `position` of the last item that you handled. The item may come from
-   * any node, but its feed must have had the same range.
-   * @defaultValue none, so the feed begins with the present state
+   * Resumes the feed after this position. Pass the `position` of the last item that you handled. You can resume on any
+   * node, but only with the same key range.
+   * @defaultValue none, so the feed begins with the existing data
    */
   since?: string | undefined
   /**
-   * With `false`, the feed ends once it has caught up, and times out like a read. Otherwise it waits for more changes,
-   * even while the cluster is unavailable.
+   * With `false`, the feed ends once it has caught up, and the read timeout applies. With `true`, it waits for more
+   * changes, even while the cluster is unavailable.
    * @defaultValue true
    */
   live?: boolean | undefined

@@ -21,7 +21,10 @@ export interface TransactionOptions {
    * @defaultValue the client's `timeoutMs`, or the node's `writeTimeoutMs`: 10 s
    */
   timeoutMs?: number | undefined
-  /** Ends the transaction with LEVEL_ABORTED. If its commit is under way, the call waits for the outcome. */
+  /**
+   * Cancels the transaction, which rejects with LEVEL_ABORTED. If the commit has already begun, the call waits for its
+   * outcome instead.
+   */
   signal?: AbortSignal | undefined
 }
 

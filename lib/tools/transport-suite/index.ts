@@ -28,7 +28,10 @@ export interface TransportListener {
 export interface TransportTestOptions {
   /** The `test` function from tape. */
   test: (name: string, options: { timeout: number }, body: (t: Assertions) => Promise<void>) => void
-  /** Listens at a new address, and passes each connection to `onStream`, ready to be piped to `createServer()`. */
+  /**
+   * A function that starts a server at a new address, and passes each connection to its `onStream` argument, as a
+   * stream for `createServer()`.
+   */
   listen: (onStream: (stream: Duplex) => void) => Promise<TransportListener>
   /** The transport to test, as passed to the `transport` option. */
   transport: Transport
@@ -37,11 +40,11 @@ export interface TransportTestOptions {
   /** The prefix of the test names. Default: `transport`. */
   name?: string | undefined
   /**
-   * The maximum bytes in flight in one direction while the receiver does not read. The test sends twice as many.
-   * Default: 32 MiB.
+   * How many bytes the transport may buffer per direction while the receiver is not reading. The test sends twice this
+   * amount. Default: 32 MiB.
    */
   bufferBytesMax?: number | undefined
-  /** The time-out of a test, in milliseconds. Default: 60,000. */
+  /** Each test's timeout, in milliseconds. Default: 60,000. */
   timeout?: number | undefined
 }
 
