@@ -397,6 +397,10 @@ function assertName (name: unknown, what: string): void {
 
 function toJson (result: Validation<unknown>): string | undefined {
   if (result.issues !== undefined) throw invalidJob(result.issues)
+  // JSON would store a promise as `{}`.
+  if (typeof (result.value as Partial<PromiseLike<unknown>> | null)?.then === 'function') {
+    throw invalidJob([{ message: 'It is a promise: await it first' }])
+  }
   let text: string | undefined
   try {
     text = JSON.stringify(result.value)

@@ -76,7 +76,10 @@ test('bad input is refused, and stores nothing', { timeout }, async (t) => {
   t.deepEqual([error.code, error.issues[0].path], ['LEVEL_INVALID_JOB', ['to']])
   t.equal(await errorCode(mails.schedule('s', '* * * * *', {} as any)), 'LEVEL_INVALID_JOB')
   t.equal(await errorCode(queue(replicator, 'late', { schema: z.string().refine(async () => false) }).add('')), 'LEVEL_INVALID_JOB')
-  for (const payload of [1n, () => {}]) t.equal(await errorCode(any.add(payload)), 'LEVEL_INVALID_JOB')
+  for (const payload of [1n, () => {}, Promise.resolve({ to: 'a' }), { then () {} }]) {
+    t.equal(await errorCode(any.add(payload)), 'LEVEL_INVALID_JOB')
+    t.equal(await errorCode(any.schedule('s', '* * * * *', payload)), 'LEVEL_INVALID_JOB')
+  }
   t.equal(await errorCode(any.add('é'.repeat(270_000))), 'LEVEL_TOO_LARGE')
   const mistakes = [
     () => queue(replicator.db as any, 'a'), () => queue(replicator, 'a b'), () => queue(replicator, 'a', { attempts: 0 }),
