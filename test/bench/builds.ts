@@ -5,17 +5,19 @@ import { Cluster } from './cluster.ts'
 import type { AdapterMethods } from './processes/adapters.ts'
 import type { CostMethods } from './processes/costs.ts'
 import type { FootprintMethods } from './processes/footprint.ts'
+import type { SizedMethods } from './processes/sized-calls.ts'
 import type { Bench } from './scenario.ts'
 
 export type Place = 'node' | 'client'
 type Methods = AdapterMethods & CostMethods & FootprintMethods
+type Caller = Pick<Child<Methods>, 'call' | 'pid'>
 
 /** One build of the library: a cluster and a client. */
 export interface Contender {
   /** Follows the names of its rows. */
   suffix: string
   cluster: Cluster
-  callers: Record<Place, Pick<Child<Methods>, 'call' | 'pid'>>
+  callers: { node: Caller, client: Caller & Pick<Child<SizedMethods>, 'call'> }
 }
 
 /** The first contender is this tree. */
@@ -38,7 +40,7 @@ function withContender<T> (
     const { coordinator } = cluster
     await coordinator.call('serveClients')
     await cluster.untilAllLive()
-    const client = await Child.start<Methods>('cost-client', { port: coordinator.config.port, ...build })
+    const client = await Child.start<Methods & SizedMethods>('cost-client', { port: coordinator.config.port, ...build })
     try {
       return await use({ suffix, cluster, callers: { node: coordinator.child, client } })
     } finally {

@@ -87,7 +87,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'costs', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 
@@ -105,7 +105,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
   --report FILE             measures nothing: shows what is in FILE, and draws the chart
   --help
 
-For the scenario compare; the last two also choose the commits of costs, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
+For the scenario compare; the last two also choose the commits of client-sizes, costs, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
 
   --rows A,B                these rows
   --with A,B                these contenders beside this tree; default etcd,redis,redis-grouped,bare; "--with tree" for none
@@ -126,7 +126,7 @@ export function parseOptions (args: string[]): BenchOptions {
   const hasLineup = (rows ?? others ?? against) !== null
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
   const parts = list('parts')
-  const takesCommits = ['costs', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
+  const takesCommits = ['client-sizes', 'costs', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
   if (hasLineup && !scenarios.includes('compare') && !(rows === null && takesCommits)) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     runs: number('runs', quick || withRounds.includes(scenarios.join()) ? 1 : runsDefault),

@@ -7,6 +7,7 @@ import { catchUp } from './scenarios/catch-up.ts'
 import { changes } from './scenarios/changes.ts'
 import { checkout } from './scenarios/checkout.ts'
 import { client } from './scenarios/client.ts'
+import { clientSizes } from './scenarios/client-sizes.ts'
 import { collection } from './scenarios/collection.ts'
 import { compare } from './scenarios/compare.ts'
 import { costs } from './scenarios/costs.ts'
@@ -35,4 +36,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

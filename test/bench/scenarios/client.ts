@@ -37,6 +37,8 @@ export const client: Scenario = {
     { key: 'ioredisPipelined', title: 'pipelined', digits: 0 },
     { key: 'ioredisPipelinedSpread', title: 'spread %', digits: 0 },
     { key: 'ioredisPipelinedRatio', title: 'x pipelined', digits: 2, range: true },
+    { key: 'coordinator', title: 'through the coordinator', digits: 0 },
+    { key: 'coordinatorRatio', title: 'x coordinator', digits: 2, range: true },
     { key: 'node', title: 'on a node', digits: 0 },
     { key: 'nodeRatio', title: 'x node', digits: 2, range: true },
     { key: 'ms', title: 'ms', digits: 0 },
@@ -64,6 +66,7 @@ async function measureRates (bench: Bench, cluster: Cluster, peers: Record<strin
       await Promise.all(Object.values(contenders).map(run => warmUpByCount(calls, () => run(roundMs))))
       rows.push(await alternate(bench, `${operation}, c=${count}`, contenders))
     }
+    rows.push(await measureParticipant(bench, cluster, ours))
     let increments = 0
     const counted = (rate: Rate): Rate => {
       increments += rate.calls
@@ -79,6 +82,21 @@ async function measureRates (bench: Bench, cluster: Cluster, peers: Record<strin
     const counter = await cluster.participant.call('counter')
     if (counter !== increments) throw new Error(`${increments} increments were acknowledged, and the counter is ${counter}`)
     return rows
+  })
+}
+
+/** A real client picks any member, and a participant has to forward each write to the coordinator. */
+async function measureParticipant (bench: Bench, { participant }: Cluster, ofCoordinator: Caller): Promise<Row> {
+  await participant.call('serveClients')
+  return await withCaller({ system: 'quorum-level', port: participant.config.port }, async caller => {
+    const ours = (ms: number): Promise<Rate> => caller.call('rate', 'put', 1, ms)
+    await warmUpByCount(bench.settings.warmUpWrites, () => ours(bench.settings.roundMs))
+    const row = await alternate(bench, 'put through a participant, c=1', {
+      ours, coordinator: ms => ofCoordinator.call('rate', 'put', 1, ms)
+    })
+    const connected = await participant.call('clientCount')
+    if (connected !== 1) throw new Error(`the participant has ${connected} clients, and should have one`)
+    return row
   })
 }
 
