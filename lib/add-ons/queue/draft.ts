@@ -61,6 +61,8 @@ export class QueueDraft {
 
   /** Drops the cached values of keys that the transaction has written, since they may be stale. */
   forgetWritten (): void {
+    // A transaction from a second copy of this package hides its writes, so any value may be stale.
+    if (!(this.tx instanceof Transaction)) return this.#values.clear()
     const [{ db }, { writes }] = [this.storage.handle, Transaction.viewOf(this.tx)]
     for (const key of this.#values.keys()) {
       if (writes.get(keyBytesOf(db, db, key, 'utf8')) !== undefined) this.#values.delete(key)
