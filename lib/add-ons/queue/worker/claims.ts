@@ -370,7 +370,8 @@ export class Claims {
 
   /**
    * Writes the worker's lease along with new claims if the stored lease is missing or outdated. Other workers need the
-   * lease to find these jobs after a crash. Also writes `Storage.fences` once per `FENCE_CLAIMS` claims.
+   * lease to find these jobs after a crash. Once per `FENCE_CLAIMS` claims, also writes the sentinel keys that stop
+   * iterators from scanning the next sublevel's tombstones.
    */
   #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
     const storage = this.#storage
