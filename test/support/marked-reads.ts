@@ -2,6 +2,7 @@
 import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
 import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 import { dump } from '../../lib/add-ons/archive/index.ts'
+import { exchange } from '../../lib/add-ons/exchange/index.ts'
 import { queue } from '../../lib/add-ons/queue/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 
@@ -12,6 +13,7 @@ export interface Read {
   /** The most items for which the reference promises one state. */
   readonly itemsMax?: number
   readonly needsSnapshots?: boolean
+  readonly needsReplicator?: boolean
   /** What the reference promises beyond 4 MiB, if that is less. */
   readonly ifLarge?: 'needs snapshots' | 'mixes states'
 }
@@ -21,13 +23,14 @@ export interface Collection {
   /** Writes these items atomically. Only `marked` gets the mark. */
   write (object: any, owner: any, ids: readonly string[], marked: string): Promise<unknown>
   readonly reads: readonly Read[]
+  readonly needsMember?: boolean
 }
 
 export interface Contents {
   readonly ids: readonly string[]
   readonly padding: string
   /** Calls a route of the member's HTTP API. */
-  readonly post: (route: string, body: object) => Promise<unknown>
+  readonly post: (route: string, body: object) => Promise<string>
 }
 
 export function marksIn (result: unknown): number {
@@ -42,6 +45,30 @@ async function collect (items: AsyncIterable<unknown>): Promise<unknown[]> {
   const all: unknown[] = []
   for await (const item of items) all.push(item)
   return all
+}
+
+/** Adds up a numeric field over all objects of an HTTP response. */
+function sumOf (field: string, response: string): number {
+  return [...response.matchAll(new RegExp(`"${field}":(\\d+)`, 'g'))].reduce((sum, match) => sum + Number(match[1]), 0)
+}
+
+async function readFromSnapshot (replicator: any, db: any, keys: readonly string[]): Promise<unknown> {
+  const snapshot = await replicator.consistentSnapshot()
+  try {
+    return [await db.get(keys[0], { snapshot }), await db.values({ gt: keys[0], snapshot }).all()]
+  } finally {
+    await snapshot.close()
+  }
+}
+
+/** Returns the values that result from applying a feed from its start to its end. */
+async function replayFeed (db: any, owner: any): Promise<unknown> {
+  const values = new Map<string, unknown>()
+  for await (const { entries = [], changes = [] } of owner.changes({ db, live: false })) {
+    for (const [key, value] of entries) values.set(key, value)
+    for (const { key, value } of changes) values.set(key, value)
+  }
+  return [...values.values()]
 }
 
 function inTransaction (write: (object: any, tx: any, id: string, isMarked: boolean) => unknown): Collection['write'] {
@@ -64,6 +91,19 @@ function keys ({ ids, padding, post }: Contents): Collection {
       { name: 'values', run: db => collect(db.values({ reverse: true })) },
       { name: 'keys', run: async db => (await db.keys().all()).length - ids.length },
       { name: 'dump', run: db => collect(dump(db, { ttl: false })) },
+      { name: 'changes', run: replayFeed },
+      {
+        name: 'consistentSnapshot',
+        run: (db, owner) => readFromSnapshot(owner, db, ids),
+        needsSnapshots: true,
+        needsReplicator: true
+      },
+      {
+        name: 'getMany and iterator of a transaction',
+        run: (db, owner) => owner.transaction(async (tx: any) =>
+          [await tx.getMany(ids.slice(0, 2), { db }), await tx.iterator({ db, gt: ids[1] }).all()])
+      },
+      { name: 'HTTP snapshot', run: () => post('snapshot', { sublevels: ['items'] }) },
       { name: 'HTTP get', run: () => post('get', { sublevel: 'items', keys: ids }) },
       { name: 'HTTP scan', run: () => post('scan', { sublevel: 'items' }) }
     ]
@@ -112,30 +152,60 @@ function rows ({ ids, padding, post }: Contents): Collection {
   }
 }
 
-function jobs ({ ids, padding }: Contents): Collection {
+/**
+ * The marked index is being built, and has scanned one row. No call changes two builds at once, so this writes their
+ * records as spec/tables.md describes them.
+ */
+function indexes ({ ids, post }: Contents): Collection {
   return {
-    open: owner => queue(owner, 'items'),
-    write: inTransaction(async (items, tx, id, isMarked) => {
-      await items.cancel(id, { tx })
-      await items.add(stateOf(isMarked) + padding, { id, tx, priority: id === ids[0] ? 1 : 0 })
+    open: owner => table(owner, 'items', { key: ['id'] }),
+    write: (_items, owner, _some, marked) => owner.transaction((tx: any) => {
+      const indexes = ids.map((name, id) => ({ id, name, fields: [name], unique: false, ready: name !== marked }))
+      const definitions = { format: 1, key: ['id'], nextId: ids.length, indexes, dropped: [] }
+      tx.put('!items.table!definitions', JSON.stringify(definitions))
+      for (const { id, ready } of indexes) {
+        if (ready) tx.del(`!items.table!build/${id}`)
+        else tx.put(`!items.table!build/${id}`, JSON.stringify({ after: 'a', rows: 1 }))
+      }
     }),
     reads: [
-      { name: 'list', run: items => items.list('waiting', { limit: 1000 }), itemsMax: 1000 },
-      { name: 'counts', run: async items => (await items.counts()).waiting - ids.length + 1 }
+      { name: 'indexes', run: async items => countPresent((await items.indexes()).map(({ rows }: any) => rows)) },
+      { name: 'HTTP tables', run: async () => sumOf('rows', await post('tables', {})), needsSnapshots: true }
     ]
   }
 }
 
-/** No call ends two jobs at once, so this writes their records as spec/queues.md describes them. */
-function deadJobs ({ padding }: Contents): Collection {
+/** The first job changes its priority with its mark, so it moves between two ranges that are read separately. */
+function jobs ({ ids, padding, post }: Contents): Collection {
   return {
     open: owner => queue(owner, 'items'),
-    write: inTransaction((_items, tx, id, isMarked) => tx.put(
-      `!items!!dead!${id}`, JSON.stringify({ id, payload: stateOf(isMarked) + padding, attempts: 1, diedAt: 1 })
-    )),
+    write: inTransaction(async (items, tx, id, isMarked) => {
+      await items.cancel(id, { tx })
+      await items.add(stateOf(isMarked) + padding, { id, tx, priority: isMarked && id === ids[0] ? 1 : 0 })
+    }),
+    reads: [
+      { name: 'list', run: items => items.list('waiting', { limit: 1000 }), itemsMax: 1000 },
+      { name: 'counts', run: async items => (await items.counts()).waiting - ids.length + 1 },
+      { name: 'HTTP counts', run: async () => sumOf('waiting', await post('counts', {})) - ids.length + 1 },
+      { name: 'HTTP queues', run: async () => sumOf('waiting', await post('queues', {})) - ids.length + 1 }
+    ]
+  }
+}
+
+/** No call changes two such jobs at once, so this writes their records as spec/queues.md describes them. */
+function startedJobs ({ padding }: Contents): Collection {
+  return {
+    open: owner => queue(owner, 'items'),
+    write: inTransaction((_items, tx, id, isMarked) => {
+      const job = { id, payload: stateOf(isMarked) + padding, attempts: 1 }
+      tx.put(`!items!!running!worker/${id}`, JSON.stringify(job))
+      tx.put(`!items!!done!${id}`, JSON.stringify({ ...job, doneAt: 1 }))
+      tx.put(`!items!!dead!${id}`, JSON.stringify({ ...job, diedAt: 1 }))
+    }),
     reads: [
       { name: 'dead', run: items => items.dead({ limit: 1000 }), itemsMax: 1000 },
-      { name: 'list', run: items => items.list('dead', { limit: 1000 }), itemsMax: 1000 }
+      ...['running', 'done', 'dead'].map((state): Read =>
+        ({ name: `list ${state}`, run: items => items.list(state, { limit: 1000 }), itemsMax: 1000 }))
     ]
   }
 }
@@ -176,4 +246,29 @@ function cachedValues ({ ids, padding }: Contents): Collection {
   }
 }
 
-export const collections = { keys, rows, jobs, deadJobs, schedules, sessions, cachedValues }
+/**
+ * The marked writer of a counter has the subtotal 1, and the marked element of a set is missing. Their methods take no
+ * transaction, so this writes their keys as spec/exchange.md describes them.
+ */
+function countersAndSets ({ ids }: Contents): Collection {
+  let sync: ReturnType<typeof exchange> | undefined
+  return {
+    needsMember: true,
+    open (owner) {
+      sync ??= exchange(owner)
+      return { counters: sync.counters(owner.db.sublevel('counters')), sets: sync.sets(owner.db.sublevel('sets')) }
+    },
+    write: inTransaction((_types, tx, id, isMarked) => {
+      tx.put(`!counters!"items"${id}`, isMarked ? '1' : '0')
+      if (isMarked) tx.del(`!sets!"items""${id}"`)
+      else tx.put(`!sets!"items""${id}"`, '1')
+    }),
+    reads: [
+      { name: 'get of a counter', run: ({ counters }) => counters.get('items') },
+      { name: 'values of a set', run: async ({ sets }) => ids.length - (await sets.values('items')).length }
+    ]
+  }
+}
+
+export const collections =
+  { keys, rows, indexes, jobs, startedJobs, schedules, sessions, cachedValues, countersAndSets }

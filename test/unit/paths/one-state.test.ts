@@ -3,29 +3,15 @@
  * last item of a collection, so a read that mixes states finds no mark, or two.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
-import { Replicator } from '../../../index.ts'
-import { connect } from '../../../lib/add-ons/client/index.ts'
-import { monitor } from '../../../lib/add-ons/monitor/index.ts'
-import { serve } from '../../../lib/add-ons/serve/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
-import { serve as listen, TOKEN } from '../../support/admin.ts'
 import type { Read } from '../../support/marked-reads.ts'
 import { collections, marksIn } from '../../support/marked-reads.ts'
-import { clients, secrets, Wire } from '../../support/served.ts'
 import { sampler, searchSeeds } from '../../support/tier.ts'
-import { defer, tempDirectory } from '../../support/toolkit.ts'
-
-interface Case {
-  readonly kind: keyof typeof collections
-  readonly count: number
-  readonly itemBytes: number
-  readonly hasSnapshots: boolean
-  /** Runs only the reads that have a limit of items, because a slightly larger case runs the others. */
-  readonly isAtLimit?: boolean
-}
+import { defer } from '../../support/toolkit.ts'
+import type { Case } from './one-state-cases.ts'
+import { nameOf, startCase } from './one-state-cases.ts'
 
 const timeout = 600_000
 /** The mark moves after each of the first database calls of a read, up to this many. */
@@ -37,62 +23,6 @@ const CALLS_MAX = 3
 const PAUSE_MS_MAX = 250
 /** Such items take long, so they are only for the reads that have a limit of bytes. */
 const LARGE_ITEM_BYTES = 230_000
-
-async function startNodes (t: Test, hasSnapshots: boolean) {
-  async function newStore (): Promise<ClassicLevel> {
-    const db = new ClassicLevel(await tempDirectory(t))
-    Object.assign(db.supports, { explicitSnapshots: hasSnapshots })
-    defer(t, () => db.close())
-    return db
-  }
-  const patient = { failureTimeoutMs: 60_000, readTimeoutMs: 60_000, writeTimeoutMs: 60_000 }
-  const options = { secret: secrets.members, durability: 'memory', ...patient } as const
-  const address = { host: '127.0.0.1', port: 1 }
-  const member = Replicator(await newStore(), { ...options, ...address })
-  await member.ready()
-  const links: Wire[] = []
-  const observer = Replicator(await newStore(), {
-    ...options,
-    role: 'observer',
-    peers: [address],
-    transport: () => {
-      links.push(new Wire(address.port, member.createServer()))
-      return links.at(-1)!.client
-    }
-  })
-  await observer.ready()
-  serve(member, { clients })
-  const client = connect({
-    secret: secrets.all, transport: () => member.createServer(), timeoutMs: 60_000, failureTimeoutMs: 30_000
-  })
-  defer(t, () => client.close())
-  const host = await listen(t, monitor(member, { adminToken: TOKEN }))
-  async function post (route: string, body: object): Promise<string> {
-    const request = { method: 'POST', headers: { 'quorum-level-token': TOKEN }, body: JSON.stringify(body) }
-    const reply = await fetch(`http://${host}/admin/${route}`, request)
-    if (!reply.ok) throw new Error(await reply.text())
-    return await reply.text()
-  }
-  return { member, observer, client, links, post }
-}
-
-async function startCase (t: Test, { kind, count, itemBytes, hasSnapshots }: Case) {
-  const nodes = await startNodes(t, hasSnapshots)
-  const { member, observer, post } = nodes
-  const ids = Array.from({ length: count }, (_, i) => String(i).padStart(4, '0'))
-  const collection = collections[kind]({ ids, padding: 'x'.repeat(itemBytes), post })
-  const writer = collection.open(member)
-  await writer.ready?.()
-  const ends = [ids[0]!, ids.at(-1)!]
-  for (let i = 0; i < count; i += 100) await collection.write(writer, member, ids.slice(i, i + 100), ends[0]!)
-  await observer.sync()
-  let moves = 0
-  async function move (): Promise<void> {
-    await collection.write(writer, member, ends, ends[++moves % 2]!)
-    await observer.sync()
-  }
-  return { ...nodes, collection, move }
-}
 
 /** Delays the result of each read by key, and the closing of each iterator, until `pause` has resolved. */
 function pauseAfterReads (db: any, pause: () => Promise<void>): void {
@@ -125,10 +55,12 @@ async function checkReads (t: Test, given: Case): Promise<void> {
     })
   }
   const mixed = new Set<string>()
-  const checks = Object.entries({ member, observer, client }).flatMap(([place, owner]) => {
+  const owners = collection.needsMember === true ? { member } : { member, observer, client }
+  const checks = Object.entries(owners).flatMap(([place, owner]) => {
     const kept = collection.open(owner)
     return collection.reads
       .filter(read => isPromised(read, given) && (owner === member || !read.name.startsWith('HTTP')))
+      .filter(read => owner !== client || read.needsReplicator !== true)
       .filter(read => given.itemBytes < LARGE_ITEM_BYTES || read.ifLarge !== undefined)
       .filter(read => given.isAtLimit !== true || read.itemsMax !== undefined)
       .flatMap(read => ['new', 'kept'].map(age => async () => {
@@ -154,12 +86,8 @@ async function checkReads (t: Test, given: Case): Promise<void> {
   t.deepEqual([...mixed], [], 'beside concurrent transactions')
 }
 
-function nameOf ({ kind, count, itemBytes, hasSnapshots }: Case): string {
-  return `${count} ${kind} padded by ${itemBytes} bytes, ${hasSnapshots ? 'with' : 'without'} snapshots`
-}
-
 // Reads take steps of 16, 64, 100, 128, 1,000 and 1,024 items, and of 4 MiB.
-const kinds = (Object.keys(collections) as Array<Case['kind']>).filter(kind => kind !== 'deadJobs')
+const kinds = (Object.keys(collections) as Array<Case['kind']>).filter(kind => kind !== 'startedJobs' && kind !== 'indexes')
 const large = { kind: 'rows', count: 20, itemBytes: LARGE_ITEM_BYTES, hasSnapshots: true } as const
 const small = (kind: Case['kind'], count: number, hasSnapshots: boolean): Case =>
   ({ kind, count, itemBytes: 0, hasSnapshots })
@@ -168,7 +96,10 @@ const cases = [
   small('rows', 17, true),
   { ...small('rows', 100, false), isAtLimit: true },
   { ...small('rows', 1000, true), isAtLimit: true },
-  small('deadJobs', 129, false),
+  small('startedJobs', 129, false),
+  small('startedJobs', 129, true),
+  small('indexes', 17, false),
+  small('indexes', 17, true),
   { ...large, count: 18, hasSnapshots: false },
   large
 ]
