@@ -264,7 +264,8 @@ export interface ReplicatorOptions {
   /**
    * The coordinator is the member that orders all writes. With `'auto'`, the role moves to a node that makes two thirds
    * of the writes for several seconds, saving those writes a round trip. If the coordinator cannot reach a member, the
-   * role moves to a node that can. With `'fixed'`, this node keeps the role once it is the coordinator.
+   * role moves to a node that can. With `'fixed'`, this node keeps the role in both cases, and even if its disk is
+   * slow. It still loses the role if it stops responding, or cannot reach a majority and `minConsensus` peers.
    * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined
