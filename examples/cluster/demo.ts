@@ -9,7 +9,7 @@ export const demo = command({
   words: '',
   options: {
     data: { value: 'DIR', what: 'where the databases are kept (default: ./data, or ./data/sites)' },
-    sites: { what: 'two sites instead, which write while they are cut apart, and converge' },
+    sites: { what: 'two sites instead, which write while they are disconnected, and converge' },
     nodes: { value: 'N', what: 'how many nodes, 1 to 9 (default: 3, or as many as DIR has)' }
   },
   examples: [

@@ -25,7 +25,7 @@ Starts a cluster of processes on this machine and reads commands, from you or fr
 With no input, it plays the tour, and exits with 0 only if every step passed.
 
   --data DIR            where the databases are kept (default: ./data, or ./data/sites)
-  --sites               two sites instead (or --nodes of them), which write while they are cut apart, and converge
+  --sites               two sites instead (or --nodes of them), which write while they are disconnected, and converge
   --nodes N             how many nodes, 1 to 9 (default: 3, or as many as DIR has)
   --min-consensus M     how many others must have a write, 0 to N - 1 (default: N / 2, rounded down; fewer with witnesses)
   --failure-timeout MS  when the others go on without a node that is silent (default: 1000)

@@ -22,7 +22,7 @@ test('the reference has the help of each command', { timeout }, async (t) => {
 test('a region gets a heading for each member, with its comment, type and default', { timeout }, async (t) => {
   const page = (region: string) => `## Options\n\n<!-- generated: lib/config/options.ts AutopilotOptions a. -->\n${region}<!-- end -->\n`
   const text = await regenerated(page('stale\n'))
-  t.match(text, /^## Options\n\n<!--.*-->\n\n### `a\.members`\n\nHow many .*\n\nType: `number`\. Required\.\n\n### `a\.deadAfterMs`\n/)
+  t.match(text, /^## Options\n\n<!--.*-->\n\n### `a\.members`\n\nThe normal cluster size.*\n\nType: `number`\. Required\.\n\n### `a\.deadAfterMs`\n/)
   t.match(text, /\n\nType: `number`\. Default: 600.000\.\n\n<!-- end -->\n$/)
   t.equal(await regenerated(text), text, 'a second run changes nothing')
 })
