@@ -1,5 +1,6 @@
 /** What bounds the memory that the pieces of uploads cost a node. */
 import { Duplex } from 'node:stream'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Test } from 'tape'
 import test from 'tape'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
@@ -60,5 +61,12 @@ test('unfinished uploads are bounded for one client, and for all', { timeout }, 
 
 test('a client that sends empty pieces and reads no answers is dropped', { timeout }, async t => {
   const send = await senders(t)
-  t.equal(send(piece(0), 300_000).error?.code, 'LEVEL_QUEUE_FULL')
+  const frame = piece(0)
+  const link = send(frame, 1)
+  // With one piece per turn, each confirmation takes a frame, which costs the node the most memory.
+  for (let i = 1; i < 300_000 && link.error === null; i++) {
+    link.handler.onCall('frame', frame, () => {})
+    await nextTurn()
+  }
+  t.equal(link.error?.code, 'LEVEL_QUEUE_FULL')
 })
