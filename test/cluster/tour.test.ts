@@ -60,10 +60,14 @@ test('a script plays no tour unless it asks, and a tour needs every node', { tim
 
 test('a step that fails ends the tour with exit code 1', { timeout }, async (t) => {
   const folder = await tempDirectory(t)
-  await runPrompt(folder, patient, ['put a x 1', 'check'])
-  const db = new ClassicLevel(join(folder, 'c'))
-  await db.put('x', 'changed behind the back of the cluster')
-  await db.close()
+  const first = await runPrompt(folder, patient, ['put a x 1', 'check'])
+  t.is(first.code, 0, first.stderr)
+  // Each replica gets its own value. With a majority, the scrub after the start could repair the difference first.
+  for (const name of ['b', 'c']) {
+    const db = new ClassicLevel(join(folder, name))
+    await db.put('x', `changed on ${name}, behind the back of the cluster`)
+    await db.close()
+  }
 
   const { code, lines, stderr } = await runPrompt(folder, patient, [])
   t.is(lines.at(-1), 'tour: failed: "check" did not succeed', lines.join('\n'))
