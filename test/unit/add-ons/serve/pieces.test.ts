@@ -5,6 +5,7 @@ import type { Test } from 'tape'
 import test from 'tape'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { PieceBuffer } from '../../../../lib/add-ons/serve/piece-buffer.ts'
+import type { ClientSession } from '../../../../lib/add-ons/serve/session.ts'
 import { realEnvironment } from '../../../../lib/base/env.ts'
 import { RpcLink } from '../../../../lib/net/rpc-link.ts'
 import { Serving } from '../../../../lib/replicator/kernel/serving.ts'
@@ -69,4 +70,16 @@ test('a client that sends empty pieces and reads no answers is dropped', { timeo
     await nextTurn()
   }
   t.equal(link.error?.code, 'LEVEL_QUEUE_FULL')
+})
+
+test('the confirmations of a flood of pieces in one turn share frames, and count as unread', { timeout }, async t => {
+  const send = await senders(t)
+  const count = 300_000
+  // A confirmation takes one byte for the call's number, and one for its outcome.
+  const bytes = 2 * count
+  const session = send(piece(0), count).handler as ClientSession
+  t.ok(session.unread >= bytes - MIB / 4, 'at most one frame is uncounted during the turn')
+  await nextTurn()
+  t.ok(session.unread >= bytes, 'all are counted after the turn')
+  t.ok(session.unread < 1.1 * bytes, 'the frames add little')
 })
