@@ -24,16 +24,21 @@ export function flipBit (path: string, position: number, bit = 2): void {
   overwrite(path, position, Uint8Array.of(readFileSync(path).readUint8(position) ^ (1 << bit)))
 }
 
-/** Flips a bit in the middle of these bytes, in the first matching file that has them. Returns its path. */
-export function flipInside (directory: string, pattern: RegExp, bytes: Uint8Array | string): string {
+/**
+ * Flips a bit in the middle of each copy of these bytes in the matching files. The first copy may be obsolete: LevelDB
+ * keeps the input tables of a compaction that ends during a read.
+ */
+export function flipInside (directory: string, pattern: RegExp, bytes: Uint8Array | string): void {
   const wanted = Buffer.from(bytes)
+  let copies = 0
   for (const path of filesIn(directory, pattern)) {
-    const at = readFileSync(path).indexOf(wanted)
-    if (at === -1) continue
-    flipBit(path, at + (wanted.length >>> 1))
-    return path
+    const content = readFileSync(path)
+    for (let at = content.indexOf(wanted); at !== -1; at = content.indexOf(wanted, at + wanted.length)) {
+      flipBit(path, at + (wanted.length >>> 1))
+      copies++
+    }
   }
-  throw new Error(`No file of ${directory} has these bytes`)
+  if (copies === 0) throw new Error(`No file of ${directory} has these bytes`)
 }
 
 /** LevelDB's files with a hash of each, without its text log. */

@@ -111,7 +111,7 @@ async function assertKeptHere (t: Test, sites: Sites, key: string): Promise<void
   await here.digest()
   await here.db.compactRange('a', 'z')
   const before = await there.get(key)
-  for (let copy = 0; copy < 2; copy++) flipInside(here.db.location, TABLE, valueOf(key))
+  flipInside(here.db.location, TABLE, valueOf(key))
   sites.start(true)
   await eventually(async () => here.status === 'failed' || await there.get(key) !== before)
   t.equal(await there.get(key), before, 'the other site does not get it')
