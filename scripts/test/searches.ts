@@ -64,7 +64,10 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
     'chains: on a healthy cluster, no contending call',
     'chains: under faults, transactions are strictly'
   ],
-  'sim/client-uploads': ['keep their order behind an upload', 'a write that can cross the link in time', 'a late upload waits for the one before it'],
+  'sim/client-uploads': [
+    'keep their order behind an upload', 'a write that can cross the link in time', 'a late upload waits for the one before it',
+    'a write that would time out behind a long upload'
+  ],
   'sim/client-writes': ['client writes: in any mix of deadlines, bad'],
   'sim/clients': ['clients: under faults, reads are linearizable'],
   'sim/clones': ['a member that has met the clone first takes the'],

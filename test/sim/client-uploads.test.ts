@@ -190,3 +190,22 @@ tape('writes that time out behind a long upload do not make it fail', { timeout 
     if (hasNearNode) t.equal(await lines.until(writes.then(() => db.get('count'))), '30', 'a near node gets all writes')
   }
 })
+
+tape('a write that would time out behind a long upload tries another node, if there is one', { timeout }, async t => {
+  for (const seed of seedsOr(1, 4)) {
+    const random = new Random(seed)
+    const { codeOf, commit, db, lines, sleep } = await scene(MBIT, { peers: ['a:1', 'a:2'] }, random.pick(transports))
+    lines.nearby.add('a')
+    // The upload needs 24 s on the slow link, so it has no time to be sent there twice.
+    const upload = db.transaction(tx => tx.put('key', text(3e6)), { timeoutMs: 26_000 + random.below(6000) })
+    const write = random.pick([commit, (key: string, value: string) => db.put(key, value)])
+    const behind = sleep(500 + random.below(16_000)).then(() => write('key', 'later'))
+    t.equal(await codeOf(Promise.all([upload, behind])), 'ok', `seed ${seed}`)
+  }
+})
+
+tape('a burst of gets does not restart an upload that has no time for that', { timeout }, async t => {
+  const { codeOf, db, sleep } = await scene(MBIT, { peers: ['a:1', 'a:2'] })
+  const gets = sleep(500).then(() => Promise.all(times(200, i => db.get(String(i).padEnd(200)))))
+  t.equal(await codeOf(Promise.all([db.put('key', text(1e6)), gets])), 'ok')
+})

@@ -260,7 +260,7 @@ export class Connector {
   }
 
   #use (connection: Connection, address: Address): void {
-    if (this.connection !== null) connection.replaces(this.connection)
+    connection.activate(this.connection, this.#configuredNames.size)
     this.connection = connection
     this.address = hostAndPort(address)
     this.#outageSince = null
