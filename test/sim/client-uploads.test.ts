@@ -209,3 +209,21 @@ tape('a burst of gets does not restart an upload that has no time for that', { t
   const gets = sleep(500).then(() => Promise.all(times(200, i => db.get(String(i).padEnd(200)))))
   t.equal(await codeOf(Promise.all([db.put('key', text(1e6)), gets])), 'ok')
 })
+
+tape('the time for which a client is blocked does not count against its unfinished put', { timeout }, async t => {
+  for (const seed of seedsOr(1, 4)) {
+    const random = new Random(seed)
+    const { codeOf, db, lines, node, sleep } = await scene(20 * MBIT, {}, random.pick(transports))
+    const value = text(1e6 + random.below(2e6))
+    const put = db.put('key', value)
+    await lines.until(sleep(1 + random.below(100)))
+    lines.blockClients(9900 + random.below(20_000))
+    t.equal(await codeOf(put), 'ok', `seed ${seed}`)
+    t.ok(await lines.until(node.db.get('key')) === value && lines.up.bytes < 1.03 * value.length, 'it is sent once')
+
+    lines.line = { bandwidth: MBIT, delayMs: 20 }
+    const began = lines.world.now
+    t.equal(await codeOf(db.put('key', text(3e6))), 'LEVEL_TIMEOUT')
+    t.ok(lines.world.now - began < 11_000, 'a later write gets no extra time')
+  }
+})

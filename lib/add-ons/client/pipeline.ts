@@ -124,7 +124,7 @@ export class Pipeline {
     // The node gets the latest deadline, and `#watch()` enforces the earlier ones.
     const deadline = this.#deadlineOf(batch.at(-1) as Write)
     const { idempotencyKey } = batch.at(-1) as Write
-    this.#watch()
+    this.#watch(connection, connection.blockedMs)
     try {
       const opening = this.#session.writeBarrier()
       if (opening !== null) await opening
@@ -196,21 +196,22 @@ export class Pipeline {
 
   #deadlineOf (write: Write): number { return deadlineBehind(write, this.#progress) }
 
-  /** Rejects each write at its deadline while an attempt runs. */
-  #watch (): void {
+  /** Rejects each write at its deadline while an attempt runs, not counting the time that its upload was blocked. */
+  #watch (connection: Connection, blockedMsBefore: number): void {
     const { env, connector } = this.#session
     const first = this.#batch[0] ?? this.#queue[0]
     const expire = (time: number): void => {
       this.#expire(time)
-      this.#watch()
+      this.#watch(connection, blockedMsBefore)
     }
     // A write that is called from now on has a later deadline than this one.
     const deadline = first === undefined ? connector.deadline() : this.#deadlineOf(first)
     this.#timer = env.setTimer(() => {
       const time = Math.max(deadline, env.now())
       // Wait briefly before rejecting a sent write: its answer may be on its way, or unread after a freeze.
-      if (first?.isInDoubt !== true) expire(time)
-      else this.#timer = env.setTimer(() => { expire(time) }, connector.settings.failureTimeoutMs / 4)
+      if (first?.isInDoubt !== true) return expire(time)
+      const graceMs = connector.settings.failureTimeoutMs / 4
+      this.#timer = env.setTimer(() => { expire(time - (connection.blockedMs - blockedMsBefore)) }, graceMs)
     }, Math.max(0, deadline - env.now()))
   }
 

@@ -41,6 +41,7 @@ class Wire {
   readonly #line: () => Line
   #freeAt = 0
   #arrivesAt = 0
+  #unread: Array<() => void> | null = null
 
   constructor (world: World, line: () => Line) {
     this.#world = world
@@ -60,7 +61,19 @@ class Wire {
     this.#freeAt = Math.max(this.#freeAt, now) + bytes / bandwidth
     // Strictly later, whatever the rounding does.
     this.#arrivesAt = Math.max(this.#arrivesAt + 1e-6, this.#freeAt + delayMs)
-    this.#world.schedule(this.#arrivesAt - now, 'arrives', arrive)
+    this.#world.schedule(this.#arrivesAt - now, 'arrives', () => {
+      if (this.#unread === null) arrive()
+      else this.#unread.push(arrive)
+    })
+  }
+
+  /** The receiver reads nothing for `ms`. */
+  block (ms: number): void {
+    const unread: Array<() => void> = this.#unread = []
+    this.#world.schedule(ms, 'reads', () => {
+      this.#unread = null
+      for (const arrive of unread) arrive()
+    })
   }
 }
 
@@ -139,6 +152,7 @@ export class Lines {
   readonly up = new Wire(this.world, () => this.line)
   readonly down = new Wire(this.world, () => this.line)
   readonly #transport: TransportName
+  readonly #clients: SimProcess[] = []
 
   constructor (transport: TransportName, line: Line) {
     this.#transport = transport
@@ -167,7 +181,17 @@ export class Lines {
     const process = new SimProcess(this.world, 'far', 1)
     const transport = this.#transportOf(process, host =>
       this.nearby.has(host) ? this.#ownWires(() => lan) : [this.up, this.down])
+    this.#clients.push(process)
     return connect({ ...options, transport }, { env: process })
+  }
+
+  /** Blocks the event loops of the clients behind `line`. Afterwards their timers run before their I/O. */
+  blockClients (ms: number): void {
+    for (const process of this.#clients) {
+      process.pause()
+      this.world.schedule(ms, 'unblocks', () => { process.resume() })
+    }
+    this.down.block(ms + 1e-4)
   }
 
   #ownWires (line: () => Line): [Wire, Wire] { return [new Wire(this.world, line), new Wire(this.world, line)] }
