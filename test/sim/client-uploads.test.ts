@@ -227,3 +227,20 @@ tape('the time for which a client is blocked does not count against its unfinish
     t.ok(lines.world.now - began < 11_000, 'a later write gets no extra time')
   }
 })
+
+tape('a client with one peer moves to another member for a write behind a long upload', { timeout }, async t => {
+  const { codeOf, db: first, lines, sleep } = await scene(MBIT)
+  await lines.until(first.close())
+  const nodes = ['b', 'c'].map(name => lines.start(name, ['b', 'c'], { secret: 'the secret of the members' }))
+  for (const { replicator } of nodes) serve(replicator, { clients: [{ secret }] })
+  await lines.until(Promise.all(nodes.map(({ replicator }) => replicator.ready())))
+  const db = lines.connect({ peers: ['b:1'], secret })
+  await lines.until(db.put('first', '1'))
+  // Both members answer a new dial at once, so only the order of the dials decides.
+  lines.nearby.add('b').add('c')
+  const hosts: string[] = []
+  db.on('connect', (host: string) => { hosts.push(host) })
+  const upload = db.transaction(tx => tx.put('key', text(3e6)), { timeoutMs: 30_000 })
+  t.equal(await codeOf(Promise.all([upload, sleep(9000).then(() => db.put('other', 'later'))])), 'ok')
+  t.deepEqual(hosts, ['c'])
+})

@@ -267,6 +267,7 @@ export class Connector {
     this.#hasFailedCall = false
     for (const { failures } of [this.#configured, this.#learned]) failures.clear()
     connection.onLost = ({ message }, failure) => {
+      if (connection.needsOtherNode) this.#hasFailedCall = true
       this.#events.onDisconnect(address, message, this.#isClosed ? null : failure)
     }
     this.#endSearch()
