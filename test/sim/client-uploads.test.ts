@@ -213,17 +213,19 @@ tape('a burst of gets does not restart an upload that has no time for that', { t
 tape('the time for which a client is blocked does not count against its unfinished put', { timeout }, async t => {
   for (const seed of seedsOr(1, 4)) {
     const random = new Random(seed)
-    const { codeOf, db, lines, node, sleep } = await scene(20 * MBIT, {}, random.pick(transports))
-    const value = text(1e6 + random.below(2e6))
+    const [bandwidth, uploadMs] = ([[20 * MBIT, 600], [3 * MBIT, 2500], [MBIT, 4000]] as const)[seed % 3]!
+    const { codeOf, db, lines, node, sleep } = await scene(bandwidth, {}, random.pick(transports))
+    const value = text(bandwidth * (uploadMs + random.below(uploadMs)))
     const put = db.put('key', value)
-    await lines.until(sleep(1 + random.below(100)))
-    lines.blockClients(9900 + random.below(20_000))
+    await lines.until(sleep(1 + random.below(uploadMs / 2)))
+    lines.blockClients(5000 + random.below(15_000))
     t.equal(await codeOf(put), 'ok', `seed ${seed}`)
     t.ok(await lines.until(node.db.get('key')) === value && lines.up.bytes < 1.03 * value.length, 'it is sent once')
 
     lines.line = { bandwidth: MBIT, delayMs: 20 }
     const began = lines.world.now
-    t.equal(await codeOf(db.put('key', text(3e6))), 'LEVEL_TIMEOUT')
+    // The code depends on whether the client is just moving to another node at the deadline.
+    t.match(await codeOf(db.put('key', text(3e6))), /^LEVEL_(TIMEOUT|CONNECTION_LOST)$/)
     t.ok(lines.world.now - began < 11_000, 'a later write gets no extra time')
   }
 })

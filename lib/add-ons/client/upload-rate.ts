@@ -26,6 +26,11 @@ export class UploadRate {
     if (!keepsPrevious) this.#previous = null
   }
 
+  /** Leaves the last `ms` out of a measurement that began before them. */
+  skip (now: number, ms: number): void {
+    if (this.#start.at + ms < now) this.#start.at += ms
+  }
+
   onConfirmed (at: number, offset: number, window: number, endsUpload: boolean): void {
     if (endsUpload) {
       this.#previous = this.#current
