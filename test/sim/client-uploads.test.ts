@@ -67,8 +67,10 @@ tape('a write that can cross the link in time succeeds, and is sent once', { tim
     const random = new Random(seed)
     const [transport, bandwidth] = [transports[seed % transports.length], random.pick([1, 1, 2]) * MBIT]
     const { lines, db, codeOf, commit } = await scene(bandwidth, {}, transport)
+    // A message port delivers 64 KiB at once, which makes the measured rate less exact: see `spec/corner-cases.md`.
+    const uploadMsMin = transport === 'message port' ? 7500 : 8500
     for (const count of [1, random.pick([1, 3, 100])]) {
-      const [before, value] = [lines.up.bytes, text(bandwidth * (8500 + random.below(1000)) / count)]
+      const [before, value] = [lines.up.bytes, text(bandwidth * (uploadMsMin + random.below(1000)) / count)]
       const write = random.pick([commit, (key: string) => db.put(key, value)])
       const code = await codeOf(Promise.all(times(count, i => write(`key ${i}`, value))))
       const isSentOnce = lines.up.bytes - before < 1.03 * count * value.length
