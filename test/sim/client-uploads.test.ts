@@ -232,6 +232,18 @@ tape('the time for which a client is blocked does not count against its unfinish
   }
 })
 
+tape('a block before a put does not keep the client on a slow link', { timeout }, async t => {
+  for (const blockMs of [5000, 30_000]) {
+    const { codeOf, db, lines, sleep } = await scene(MBIT, { peers: ['a:1', 'a:2'] })
+    lines.nearby.add('a')
+    lines.blockClients(blockMs)
+    // The put is the last step of the blocking code, so it is sent before the watchdog's late tick. It needs 12 s.
+    const put = sleep(blockMs - 1).then(() => db.put('key', text(12_000 * MBIT)))
+    const behind = sleep(blockMs + 100).then(() => db.put('key', 'later'))
+    t.equal(await codeOf(Promise.all([put, behind])), 'ok', `after ${blockMs} ms`)
+  }
+})
+
 tape('a client with one peer moves to another member for a write behind a long upload', { timeout }, async t => {
   const { codeOf, db: first, lines, sleep } = await scene(MBIT)
   await lines.until(first.close())
