@@ -244,6 +244,29 @@ tape('a block before a put does not keep the client on a slow link', { timeout }
   }
 })
 
+tape('throttled timers do not keep the client on a slow link', { timeout }, async t => {
+  for (const seed of seedsOr(1, 4)) {
+    const random = new Random(seed)
+    const bandwidth = random.pick([0.3, 0.4, 0.5]) * MBIT
+    const { codeOf, commit, db, lines, sleep } = await scene(bandwidth, { peers: ['a:1', 'a:2'] }, 'websocket')
+    lines.nearby.add('a')
+    lines.throttleClients()
+    // Above 1.5 MB, the watchdog allows more ticks than fit into the timeout.
+    const value = text(bandwidth * (13_000 + random.below(10_000)))
+    const upload = seed % 2 === 0 ? commit('large', value) : db.put('large', value)
+    const behind = sleep(100 + random.below(1000)).then(() => db.put('small', 'later'))
+    t.equal(await codeOf(Promise.all([upload, behind])), 'ok', `seed ${seed}`)
+  }
+})
+
+tape('throttled timers do not extend the timeout of an upload', { timeout }, async t => {
+  const { codeOf, db, lines } = await scene(MBIT, {}, 'websocket')
+  lines.throttleClients()
+  const began = lines.world.now
+  t.equal(await codeOf(db.put('key', text(30_000 * MBIT))), 'LEVEL_TIMEOUT')
+  t.ok(lines.world.now - began < 13_000, 'it is late only by the delay of its timers')
+})
+
 tape('a client with one peer moves to another member for a write behind a long upload', { timeout }, async t => {
   const { codeOf, db: first, lines, sleep } = await scene(MBIT)
   await lines.until(first.close())

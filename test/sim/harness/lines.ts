@@ -194,6 +194,15 @@ export class Lines {
     this.down.block(ms + 1e-4)
   }
 
+  /** Runs the timers of the clients behind `line` only once a second, as a background tab does. I/O is not delayed. */
+  throttleClients (): void {
+    for (const process of this.#clients) {
+      const setTimer = process.setTimer.bind(process)
+      process.setTimer = (callback, ms) =>
+        setTimer(callback, Math.ceil((this.world.now + ms) / 1000) * 1000 - this.world.now)
+    }
+  }
+
   #ownWires (line: () => Line): [Wire, Wire] { return [new Wire(this.world, line), new Wire(this.world, line)] }
 
   #transportOf (process: SimProcess, wiresTo: (host: string) => [out: Wire, back: Wire]): Transport {
