@@ -3,9 +3,9 @@
  * the writes of those before it, and all commit as one write. The node holds the snapshot and the read set, and decides
  * when they must retry.
  *
- * A call leaves the chain in one of three ways: with its result; back to its lane, if the chain is full or has lost its
- * node; or to continue alone, if it may be delaying or failing the others. No call joins after `begin`, so each reads a
- * snapshot from after it was made. See `spec/client.md`, "Transactions".
+ * A call gets its result in the chain; or moves to a lane, as when the chain is full or has lost its node; or
+ * continues alone, if it may be delaying or failing the others. No call joins after `begin`, so each reads a snapshot
+ * from after it was made. See `spec/client.md`, "Transactions".
  */
 import type { Environment } from '../../base/env.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
@@ -94,7 +94,7 @@ export class Chain implements CacheSource {
   /** Resolves when all calls have left and the lane is released. Never rejects. */
   async run (): Promise<void> {
     try {
-      // Delay `begin` until the first read or the next turn, so that they can share a frame.
+      // Delay `begin` so that it shares a frame with the first read, but only for one event-loop turn.
       void nextTurnOf(this.env).then(() => { if (!this.#isOver) void this.begin() })
       while (await this.#round()) if (++this.#conflicts === CONFLICTS_MAX) this.#dissolve()
     } catch (error) {
@@ -257,7 +257,7 @@ export class Chain implements CacheSource {
     throw state.failure
   }
 
-  /** Sends `end`, and resolves with the node's verdict, or `void` if nothing was committed. */
+  /** Ends the attempt, and resolves with its verdict; `void` if it was abandoned, or its ticket became void. */
   async #commit (isKeyed: boolean): Promise<RunVerdict['is'] | 'void'> {
     const { session } = this.#host
     if ([...this.#runs.values()].some(run => run.writes)) {
@@ -325,7 +325,8 @@ export class Chain implements CacheSource {
     leases.committing.add(reads)
     const attempt = await tickets.attempt(connection, this.#slot, this.deadline, ticket => {
       const ended = verdicts.watch(this.#end({ ticket, body, deadlines }), this.deadline)
-      // A retry has queued, and nearly always commits. A 0.5.0 node may serve the prefetch from the ending attempt.
+      // Prefetch before the verdict only on a first attempt: a retry has queued, and nearly always commits. A 0.5.0
+      // node may serve the prefetch from the ending attempt.
       const expectsRun = isFirst && prefetcher.expectsConflict && connection.admission.revision > 0
       if (expectsRun) this.#prefetching = prefetcher.fill(this.#cache, this.#callers)
       return ended

@@ -25,13 +25,13 @@ const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [25, 500]
 /** After dials time out, the dial timeout grows up to this multiple of `failureTimeoutMs`. */
 const TIMEOUT_FACTOR_MAX = 8
 
-/** The preferred addresses' head start, as a fraction of `failureTimeoutMs`. */
+/** The head start of the previous address over learned members, or the reverse, in failure timeouts. */
 const HEAD_START = 1 / 4
 
 /** The state of a loop that dials its addresses one at a time, in rounds. */
 class DialLoop {
   isRunning = false
-  /** The last round's error for each address or DNS name. */
+  /** The latest error for each address or DNS name. */
   failures = new Map<string, ReplicatorError>()
   /** Counts consecutive rounds in which every dial was permanently refused. */
   refusals = 0
@@ -59,9 +59,9 @@ export class Connector {
   readonly #learned = new DialLoop()
   /** The configured peers as `host:port`, as last resolved. */
   #configuredNames = new Set<string>()
-  /** Cancels the dials and pauses of both loops. It is replaced when it aborts. */
+  /** Cancels the dials and pauses of `#configured` and `#learned`. Replaced when it aborts. */
   #search = new AbortController()
-  /** Whether the client left the last node for failing a call, although it was reachable. */
+  /** Whether the client left a reachable node, over a failed call or an abandoned upload. */
   #hasFailedCall = false
   #isClosed = false
   /** When the current search for a node began, by `env.now()`; null after an admission, and before the first dial. */
@@ -84,7 +84,7 @@ export class Connector {
     }
   }
 
-  /** The open connection, or null. Unlike `connected()`, this lets a call be sent in the same turn. */
+  /** The open connection, or null. Unlike `connected()`, this lets a call be queued synchronously. */
   get open (): Connection | null { return this.connection?.isOpen === true ? this.connection : null }
 
   /** A human-readable reason for having no connection; empty if connected. */
@@ -203,7 +203,7 @@ export class Connector {
     await Promise.allSettled([sleep(this.env, ms * (1 + this.#random()), signal)])
   }
 
-  /** Dials each address of a loop once, ending with the last connection's address. */
+  /** Dials a loop's addresses until one connects. The previous connection's address comes last. */
   async #round (loop: DialLoop, dialMs: number, signal: AbortSignal): Promise<void> {
     const failures = new Map<string, ReplicatorError>()
     const all = loop === this.#configured ? await this.#peers(dialMs, failures, signal) : this.#others
@@ -215,7 +215,7 @@ export class Connector {
 
     const headStartMs = HEAD_START * this.settings.failureTimeoutMs
     for (const [name, address] of addresses) {
-      // The last address may be a load balancer, or the very node that has just failed or fallen silent.
+      // The previous address may be a load balancer, or the node that just failed or fell silent.
       const isDoubtful = loop === this.#configured && address === last && this.#others.length > 0
       if (isDoubtful && this.#hasFailedCall) {
         this.#hasFailedCall = false

@@ -28,7 +28,7 @@ export interface Dialling extends ConnectionSettings {
   readonly secret: Secret
   readonly clientId: Uint8Array
   readonly leaseMs: number
-  /** Aborts when the connection is no longer wanted. */
+  /** Cancels the dial. Ignored once `dial()` has resolved. */
   readonly signal: AbortSignal
 }
 

@@ -27,7 +27,6 @@ export function errorOf ({ name, code, message, outcome, transaction }: Failure)
   return new ReplicatorError(code === '' ? codes.internal : code as ErrorCode, message, options)
 }
 
-/** Returns an equivalent error with the given write outcome. */
 export function withOutcome (error: unknown, outcome: Outcome): unknown {
   if (!(error instanceof ReplicatorError) || error.outcome === outcome) return error
   return new ReplicatorError(error.code, error.message, { cause: error, outcome })
@@ -37,7 +36,7 @@ export function clientClosedError (outcome?: 'aborted'): ReplicatorError {
   return new ReplicatorError(codes.closed, 'The client is closed', { reason: 'database', ...outcome && { outcome } })
 }
 
-/** Rejects in the next turn, so that a caller that retries at once does not starve the connection. */
+/** Rejects in the next event-loop turn, so that a caller's retry loop cannot starve the connection. */
 export async function refuseLater (env: Environment, error: Error): Promise<never> {
   await nextTurnOf(env)
   throw error

@@ -36,7 +36,7 @@ interface ClientHandleParts {
   opened (): Promise<{ readonly session: Session, readonly pipeline: Pipeline }>
 }
 
-/** Lets locks, stores and `live()` run on a client. */
+/** Lets locks, tables, queues, adapters and `live()` run on a client. */
 export class ClientHandle implements Handle {
   readonly isClient = true
   readonly isEventual = false
@@ -65,7 +65,7 @@ export class ClientHandle implements Handle {
     this.warn = parts.warn
     this.#parts = parts
     this.hidden = {
-      // The node raises the cluster's protocol level before a client's first transaction or write.
+      // The node enables hidden keys before a client's first transaction or write.
       exists: true,
       write: operations => this.#write(operations),
       writeIn (tx, operation) { Transaction.viewOf(tx).write([operation], 0, false) },
@@ -92,9 +92,7 @@ export class ClientHandle implements Handle {
   /** The node's applied position as of its last answer, which covers everything this client has read. */
   get position (): number { return this.#parts.current()?.session.connector.connection?.progress.applied ?? 0 }
 
-  /**
-   * Also reconnects in the background: a client dials only while a call waits, and the caller will now refuse its call.
-   */
+  /** Also reconnects in the background: a client dials only while a call waits, and callers may now fail fast. */
   outage (minMs: number): Outage | null {
     const connector = this.#parts.current()?.session.connector
     if (connector?.outageMs == null) return null
@@ -153,7 +151,7 @@ export class ClientHandle implements Handle {
     }
   }
 
-  /** A lock ticket that cannot be deleted is left to expire. On a closed client, `close()` has deleted it. */
+  /** A lock ticket that cannot be deleted is left to expire. On a closed client, `close()` has tried to delete it. */
   async #write (operations: readonly Operation[]): Promise<void> {
     const { session, pipeline } = await this.#parts.opened()
     try {

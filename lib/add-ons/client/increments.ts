@@ -27,7 +27,7 @@ interface Batch extends TimeLimit {
   readonly beganAt: number
 }
 
-/** Sends one turn's increments of a key as a single request, which the node executes without further round trips. */
+/** Batches a key's increments of one event-loop turn into a request, which needs no further round trips. */
 export class Increments {
   readonly #db: AnyLevel
   readonly #session: Session
@@ -121,7 +121,7 @@ export class Increments {
     }
   }
 
-  /** Waits for earlier calls of this client, whose plain writes may be a backlog. */
+  /** Waits for this client's earlier calls. Progress in the write backlog extends a default timeout. */
   async #waitFor (earlier: Promise<unknown>, batch: Batch): Promise<void> {
     const { env, connector } = this.#session
     let timer!: DeadlineTimer

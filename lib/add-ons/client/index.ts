@@ -142,13 +142,13 @@ function createClient (
   if (peers.length + discovery.length === 0) throw new TypeError("The option 'peers' must name at least one member")
   const secret = readSecret(options.secret)
   const { env = clientEnvironment, resolver = systemResolver, pieceBytes } = internals
-  // A program for 0.5.0 may pass both, with a transport that does TLS.
+  // Only warn: programs for 0.5.0 may pass both, with a transport that does TLS.
   if (options.tls && transport !== null) warn("The option 'tls' of connect() has no effect beside a 'transport'")
   const tls = transport === null ? readTls({ tls: options.tls }, env) : null
   tls?.warnTo(warn)
   const settings = { peers, discovery, secret, transport, tls, timeoutMs, failureTimeoutMs, leaseMs }
   for (const warning of warnings) warn(warning)
-  // Hooks received these options before the client used them, so they still do.
+  // Hooks still get these options, as in releases that did not declare them.
   const shared = Object.entries(options).filter(([name]) => name === 'logger' || name === 'tls')
   const forLevel = { ...forHooks, ...Object.fromEntries(shared), keyEncoding, valueEncoding }
   const readOnly = Boolean(options.readOnly)

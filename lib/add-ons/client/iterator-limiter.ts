@@ -53,7 +53,7 @@ export class IteratorLimiter {
     return this.#revision() < HANDLES_REVISION ? OLD_HANDLES_MAX : fixedLimits.clientHandles.value
   }
 
-  /** No iterator opens while this many are being read. The node's remaining handles are left to transactions. */
+  /** With this many requests in flight, new iterators queue. The remaining handles are left to transactions. */
   get #runningMax (): number { return this.#handlesMax - SLOTS_MAX }
 
   async #finish<Result> (call: () => Promise<Result>): Promise<Result> {
@@ -61,7 +61,7 @@ export class IteratorLimiter {
       return await call()
     } finally {
       this.#running--
-      // By the next turn, the caller has asked for more entries, or has closed the iterator.
+      // Give the caller an event-loop turn to ask for more entries, or close the iterator.
       if (this.#waiting.size > 0) void nextTurnOf(this.#env).then(() => { this.#admit() })
     }
   }

@@ -99,8 +99,8 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   async _close (): Promise<void> { this.#release() }
 
   /**
-   * Releases the handle at `limit`, which the node does not know. `count` rises only after decoding, and then not even
-   * a seek yields more.
+   * Releases the handle at `limit`, which the node does not know, and where even a seek yields nothing. Waits because
+   * `count` rises only after decoding.
    */
   async #releaseAtLimit (): Promise<void> {
     if (this.#opened === null) return

@@ -9,7 +9,7 @@ import { CACHE_BYTES_MAX } from './read-cache.ts'
 
 /** The maximum number of calls per chain. */
 const CHAIN_MAX = 256
-/** When chains are slow, a call's deadline may be extended by this fraction of its timeout to match the chain's. */
+/** When chains are slow, a call's deadline may move by up to this fraction of its timeout to match the chain's. */
 export const DEADLINE_SHARE_MAX = 0.25
 /** A lane claims a commit's keys, so that calls that read them wait for it, only if there are at most this many. */
 const OWNED_KEYS_MAX = 4096
@@ -67,7 +67,6 @@ export class ClientLane {
   readonly #owners: Map<number, ClientLane>
   #owned: number[] = []
   #queue: ClientCall[] = []
-  /** When the last chain was taken. */
   #takenAt: number | null = null
 
   constructor (owners: Map<number, ClientLane>) {
@@ -115,7 +114,7 @@ export class ClientLane {
     return callers
   }
 
-  /** `first` is the first call of the chain that has committed. */
+  /** `first`: the committed chain's first call. */
   onCommit (first: ClientCall, now: number): void {
     if (this.#queue.length > BACKLOG_MIN) this.progress.onCommit(first.call.calledAt, now)
     else this.progress.endBacklog()

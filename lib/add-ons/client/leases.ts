@@ -46,7 +46,7 @@ interface Lease {
   dueAt: number
 }
 
-/** The moment before a write is first sent. */
+/** A moment before a write was sent, from which its leases count. */
 export interface SendTime extends Instant {
   readonly order: number
 }

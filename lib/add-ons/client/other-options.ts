@@ -24,7 +24,6 @@ export interface SortedOptions {
   readonly declared: object
   /** abstract-level hands these to its `postopen` hooks. */
   readonly forHooks: object
-  /** One warning per option that only hooks see. */
   readonly warnings: readonly string[]
 }
 
@@ -45,7 +44,7 @@ export function sortOptions (
     const typo = hintFor(name, strict)
     if (typo !== '') throw new TypeError(`There is no option '${name}'${typo}`)
     const danger = protective.get(name.toLowerCase().replaceAll(/[-_]/g, ''))
-    // As in `tls: isProduction`.
+    // A disabled option, as in `ssl: isProduction`, is harmless.
     const isOff = value == null || (danger !== undefined && (value === false || value === ''))
     // A transport does its own encryption, and may read these options.
     if (isOff || (danger === forEncryption && hasTransport)) continue

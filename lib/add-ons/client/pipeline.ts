@@ -28,9 +28,9 @@ interface Write extends TimeLimit {
 }
 
 /**
- * Sends plain writes in the order of their calls, one batch at a time. Each attempt takes a new batch from the writes
- * that still wait, so a write fails only at its own deadline or with its own error. Writes settle in order, and their
- * deadlines rise. See `spec/client.md`, "Batches".
+ * Sends plain writes in call order, one batch at a time. Each attempt takes a new batch from the writes that still
+ * wait, so one write's timeout or invalid data does not fail the others. Writes settle in order, and their deadlines
+ * rise. See `spec/client.md`, "Batches".
  */
 export class Pipeline {
   readonly #progress = new QueueProgress()
@@ -44,7 +44,7 @@ export class Pipeline {
   #hasBacklog = false
   /** Halves when a batch is refused, until the offending write is sent alone. Doubles with each commit. */
   #batchMax = BATCH_WRITES
-  /** The ticket of the last attempt, while that attempt may still commit. */
+  /** The ticket of the latest attempt that may still commit. */
   #unsettled: Ticket | null = null
   #timer: Timer | null = null
   /** The promise of the newest write, while there are writes. */
@@ -55,7 +55,7 @@ export class Pipeline {
     this.#schema = schema
   }
 
-  /** When a backlog batch last committed. The timeouts of queued writes count from then. */
+  /** When a batch last committed whose first write predates the backlog's detection. Default timeouts restart then. */
   get progressAt (): number { return this.#progress.progressAt }
 
   write (body: Uint8Array, idempotencyKey: string): Promise<void> {
@@ -87,7 +87,7 @@ export class Pipeline {
 
   async #pump (): Promise<void> {
     const { env, connector } = this.#session
-    // Waiting a turn batches concurrent callers, including those that the last batch has just resolved.
+    // Waiting an event-loop turn batches concurrent callers, including those that the last batch just resolved.
     for (await nextTurnOf(env); this.#queue.length > 0; await nextTurnOf(env)) {
       // Let earlier gets queue for the connection first, so writes cannot overtake them.
       if (this.#session.gathering !== null) await this.#session.gathering

@@ -83,7 +83,7 @@ export class ReadCache {
     return source.connection.call(name, args, source.deadline)
   }
 
-  /** Fetches uncached keys in one request with this turn's other reads. `names` holds each key's `mapKeyOf()`. */
+  /** Fetches uncached keys, batched with this event-loop turn's other reads. `names` holds each key's `mapKeyOf()`. */
   async read (kind: PointCall, keys: readonly Uint8Array[], names: readonly string[]): Promise<readonly PointItem[]> {
     if (this.source.env.now() - this.#calledAt >= KEEP_ALIVE_MS) await this.#fetch(kind, [])
     const cached = this.#items[kind]
@@ -139,7 +139,7 @@ export class ReadCache {
 
   #batcherOf (kind: PointCall): Batcher<readonly Uint8Array[], readonly PointItem[]> {
     return (this.#batchers[kind] ??= new Batcher({
-      // All batches of a turn are flushed before the connection is, so they share a frame.
+      // An event-loop turn's batches are all flushed before the connection is, so they share a frame.
       schedule: flush => { void nextTurnOf(this.source.env).then(flush) },
       sizeMax: BATCH_KEYS_MAX,
       sizeOf: keys => keys.length,

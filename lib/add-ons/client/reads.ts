@@ -36,7 +36,7 @@ export class RemoteReads {
     })
   }
 
-  /** Reads a key's current value, in one request with this turn's other gets. */
+  /** Reads a key's current value, batched with this event-loop turn's other gets. */
   get (key: Uint8Array): Promise<Value> {
     return this.#session.track(this.#gets.add({ key, deadline: this.#session.connector.deadline() }))
   }
@@ -74,7 +74,7 @@ export class RemoteReads {
   async lookup (query: Lookup): Promise<LookupResult | undefined> {
     const { gte, lt, first, prefix, size } = query
     const length = Math.max(gte.length, lt.length, first.length, prefix.length)
-    // A character has at most three bytes.
+    // A UTF-16 unit takes at most three UTF-8 bytes.
     if (size > LOOKUP_ENTRIES_MAX || 3 * length > LOOKUP_TEXT_BYTES) return undefined
     const session = this.#session
     const texts = await session.track(session.trace('iterator', () => {

@@ -29,7 +29,10 @@ export class ClientSchema {
   /** Never decreases, even if the next node lags. */
   get value (): number { return (this.#known = Math.max(this.#known, this.#reported() ?? 0)) }
 
-  /** Applies to the client, and to the sublevels that are made from now on. */
+  /**
+   * Makes `put()`, `del()`, `batch(array)` and `clear()` wait until a node reports the schema, on the client and on
+   * sublevels made from now on.
+   */
   deferWrites (): void {
     if (this.#isDeferring || this.value > 0) return
     this.#isDeferring = true

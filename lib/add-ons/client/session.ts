@@ -61,7 +61,7 @@ export class Session {
     return this.track(opening)
   }
 
-  /** Sends gathered gets in the next turn. Later writes wait for that, so that they do not overtake the gets. */
+  /** Sends gathered gets in the next event-loop turn. Later writes wait, so they cannot overtake the gets. */
   gather (send: () => void): void {
     const gathering: Promise<void> = this.#gathering = new Promise(resolve => {
       this.env.nextTurn(() => {

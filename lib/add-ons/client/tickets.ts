@@ -37,9 +37,7 @@ export class Tickets {
     this.#ageSampledAt = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
-  /**
-   * Retries a write until it commits. With `isKeyed`, even a void attempt may have committed under its idempotency key.
-   */
+  /** Repeats a write after void attempts. With `isKeyed`, even those may have committed under the idempotency key. */
   async write (
     slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<WriteResult>,
     isKeyed = false
@@ -68,8 +66,8 @@ export class Tickets {
     const { env } = this.#connector
     const { at, wall } = this.#ageSampledAt
     if (env.now() - at < FRESH_MS && env.wall() - wall < FRESH_MS) return null
-    // No handle has the number 0, so this call does nothing. Its answer has the age, like any other. A renewal may
-    // be waiting for it.
+    // Closing handle 0 does nothing, but every answer has the age. The call overtakes uploads, since a renewal may
+    // await it.
     return this.#sampleAge(connection.call('close', { handle: 0 }, deadline, true)).then(() => {}, error => {
       this.#connector.failOver(connection, withOutcome(error, 'aborted'), deadline)
     })
