@@ -2,7 +2,7 @@
  * Stores and finds dead letters: one record for each death of a job. See `spec/queues.md`, "Deaths".
  *
  * Each has a stable cursor: the job id, and a suffix that orders the deaths of that id. An id refers to its *latest*
- * death. After a revival by id, earlier deaths are reachable only by cursor, so that no call by id runs an old payload
+ * death. After a revival by id, earlier deaths can be revived only by cursor, so that no call by id runs an old payload
  * after a newer one.
  *
  * A later success of the id *outlives* its deaths. They are still listed, counted and revived, but `get()` omits them.
@@ -24,8 +24,8 @@ export interface DeadLetter {
 
 interface Outlived {
   /**
-   * The time when a job with this id last succeeded, formatted like the suffix of a dead letter's cursor. `get()` hides
-   * the dead letters up to that time.
+   * `get()` hides the id's dead letters whose cursor suffix sorts at or before this bound, because a job with the id
+   * has succeeded since they died.
    */
   readonly suffix: string
   /** Whether the id has died again since its last success. */
@@ -139,11 +139,11 @@ async function deleteDeath (draft: QueueDraft, death: DeadLetter): Promise<void>
   if (previous !== undefined) await move(draft, previous, death.key)
 }
 
-/** Deletes an id's latest dead letter. Earlier ones remain reachable only by cursor. */
+/** Deletes an id's latest dead letter. Earlier ones can then be revived only by cursor. */
 async function deleteLatest (draft: QueueDraft, latest: DeadLetter): Promise<void> {
   const [, previous] = await readLastTwoDeaths(draft, latest.id)
   del(draft, latest.key)
-  // Hide the older dead letters from lookups by id with a marker, since 0.7.0 may have left too many to move.
+  // Version 0.7.0 may have left older dead letters in `dead`, too many to move. Hide them from lookups by id.
   if (previous !== undefined) draft.put(draft.storage.revivedKey(latest.id), previous.cursor)
 }
 

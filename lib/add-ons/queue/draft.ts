@@ -32,7 +32,7 @@ export class QueueDraft {
     return result
   }
 
-  /** Whether the transaction has room for `chars` more characters. The first job always fits. */
+  /** Whether `chars` more characters fit within `BATCH_CHARS`. True before the first write, so any one job fits. */
   hasRoom (chars = 0): boolean {
     return this.#chars === 0 || this.#chars + chars <= BATCH_CHARS
   }
@@ -43,7 +43,10 @@ export class QueueDraft {
     missing.forEach((key, i) => this.#values.set(key, values[i]))
   }
 
-  /** Caches the values of all `keys`, and of as many keys in `jobs` as fit into one read, in one round trip. */
+  /**
+   * Caches the values of all `keys` and, in the same round trip, of as many `jobs` as fit into one read. `jobs` lists
+   * the database keys of jobs, whose values may be large.
+   */
   loadWithJobs (keys: readonly string[], jobs: readonly string[]): Promise<unknown> {
     if (jobs.length <= FEW_JOBS) return this.load([...keys, ...jobs])
     const missing = jobs.filter(key => !this.#values.has(key))

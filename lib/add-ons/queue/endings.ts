@@ -55,8 +55,8 @@ export class EndingRules {
     const to = this.#policy.keepDoneMs === 0 ? 'deleted' : 'done'
     const ended = to === 'deleted' ? job : parseJob(key, text)
     const { watchedIds } = this.#storage
-    // Clear `dueKey` so that `holdsId()` is true even for a generated id. The next job with that id is then released
-    // now, without waiting for the supervisor.
+    // If a newer job waits for this id, clear `dueKey`, so that `holdsId()` is true even for a generated id. This
+    // ending then enqueues the newer job, which would otherwise wait for the supervisor's next poll.
     return { key, to, job: watchedIds.size > 0 && watchedIds.has(job.id) ? { ...ended, dueKey: undefined } : ended }
   }
 
@@ -95,8 +95,8 @@ export class EndingRules {
   }
 
   /**
-   * Moves a running job to its next state. Resolves with the job's new key if it was requeued. Returns undefined if
-   * nothing needs to be read, to save a promise in the common case.
+   * Moves a running job to its next state. For a requeued job, resolves like `requeue()`: usually with the new key,
+   * without the sublevel prefix. Returns no promise if nothing needs to be read, which speeds up the common case.
    */
   write (draft: QueueDraft, { key, to, job, delayMs }: JobEnding): Promise<string | void> | undefined {
     draft.del(key)

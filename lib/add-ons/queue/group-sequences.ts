@@ -1,6 +1,6 @@
 /**
- * Assigns sequence numbers to a group's jobs. The stored *tail* (the last number) may be too low after a raw write, so
- * a number is used only once the transaction has read it as free.
+ * Assigns sequence numbers to a group's jobs. A write that bypasses the queue may leave the stored *tail* (the last
+ * number) too low, so an add to a non-empty group takes a number only after reading that no job has it.
  */
 import type { QueueDraft } from './draft.ts'
 import { groupPrefix } from './job.ts'
@@ -18,10 +18,7 @@ const CHECKED_MAX = 1024
 const REMEMBERED_TAILS_MAX = 4096
 
 interface FreeSequences {
-  /**
-   * Counts the calls that add a job to this group in the transaction, each identified by its draft. Every call needs
-   * one unused sequence number.
-   */
+  /** One draft for each call in the transaction that adds a job to this group, and so needs a free number. */
   readonly drafts: Set<QueueDraft>
   /** The sequence numbers in [`from`, `to`) were read as free. */
   from: number
@@ -48,7 +45,7 @@ export async function loadWithGroup (draft: QueueDraft, keys: string[], group: s
   drafts.add(draft)
   await Promise.all([draft.load([...keys, storage.tailKey(group)]), free.checking])
   const tail = draft.loaded(storage.tailKey(group))
-  // Check for free numbers now, while concurrent calls still share round trips.
+  // Look for free numbers now, while concurrent calls share round trips. Later they run one at a time.
   if (isFirstLoad && (tail !== undefined || drafts.size > 1)) await firstFree(draft, group, Number(tail ?? 0) + 1)
 }
 

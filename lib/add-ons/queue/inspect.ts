@@ -25,7 +25,7 @@ const SCHEDULES_MAX = 1000
 const SUCCESSORS_MAX = 16
 const SUCCESSOR_PREFIX = '/successor/'
 
-/** The names of the queues that have had a job or a schedule, in order. */
+/** Lists up to `limit` queue names from the registry, sorted. */
 export async function queueNames (db: AnyLevel, root: string, limit: number): Promise<string[]> {
   const keys = await db.keys<string>({ ...within(root + REGISTRY), limit, ...TEXT }).all()
   return keys.map(key => key.slice(root.length + REGISTRY.length)).filter(isQueueName)
@@ -136,7 +136,7 @@ async function countDeaths (
   }
   const ids = [...revived].flatMap(([id, { places }]): Array<[string, string[]]> => places ? [[id, places]] : [])
   while (ids.length > 0) {
-    // Each id has up to two deaths to read.
+    // Each id has up to two dead letters to read, so this reads at most `FEW_JOBS` of them.
     const latest = await latestAmong(new QueueDraft(storage, tx), ids.splice(0, FEW_JOBS / 2))
     for (const { id } of latest) count += revived.get(id)?.count ?? 0
   }
@@ -144,7 +144,8 @@ async function countDeaths (
 }
 
 /**
- * Deletes the queue, or returns false if it has schedules or jobs that are not done. Workers delete their own leases.
+ * Deletes the queue, or returns false if it has schedules or jobs that are not done. Leaves the leases, which workers
+ * delete themselves.
  */
 export async function removeQueue (storage: Storage): Promise<boolean> {
   const { handle: { db }, duePrefix, waitingPrefix, runningPrefix, deadPrefix, earlierPrefix, donePrefix } = storage
@@ -187,8 +188,8 @@ async function readDue (storage: Storage, tx: Transaction, place: string): Promi
 }
 
 /**
- * Returns the earliest due time among successors (jobs that wait for an earlier job with the same id), or Infinity.
- * Skips successors that are in the same group as the earlier job.
+ * Returns the earliest due time among up to `SUCCESSORS_MAX` successors (jobs that wait for an earlier job with the
+ * same id), or Infinity. Skips successors that are in the same group as the earlier job.
  */
 async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: readonly string[]): Promise<number> {
   let ids: string[] = []
@@ -199,8 +200,8 @@ async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: 
 }
 
 /**
- * Sorts job ids by running time, longest first. The order is approximate: keys contain no start time, so each job is
- * ranked by the order in which its worker claimed it.
+ * Sorts ids by how long the job that holds each has been running, longest first. The order is approximate: keys contain
+ * no start time, so each job is ranked by the order in which its worker claimed it.
  */
 async function byAgeOfHolder (
   storage: Storage, tx: Transaction, ids: readonly string[], runningKeys: readonly string[]

@@ -4,7 +4,7 @@
  * - A *job key* (`place`) is a job's key within its sublevel.
  * - A *band* is a key range from which workers claim jobs, sorted by *due key*: the due time and a unique suffix.
  * - A *suspect* is a job whose workers crashed repeatedly.
- * - A *dying* job waits only for `onDead`.
+ * - A *dying* job has failed for good. It is claimed only to run `onDead`, if any, and to become a dead letter.
  */
 import { isPlain, parseObject } from './storage.ts'
 import type { DeadJob } from './types.ts'

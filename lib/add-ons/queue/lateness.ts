@@ -17,15 +17,14 @@ export interface Lateness {
 /** The key suffix of a job that has replaced a failed job. Such a job counts as late even while it runs. */
 const FAILING = 'failing'
 /**
- * Once a group's first job has started, the group's lateness depends on its second job. Such a group, if it seems at
- * least this late, gets an exact check, which costs a read. Otherwise the due time of the group's first job is a good
- * enough estimate.
+ * A group whose first job has started is late only from when its second job is due. Finding that time costs a read, so
+ * the first job's due time serves as an estimate until it is this far in the past.
  */
 const CHECK_THRESHOLD_MS = 60_000
 /** The maximum number of jobs to read when computing how late groups are. Each read downloads a payload. */
 const CHECKS_MAX = 16
 
-/** Builds the key suffix that records the original due time; empty if unneeded. */
+/** Builds the key suffix that records the original due time; empty unless the job has a group or `isFailing`. */
 export function latenessMark (since: number, isFailing: boolean, group: string | undefined): string {
   if (isFailing) return `@${Math.floor(since)}-${FAILING}`
   return group === undefined ? '' : `@${Math.floor(since)}-${tagOf(groupPrefix(group))}`

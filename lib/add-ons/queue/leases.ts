@@ -12,9 +12,9 @@ import { STOPWATCH_MS, within } from './storage.ts'
 
 /** The status that a worker publishes in its lease. */
 export interface LeaseNotes {
-  /** Whether other workers in the process may be running jobs, any of which could be the cause of a crash. */
+  /** Whether colocated workers may be running jobs, any of which could be the cause of a crash. */
   readonly hasNeighbours?: boolean
-  /** How long the worker has been unable to commit a settled job's outcome. */
+  /** The longest that a finished job has been waiting for its outcome to commit. Present only above `leaseMs`. */
   readonly stuckMs?: number
 }
 
@@ -95,8 +95,8 @@ export async function challenge (
       if (text !== seen && text !== partial) return text
       const hasAllJobs = text !== partial && draft.loaded(keys[0]) !== undefined
       const isComplete = await returnJobs(draft, worker, limit, (job, isOnly) => {
-        // Without `retrySharedCrashes`, colocated workers never pause for a suspect. So a job that ran without other
-        // suspects counts as having run alone.
+        // Without `retrySharedCrashes`, this queue never pauses colocated workers. So ignore their jobs when deciding
+        // whether a suspect with the exclusive lock ran alone.
         const wasApart = !policy.retrySharedCrashes && isExclusive(job, policy.attempts)
         const wasAlone = isOnly && hasAllJobs && (lease.hasNeighbours !== true || wasApart)
         const returned = afterCrash(job, wasAlone, policy)
@@ -136,8 +136,8 @@ export async function ageOf (storage: Storage, key: string): Promise<number | nu
 }
 
 /**
- * Updates a job after its worker crashed. A job that ran alone is blamed for the crash: this attempt and all previously
- * `excused` attempts then count against the limit.
+ * Updates a job after its worker crashed. If the job ran alone, or `retrySharedCrashes` is false, this attempt and all
+ * `excused` ones count against the limit. A crash during `onDead` counts as its failure only if the job ran alone.
  */
 function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedCrashes }: Policy): StoredJob {
   const crashes = (job.crashes ?? 0) + 1

@@ -3,7 +3,7 @@
  *
  * - Only a group's first job is in a band or running. A non-empty group has a tail key.
  * - One job holds an id. Its *successor*, the next job with that id, enters no band until the holder ends.
- * - A requeued job is replaced by its successor, if it has one.
+ * - A successor replaces a holder that would be requeued, unless the holder is only waiting for `onDead`.
  */
 import { putDeath, takeDeath } from './dead-letters.ts'
 import { QueueDraft } from './draft.ts'
@@ -42,8 +42,9 @@ export async function loadAddition (draft: QueueDraft, job: StoredJob): Promise<
 }
 
 /**
- * Prefetches, in at most two round trips, the keys needed to write `endings`, the extra `keys`, and as many of the keys
- * in `jobs` as fit into one read.
+ * Prefetches into `draft`, in at most two round trips, the keys that are usually read when `endings` are written. Also
+ * loads two lists for the caller: all of `keys`, and as many of `jobs` (database keys of waiting jobs) as fit into one
+ * read.
  */
 export async function loadEndings (
   draft: QueueDraft, endings: ReadonlyArray<{ to: Destination, job: StoredJob }>, keys: string[],
@@ -148,9 +149,9 @@ async function replaceWaiting (draft: QueueDraft, { place, job: old }: LocatedJo
 }
 
 /**
- * Enqueues `job` as the replacement of `old`, which the caller has already removed. Within the same group, `job` takes
- * the position of `old`. It then inherits the queue position too if `old` was due and `job` has no delay, so that
- * frequent replacements cannot postpone the work forever. `hasTurn` says whether `old` was due.
+ * Enqueues `job` in place of `old`, which the caller has already removed. If both have the same group, or none, `job`
+ * inherits the sequence number. If, in addition, `old` was due (`hasTurn`) and `job` has no delay, `job` inherits the
+ * queue position, so that frequent replacements cannot postpone the work forever.
  */
 async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasTurn: boolean): Promise<string | void> {
   if (old.group !== job.group) {
@@ -159,7 +160,8 @@ async function takeOver (draft: QueueDraft, old: StoredJob, job: StoredJob, hasT
   }
   const { since, isFailing = false } = latenessAt(old.dueKey ?? '')
   const key = hasTurn && job.dueAt === undefined ? keyBeside(draft.storage, old) : undefined
-  // Replacement resets the attempts, so an always-failing id may never die. Report it as late instead.
+  // A replacement has fresh attempts, so work that keeps failing may never become a dead letter. Mark it, so that
+  // `counts()` reports it as late.
   const lateness = { since, isFailing: isFailing || old.attempts > 0 }
   return await putInBand(draft, { ...job, sequence: old.sequence }, key, lateness)
 }
@@ -209,7 +211,7 @@ async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }
   const place = key.slice(storage.waitingPrefix.length)
   storage.delWaiting(draft, place)
   const job = { ...parseJob(place, text), group, sequence: Number(key.slice(prefix.length)) }
-  // A job counts as due no earlier than its predecessor in the group. Jobs from older releases have no time.
+  // Measure the job's lateness from no earlier than its predecessor's. Older releases may have stored no time.
   const own = job.dueAt ?? (job.dueKey === undefined ? Infinity : timeOf(job.dueKey))
   await putInBand(draft, job, undefined, { since: Math.max(own, latenessAt(dueKey).since ?? 0) })
 }
@@ -239,8 +241,8 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
 }
 
 /**
- * Whether ending this running job must release an id index entry or a group. A job whose id is simply its generated key
- * has neither.
+ * Whether ending this running job must release an id index entry or a group. False if the job's id is the generated key
+ * under which it waited: such a job has neither.
  */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
 
@@ -279,8 +281,8 @@ async function passIdOn (draft: QueueDraft, id: string): Promise<void> {
 
 /**
  * Requeues a running job: after `delayMs`, or else at its old position. If a newer job with the same id is waiting,
- * enqueues the newer job instead. Resolves with the new key within the sublevel, or with undefined if the newer job is
- * in a different group.
+ * enqueues that one instead, unless `job` still has to run `onDead`. Resolves with the enqueued job's key within its
+ * sublevel, or with undefined if the newer job is in a different group.
  */
 export async function requeue (draft: QueueDraft, job: StoredJob, delayMs?: number): Promise<string | void> {
   const { storage } = draft
@@ -350,8 +352,8 @@ export async function runNow (draft: QueueDraft, id: string): Promise<boolean> {
 }
 
 /**
- * Ends the delay or backoff of the job with this cursor. Group order is kept, as is a due job's position. Returns false
- * if no job waits there.
+ * Ends the delay or backoff of the waiting job with the key `place`. Keeps the order of its group, and the position of
+ * a job that is already due. Returns false if no job waits there.
  */
 export async function runNowAt (draft: QueueDraft, place: string): Promise<boolean> {
   const { storage } = draft

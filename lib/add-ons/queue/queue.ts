@@ -163,7 +163,7 @@ export class Queue<Payload = any, Input = Payload> {
     return new Worker(storage, this.#policy, handler, { ...settings, onError })
   }
 
-  /** Stores a schedule, or replaces the one with this name. Each of its ticks adds one job with this payload. */
+  /** Stores a schedule, or replaces the one with this name. By default, each tick adds one job with this payload. */
   async schedule (name: string, cron: string, payload: Input, options: ScheduleOptions = {}): Promise<void> {
     const { tx, timeZone, coalesce, replace, catchUpMs } = readSchedule(options)
     assertName(name, 'The name of a schedule')
@@ -191,7 +191,7 @@ export class Queue<Payload = any, Input = Payload> {
     return listSchedules(this.#storage)
   }
 
-  /** The numbers of jobs at one moment. Above 10,000, they are estimates unless you ask for `exact` ones. */
+  /** Counts the jobs at one moment. Above 10,000, `waiting` and `dead` are estimates, unless you set `exact`. */
   async counts (options: CountOptions = {}): Promise<Counts> {
     return await countJobs(this.#storage, readCount(options).exact)
   }

@@ -1,4 +1,4 @@
-/** The fields by which dead jobs are ordered for revival. This file has no imports, because the data page uses it. */
+/** Orders dead jobs for reviving them all. This file has no imports, because the data page bundles it. */
 
 export interface LatestDeath {
   readonly id: string
@@ -9,12 +9,13 @@ export interface LatestDeath {
 
 /** How many characters of dead letters are kept for sorting per scan. A scan may temporarily hold twice that. */
 const PASS_CHARS = 16 * 2 ** 20
-/** The memory cost of a dead letter, excluding its strings. */
+/** The estimated memory cost of a dead letter beyond its strings, in characters. */
 const OVERHEAD_CHARS = 64
 
 /**
  * Yields dead jobs in the order in which to revive them: ungrouped ones as scanned, then grouped ones by time of death,
- * which preserves each group's order. Scans repeatedly if they exceed `passChars`. Batches may be empty or large.
+ * which preserves each group's order. Calls `scan` again if the grouped jobs do not fit into the memory budget
+ * `passChars`. Batches may be empty or large.
  */
 export async function * inRevivalOrder<Death extends LatestDeath> (
   scan: () => AsyncIterable<Death[]>, passChars = PASS_CHARS

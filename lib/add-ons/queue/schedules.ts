@@ -9,7 +9,7 @@ import type { Operation, Storage } from './storage.ts'
 import { parseObject, STOPWATCH_MS, within } from './storage.ts'
 import type { Schedule } from './types.ts'
 
-/** `last`: the latest tick that has added a job. */
+/** `last` is the time up to which ticks have been turned into jobs. It keeps a slow clock from repeating them. */
 type StoredSchedule = Omit<Schedule, 'name'> & { readonly last?: number | undefined }
 
 export type Definition = Omit<Schedule, 'name' | 'next'>

@@ -81,7 +81,7 @@ export const isDueKey = (text: string): boolean => /^\d{16}-[\da-f]{26}$/.test(t
 /** Whether this job key belongs to the sublevel `due`, rather than `waiting`. */
 export const isPlain = (place: string): boolean => !place.startsWith('/')
 
-/** Null unless the text is a JSON object. */
+/** Parses a JSON object or array. Returns null for any other text. */
 export function parseObject (text: string): Record<string, any> | null {
   try {
     const value = JSON.parse(text)
@@ -91,7 +91,7 @@ export function parseObject (text: string): Record<string, any> | null {
   }
 }
 
-/** Reads and writes one queue. It uses prefixes in place of sublevels, so one call reaches all of its keys. */
+/** Reads and writes one queue's keys. It adds the sublevel prefixes itself, so one call can span several sublevels. */
 export class Storage {
   readonly owner: QueueOwner
   readonly handle: Handle
@@ -171,7 +171,10 @@ export class Storage {
     return (high * 256 + low) / 65536
   }
 
-  /** Returns a unique key for a job due at `dueAt`, by default now. Keys of one millisecond sort in call order. */
+  /**
+   * Returns a unique key for a job due at `dueAt`, by default now. Keys with the same time and `timing` sort in call
+   * order.
+   */
   newKey (dueAt?: number, timing: typeof TIMINGS[number] = dueAt === undefined ? 'immediate' : 'wall'): string {
     const count = this.#count++ % 16 ** COUNTER_DIGITS
     if (count === 0) this.#origin = toHex(this.env.randomBytes(8))

@@ -32,7 +32,7 @@ export interface BatchResult {
    * the transaction filled up.
    */
   readonly ended: boolean[]
-  /** The keys of jobs that were requeued without starting. */
+  /** The new keys, without the sublevel prefix, of prefetched jobs that were requeued without starting. */
   readonly returned: string[]
   readonly claims: Claim[]
   /** The keys of the requested jobs that are no longer waiting: claimed by this transaction, or already missing. */
@@ -67,8 +67,8 @@ const PAUSED_MS = 100
 const FENCE_CLAIMS = 4096
 
 /**
- * Performs a worker's writes: claiming jobs, ending them, and storing its lease. Apart from lease renewals and
- * `complete()`, only one call may be in progress at a time.
+ * Performs a worker's writes: claiming jobs, ending them, and storing its lease. Calls of `endAndClaim()`, `recover()`
+ * and `release()` must not overlap.
  */
 export class Claims {
   readonly worker: string
@@ -176,7 +176,7 @@ export class Claims {
     try {
       const result = await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
         const load = (): Promise<void> => loadEndings(draft, endings, keys, jobs)
-        // These reads share one round trip. The second `load()` only rereads keys that the runs wrote.
+        // These reads share one round trip. If they run, the `load()` below only rereads keys that the runs wrote.
         const [verdicts = [], admitted] = runs.length === 0 && rate === undefined
           ? []
           : await Promise.all([
@@ -325,8 +325,8 @@ export class Claims {
   }
 
   /**
-   * Claims the jobs with the keys `places`, in order, and adds the claims to `result`. Stops at the first job that was
-   * not read into `draft`.
+   * Claims the jobs with the keys `places`, in order, and adds the claims to `result`. Stops early, for example at a
+   * job that was not read into `draft`, or does not fit into the transaction.
    */
   #claim (
     draft: QueueDraft, result: BatchResult, places: readonly string[], first: number, slots: number,
@@ -347,7 +347,7 @@ export class Claims {
       else {
         if (!draft.hasRoom(found.length)) break
         const waiting = parseWaiting(place, found)
-        // Do not prefetch retries: if 0.6.0 revokes the lease, prefetched jobs lose an attempt too.
+        // Do not prefetch retries: a crash can cost a prefetched job an attempt, although the job never started.
         if (claims.length >= slots && waiting.attempts > 0) break
         const key = isPlain(place)
           ? this.#prefixes[0] + digitsOf(first + i) + idMark(waiting.id)
@@ -391,7 +391,8 @@ export class Claims {
     const { attempts } = this.#policy
     const { excused = 0 } = job
     if (isDying(job) || spentAttempts(job) >= attempts) return { onDeadFailures: 0, ...job, dueKey }
-    // Programs recognise the last attempt by its number, so extra attempts after crashes repeat the previous number.
+    // Handlers recognise the last attempt by `job.attempts`. So while the job has `excused` attempts left, repeat the
+    // previous number instead of reaching the limit.
     if (excused > 0 && job.attempts + 1 >= attempts) return { ...job, excused: excused - 1, dueKey }
     // Mutate the freshly parsed job: in V8, a spread with an added field is slow to create and read.
     return Object.assign(job, { attempts: job.attempts + 1, dueKey })

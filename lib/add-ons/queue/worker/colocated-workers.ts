@@ -29,7 +29,10 @@ interface Shared {
   readonly members: Set<ColocatedWorkers>
   readonly locks: Map<ColocatedWorkers, SuspectLock>
   stop?: { readonly of: ColocatedWorkers, readonly kind: ClaimStop, readonly since: number } | undefined
-  /** The earliest time at which a worker may again block the others' claims, by the monotonic clock. */
+  /**
+   * The monotonic time at which a cooldown ends. Until then, no worker may pause the others' claims again in order to
+   * run a crash suspect alone.
+   */
   freeUntil: number
 }
 
@@ -57,7 +60,8 @@ export class ColocatedWorkers {
 
   /**
    * The mode in which this worker could take the suspect lock now: `'exclusive'` if the lock is free, `'shared'` if all
-   * holders share it, and otherwise undefined.
+   * holders share it, and otherwise undefined. Another holder is ignored once its suspects have all run longer than
+   * `isolationLeases()`, if both queues have `retrySharedCrashes`.
    */
   get available (): SuspectLock | undefined {
     const { locks } = this.#shared
@@ -98,7 +102,10 @@ export class ColocatedWorkers {
     return true
   }
 
-  /** Forbids the other workers to claim jobs, or (with undefined) allows it again. Never forbid while `mustYield()`. */
+  /**
+   * Pauses the other workers' claims, or (with undefined) ends this worker's pause. While `mustYield()` is true, pass
+   * only undefined.
+   */
   setClaimStop (kind: ClaimStop | undefined): void {
     if (this.claimStop === kind) return
     const now = this.#host.now()

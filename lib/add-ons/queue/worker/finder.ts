@@ -30,7 +30,8 @@ const REFUSED_MS = 60_000
  * - Following: while few jobs are due, a feed mirrors the queue's head. A worker that loses a race briefly backs off.
  * - Reserving: under a backlog, workers reserve key ranges by advancing a shared cursor.
  *
- * With a rate limit, workers always follow: a range could take arbitrarily long, and all claims contend anyway.
+ * With a rate limit, workers never reserve: the jobs of a range could take arbitrarily long to start, and all claims
+ * contend for the rate limit's key anyway.
  */
 export class Finder {
   /** Whether this key range may have due jobs that are not known yet. If so, no job of a lower priority is claimed. */
@@ -54,7 +55,8 @@ export class Finder {
    */
   #keys: string[] = []
   /**
-   * When the change feed delivered each job key, by the monotonic clock. Keys obtained by reservation have no entry.
+   * The monotonic time at which the feed delivered each job key, from which `#yieldMs` counts. `onRefused()` sets a
+   * future time, to skip the job until then. Reserved keys have no entry.
    */
   readonly #seenAt = new Map<string, number>()
   /** The earliest claim time of each job suspected of crashes, by key. Kept out of `#keys`, to block no other jobs. */
@@ -211,7 +213,7 @@ export class Finder {
       const stored = parseObject(text)
       const { after, since } = Math.abs(now - stored?.since) < CURSOR_MS ? stored ?? {} : { after: '', since: now }
       const range = { gt: `${prefix}${after}`, lt: prefix + digitsOf(now + 1), limit }
-      // Outside of the transaction, so that new jobs and claims do not conflict with it.
+      // Scan outside the transaction, so that new jobs and claims cause it no conflict.
       const found = await db.keys<string>({ ...range, ...TEXT }).all()
       const keys = found.map(key => key.slice(prefix.length))
       const value = JSON.stringify({ after: keys.at(-1), since })

@@ -46,7 +46,7 @@ export class RateWindow {
     const last = this.#claims.at(-1)
     if (last === undefined || bucketOf(last[0]) < bucketOf(this.#now)) this.#claims.push([this.#now, count])
     else this.#claims.splice(-1, 1, [Math.max(last[0], this.#now), last[1] + count])
-    // A put with exactly the time that is left keeps the deadline.
+    // Write with the remaining TTL, so that the key's deadline, by which time is measured, does not move.
     this.#draft.put(this.#draft.storage.rateKey, JSON.stringify(this.#claims), STOPWATCH_MS - this.#now)
   }
 }

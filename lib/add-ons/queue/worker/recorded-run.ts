@@ -111,7 +111,8 @@ export class RecordedRun {
     if (closing !== null) await closing
     if (this.#reads.size === 0) this.#observed = []
     else if ('value' in this.result && this.#reads.keys.size <= RECORDED_ITEMS_MAX) {
-      // After a failed read, the function runs in a transaction of its own, which reports an error that persists.
+      // If these reads fail, the run stays unrecorded. The function then reruns in its own transaction, which reports
+      // the error if it persists.
       const [observed] = await Promise.allSettled([observe(storage, reading, [this.#reads])])
       if (observed.status === 'fulfilled') this.#observed = observed.value[0] ?? null
       for (const item of this.#observed ?? []) if (isBytes(item)) this.#observedBytes += item.length
@@ -169,7 +170,7 @@ export class RecordedRun {
       return 'committed'
     })
     view.write(writes.operations, 0, false)
-    // Emit these writes' events before those of later writes. A failure reaches the transaction's caller.
+    // Emit these writes' events before those of later writes. Ignore a rejection: the transaction's caller gets it.
     view.settled.then(() => {
       runs.forEach((run, i) => { if (verdicts[i] === 'committed') void run.onCommitted() })
     }, () => {})

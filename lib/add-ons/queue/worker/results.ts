@@ -10,7 +10,7 @@ import type { Results } from '../types.ts'
 interface FunctionRun {
   readonly began: number
   ended?: number
-  /** The error that the function threw while its transaction was still healthy. */
+  /** An error of the function that looks like a database failure, although the transaction could still read. */
   ownError?: unknown
 }
 
@@ -36,7 +36,7 @@ export async function commitResults (
     const observed: Results = async tx => {
       const run: FunctionRun = lastRun = { began: env.now() }
       try {
-        // Include runs in earlier transactions in `tx.attempt`.
+        // Make `tx.attempt` count the function's runs in earlier transactions too.
         await results(Object.assign(tx, { attempt: Math.max(tx.attempt, ++runs) }))
       } catch (error) {
         // The error may come from another database, so probe whether this one works.

@@ -21,7 +21,7 @@ interface Member {
   isFinished?: boolean
 }
 
-/** How long finished result functions wait for the rest of their group, so that all can commit together. */
+/** How long finished result functions wait for the rest of their `RunGroup`, so that all can commit together. */
 const WAIT_MS = 10
 
 /**
@@ -59,7 +59,7 @@ export class RunGroup {
   async run (signal: AbortSignal): Promise<void> {
     const options = { signal, [UNTRACED]: true }
     try {
-      // A retry of the transaction invalidates the first attempt's reads.
+      // On a retry, the transaction returns false, which discards the runs: their reads may be inconsistent.
       this.#release(await this.#storage.transaction(async tx => !this.#hasBegun && await this.#runAll(tx), options))
       assert(this.#members.size === 0, 'the transaction of a group outlasts its functions')
     } catch (error) {
@@ -130,6 +130,6 @@ async function assertSnapshot (storage: Storage, tx: Transaction): Promise<void>
   } finally {
     await snapshot.close()
   }
-  // This fails if the client has moved to another node, whose answer says nothing about `tx`.
+  // A read in `tx` fails if the client has moved to another node, in which case the test above proves nothing.
   await storage.has(tx, [key])
 }

@@ -1,13 +1,13 @@
 /**
- * Commits a job's results with the worker's batch, through these states:
+ * Commits the writes of a job's result function in a *batch*: the worker's next transaction. The states of a run:
  *
  * - running: the function runs in a `RunGroup`. If it throws, only its job fails.
  * - waiting: the recorded run waits for the next batch.
  * - apart: the batch conflicted, failed or declined the run, so the run commits separately.
  * - again: the reads are stale, so the function reruns in its own transaction.
  *
- * A batch never calls user functions or queues for their keys, so no job waits for another. The cost is repeating the
- * reads, so only small runs that seldom conflict are batched.
+ * A batch never calls user functions, or waits for a contended key of theirs, so no job holds up another. The batch
+ * must repeat each run's reads, so only small runs that seldom conflict are batched.
  */
 import { assert } from '../../../base/errors.ts'
 import { UNTRACED } from '../../../replicator/transactions/call.ts'

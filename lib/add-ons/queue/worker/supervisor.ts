@@ -128,7 +128,8 @@ export class Supervisor {
     const { policy, onFailed } = this.#host
     const lease = parseObject(text) as Lease | null
     if (typeof lease?.leaseMs !== 'number') return null
-    // Trust wall clocks only for the first missed renewal, which a live worker resets.
+    // Estimate a lease's age from wall clocks only before its first miss. If they are wrong, a live worker's next
+    // renewal clears that miss.
     const silentMs = isInitial && lease.misses === 0 ? Math.abs(env.wall() - lease.renewedAt) : 0
     let at = env.now() + challengeDelayOf(lease) - silentMs
     let needsAge = isInitial && lease.misses > 0
