@@ -10,7 +10,7 @@ export class UploadRate {
   /** The start of the measurement. It moves while the window grows, because until then the window limits the rate. */
   #start = { at: 0, offset: 0, window: 0 }
   /** The number of watchdog ticks since an upload last finished, or the measurement was restarted. */
-  #turns = 0
+  #ticks = 0
   #estimates: number[] = []
   /** The rates of the current upload and of the one before it; null for one that has not been slow. */
   #current: number | null = null
@@ -21,7 +21,7 @@ export class UploadRate {
   /** `keepsPrevious`: whether the last upload is recent enough to tell the link's rate. */
   restart (at: number, offset: number, keepsPrevious: boolean): void {
     this.#start = { at, offset, window: 0 }
-    this.#turns = 0
+    this.#ticks = 0
     this.#current = null
     if (!keepsPrevious) this.#previous = null
   }
@@ -40,11 +40,11 @@ export class UploadRate {
   }
 
   /** Counts a watchdog tick. Returns the rate, or null unless the link is slow. */
-  onTurn (now: number, offset: number, turnsMax: number): number | null {
+  onTick (now: number, offset: number, ticksMax: number): number | null {
     const rate = (offset - this.#start.offset) / (now - this.#start.at)
     this.#estimates = [rate, ...this.#estimates].slice(0, ESTIMATES)
-    if (++this.#turns >= turnsMax) return (this.#current = Math.max(...this.#estimates))
-    // A write that has waited behind a slow upload may have too little time left to wait for `turnsMax` ticks.
+    if (++this.#ticks >= ticksMax) return (this.#current = Math.max(...this.#estimates))
+    // A write that has waited behind a slow upload may have too little time left to wait for `ticksMax` ticks.
     return this.#previous === null ? null : Math.max(rate, this.#previous)
   }
 }
