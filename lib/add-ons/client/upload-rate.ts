@@ -3,8 +3,7 @@ const ESTIMATES = 3
 
 /**
  * Measures a connection's upload rate, in bytes per millisecond. It reports a rate only for a slow link, on which an
- * upload has lasted as long as a node may be silent. An offset is a position in the bytes of all uploads, and a "turn"
- * is one tick of the connection's watchdog.
+ * upload has lasted as long as a node may be silent. An offset is a position in the bytes of all uploads.
  */
 export class UploadRate {
   /** The start of the measurement. It moves while the window grows, because until then the window limits the rate. */
