@@ -37,28 +37,21 @@ export class Tickets {
     this.#ageSampledAt = { at: connector.env.now(), wall: connector.env.wall() }
   }
 
-  /** Repeats a write after void attempts. With `isKeyed`, even those may have committed under the idempotency key. */
+  /** Sends a write, and repeats it after each void attempt until `deadline`. */
   async write (
-    slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<WriteResult>,
-    isKeyed = false
+    slot: number, deadline: number, send: (connection: Connection, ticket: Ticket) => Promise<WriteResult>
   ): Promise<WriteResult> {
     const connector = this.#connector
-    for (let wasVoid = false; ;) {
-      try {
-        const connection = connector.open ??
-          await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
-        const refreshing = this.refresh(connection, deadline)
-        if (refreshing !== null) await refreshing
-        const attempt = await this.attempt(connection, slot, deadline, ticket => send(connection, ticket))
-        if (attempt !== 'void') return 'answer' in attempt ? attempt.answer : attempt.yielded
-        wasVoid = true
-        if (connector.env.now() < deadline) continue
-        const message = 'The write timed out, and was not applied: try again'
-        throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
-      } catch (error) {
-        throw isKeyed && wasVoid ? withOutcome(error, 'unknown') : error
-      }
-    }
+    do {
+      const connection = connector.open ??
+        await connector.connected(deadline).catch(error => { throw withOutcome(error, 'aborted') })
+      const refreshing = this.refresh(connection, deadline)
+      if (refreshing !== null) await refreshing
+      const attempt = await this.attempt(connection, slot, deadline, ticket => send(connection, ticket))
+      if (attempt !== 'void') return 'answer' in attempt ? attempt.answer : attempt.yielded
+    } while (connector.env.now() < deadline)
+    const message = 'The write timed out, and was not applied: try again'
+    throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
   }
 
   /** Refreshes the known log age; null if it is recent. Also resolves if `connection` closes. */
