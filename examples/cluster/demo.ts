@@ -5,11 +5,11 @@ import { command } from '../../lib/tools/command/command.ts'
 import { loadClassicLevel } from '../../lib/tools/command/load-classic-level.ts'
 
 export const demo = command({
-  summary: 'A cluster of processes on this machine, to play with: write on one, read on another, kill a third.',
+  summary: 'Runs a cluster on this machine to experiment with: write on one node, read on another, kill a third.',
   words: '',
   options: {
-    data: { value: 'DIR', what: 'where the databases are kept (default: ./data, or ./data/sites)' },
-    sites: { what: 'two sites instead, which write while they are disconnected, and converge' },
+    data: { value: 'DIR', what: 'where the databases are kept (default: ./data; with --sites, ./data/sites)' },
+    sites: { what: 'run two sites instead of a cluster; they accept writes while disconnected, and converge later' },
     nodes: { value: 'N', what: 'how many nodes, 1 to 9 (default: 3, or as many as DIR has)' }
   },
   examples: [

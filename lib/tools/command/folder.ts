@@ -5,8 +5,9 @@ import { UsageError } from './command.ts'
 
 /** Secrets are in the environment, since a list of processes shows the command line. */
 export const environmentHelp =
-  'FOLDER is a directory or s3://BUCKET/PREFIX. A bucket uses AWS_REGION, AWS_ENDPOINT_URL, and AWS_ACCESS_KEY_ID ' +
-  'with AWS_SECRET_ACCESS_KEY, or a role. The encryption key of the archive is in QUORUM_LEVEL_KEY.'
+  'FOLDER is a directory or s3://BUCKET/PREFIX. For a bucket, the command reads AWS_REGION and AWS_ENDPOINT_URL, ' +
+  'and authenticates with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with an IAM role. ' +
+  "It reads the archive's encryption key from QUORUM_LEVEL_KEY."
 
 /** Rejects if a bucket lacks its credentials or a package, so that a command ends before it has changed anything. */
 export async function checkedFolderOf (text: string): Promise<Folder> {

@@ -30,7 +30,7 @@ export const restore = command({
   options: {
     to: {
       value: 'MOMENT',
-      what: 'a checkpoint, a time (local, if it has no zone), or a position of the log (default: the newest)'
+      what: 'restore to this checkpoint, log position or time (local unless it has a zone); default: the latest state'
     },
     branch: { value: 'NAME', what: 'the history to restore, if the archive has several' },
     'allow-unencrypted': { what: 'use unencrypted files even if an encryption key is set' }

@@ -25,10 +25,10 @@ const CELL_LENGTH = 1000
 const SEPARATORS = new Map<string, CsvOptions['separator']>([[',', ','], [';', ';'], ['tab', '\t'], ['\t', '\t']])
 
 export const csvOption = {
-  csv: { what: 'CSV, for a spreadsheet' },
+  csv: { what: 'print CSV, for a spreadsheet' },
   separator: { value: 'CHAR', what: "the CSV field separator: ',' (default), ';' or tab" },
   'decimal-mark': { value: 'CHAR', what: "the decimal mark in CSV: '.' (default) or ','" },
-  verbatim: { what: 'CSV for an import: do not escape text that looks like a formula' }
+  verbatim: { what: 'in CSV, do not escape text that looks like a formula; for importing into a program' }
 } as const
 
 /** `isCsvFile`: the rows go to a CSV file, and `--json` is for the report about it. */

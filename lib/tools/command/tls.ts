@@ -9,9 +9,12 @@ import { durationOf, UsageError } from './command.ts'
 
 const shared = {
   'tls-ca': { value: 'FILE', what: 'the CA certificates to trust (default: QUORUM_LEVEL_TLS_CA, else public CAs)' },
-  'tls-cert': { value: 'FILE', what: 'the certificate to send, with intermediates (default: QUORUM_LEVEL_TLS_CERT)' },
-  'tls-key': { value: 'FILE', what: 'its private key (default: QUORUM_LEVEL_TLS_KEY)' },
-  'tls-servername': { value: 'NAME', what: 'verify NAME instead of the host (default: QUORUM_LEVEL_TLS_SERVERNAME)' }
+  'tls-cert': { value: 'FILE', what: 'the certificate chain to present (default: QUORUM_LEVEL_TLS_CERT)' },
+  'tls-key': { value: 'FILE', what: 'the private key for --tls-cert (default: QUORUM_LEVEL_TLS_KEY)' },
+  'tls-servername': {
+    value: 'NAME',
+    what: "the name to expect in a node's certificate (default: QUORUM_LEVEL_TLS_SERVERNAME, else its host)"
+  }
 } as const
 
 /** The TLS flags of a command that only connects. */
@@ -22,9 +25,17 @@ export const tlsOptions = {
 
 export const serverTlsOptions = {
   ...shared,
-  'tls-request-cert': { what: 'require a certificate from --tls-ca (default: QUORUM_LEVEL_TLS_REQUEST_CERT)' },
-  'tls-mode': { value: 'MODE', what: 'allow, prefer or require (default: QUORUM_LEVEL_TLS_MODE, else require)' },
-  'tls-expiry-warning': { value: 'AGE', what: 'how early to warn (default: QUORUM_LEVEL_TLS_EXPIRY_WARNING, else 14d)' }
+  'tls-request-cert': {
+    what: 'whoever connects must present a certificate issued by --tls-ca (default: QUORUM_LEVEL_TLS_REQUEST_CERT)'
+  },
+  'tls-mode': {
+    value: 'MODE',
+    what: 'require TLS, or allow or prefer it while migrating to TLS (default: QUORUM_LEVEL_TLS_MODE, else require)'
+  },
+  'tls-expiry-warning': {
+    value: 'AGE',
+    what: 'warn this long before the certificate expires (default: QUORUM_LEVEL_TLS_EXPIRY_WARNING, else 14d)'
+  }
 } as const
 
 type Flags = Partial<ParsedOptions<typeof tlsOptions & typeof serverTlsOptions>>

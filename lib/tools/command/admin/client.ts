@@ -30,7 +30,7 @@ export const nodeOptions = {
   ...tlsOptions
 } as const
 
-export const nodeHelp = 'NODE is the address of a monitor that was started with a token, like db1:9000.'
+export const nodeHelp = "NODE is the address of a node's monitor, like db1:9000. That monitor must have a token set."
 
 /** The weakest token that a command needs. */
 type TokenKind = 'admin' | 'data'

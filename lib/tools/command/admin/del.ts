@@ -14,7 +14,7 @@ import { warnOfTables } from './table-warning.ts'
 
 const delOptions = {
   ...boundOptions,
-  all: { what: 'all keys of the database, or of the sublevel' },
+  all: { what: 'delete all keys of the database, or of the sublevel' },
   ...keyOptions,
   ...yesOption,
   ...nodeOptions

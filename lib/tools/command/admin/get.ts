@@ -12,7 +12,7 @@ export const get = command({
   options: {
     ...keyOptions,
     ...valueOption,
-    raw: { what: 'exactly the stored bytes, for a file or a pipe' },
+    raw: { what: 'print exactly the stored bytes, for a file or a pipe' },
     ...sourceOptions
   },
   examples: [

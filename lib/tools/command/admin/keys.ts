@@ -14,7 +14,7 @@ export const sublevelOption = {
 
 export const keyOptions = {
   ...sublevelOption,
-  'key-encoding': { value: 'NAME', what: 'how keys are typed and shown: utf8 (default), hex or base64' }
+  'key-encoding': { value: 'NAME', what: 'the encoding of keys in arguments and output: utf8 (default), hex or base64' }
 } as const
 
 export const valueOption = {

@@ -22,7 +22,7 @@ export const load = command({
   options: {
     ...sublevelOption,
     'if-absent': { what: 'do not overwrite existing keys' },
-    ttl: { what: 'give the keys the TTLs that dump --ttl has written' },
+    ttl: { what: 'apply the TTLs that dump --ttl saved in the file' },
     ...yesOption,
     ...nodeOptions
   },

@@ -16,16 +16,18 @@ const PAYLOAD_CHARS = 200
 
 export const queues = command({
   summary: 'Counts the jobs of all queues; lists, revives or deletes dead jobs; or runs waiting jobs now.',
-  notes: `${nodeHelp} The exit code is 1 if a job was skipped: it is not dead, or another job has its id now; with ` +
-    '--run-now, it is not waiting.',
+  notes: `${nodeHelp} The exit code is 1 if a job was skipped because it is not dead, or because another job now has ` +
+    'its id. With --run-now, a job is skipped if it is not waiting.',
   words: 'NODE [QUEUE] [ID…]',
   options: {
     revive: { what: 'retry these dead jobs, with their attempts reset' },
     delete: { what: 'delete these dead jobs' },
     'run-now': { what: 'end the delay or backoff of these waiting jobs' },
-    all: { what: 'select all dead jobs of the queue instead of ids, after confirmation' },
+    all: { what: 'revive or delete all dead jobs of the queue, after confirmation; give no IDs' },
     limit: { value: 'N', what: 'list at most N dead jobs' },
-    sublevel: { value: 'NAME', many: true, what: "the sublevel that the queue's clients are confined to" },
+    sublevel: {
+      value: 'NAME', many: true, what: 'the sublevel that contains the queue, if its clients are limited to one'
+    },
     ...yesOption,
     ...nodeOptions
   },

@@ -6,7 +6,7 @@ import { labelOf, votersOf } from './members.ts'
 
 export const recover = command({
   summary: 'Forms a new cluster from the surviving nodes. The last resort when a majority is permanently lost.',
-  notes: `${nodeHelp} List every surviving node. Writes that reached only the other nodes are lost.`,
+  notes: `${nodeHelp} List every surviving node. Writes that reached none of the listed nodes are lost.`,
   words: 'NODE…',
   options: { ...yesOption, ...nodeOptions },
   examples: [['recover db1:9000 db2:9000', 'two of five nodes survive']],

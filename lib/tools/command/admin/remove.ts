@@ -6,10 +6,12 @@ import { labelOf, stateOf, votersOf } from './members.ts'
 
 export const remove = command({
   summary: 'Permanently removes a member from the cluster, after confirmation.',
-  notes: `${nodeHelp} MEMBER is the name or id of another member. This needs a majority.`,
+  notes: `${nodeHelp} MEMBER is the name or id of another member. A majority of the members must be available.`,
   words: 'NODE MEMBER',
   options: {
-    force: { what: 'even if too few members remain for minConsensus; if that is unset, asserts that MEMBER is down' },
+    force: {
+      what: 'remove even if too few members remain for minConsensus; without minConsensus, confirm that MEMBER is down'
+    },
     ...yesOption,
     ...nodeOptions
   },

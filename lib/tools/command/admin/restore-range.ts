@@ -29,9 +29,9 @@ const QUEUE_CAUSES = {
 export const restoreRange = command({
   summary: 'Restores deleted keys of a range, or rows of a table, from an archive into the running cluster. ' +
     'It deletes nothing.',
-  notes: `${environmentHelp} ${nodeHelp} The command itself reads the archive. With --table, it updates the ` +
-    'indexes, and skips any row whose unique value is taken; the exit code is then 1. It also skips ' +
-    'and reports any queue that currently has keys.',
+  notes: `${environmentHelp} ${nodeHelp} The archive is read by this command, not by the node. With --table, the ` +
+    'command updates the indexes, and skips any row that would violate a unique index; the exit code is then 1. ' +
+    'A queue that currently has keys is skipped and reported.',
   words: 'FOLDER NODE',
   options: {
     ...restore.options,

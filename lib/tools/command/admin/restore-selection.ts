@@ -19,8 +19,10 @@ import type { TargetTable } from './restore-target.ts'
 import { addressOf } from './tables.ts'
 
 export const selectionOptions = {
-  table: { value: 'NAME', once: true, what: 'restore the rows of this table; --sublevel then names its parent' },
-  eq: { value: 'VALUE', many: true, what: "the value of the table's first key field; repeat for later fields" },
+  table: {
+    value: 'NAME', once: true, what: 'restore the rows of this table; --sublevel names the sublevel that contains it'
+  },
+  eq: { value: 'VALUE', many: true, what: 'only rows whose first key field is VALUE; repeat for later key fields' },
   ...boundOptions,
   ...keyOptions
 } as const

@@ -16,26 +16,34 @@ import type { TableAddress } from './tables.ts'
 import { addressOf, describeTable, listTables, parentOption } from './tables.ts'
 
 const queryOptions = {
-  index: { value: 'NAME', once: true, what: 'the index to read (default: the key)' },
-  eq: { value: 'VALUE', many: true, what: "the value of the index's first field; repeat for later fields" },
-  gt: { value: 'VALUE', once: true, what: 'the next field is greater than VALUE' },
-  gte: { value: 'VALUE', once: true, what: 'the next field is at least VALUE' },
-  lt: { value: 'VALUE', once: true, what: 'the next field is less than VALUE' },
-  lte: { value: 'VALUE', once: true, what: 'the next field is at most VALUE; a date includes the whole UTC day' },
-  prefix: { value: 'TEXT', once: true, what: 'the next field begins with TEXT' },
-  contains: { value: 'TEXT', once: true, what: 'any field has this text, ignoring case and accents; reads each row' },
+  index: { value: 'NAME', once: true, what: 'the index to query (default: the primary key)' },
+  eq: { value: 'VALUE', many: true, what: "the index's first field equals VALUE; repeat for its later fields" },
+  gt: { value: 'VALUE', once: true, what: 'the first index field without an --eq is greater than VALUE' },
+  gte: { value: 'VALUE', once: true, what: 'the first index field without an --eq is at least VALUE' },
+  lt: { value: 'VALUE', once: true, what: 'the first index field without an --eq is less than VALUE' },
+  lte: {
+    value: 'VALUE',
+    once: true,
+    what: 'the first index field without an --eq is at most VALUE; a date includes the whole UTC day'
+  },
+  prefix: { value: 'TEXT', once: true, what: 'the first index field without an --eq begins with TEXT' },
+  contains: {
+    value: 'TEXT', once: true, what: 'only rows with TEXT in any field, ignoring case and accents; scans the rows'
+  },
   field: { value: 'FIELD', once: true, what: 'with --contains: look only in this field' },
   reverse: { what: 'in descending order' },
-  limit: { value: 'N', what: 'at most N rows (default: 100 in a table on a terminal, else all)' },
+  limit: { value: 'N', what: 'at most N rows (default: 100 for tabular output on a terminal, else all)' },
   after: { value: 'CURSOR', what: 'continue from this cursor, for the next page' }
 } as const
 
 const rowsOptions = {
   ...queryOptions,
-  set: { value: 'FIELD=VALUE', many: true, what: 'change a field, which keeps its type, except with FIELD:=JSON' },
+  set: {
+    value: 'FIELD=VALUE', many: true, what: "change a field's value, keeping its type; FIELD:=JSON sets any type"
+  },
   unset: { value: 'FIELD', many: true, what: 'remove a field' },
-  insert: { value: 'JSON', once: true, what: 'add this row; - is standard input' },
-  replace: { value: 'JSON', once: true, what: 'replace the whole row; - is standard input' },
+  insert: { value: 'JSON', once: true, what: 'add this row; pass - to read it from standard input' },
+  replace: { value: 'JSON', once: true, what: 'replace the whole row; pass - to read it from standard input' },
   delete: { what: 'delete the row' },
   ...parentOption,
   ...csvOption,
@@ -65,8 +73,8 @@ const checks = {
 
 export const rows = command({
   summary: 'Reads the rows of a table by key, index or text; or adds, changes or deletes one, after confirmation.',
-  notes: `${nodeHelp} KEY is one argument per key field. 17 finds the number or the string; if both exist, ` +
-    'write 17::number or 17::string. The exit code is 1 if no row has the key.',
+  notes: `${nodeHelp} Give one KEY argument per key field. A KEY such as 17 matches either the number or the ` +
+    'string; if both exist, write 17::number or 17::string. The exit code is 1 if no row has the key.',
   words: 'NODE TABLE [KEY…]',
   options: rowsOptions,
   takesNegativeNumbers: true,

@@ -7,7 +7,7 @@ import { sourceHelp, sourceOptions, withData } from './source.ts'
 
 export const scan = command({
   summary: 'Lists the entries of a range, from one snapshot.',
-  notes: `${sourceHelp} Each line has a key, a tab and a value.`,
+  notes: `${sourceHelp} Each output line has a key, a tab and a value.`,
   words: 'NODE',
   options: {
     ...boundOptions,
@@ -15,7 +15,7 @@ export const scan = command({
     ...valueOption,
     limit: { value: 'N', what: 'at most N entries' },
     reverse: { what: 'the last key first' },
-    keys: { what: 'without the values' },
+    keys: { what: 'print only the keys' },
     count: { what: 'print only the number of entries' },
     ...sourceOptions
   },

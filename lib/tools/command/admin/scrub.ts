@@ -12,7 +12,7 @@ import { labelOf } from './members.ts'
 type Report = Replies['scrub'][1]
 
 export const scrub = command({
-  summary: 'Checks the data of all members now, and repairs a member that the others outvote.',
+  summary: 'Checks the data of all members now, and repairs any member whose data differs from the majority.',
   notes: `${nodeHelp} The exit code is 1 if a member could not be checked, or damage is left.`,
   words: 'NODE',
   options: {

@@ -14,7 +14,7 @@ export const sourceOptions = {
   ...nodeOptions
 } as const
 
-export const sourceHelp = `${nodeHelp} It may also be the directory of a stopped node, which is only read.`
+export const sourceHelp = `${nodeHelp} NODE may also be a stopped node's directory, which is not modified.`
 
 const withoutCluster = new Set<unknown>([codes.timeout, codes.inDoubt, codes.unreachable])
 

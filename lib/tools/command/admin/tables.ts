@@ -15,12 +15,12 @@ export interface TableAddress {
 }
 
 export const parentOption = {
-  sublevel: { value: 'NAME', many: true, what: 'the sublevel that contains the table; repeat it for a nested one' }
+  sublevel: { value: 'NAME', many: true, what: 'the sublevel that contains the table; repeat for a nested sublevel' }
 } as const
 
 export const tables = command({
   summary: 'Lists the tables with their keys and indexes; or checks or repairs the indexes of one table.',
-  notes: `${nodeHelp} The exit code is 1 if a check finds a fault, or a repair leaves one.`,
+  notes: `${nodeHelp} The exit code is 1 if --check finds a problem, or if one remains after --repair.`,
   words: 'NODE [TABLE]',
   options: {
     check: { what: 'compare the rows with the indexes, and change nothing' },

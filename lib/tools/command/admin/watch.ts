@@ -8,14 +8,17 @@ import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { boundOptions, Encoding, keyOptions, KeySpace, rangeFields, valueOption } from './keys.ts'
 
 export const watch = command({
-  summary: 'Shows the writes to a key or a range as they happen, on any node.',
-  notes: `${nodeHelp} It never skips a write: if it cannot continue, it exits with 2, and says where to resume.`,
+  summary: 'Shows the writes to a key or a range as they happen, whichever node makes them.',
+  notes: `${nodeHelp} The command never skips a write: if it cannot continue, it exits with 2, ` +
+    'and says where to resume.',
   words: 'NODE [KEY]',
   options: {
     ...boundOptions,
     ...keyOptions,
     ...valueOption,
-    since: { value: 'POSITION', what: 'resume after this position, from a watch of the same range (default: now)' },
+    since: {
+      value: 'POSITION', what: 'resume after a position printed by an earlier watch of the same range (default: now)'
+    },
     limit: { value: 'N', what: 'exit after N writes' },
     ...nodeOptions
   },

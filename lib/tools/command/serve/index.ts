@@ -57,10 +57,10 @@ interface Plan extends NodeSettings {
 
 export const serve = command({
   summary: 'Runs a node that holds the data and serves clients, until it is stopped.',
-  notes: `A PEER is HOST:PORT, dns:NAME:PORT for all addresses of a name, or srv:NAME. This node may be among them.
+  notes: `A PEER is HOST:PORT, dns:NAME:PORT (all addresses of a name), or srv:NAME. The list may include this node.
 Without peers, the node serves only clients on this machine, and stores a generated client secret in DIR.
-In place of --clients-file, QUORUM_LEVEL_CLIENT_SECRET may hold one secret, and QUORUM_LEVEL_CLIENTS the file's lines.
-In place of --data-tokens-file, QUORUM_LEVEL_DATA_TOKENS may hold its lines.
+Instead of --clients-file, you can put one secret in QUORUM_LEVEL_CLIENT_SECRET, or the file's content in
+QUORUM_LEVEL_CLIENTS. Instead of --data-tokens-file, you can put that file's content in QUORUM_LEVEL_DATA_TOKENS.
 
 ${environmentHelp}`,
   words: 'DIR [PEER…]',

@@ -15,16 +15,20 @@ const MEMBERS = 3
 
 export const options = {
   name: { value: 'NAME', what: 'the unique name of this node (default: the host name)' },
-  host: { value: 'HOST', what: "this node's advertised host (default: its entry in PEER…, or as peers see it)" },
+  host: {
+    value: 'HOST', what: 'the host that this node advertises (default: its own PEER entry, or the address peers see)'
+  },
   port: { value: 'PORT', what: 'the port for members and clients (default: 3000)' },
   bind: { value: 'IP', what: `the interface to listen on (default: all; without peers, ${LOOPBACK})` },
-  members: { value: 'N', what: `the number of nodes, except during a deployment (default: ${MEMBERS})` },
+  members: { value: 'N', what: `the cluster size, not counting extra nodes during a deployment (default: ${MEMBERS})` },
   cluster: { value: 'ID', what: 'join only this cluster, and never bootstrap one (default: QUORUM_LEVEL_CLUSTER)' },
-  schema: { value: 'N', what: "the 'schema' option, to join programs that set it (default: 1)" },
+  schema: { value: 'N', what: "the schema version; set it to join embedded nodes that use 'schema' (default: 1)" },
   'secret-file': {
-    value: 'FILE', many: true, what: "the members' secret; twice for a rotation (default: QUORUM_LEVEL_SECRET)"
+    value: 'FILE',
+    many: true,
+    what: "the members' secret; give the flag twice during a secret rotation (default: QUORUM_LEVEL_SECRET)"
   },
-  'exact-secret': { what: 'connect with the untrimmed secret, to join programs that keep its final newline' },
+  'exact-secret': { what: 'connect with the secret untrimmed, to join embedded nodes whose secret ends in a newline' },
   'clients-file': {
     value: 'FILE', once: true, what: 'the client secrets, one per line: SECRET [read-only] [sublevel=NAME]'
   },
@@ -32,8 +36,12 @@ export const options = {
   'data-tokens-file': {
     value: 'FILE', once: true, what: 'the HTTP API tokens, one per line: TOKEN [read-only] [sublevel=NAME]'
   },
-  monitor: { value: '[IP:]PORT', what: 'serves the status page, probes and metrics, or off (default: 9000)' },
-  monitors: { value: 'URL,…', many: true, what: "the other nodes' monitors (default: the same port on their hosts)" },
+  monitor: {
+    value: '[IP:]PORT', what: "where to serve the status page, probes and metrics; 'off' disables them (default: 9000)"
+  },
+  monitors: {
+    value: 'URL,…', many: true, what: "the other nodes' monitors (default: their hosts, with this node's monitor port)"
+  },
   archive: { value: 'FOLDER', what: 'back up every write, to a directory or s3://BUCKET/PREFIX' },
   keep: { value: 'AGE', what: 'the retention period of the archive: 36h, 30d, 8w (default: keep all)' },
   ...serverTlsOptions

@@ -38,8 +38,9 @@ interface LoadedDatabase extends Workspace {
 }
 
 export const sql = command({
-  summary: 'Runs a SELECT on one snapshot of the tables, or exports them.',
-  notes: `${nodeHelp} QUERY is in the SQL of DuckDB, or - for standard input. Needs the package @duckdb/node-api.`,
+  summary: 'Runs a SELECT query on one snapshot of the tables, or exports the tables.',
+  notes: `${nodeHelp} QUERY is in DuckDB's SQL dialect; pass - to read it from standard input. ` +
+    'The command needs the package @duckdb/node-api.',
   words: 'NODE [QUERY]',
   options: {
     output: { value: 'FILE', once: true, what: 'write a .csv, .parquet or .duckdb file' },
