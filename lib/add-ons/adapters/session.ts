@@ -27,7 +27,7 @@ export interface SessionStoreOptions extends StoreOptions {
   ttlMs?: number | undefined
   /**
    * An unchanged session is written only when its expiry time moves by more than this interval, or by more than a tenth
-   * of its TTL. So an idle session may expire early by that amount.
+   * of its TTL. An idle session may therefore expire early, by up to the smaller of the two.
    * @defaultValue 60,000
    */
   touchAfterMs?: number | undefined

@@ -19,8 +19,8 @@ export interface ArchiveOptions {
    */
   stateEveryMs?: number | undefined
   /**
-   * The retention period. `prune()` runs after each snapshot, and deletes older files one day after a new snapshot has
-   * made them unnecessary.
+   * The retention period. The archive runs `prune()` after each snapshot. A file older than this period is deleted one
+   * day after a newer snapshot has made it unnecessary.
    * @defaultValue all files are kept
    */
   keepMs?: number | undefined

@@ -32,8 +32,8 @@ export interface ExchangeOptions<K = any, V = any>
    */
   folder?: FolderOptions['folder'] | undefined
   /**
-   * With `'push'`, this site only sends writes. With `'pull'`, it only receives them, but still marks damaged files in
-   * the folder if it has write access.
+   * With `'push'`, this site only sends writes. With `'pull'`, it only receives them. If it has write access to the
+   * folder, it still marks damaged files there, so that other sites write them again.
    * @defaultValue `'both'`
    */
   direction?: Direction | undefined
