@@ -43,8 +43,8 @@ export interface SiteSummary {
 }
 
 /**
- * The state of one exchange at one site. Methods may be called concurrently, and on several nodes of the site. Any of
- * them rejects while the site cannot write (no quorum, a closed database, LEVEL_EXCHANGE_HELD): report that, and retry.
+ * The state of one exchange at one site. Methods may be called concurrently, and on several nodes of the site. They
+ * may reject while the site cannot write (no quorum, a closed database, LEVEL_EXCHANGE_HELD): report that, and retry.
  */
 export interface Replica {
   readonly name: string

@@ -85,7 +85,7 @@ export class DeltaCatalog {
     }
   }
 
-  /** Lists the folder, reads new headers, and tries again the files that have failed: all of them if `isUrgent`. */
+  /** Lists the folder, reads new headers, and retries failed files. `isUrgent` skips their backoff. */
   async refresh (isUrgent: boolean): Promise<void> {
     await this.list()
     this.listings++

@@ -8,7 +8,7 @@ import type { FilePart } from './files.ts'
 import type { DeliveryTimeout } from './delivery-timeout.ts'
 import { DELIVERY_MS_MAX } from './delivery-timeout.ts'
 
-/** The minimum age at which this site's pieces without a head file are deleted. */
+/** This site's pieces without a head file stay at least this long, unless their upload was abandoned. */
 export const LEFTOVER_MS = 3_600_000
 /** A replaced delta stays for this many listings, so that sites which keep up need not read its replacement. */
 const GRACE_LISTINGS = 30

@@ -15,7 +15,7 @@ import { commonSince, reachOf } from './plan.ts'
 const WRITER_INTERVALS = 5
 /** Other sites wait one to five times this many intervals, unless a sync tool delays files. */
 const TAKEOVER_INTERVALS = 60
-/** `flush()` waits this long for late files, at most. */
+/** `flush()` waits the shorter of these times for missing files, or longer if files have been late. */
 const [FLUSH_INTERVALS, FLUSH_MS_MAX] = [10, 10_000]
 /** A repair may have been needless if files were only late, so the wait before the next is multiplied by this. */
 const BACKOFF = 8

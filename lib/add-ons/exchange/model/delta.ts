@@ -20,7 +20,7 @@ export const PIECE_BYTES_MAX = 27 * 2 ** 20
 export const HEADER_BYTES_MAX = 24 * 2 ** 20
 
 export interface Header {
-  /** 16 random hex digits. */
+  /** 16 hex digits. */
   readonly id: string
   readonly name: string
   readonly range: KeyRange

@@ -1,5 +1,5 @@
 /**
- * A row holds one key's concurrent versions: a multi-value register. This file has every rule that changes a row. To
+ * A row holds one key's concurrent versions: a multi-value register. This file has the rules that change a row. To
  * *show* a row is to write its winning or merged value to the user's key. `at`, `ends` and `now` use the site's TTL
  * clock. See `spec/exchange.md`, "Rules".
  *

@@ -116,7 +116,6 @@ export class StreamTransport implements DeltaTransport {
 
   createServer (): Duplex { return this.#network.createServer() }
 
-  /** Returns the parsed address. */
   addPeer (peer: PeerAddress): Address {
     const address = this.#readAddress(peer)
     if (this.#closing !== null) throw closedError('replicator')
