@@ -1,6 +1,6 @@
 /**
- * Every error that this package rejects with or emits carries one of these stable codes. Each is a
- * heading in docs/reference/errors.md, with its cause and what to do about it.
+ * The stable codes of `ReplicatorError`. Each is a heading in docs/reference/errors.md, with its cause and what to do
+ * about it.
  */
 export const codes = {
   /** The replicator (or its database) was closed. */
@@ -9,7 +9,7 @@ export const codes = {
   timeout: 'LEVEL_TIMEOUT',
   /** Peers without which no write can commit have failed for good (`failAfter`). */
   unreachable: 'LEVEL_CONSENSUS_UNREACHABLE',
-  /** The bounded queue of writes is full. */
+  /** Too many writes, reads, calls or connections are pending. */
   queueFull: 'LEVEL_QUEUE_FULL',
   /** A key, value or batch is larger than the limits. */
   tooLarge: 'LEVEL_TOO_LARGE',
@@ -45,16 +45,16 @@ export const codes = {
   logTorn: 'LEVEL_LOG_TORN',
   /** A record of the log or of the replicator's own state fails its checksum or is missing. */
   logCorrupt: 'LEVEL_LOG_CORRUPT',
-  /** The reserved key space was written by a newer version of this package. */
+  /** The log or other stored state was written by a newer version of this package. */
   logFormat: 'LEVEL_LOG_FORMAT',
   /**
-   * The database could not be opened, or the store or the file system refused a write or a read: this node has stopped
-   * taking part.
+   * The database could not be opened, or the store or the file system refused a write or a read. The node usually
+   * stops.
    */
   storeFailed: 'LEVEL_STORE_FAILED',
   /** The store's own files are damaged. */
   corruption: 'LEVEL_CORRUPTION',
-  /** An invariant is broken: a bug in this package. This node has stopped taking part. */
+  /** A bug in this package, such as a broken invariant. The node usually stops. */
   internal: 'LEVEL_INTERNAL',
   /** This version does not support what was asked for, or the database cannot do it. */
   notSupported: 'LEVEL_NOT_SUPPORTED',
@@ -88,11 +88,11 @@ export const codes = {
   damaged: 'LEVEL_DAMAGED',
   /** The members hold different data, and no majority of them agrees. */
   noMajority: 'LEVEL_NO_MAJORITY',
-  /** This node is receiving a snapshot transfer, so its data are not consistent yet. */
+  /** This node's data cannot be read until a snapshot transfer or a repair has finished. */
   incomplete: 'LEVEL_INCOMPLETE',
   /** The node's disk was cloned or restored: a newer or concurrent incarnation of its id was seen. */
   staleIdentity: 'LEVEL_STALE_IDENTITY',
-  /** A node that would join a cluster holds data of its own. */
+  /** A joining node, a witness or the target of a restore already holds data. */
   hasData: 'LEVEL_HAS_DATA',
   /** Another member has the name of the node that would join. */
   nameTaken: 'LEVEL_NAME_TAKEN',
@@ -153,16 +153,16 @@ export const NEVER_SUBMITTED = '0:0'
 
 export class ReplicatorError extends Error {
   readonly code: ErrorCode
-  /** Only on errors of writes. */
+  /** Set on errors of writes. */
   declare readonly outcome?: Outcome
   /**
    * Only on the error with which a node stops: what `trace()` gave then. Not enumerable, so that it is not printed by
    * accident.
    */
   declare readonly trace?: ReadonlyArray<{ readonly at: number, readonly event: string }>
-  /** Only on errors of writes: the id to pass to `outcome()`. */
+  /** On errors of writes: the id to pass to `outcome()`. */
   declare readonly transaction?: string
-  /** Only with LEVEL_CONDITION_FAILED: the key whose condition did not hold. */
+  /** With LEVEL_CONDITION_FAILED: the key whose condition did not hold. */
   declare readonly key?: unknown
   /** Only with LEVEL_REPLICATOR_CLOSED. */
   declare readonly reason?: CloseReason

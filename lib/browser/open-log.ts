@@ -2,7 +2,7 @@ import { codes, ReplicatorError } from '../base/errors.ts'
 import type * as files from '../store/open-log.ts'
 import { StoreMedium } from '../store/store-medium.ts'
 
-// Stubs that keep the file log, a tenth of this package, out of browser bundles.
+// Stubs that keep the file log out of browser bundles.
 
 export const fileLog: typeof files.fileLog = () => {
   throw new ReplicatorError(codes.notSupported, 'There are no files in a browser: the log is in the store')

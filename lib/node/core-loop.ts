@@ -53,7 +53,7 @@ export class CoreLoop {
 
   get queuedWrites (): number { return this.#calls.length }
 
-  /** Queues a write. All writes of one turn become one input. */
+  /** Queues a write. Queued writes become one input, before the next input or when the turn ends. */
   write (call: WriteCall): void {
     this.#calls.push(call)
     this.scheduleTurn()

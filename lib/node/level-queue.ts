@@ -5,7 +5,10 @@ import type { Node } from './node.ts'
 import { reachLevel } from './reach-level.ts'
 import { queueFullError, refuse } from './refusal.ts'
 
-/** Holds back a write until the cluster has the protocol level that it needs. Later writes queue behind it. */
+/**
+ * Holds back a write until the cluster's protocol level is known, and rejects it if that is too low. Later writes queue
+ * behind it.
+ */
 export class LevelQueue {
   readonly #settings: Settings
   readonly #env: Environment

@@ -16,7 +16,7 @@ const PAUSE_MIN_MS = 10_000
  * - `cluster`: all nodes are blocked alike, until a failover.
  * - `store`: an apply is slow, which a large write can cause on all nodes.
  * - `node`: this node temporarily cannot participate.
- * - `final`: the node is stopping, or too few members are connected.
+ * - `final`: the node is stopping or being repaired, or too few members are connected.
  */
 type WriteBlocker = 'none' | 'cluster' | 'store' | 'node' | 'final'
 

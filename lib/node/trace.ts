@@ -36,7 +36,7 @@ export interface TraceShapes {
   up: { peer: MemberId, name: string, start: number, address: Address | null, outbound: boolean }
   /** A peer has disconnected. */
   down: { peer: MemberId, code: ErrorCode, message: string }
-  /** This node hung up on a peer that broke the protocol. */
+  /** This node hung up on a peer for `reason`. */
   disconnect: { peer: MemberId, reason: string }
 
   /**

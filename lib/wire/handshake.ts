@@ -21,7 +21,6 @@ export interface VersionRange {
 /** The versions of the protocol that this code speaks: one for each level. A node may advertise fewer. */
 export const ownVersions: VersionRange = { min: 1, max: NEWEST_LEVEL }
 
-/** The size limit of a handshake message. */
 export const handshakeBytesMax = 4096
 
 /** The size of the random id that distinguishes this process from one on a clone of its disk. */
