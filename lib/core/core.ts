@@ -274,7 +274,7 @@ export class Core implements Host {
     this.#truncateLog()
   }
 
-  /** Drops the log entries that no member needs any more, as far as `Retention` allows, or up to `wanted`. */
+  /** Truncates the log as far as the members' applied positions and `Retention` allow, or up to `wanted`. */
   #truncateLog (wanted?: number): void {
     const { viewState, observer, installer, peers, log, heartbeats, eligibility } = this.#parts
     const { knownView } = viewState
@@ -464,7 +464,7 @@ export class Core implements Host {
   get unconfirmed (): Unconfirmed | null { return this.#parts.installer.unconfirmed }
   /** Whether the log holds every entry that this node has ever acknowledged. */
   get intact (): boolean { return this.#parts.log.intact }
-  /** How many times an uncommitted suffix of the log was cut off. */
+  /** How many times the log was cut, or reset for a snapshot. */
   get cuts (): number { return this.#parts.log.cuts }
   /** Whether the store holds a replica of the cluster's data. */
   get hasCopy (): boolean { return this.#parts.eligibility.hasCopy }
@@ -521,7 +521,7 @@ export class Core implements Host {
   /** Whether the store is known to be damaged, as set by the input `damaged`. */
   get isDamaged (): boolean { return this.#isDamaged }
 
-  /** Whether this node is readable, in a view with its coordinator, and connected to enough live members. */
+  /** Whether this node may submit writes. A witness is ready while connected to the coordinator. */
   get ready (): boolean { return this.#ready }
 
   /** The position up to which applies must not be deferred, as set by the input `demand`. */

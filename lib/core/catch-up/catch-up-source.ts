@@ -61,7 +61,7 @@ export class CatchUpSource {
   /** The commit point at the last `#unpark()`. */
   #unparked = 0
 
-  /** The caught-up observers. Only their requests are held open: other observers need the empty response to proceed. */
+  /** The caught-up observers. Other observers' requests are not held open: they need the empty response. */
   readonly #following = new Set<MemberId>()
   /** The chunk read in progress for each peer. A disconnect clears `isWanted`. */
   readonly #reading = new Map<MemberId, { readonly applied: number, isWanted: boolean }>()
@@ -150,7 +150,7 @@ export class CatchUpSource {
         continue
       }
       if (!this.#installer.atRest || this.#applyScheduler.applied < request.applied || this.#reading.has(peer)) continue
-      // A damaged node serves no data, but still serves digests: its repair may need the requester's vote.
+      // A damaged node serves no snapshot, but still serves digests: its repair may need the requester's vote.
       if (request.type === 'copy' && this.#host.isDamaged === true) continue
       this.#waiting.delete(peer)
       if (request.type === 'verify') {

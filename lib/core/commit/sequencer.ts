@@ -75,7 +75,7 @@ export class Sequencer {
   /** Whether the entry that ends a founder's data is in the log, or queued for it. */
   #seeded: boolean
   readonly #lineage: Lineage
-  /** The recent writes, for conflict checks; null while there are no transactions. */
+  /** The recent writes, for conflict checks; null without recent transactions or expiries. */
   #recent: RecentWrites | null = null
   #recentUntil = 0
   readonly #claims = new KeyClaims()
@@ -181,7 +181,7 @@ export class Sequencer {
     let number = message.first - 1
     for (const { body, kind, key = '', reads, sessionMs } of message.writes) {
       number++
-      // Until a founder's data are in the log, nothing else enters it. Afterwards, further seeds are skipped.
+      // Until a founder's data are in the log, no other write enters it. Afterwards, further seeds are skipped.
       if (!this.#seeded && (kind === 'write' || node !== this.#view.seeder)) return
       // At most once: a number at or below the highest is in the log already, or never will be.
       if (number <= this.#highest(message.origin)) continue

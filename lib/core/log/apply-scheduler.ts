@@ -34,7 +34,7 @@ export interface AppliedState {
 export class ApplyScheduler {
   readonly #limits: ApplyLimits
   #applied: number
-  /** The applied position, counting the apply under way. `table` and `seeded` are the state at this position. */
+  /** The applied position, counting the apply under way. `#table` and `#seeded` are the state at this position. */
   #at: number
   #visible = 0
   #size = 0
@@ -60,7 +60,7 @@ export class ApplyScheduler {
   /** The position up to which reads here see the log: `applied`, or beyond it while applies are deferred. */
   get visible (): number { return Math.max(this.#visible, this.#applied) }
   get atRest (): boolean { return this.#at === this.#applied }
-  /** The size of the last apply as a multiple of an ordinary one: above 1 if it has a large write. */
+  /** The size of the latest apply, as a multiple of `applyBytesMax`. */
   get size (): number { return this.#size }
   get table (): OriginTable { return this.#table }
   /** The lineage, including the apply in progress. */

@@ -66,7 +66,7 @@ export class Log {
   get committed (): number { return this.#committed }
   /** The approximate size of the log. */
   get bytes (): number { return this.#retention.bytes }
-  /** How many times a suffix was cut off. A position from before a cut may name another entry after it. */
+  /** How many times the log was cut or reset. An earlier position may since name another entry. */
   get cuts (): number { return this.#cuts }
 
   /** Appends a group, and calls `then` once it is durable. A `view` is installed in the same atomic step. */

@@ -13,7 +13,7 @@ const UNINDEXED_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * The keys that entries between *applied* and the end of the log touch, each with the last such position. A read of
- * such a key waits until that position is applied (CRAQ, Hermes): the entry may have been acknowledged elsewhere.
+ * such a key waits at least until that entry is visible (CRAQ, Hermes): it may have been acknowledged elsewhere.
  */
 export class PendingKeys {
   readonly #last = new HashTable()

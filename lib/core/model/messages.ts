@@ -73,7 +73,7 @@ export interface StatusMessage {
   readonly minConsensus: number
   /** Whether the sender, while not live, has fetched all of the recently committed log. */
   readonly caughtUp: boolean
-  /** False while the sender cannot participate: its store has stalled, or it is stopping. */
+  /** False if the sender is stopping or removed, or its store has stalled. */
   readonly fit: boolean
   /** Null unless the sender is trying to found a cluster. */
   readonly founding: Founding | null
@@ -105,7 +105,7 @@ export interface PromiseMessage {
   readonly installed: number
   /** False if a crash may have lost acknowledged entries. */
   readonly intact: boolean
-  /** False during a snapshot transfer, when the data and log are unusable. */
+  /** False without usable data: on a witness, or while a snapshot transfer is due or running. */
   readonly complete: boolean
   readonly caughtUp: boolean
   readonly minConsensus: number
@@ -192,7 +192,7 @@ export type Message =
   | { readonly type: 'accepted', readonly epoch: number }
   /**
    * Asks the coordinator of a chosen view to open it. Nothing commits for `waitMs`, while excluded members may hold
-   * leases. `predecessor` is the previous view's epoch, unless that is `epoch - 1`.
+   * leases. `predecessor` is the previous view's epoch; it defaults to `view.epoch - 1`.
    */
   | { readonly type: 'lead', readonly view: View, readonly waitMs: number, readonly predecessor?: number }
   /** Denies the recipient's request to join or follow (`id` is its own), or to remove member `id`. */
@@ -235,8 +235,8 @@ export type Message =
   | { readonly type: 'withdraw', readonly epoch: number, readonly origin: number, readonly number: number }
 
   /**
-   * Sent regularly to every peer. `epoch`: asks for a lease in this epoch, unless 0. `sent` is the sender's clock, in
-   * milliseconds. `applied` is its durably applied position. `clock` is sent from level 2 on.
+   * Sent regularly between non-observers. `epoch`: asks for a lease in this epoch, unless 0. `sent` is the sender's
+   * clock, in milliseconds. `applied` is its durably applied position. `clock` is sent from level 2 on.
    */
   | {
     readonly type: 'heartbeat'
@@ -334,7 +334,7 @@ export function levelOf (message: Message): number {
   return view?.level ?? 1
 }
 
-/** Only members may send these. From other nodes, they are late, or early, and are ignored. */
+/** Ignored from non-members, as late or early. Observers are checked against `allowedFromObservers` instead. */
 export const membersOnly: ReadonlySet<Message['type']> = new Set([
   'follow',
   'ack',

@@ -20,7 +20,7 @@ export class Membership {
   readonly #peers: Peers
   readonly #role: Role
   readonly #autopilot: CoreAutopilot | null
-  /** How long a member may stay connected before its replacement is denied. */
+  /** This long after connecting, a joiner is denied if the member to replace is connected. */
   readonly #replaceTimeoutMs: number
   readonly #connectedAt = new Map<MemberId, number>()
   /** The denials sent to each node since its last STATUS, to avoid repeats. */

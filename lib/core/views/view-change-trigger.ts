@@ -23,7 +23,7 @@ import {
   holders, areAllAccountedFor, isLive, isQuorum, majority, sameMembers, sameRoles, liveSince
 } from '../model/view.ts'
 
-/** The members propose one after the other, in the order of their ids, this many milliseconds apart. */
+/** The members propose in turn, the best-connected first, this many milliseconds apart. */
 const STAGGER_MS = 150
 /** The backoff doubles with each failed epoch, at most this many times. */
 const DOUBLINGS_MAX = 6
