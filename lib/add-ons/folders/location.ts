@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 
 const VIA_S3 = 'write s3://BUCKET/PREFIX, and set AWS_ENDPOINT_URL to'
 const ADVICE: ReadonlyArray<readonly [RegExp, string]> = [
-  [/^s3[an]?$/, 'a bucket is written s3://BUCKET/PREFIX, with two slashes, and can hold only an archive'],
+  [/^s3[an]?$/, 'a bucket is written s3://BUCKET/PREFIX, with two slashes, and holds only archives and exchanges'],
   [/^gc?s$/, `for Google Cloud Storage, ${VIA_S3} https://storage.googleapis.com, with an HMAC key`],
   [/^(https?|b2|r2|oss|cos|minio)$/, `for a service that is compatible with S3, ${VIA_S3} its address`]
 ]
