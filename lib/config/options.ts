@@ -51,8 +51,8 @@ export interface AutopilotOptions {
 export interface ReplicatorOptions {
   /**
    * The address at which other nodes connect to this node. Here and in other options, a port may be a number or a
-   * string of digits, such as `process.env.PORT`. If you set only `port`, the host is `localhost`. A node whose host is
-   * `localhost` or `0.0.0.0` adopts the address at which a peer reaches it.
+   * string of digits, such as `process.env.PORT`. If you set only `port`, the host is `localhost`. If the host is
+   * `localhost` or `0.0.0.0`, the node replaces it with the address that a peer used to reach this node.
    * @defaultValue learned from the peers
    */
   host?: string | undefined
@@ -172,8 +172,8 @@ export interface ReplicatorOptions {
   logBytesMax?: number | undefined
   /**
    * Where the replication log is stored: `'store'` uses the database, and the faster `'files'` uses its `quorum-level`
-   * subdirectory. `'files'` falls back to `'store'` unless `durability` is `'disk'` and the database has a `location`,
-   * as classic-level does. After you change this option, the node moves the log at its next start.
+   * subdirectory. `'files'` requires `durability: 'disk'` and a database with a `location`, such as classic-level.
+   * Otherwise the node falls back to `'store'`. After you change this option, the node moves the log at its next start.
    * @defaultValue `'files'`
    */
   log?: 'files' | 'store' | undefined
@@ -229,10 +229,10 @@ export interface ReplicatorOptions {
   cluster?: string | undefined
   /**
    * How many nodes must be present to found a cluster: see docs/without-autopilot.md#start-a-cluster. With `dns` or
-   * `srv` peers, start exactly `founders` nodes; a node with such peers but without `founders` can only join an
-   * existing cluster. If `peers` lists addresses, `founders` nodes form the cluster without the missing peers, provided
-   * that they are a majority and hold no data. With such a list, the option requires `minConsensus` and disables
-   * `overwrite`.
+   * `srv` peers, start exactly this many nodes. Without this option, a node with such peers can only join an existing
+   * cluster. If `peers` lists fixed addresses, this many nodes can found the cluster while the others are absent. The
+   * founders must then be a majority of the list, and hold no data. With fixed addresses, the option also requires
+   * `minConsensus`, and disables `overwrite`.
    * @defaultValue all peers
    */
   founders?: number | undefined
@@ -262,10 +262,10 @@ export interface ReplicatorOptions {
    */
   replaces?: string | undefined
   /**
-   * The coordinator is the member that orders all writes. With `'auto'`, the role moves to a node that makes two thirds
-   * of the writes for several seconds, saving those writes a round trip. If the coordinator cannot reach a member, the
-   * role moves to a node that can. With `'fixed'`, this node keeps the role in both cases, and even if its disk is
-   * slow. It still loses the role if it stops responding, or cannot reach a majority and `minConsensus` peers.
+   * The coordinator is the member that orders all writes. With `'auto'`, if one node makes two thirds of the writes for
+   * several seconds, it becomes the coordinator, which saves its writes a round trip. If the coordinator cannot reach a
+   * member, the role moves to a node that can. With `'fixed'`, this node keeps the role in both cases, and even if its
+   * disk is slow. It still loses the role if it stops responding, or cannot reach a majority and `minConsensus` peers.
    * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined
@@ -285,7 +285,7 @@ export interface ReplicatorOptions {
   snapshotTransfer?: 'auto' | 'entries' | undefined
   /**
    * A protocol level from 1 to 4: see docs/upgrade.md#protocol-levels. The cluster moves to this level once all members
-   * support it, and goes no higher while this member sets the option.
+   * support it. As long as this member has the option set, the cluster does not move to a higher level.
    * @defaultValue the newest for a new cluster; an existing cluster moves to 2, and to 3 when a feature requires it
    */
   level?: number | undefined

@@ -52,9 +52,9 @@ export interface LiveOptions {
    */
   mutatorTimeoutMs?: number | undefined
   /**
-   * A mutation that keeps failing with database errors for this long, and at least five times, is rejected. A failure
-   * counts only if the database accepts another write right after it, so an outage never causes a rejection.
-   * `LEVEL_ABORTED` counts as a database error, even if it comes from the mutator's own `signal`.
+   * How long a mutation may keep failing with database errors. After this time and at least five failures, the mutation
+   * is rejected. A failure counts only if the database accepts another write right after it, so an outage never causes
+   * a rejection. `LEVEL_ABORTED` counts as a database error, even if it comes from the mutator's own `signal`.
    * @defaultValue 30,000
    */
   mutatorRetryMs?: number | undefined
@@ -66,8 +66,8 @@ export interface LiveOptions {
   origins?: readonly string[] | undefined
   /**
    * Your site's own origins, whose pages may always write. Some requests lack a `Sec-Fetch-Site` header, for example
-   * over plain HTTP. If you set this option, the `Origin` of such a request, if present, must be listed here or in
-   * `origins`.
+   * over plain HTTP. If you set this option, such a request may write only if its `Origin` is listed here or in
+   * `origins`, or if it has no `Origin` header.
    * @defaultValue none
    */
   ownOrigins?: readonly string[] | undefined

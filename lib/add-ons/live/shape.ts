@@ -36,8 +36,8 @@ export interface StreamOptions<K = any> {
   keyEncoding?: any
   /**
    * The key that stores the user's login session, as `{ db, key }`. If the key is absent, the response is 401. The
-   * stream ends soon after the key expires or is deleted on any node. Until the stream ends, the page may still receive
-   * writes.
+   * stream ends soon after the key expires or is deleted on any node. During that short delay, the page may still
+   * receive changes.
    */
   session?: { db: AnyLevel, key: unknown } | undefined
   /**

@@ -131,8 +131,8 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
   /**
    * Rejects a write if validating the row a second time would change it, or if JSON cannot represent the row. See
    * docs/reference/tables.md#schemas for the guarantees that this gives, and docs/table-changes.md#make-a-table-strict
-   * to convert an existing table. Without `strict`, an update has to guess which of the schema's changes are intended,
-   * and can guess wrong: see spec/tables.md#tables-that-are-not-strict.
+   * to convert an existing table. Without `strict`, if the schema changes a value during an update, the table has to
+   * guess whether that change is intended, and can guess wrong: see spec/tables.md#tables-that-are-not-strict.
    * @defaultValue `false`
    * @example
    * table(db, 'users', { strict: true, schema: z.object({ id: z.uuid(), email: z.email() }), key: ['id'] })
@@ -162,8 +162,8 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
    */
   readonly indexes?: Indexes
   /**
-   * Adds the schema's defaults to rows that were stored without them, for reads and for the callback of `update()`. In
-   * a strict table, that callback gets the defaults even without this option. Invalid rows get no defaults.
+   * If true, reads and the callback of `update()` get each row with any missing schema defaults filled in. In a strict
+   * table, that callback gets the defaults even without this option. Invalid rows get no defaults.
    * @defaultValue `false`
    */
   readonly defaults?: boolean | undefined
@@ -270,8 +270,9 @@ export interface CountQuery<Row = any, Fields = readonly string[]> extends GetOp
   /** Exact values for the index's leading fields. Range bounds apply to the next field. */
   eq?: Prefixes<Terms<Row, Fields>> | undefined
   /**
-   * Bounds for the first field after the `eq` fields. In an index, a bound matches only values of its type, so `lt: 5`
-   * leaves out `null`, and `lt: '5'` finds no number. `gt: null` matches all but `null`.
+   * Bounds for the first field after the `eq` fields. In an index, a bound matches only values of the same type:
+   * `lt: 5` does not match `null`, and `lt: '5'` matches no numbers. As an exception, `gt: null` matches every value
+   * other than `null`.
    */
   gt?: Bound<Row, Fields> | undefined
   gte?: Bound<Row, Fields> | undefined
@@ -325,7 +326,7 @@ export interface Progress {
 export interface ReadyOptions {
   /** Stops building indexes in this process. A later `ready()` resumes the build. */
   signal?: AbortSignal | undefined
-  /** Called with the `index` that is being built, and how many `rows` all processes together have scanned. */
+  /** Called with the name of the `index` being built, and the total number of `rows` scanned by all processes. */
   onProgress?: ((progress: Progress) => void) | undefined
 }
 

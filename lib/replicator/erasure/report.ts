@@ -8,8 +8,8 @@ export interface EraseOptions<K = unknown> extends Bounds<K> {
   /** The encoding of the bounds, as for an iterator. */
   keyEncoding?: unknown
   /**
-   * How long a node waits when something, such as an open snapshot or an archive, blocks the erasure. Each obstacle
-   * that lasts longer is reported.
+   * How long a node waits when something, such as an open snapshot or an archive, blocks the erasure. Anything that
+   * still blocks the erasure after this time is listed in the report.
    * @defaultValue 30000
    */
   waitMs?: number | undefined

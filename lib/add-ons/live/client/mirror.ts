@@ -35,8 +35,8 @@ export interface MirrorOptions<M extends Mutators = Mutators> {
   /**
    * Renews the credentials after a 401 or 403, before the request is retried. It runs in the tab that holds the
    * connection. Return `false` if the user is logged out. If the login state is unknown, throw, and the page retries
-   * later. The local copy is cleared if you return `false` or the server refuses again, unless the request was a POST
-   * with mutations.
+   * later. If you return `false` or the server refuses the retry, the local copy is cleared. A refused POST with
+   * mutations never clears the copy.
    */
   renew?: (() => unknown) | undefined
   /**
