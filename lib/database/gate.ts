@@ -50,7 +50,7 @@ export interface WriteGate {
 
 /** Decides when the storage of an intercepted database may be read, and is told when it opens and closes. */
 export interface StoreGate {
-  /** Whether this node is readable and no write is pending. The fast path of reads checks only this. */
+  /** Whether any read may go straight to the storage. The fast path of reads checks only this. */
   readonly passes: boolean
   /**
    * Throws during a snapshot transfer, a repair, or whenever else the data are untrusted. For reads that cannot wait.
@@ -70,7 +70,7 @@ export interface StoreGate {
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null
   /** Like `waitForKeys()`, for a range. */
   waitForRange (range: ByteRange): Promise<void> | null
-  /** Called before the database opens, unless it was already opening when wrapped. A rejection prevents the opening. */
+  /** Called before the storage opens, unless that began before the wrapping. A rejection prevents the opening. */
   onStoreOpening (): Promise<void>
   /** Called once the storage is usable. The user's `open()` waits for the result. */
   onStoreOpen (): Promise<void>

@@ -89,7 +89,7 @@ export interface Interception {
  * handles encodings, sublevels, hooks, events and deferred operations. By default, keys are limited to 64 KiB, values
  * and writes to 16 MiB.
  *
- * Throws LEVEL_ALREADY_WRAPPED, or LEVEL_NOT_SUPPORTED if the database cannot store bytes.
+ * Throws LEVEL_ALREADY_WRAPPED, or LEVEL_NOT_SUPPORTED for an unsuitable database.
  *
  * If `db` is a sublevel, clear() and iterators of its already open sublevels bypass the gate until those reopen. So
  * create them afterwards, or in the same turn.

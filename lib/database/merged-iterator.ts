@@ -35,7 +35,7 @@ export interface MergedOptions {
   readonly item: (key: Data, value: Data, isStored: boolean) => unknown
 }
 
-/** Iterates over the stored entries, with the writes of a transaction on top. */
+/** Iterates over the stored entries, with uncommitted or unapplied writes on top. */
 export class MergedIterator implements InnerIterator {
   readonly #options: MergedOptions
   #chunk: Entry[] = []

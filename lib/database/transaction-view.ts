@@ -46,7 +46,7 @@ export class TransactionView {
    */
   isEnsuring = false
   readonly #replicatedPrefix: ReplicatedPrefix | null
-  /** The latest result of `timeLeft()` for each hex-encoded key. */
+  /** The latest TTL passed to `tell()` for each hex-encoded key. */
   #reportedTtls: Map<string, Ttl> | null = null
   #bytes = 0
   #ended = false
@@ -142,7 +142,7 @@ export class TransactionView {
     }
   }
 
-  /** Remembers the TTL reported to the transaction's function, for `#keepDeadline()`. */
+  /** Remembers a TTL that `timeLeft()` or a table has read, for `#keepDeadline()`. */
   tell (key: Uint8Array, ttl: Ttl): void {
     (this.#reportedTtls ??= new Map()).set(toHex(key), ttl)
   }

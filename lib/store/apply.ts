@@ -27,7 +27,7 @@ const FLUSHED_BYTES = 64 * 1024
 /**
  * Applies committed entries to the store, and tracks the position up to which that is durable.
  *
- * An apply is not synced, because the synced log has its entries. A power cut may therefore lose any of the batches
+ * An apply is usually not synced, because the synced log has its entries. A power cut may thus lose any of the batches
  * since the last flush, and keep later ones; the next start replays them from the log. Each batch records where that
  * replay must begin, and holds all rows of origins that changed since. See `spec/storage.md`, "Replay".
  */

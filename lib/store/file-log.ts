@@ -35,9 +35,9 @@ export interface FileLogOptions {
 }
 
 /**
- * The log, in preallocated and recycled segment files, so that an append is one synced overwrite. Only one `append`,
- * `cut`, `truncate`, `begin` or `start` may run at a time; reads may be concurrent. Once one of these writes fails, all
- * later ones reject, because the disk's content is unknown. See `spec/log-files.md`.
+ * The log, in preallocated and recycled segment files, so that an append is one synced overwrite. Only one call that
+ * changes the log may run at a time; reads may be concurrent. Once such a call fails, later writes reject, because the
+ * disk's content is unknown. See `spec/log-files.md`.
  */
 export class FileLog {
   readonly #files: Files

@@ -27,8 +27,8 @@ import {
 } from '../wire/view.ts'
 import { isReserved, RESERVED } from './keys.ts'
 
-// The keys and encodings of the replicator's records in the reserved key space. Except in the log, each value is a
-// format byte, a checksum and a payload. See `spec/storage.md`.
+// The keys and encodings of the replicator's records in the reserved key space. Except in the log and the hidden
+// space, each value is a format byte, a checksum and a payload. See `spec/storage.md`.
 
 const ID_BYTES = 16
 const LOG_ID_BYTES = 8

@@ -15,7 +15,7 @@ export const RESTORED_SUFFIX = '-restored'
 const FORMAT = 1
 const CHUNK_LENGTH = 2 ** 18
 
-/** Keys and values are in base64. Each `ttlMs` counts from `restoredAt`. */
+/** Keys and values are in base64, except idempotency keys. Each `ttlMs` counts from `restoredAt`. */
 export type RestoredRecord =
   | readonly [kind: 'ttl', key: string, ttlMs: number, valueHash: string]
   | readonly [kind: 'idempotency', key: string, digest: number]

@@ -1,4 +1,4 @@
-/** The adapters whose data an exchange cannot merge between sites. It warns if its range includes their sublevels. */
+/** The adapters whose data an exchange cannot merge between sites. It warns if two sites write the same key. */
 export type AdapterKind = 'sessions' | 'rate limits'
 
 const defaults: ReadonlyMap<string, AdapterKind> = new Map([['sessions', 'sessions'], ['rate-limit', 'rate limits']])

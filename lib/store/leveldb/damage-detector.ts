@@ -160,7 +160,6 @@ export class DamageDetector implements StoreGuard {
     await this.#watermark.remove()
   }
 
-  /** Resolves when the guard's files are written. */
   settled (): Promise<void> {
     return this.#writing
   }

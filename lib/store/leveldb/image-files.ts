@@ -9,7 +9,7 @@ import { isLocked } from './lock.ts'
 /** Lies beside LevelDB's files, because the node's directory may be on another file system. */
 const DIRECTORY = 'quorum-level-images'
 const NUMBERED = /^(?:MANIFEST-(\d+)|(\d+)\.(?:log|ldb|sst|dbtmp))$/
-/** An image must leave this much of either disk free, for the node's own writes and LevelDB's compactions. */
+/** An image's sender and receiver each keep this much disk space free, for writes and LevelDB's compactions. */
 export const SPARE_BYTES = 128 * 1024 * 1024
 
 /** Whether the database's disk can spare `bytes` for an image. True if unknown. */

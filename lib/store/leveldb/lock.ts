@@ -17,7 +17,7 @@ export function lockFileOf (error: Error): string | null {
 /**
  * Whether another process has the lock, without opening the database: each opening renames `LOG` to `LOG.old` before it
  * tries the lock. Node.js has no file locks, so LevelDB tries it, by destroying an empty directory with a link to it.
- * Closing a file drops its POSIX lock: call this only for a lock that this process has just been refused.
+ * Closing a file drops its POSIX lock: call this only for a lock that this process does not hold.
  * Rejects if it cannot tell.
  */
 export async function isLocked (lockFile: string, Store: Destroyer): Promise<boolean> {
