@@ -37,7 +37,7 @@ export interface SecretUse {
   lastUsed: number | null
 }
 
-/** The network's callbacks. Each runs in its own turn, never re-entrantly from `send`. */
+/** The network's callbacks. None runs re-entrantly from `send`. */
 export interface NetworkHandler {
   /** The protocol versions that this node currently supports. */
   readonly versions: VersionRange

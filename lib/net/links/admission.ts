@@ -120,7 +120,7 @@ export class Admission {
     return null
   }
 
-  /** Only members may send large frames. A just-removed member may still have one in flight. */
+  /** Once a view is known, only members may send large frames. A just-removed member may have one in flight. */
   frameBytesMaxOf ({ id, observer }: Identity): number {
     const { knownView } = this.#owner
     const isStranger =

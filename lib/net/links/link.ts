@@ -26,7 +26,7 @@ export class Link {
   advertised: readonly Address[] = []
   /** The addresses last advertised to the peer, as text. */
   sentAddresses = ''
-  /** Whether this node ended the session. */
+  /** Whether `Links.disconnect()` ended the session. */
   isDropped = false
   /** Whether the peer has announced that it serves images. */
   givesImages = false

@@ -17,7 +17,7 @@ const PIECE_HEADER_BYTES = 16
 /** The largest PIECE: big enough for a full log group, and small enough for a non-member's frame limit. */
 const PIECE_BYTES_MAX = fixedLimits.strangerFrameBytes.value - 2 * FRAME_BYTES
 
-/** A peer that leaves this many replies unread is disconnected. */
+/** A peer is disconnected if more non-bulk messages than this queue up for it. */
 const URGENT_MAX = fixedLimits.unreadMessages.value
 /** Limits the queued messages that are relayed for observers. */
 const RELAYED_BYTES_MAX = fixedLimits.relayedBytes.value
@@ -59,9 +59,8 @@ const bulkTypes: ReadonlySet<WireMessage['type']> = new Set([
 ])
 
 /**
- * The send queue for one peer. All messages of a turn share a frame. Bulk data go last, so votes and view messages
- * never wait for them. If the peer supports flow control, bulk data are split and paced. The core's windows bound the
- * queue.
+ * The send queue for one peer. A turn's messages share frames. Votes and view messages overtake queued bulk data.
+ * If the peer supports flow control, bulk data are split and paced. The core's windows bound the queue.
  */
 export class LinkOutbox {
   readonly #session: Omit<Session, 'partial'>

@@ -6,7 +6,7 @@ import { keyOf } from './dial-set.ts'
 /** Hex digits of each of the two checksums. */
 const DIGITS = 8
 
-/** A fingerprint of where a node is configured to run: a checksum of its address, then one of its peers. */
+/** A fingerprint of where a node is configured to run: its address's checksum, then its peer list's checksum. */
 export function placementOf (own: Address | null, peers: readonly Address[], names: Settings['discovery']): string {
   const listed = [...peers.map(keyOf), ...names.map(name => JSON.stringify(name, Object.keys(name).sort()))]
   return checksumOf(own === null ? '' : keyOf(own)) + checksumOf(listed.sort().join(' '))

@@ -13,9 +13,7 @@ export interface FileImage {
 export class FileContent implements FileImage {
   size: number
   readonly sectors: Map<number, Uint8Array>
-  /**
-   * Counts the writes that start before the previous one's end offset, which may force a sequential reader to restart.
-   */
+  /** Counts changes that may force a sequential reader to restart, such as a write before the previous one's end. */
   rewrites = 0
   /** Counts all writes. */
   writes = 0
