@@ -15,7 +15,7 @@ export interface NetworkBehaviour {
   /** The bounds of the one-way latency, in milliseconds. */
   delayMinMs: number
   delayMaxMs: number
-  /** Bytes per millisecond, in each direction of each link. */
+  /** Bytes per millisecond. Each frame is delayed by its own size, so frames in flight do not share this rate. */
   bandwidth: number
 }
 
