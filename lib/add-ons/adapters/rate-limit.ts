@@ -74,7 +74,7 @@ export class RateLimitStore {
     return hitsOf(await this.#counters.increment(String(key), { windowMs }))
   }
 
-  /** Never below 0, and starts no window. */
+  /** Never goes below 0, and creates no count. */
   async decrement (key: string): Promise<void> {
     await this.#counters.decrement(String(key), this.#windowMs)
   }

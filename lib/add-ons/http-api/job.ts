@@ -37,8 +37,8 @@ export interface Job {
    */
   readonly collection?: Collection | null
   /**
-   * Runs the request, reading the store through `reads`. `signal` aborts when the client disconnects, and for `Lines`
-   * also at shutdown.
+   * Runs the request, reading the store through `reads`. `signal` aborts when the client disconnects or its token is
+   * revoked, and for `Lines` also at shutdown.
    */
   readonly run: (signal: AbortSignal, reads: Reads) => Promise<object> | Lines
 }

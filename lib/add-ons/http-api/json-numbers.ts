@@ -56,7 +56,7 @@ export function quoteNumbers (json: string, isQuoted = isInexact, prefix = ''): 
 }
 
 /**
- * Parses JSON with an `ExactNumber` for each number of 16 digits or more that `isKept` accepts: by default, those whose
+ * Parses JSON with an `ExactNumber` for each `MAY_BE_INEXACT` number that `isKept` accepts: by default, those whose
  * value parsing would change. `plain`: the result of `JSON.parse()`, if the caller has it.
  */
 export function parseExact (json: string, isKept = isInexact, plain: unknown = JSON.parse(json)): unknown {

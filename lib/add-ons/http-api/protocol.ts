@@ -151,7 +151,7 @@ export interface DescribedField {
 
 /** Why an answer may be wrong, or a change may be unwanted. */
 export interface Warning {
-  /** A whole sentence, which names the row. */
+  /** Whole sentences, which name the row, if any. */
   readonly message: string
   /** The row that caused the warning. */
   readonly key?: FoundRow['key']

@@ -50,7 +50,6 @@ export interface Sink {
   end (last: LastLine, isRefusal?: boolean): void
 }
 
-/** The HTTP status for each error code. */
 export const statuses: Readonly<Record<string, number>> = {
   [codes.unauthorized]: 401,
   [codes.condition]: 409,

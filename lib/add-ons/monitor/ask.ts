@@ -90,7 +90,6 @@ export function loginOf ({ username, password }: URL): http.OutgoingHttpHeaders 
   return { authorization: `Basic ${login}` }
 }
 
-/** Strips the credentials, for display. */
 export function withoutLogin (url: URL): URL {
   const plain = new URL(url)
   plain.username = plain.password = ''

@@ -104,7 +104,6 @@ export function describeExchange (stats: ExchangeStats, now: number): OwnExchang
   }
 }
 
-/** Returns the latest contact time over all links. */
 export function lastContactOf ({ links }: ExchangeStats): number | null {
   return links.reduce<number | null>((last, { lastContact: at }) => at === null ? last : Math.max(last ?? at, at), null)
 }

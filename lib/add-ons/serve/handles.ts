@@ -31,8 +31,8 @@ export interface HandleOwner {
   /** A function for each handle that can be suspended, the least recently used first. */
   readonly suspenders: Set<() => void>
   /**
-   * Suspends handles until `bytes` more fit, and if that is not enough, closes those of the client that holds most,
-   * its finished iterators first. Returns false instead of closing any other handle of `spared`.
+   * Suspends handles until `bytes` more fit. If that is not enough, closes those of the largest client of the secret
+   * that holds most, its finished iterators first. Returns false instead of closing any other handle of `spared`.
    */
   makeRoom (pool: Pool, bytes: number, spared: Handles | null): boolean
 }

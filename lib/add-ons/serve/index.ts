@@ -1,6 +1,6 @@
 /**
  * Serves a replicated database to processes that hold no copy of it. `Server` admits clients, and each `ClientSession`
- * decodes requests for `Calls`, which checks their `Rights`. `Writes` commits each write with a receipt. `ReadBudget`
+ * decodes requests for `Calls`, which checks their `Rights`. `Writes` commits each write at most once. `ReadBudget`
  * and `Handles` bound the memory. See `docs/client.md`.
  */
 import type { Replicator } from '../../../index.ts'

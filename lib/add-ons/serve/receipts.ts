@@ -20,9 +20,10 @@ const SETTLE_MS = 0.9 * RECEIPT_MS
 const receipt = struct({ number: uint, yielded: optional(yielded) })
 
 /**
- * The receipts of one client: a hidden key for each slot, written with each write. A write commits only while the
- * receipt has a lower number, so it takes effect at most once, and never after it was settled as void. All ages are
- * those of the log, so no clock of a frozen process matters. See `spec/client.md`, "Exactly once".
+ * The receipts of one client: a hidden key for each slot, written with each write except a plain one with an
+ * idempotency key. A write commits only while the receipt has a lower number, so it takes effect at most once, and
+ * never after it was settled as void. All ages are those of the log, so no clock of a frozen process matters. See
+ * `spec/client.md`, "Exactly once".
  */
 export class Receipts {
   readonly #host: Host

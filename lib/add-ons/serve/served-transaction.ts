@@ -44,7 +44,7 @@ export class ServedTransaction implements HeldResource {
       signal: this.#controller.signal,
       idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey,
       [ONCE]: isOnce,
-      // Each function in a client's chain has already run once.
+      // The node cannot tell a first attempt from a chain whose functions have already run once.
       [EARLIER_RUNS]: 1
     }
     const run = async (): Promise<RunVerdict> => {

@@ -30,7 +30,6 @@ export function clientStatsOf (replicator: { readonly db: unknown }): ClientStat
   return clientServers.get(replicator.db as object)?.stats() ?? null
 }
 
-/** Counts the client writes that were merged into another write's log position. */
 export function mergedWritesOf (replicator: { readonly db: unknown }): number {
   return clientServers.get(replicator.db as object)?.host.mergedWrites ?? 0
 }
