@@ -4,7 +4,7 @@ import type { MutatorTransaction } from './transaction.ts'
 
 export const FORMAT = 1
 
-/** UTF-8 text as it is, and any other bytes in base64. */
+/** UTF-8 text without control characters, or else the bytes in base64. */
 export type Bytes = string | [base64: string]
 
 /** A put, or without a value, a del. */

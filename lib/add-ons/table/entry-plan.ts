@@ -33,8 +33,8 @@ export interface PlanRequest {
   /** Whether unchanged entries are rewritten too, because the TTL may change. */
   readonly rewritesAll: boolean
   /**
-   * The indexes whose stale entries the caller deletes after the commit. Planning adds each index in which an old row
-   * exceeds its entry budget; without this list, it refuses such a write.
+   * The indexes whose stale entries the caller deletes after the commit. Planning adds an index if only the old row
+   * exceeds its entry budget. Without this list, such a write may be refused.
    */
   readonly toClean: Index[] | undefined
 }

@@ -11,7 +11,7 @@ interface KeyedTable {
   readonly key: readonly string[] | null
 }
 
-/** An error raised by a table. The call has written nothing, except the rows counted in `done`. */
+/** The failed call has written no rows, except those counted in `done`. */
 export class TableError extends ReplicatorError {
   /** The index that the error concerns. `LEVEL_CONDITION_FAILED` has none if the row's key is taken. */
   declare readonly index?: string

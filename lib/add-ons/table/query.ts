@@ -52,7 +52,7 @@ function encodeGivenTerms (index: DeclaredIndex, given: readonly unknown[]): str
   return (terms as Term[]).map(encodeTerm).join('')
 }
 
-/** A half-open range of an index, without the index's prefix. It only ever shrinks. */
+/** A half-open range of an index, without the index's prefix. Its methods only shrink it. */
 export class QueryRange {
   readonly name: string
   readonly reverse: boolean

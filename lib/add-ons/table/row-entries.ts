@@ -138,8 +138,8 @@ export function someEntry (index: Index, key: string, row: Row, test: (entry: st
 }
 
 /**
- * The entries that `row` has in the index, and `other` lacks. Undefined if they exceed the budget. It builds no other
- * entries, so both rows may be beyond the budget.
+ * The entries that `row` has in the index, and `other` lacks. Undefined if they exceed the budget, or one is too
+ * long. It builds no other entries, so both rows may be beyond the budget.
  */
 export function entriesOnlyIn (
   index: Index, key: string, row: Row, other: Row, budget: EntryBudget

@@ -65,7 +65,7 @@ const metaLevels = new WeakMap<object, OwnSublevel<any>>()
  * the stored ones and never recreate a dropped one.
  */
 export class TemporaryStorage extends TableStorage {
-  /** The total length of values read by key, and of keys written. */
+  /** The total length of `read()`'s values and `put()`'s keys. */
   size = 0
 
   constructor (owner: TableOwner, table: StoredTable) {

@@ -212,8 +212,8 @@ export class RowWriter {
   }
 
   /**
-   * Runs after each transaction that the table began itself, and removes the stale entries of `toClean`. It never
-   * rejects, because the write is committed.
+   * Updates `isDefined` after a write without `tx`, and removes the stale entries of `toClean`. It never rejects,
+   * because the write is committed.
    */
   async afterCommit (toClean: readonly Index[]): Promise<void> {
     const storage = this.#storage

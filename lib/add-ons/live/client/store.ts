@@ -10,7 +10,7 @@ import { tabsOf } from './tabs.ts'
 
 /** The copy's metadata, stored in the same batch as its data. Data without it have no owner. */
 export interface State {
-  /** The user and the path of the URL. */
+  /** The user, and the URL's path and query. */
   readonly owner: string
   readonly position: string
   /** Whether the data are the whole range as of `position`. */
@@ -99,7 +99,7 @@ export class Store {
    * mutation.
    */
   readonly writers: Tabs<boolean>
-  /** Called after each batch of this tab that leaves the copy complete. */
+  /** Called after `write()` has stored a `state` that is complete. */
   onDelta: ((delta: Delta) => void) | undefined
   readonly #db: AnyLevel
   readonly #meta: Sublevel<string, State>

@@ -152,7 +152,7 @@ export class StrictValidator implements RowValidator {
     return warnings
   }
 
-  /** `original` is a copy of `given`, which the schema does not get. */
+  /** The schema may change `given`, so `original` holds a copy. */
   #validate (given: unknown, original: unknown, checksOutput = true): Row | Promise<Row> {
     const { schema } = this.#declared
     if (schema === undefined) return this.#rowOf({ value: given })
