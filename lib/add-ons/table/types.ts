@@ -146,8 +146,8 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
    */
   readonly stamps?: readonly string[] | undefined
   /**
-   * The description of a strict table's rows, as JSON Schema 2020-12. Only the commands, the HTTP API and the data page
-   * use it. Your program's writes are validated by `schema`.
+   * The description of a strict table's rows, as JSON Schema 2020-12. The commands, the HTTP API and the data page use
+   * it, and it tells the table which fields are times. Your program's writes are validated only by `schema`.
    * @defaultValue the description that the `schema` library provides through Standard JSON Schema
    */
   readonly jsonSchema?: object | undefined

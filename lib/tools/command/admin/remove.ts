@@ -10,7 +10,7 @@ export const remove = command({
   words: 'NODE MEMBER',
   options: {
     force: {
-      what: 'remove even if too few members remain for minConsensus; without minConsensus, confirm that MEMBER is down'
+      what: 'remove even if too few members remain for minConsensus; without minConsensus, assert that MEMBER is down'
     },
     ...yesOption,
     ...nodeOptions
