@@ -15,7 +15,7 @@ import { handshakeBytesMax } from '../wire/handshake.ts'
 import { MESSAGES_MAX } from '../wire/messages.ts'
 import { OPERATIONS_MAX } from '../wire/operations.ts'
 
-// All limits of this package. Those of the protocol and wire format are imported. Each limit's comment reads "what is
+// The main limits. Those of the protocol and wire format are imported. Each limit's comment reads "what is
 // limited | what happens beyond it", and a test compares them with docs/reference/limits.md and spec/limits.md. They
 // are comments so that browsers need not load them.
 

@@ -319,9 +319,9 @@ export interface Settings extends WithDefaults<Omit<ReplicatorOptions, Converted
   readonly discovery: readonly PeerName[]
   /** Whether this node may found a cluster, rather than only join one. */
   readonly mayFound: boolean
-  /** Null: as many as there are peers. */
+  /** Null: the default, which follows the number of members. */
   readonly minConsensus: number | null
-  /** Null if not given, which means strong. */
+  /** Null if neither given nor implied, which means strong. */
   readonly consistency: 'strong' | 'eventual' | null
   readonly transport: Transport | null
   readonly tls: TlsSource | null

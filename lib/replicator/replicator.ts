@@ -339,7 +339,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
     await this.#runner.node.requests.sync()
   }
 
-  /** Reads all data of this replica, and returns their digest. Includes every write acknowledged before the call. */
+  /**
+   * Returns a digest of all data of this replica. Unless reads are local, it includes every write acknowledged before
+   * the call.
+   */
   async digest (): Promise<ReplicaDigest> {
     await this.#lifecycle.until('database')
     await this.#syncForRead()
@@ -478,8 +481,8 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   }
 
   /**
-   * A snapshot that sees every write that was acknowledged anywhere before the call; `db.snapshot()` cannot wait, and
-   * sees only the writes that are already visible on this node.
+   * A snapshot with every write acknowledged anywhere before the call, unless reads are local. `db.snapshot()` cannot
+   * wait, and sees only the writes already visible on this node.
    */
   async consistentSnapshot (): Promise<AbstractSnapshot> {
     await this.#lifecycle.until('database')

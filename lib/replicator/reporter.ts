@@ -114,7 +114,7 @@ export class Reporter {
     if (error.trace === undefined) trace.fail(error)
     this.lastError = error
     lifecycle.onChange()
-    // No event is emitted during a shutdown, because a listener might reopen the database to recover.
+    // No event is emitted while closing, because a listener might reopen the database to recover.
     const { life } = lifecycle.run
     if (db.status !== 'closing' && (!('reason' in life) || life.reason === 'leaving')) this.emitError(error)
   }

@@ -17,7 +17,6 @@ import { nameOf as memberName } from '../core/model/view.ts'
 import { version } from '../base/version.ts'
 import { ownVersions } from '../wire/handshake.ts'
 
-/** The state of a replicator. */
 export type ReplicatorStatus = 'opening' | 'notready' | 'ready' | 'failed' | 'closed'
 
 export interface PeerStats {
@@ -78,8 +77,8 @@ export interface ReplicatorStats {
   /** Describes the current pause of writes on a `'ready'` node, as during a failover; else null. */
   pause: WritePause | null
   /**
-   * The number of this node's starts, including this one; 0 until the store has been read. All counters reset at each
-   * start.
+   * The number of this node's starts, including this one; 0 until the store has been read. Each start resets the node's
+   * counters, but not autopilot's.
    */
   start: number
   /** The cluster's id, as 32 hex digits; empty until a cluster has formed. */
@@ -130,7 +129,7 @@ export interface ReplicatorStats {
   logStart: number
   /**
    * `end` is the last log position appended here, `durable` the last on this node's disk, `committed` the last known to
-   * be committed, and `applied` the last applied to the data.
+   * be committed, and `applied` the last visible to local reads.
    */
   end: number
   durable: number

@@ -286,8 +286,8 @@ export class Autopilot implements Restarter {
   #canMakeRoom (error: unknown): boolean { return isFullDisk(error) && this.#volume.kept?.('removed') != null }
 
   /**
-   * Adds the path of set-aside damaged data to a full-disk error. Only an operator deletes them, since they are
-   * evidence.
+   * Adds the path of set-aside damaged data to a full-disk error. They are evidence, so autopilot never deletes
+   * them for space.
    */
   #withDiskAdvice<Failure extends Error> (error: Failure): Failure {
     if (isFullDisk(error)) error.message += this.fullDiskAdvice

@@ -139,8 +139,8 @@ const ARRAY_CHANGES_MAX = 4096
 /** The size of the cache of recent log groups, as a multiple of a snapshot piece's size. */
 const RECENT_PIECES = 16
 /**
- * An idle feed emits a new position after this fraction of `logBytesMax` is written. The log always retains a quarter,
- * so that position stays resumable.
+ * An idle feed emits a new position after this fraction of `logBytesMax` is written. The log retains a quarter (except
+ * after `erase()`), so that position stays resumable.
  */
 const LATE_SHARE = 1 / 8
 

@@ -40,7 +40,7 @@ export interface RangeWatch {
   next (): Promise<{ isLate: boolean }>
 }
 
-/** All that an add-on may do beyond the public API. No entry point exports it. See `spec/architecture.md`. */
+/** The main internal interface for add-ons. No entry point exports it. See `spec/architecture.md`. */
 export class Kernel {
   readonly db: AnyLevel
   readonly env: Environment

@@ -172,7 +172,8 @@ export class RawSnapshot {
 
   /**
    * Submits a write, which rejects with LEVEL_CONFLICT if `keys` or `ranges` were written since `position`. A conflict
-   * reserves them against other transactions for `claimMs`. This internal write counts towards no limit or statistic.
+   * reserves them against other transactions for `claimMs`. This internal write is exempt from `writeBytesMax`, and
+   * `stats()` does not count its outcome.
    */
   async commit (body: Uint8Array, keys: readonly Uint8Array[], ranges: KeyRange[], claimMs: number): Promise<void> {
     const { settings, internals } = this.#parts

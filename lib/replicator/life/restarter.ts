@@ -16,7 +16,7 @@ export interface RestartableRun {
   replaceNode (prepared?: Promise<void>): void
 }
 
-/** Replaces a failed node by another in the same run: after a shortage or a lost lock, or under autopilot. */
+/** Replaces a failed node within a run: after a shortage, a page's lost lock or damaged log, or under autopilot. */
 export interface Restarter {
   /**
    * Closes and reopens the storage under the open database, which has only one such object. Null if the store cannot be

@@ -20,7 +20,7 @@ interface Task {
 
 let started = 0
 
-/** The work that is built on one node, and that a graceful shutdown waits for. */
+/** The tasks of one `Run`, which a graceful shutdown waits for. */
 export class Tasks {
   readonly #running = new Set<Task>()
   readonly #changed: Conditions

@@ -26,11 +26,10 @@ export class Transactions implements LaneHost {
   tripMs = 0
   readonly #backlog: Backlog
   /**
-   * The queue for add-ons' own transactions (`OF_ADAPTER`). It is separate, because functions in `#backlog` may be
-   * waiting for them.
+   * The queue for store adapters and job lease renewals (`OF_ADAPTER`). It is separate, because functions in `#backlog`
+   * may be waiting for them.
    */
   readonly #adapterBacklog: Backlog
-  /** The calls in progress. */
   readonly #calls = new Set<Call>()
   /** The oldest first. */
   #lanes: Lane[] = []
