@@ -14,7 +14,7 @@ import type { HeldState, ReadConnection, StateRead } from './state.ts'
  * records them for the next attempt's prefetch.
  */
 export class AttemptSnapshot implements HeldState, ReadConnection {
-  /** A read error caused by the node rather than the function. It invalidates the attempt. */
+  /** A read error for which the node or connection is at fault. It invalidates the attempt. */
   failure: unknown = null
   readonly reads = emptyReadList()
   /** The total time with at least one read in flight. */
@@ -55,7 +55,7 @@ export class AttemptSnapshot implements HeldState, ReadConnection {
     }
   }
 
-  /** Resolves when the reads in flight, which the transaction's function did not await, have finished; null if none. */
+  /** Resolves when the reads in flight have settled; null if there are none. */
   settled (): Promise<unknown> | null {
     return this.#pending.size === 0 ? null : Promise.allSettled(this.#pending)
   }

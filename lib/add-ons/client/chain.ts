@@ -31,9 +31,9 @@ import { ReadCache } from './read-cache.ts'
 import { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { Session } from './session.ts'
 
-/** On a slow link, a chain keeps running functions for this many round trips, since each newly read key costs one. */
+/** On a slow link, a chain may run functions for this many round trips, since each newly read key costs one. */
 const SLICE_TRIPS = 32
-/** A chain that has written this much takes no further call. */
+/** A chain that has written more takes no further call. Also limits the keys sent with `requeue`. */
 const CHAIN_BYTES = 256 * 1024
 /** A chain splits up after this many conflicts, because plain writes may keep changing what one call reads. */
 const CONFLICTS_MAX = 5
@@ -50,7 +50,6 @@ export interface ChainHost {
   /** Times unanswered `begin` requests separately, because a node may answer those even in an outage. */
   readonly begins: OutageTimer
   healthCheck (connection: Connection): HealthCheck
-  /** Starts the next chain of a lane. */
   serve (lane: ClientLane): void
   /** Continues a call in a lane of its own. */
   start (caller: ClientCall): void
@@ -60,7 +59,7 @@ export class Chain implements CacheSource {
   readonly env: Environment
   readonly connection: Connection
   readonly handle: number
-  /** The latest of the calls' deadlines, which are all similar. */
+  /** The latest of the initial calls' deadlines. */
   readonly deadline: number
   readonly #host: ChainHost
   readonly #slot: number
@@ -75,7 +74,7 @@ export class Chain implements CacheSource {
   #begun: Promise<RunVerdict> | null = null
   #conflicts = 0
   #tripMs = 0
-  /** Whether the node's transaction has ended, or will end without a `close` request. */
+  /** Whether the node's transaction needs no further `close` request. */
   #isOver = false
 
   constructor (host: ChainHost, lane: ClientLane, callers: ClientCall[], connection: Connection, slot: number) {
@@ -190,15 +189,12 @@ export class Chain implements CacheSource {
     return is === 'again'
   }
 
-  /**
-   * Waits for the node. If the only call times out or aborts, the wait ends, so the node's transaction closes
-   * immediately.
-   */
+  /** In a chain of one call, a timeout or abort ends this wait, so that the node's transaction closes early. */
   #await<Result> (promise: Promise<Result>): Promise<Result> {
     return this.#callers.length === 1 ? (this.#callers[0] as ClientCall).call.within(promise) : promise
   }
 
-  /** Runs the functions until the chain is full. */
+  /** Runs the functions in order, and evicts the calls for which there is no room or time. */
   async #runFunctions (): Promise<void> {
     const { env } = this
     const { timeoutMs } = this.#host.session.connector.settings
@@ -282,7 +278,7 @@ export class Chain implements CacheSource {
     return 'done'
   }
 
-  /** Moves a call whose first attempt would conflict with a pending commit of this client to that commit's lane. */
+  /** If a first attempt is likely to conflict with this client's pending commit, moves its call to that lane. */
   #divert (): boolean {
     const [caller, run] = this.#runs.entries().next().value as [ClientCall, TransactionRun]
     const { call } = caller
@@ -302,13 +298,12 @@ export class Chain implements CacheSource {
     return true
   }
 
-  /** Evicts the first call that has timed out or aborted, and all later ones, which have seen its writes. */
+  /** Evicts the first call that has timed out or aborted, and all later ones, which may have read its writes. */
   #cutAtEnded (): void {
     const index = this.#callers.findIndex(({ call }) => call.isOver)
     if (index !== -1) this.#evictFrom(index)
   }
 
-  /** Sends the writes with a ticket, and determines their outcome. */
   async #write (writers: ReadonlyArray<readonly [ClientCall, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
     const { connection } = this
     const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
@@ -390,14 +385,14 @@ export class Chain implements CacheSource {
     this.#runs.clear()
   }
 
-  /** Lets each call continue alone; the first one stays in this chain. */
+  /** Lets each call continue alone, and evicts all but the first. */
   #dissolve (): void {
     for (const { call } of this.#callers) call.mayGroup = false
     this.#leaveLane()
     this.#evictFrom(1)
   }
 
-  /** The calls from this index on leave the chain, and run again later. */
+  /** Removes the calls from this index on. Those that have not ended run again later. */
   #evictFrom (index: number): void {
     const callers = this.#callers.splice(index)
     for (const caller of callers) {
@@ -416,7 +411,7 @@ export class Chain implements CacheSource {
   }
 }
 
-/** Collects the callers' written keys, as many as fit into one request. */
+/** Collects as many written keys as fit into one request. */
 function writtenKeysOf (callers: readonly ClientCall[]): Uint8Array[] {
   const keys = new Map<string, Uint8Array>()
   let bytes = 0

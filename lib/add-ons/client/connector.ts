@@ -25,7 +25,7 @@ const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [25, 500]
 /** After dials time out, the dial timeout grows up to this multiple of `failureTimeoutMs`. */
 const TIMEOUT_FACTOR_MAX = 8
 
-/** The head start of the previous address over learned members, or the reverse, in failure timeouts. */
+/** The delay between dialling the previous address and the learned members, in either order, in failure timeouts. */
 const HEAD_START = 1 / 4
 
 /** The state of a loop that dials its addresses one at a time, in rounds. */
@@ -61,10 +61,10 @@ export class Connector {
   #configuredNames = new Set<string>()
   /** Cancels the dials and pauses of `#configured` and `#learned`. Replaced when it aborts. */
   #search = new AbortController()
-  /** Whether the client left a reachable node, over a failed call or an abandoned upload. */
+  /** Whether to dial learned members before the previous address, whose node failed a call or an upload. */
   #hasFailedCall = false
   #isClosed = false
-  /** When the current search for a node began, by `env.now()`; null after an admission, and before the first dial. */
+  /** When the latest search for a node began; null once it has succeeded. */
   #outageSince: number | null = null
   #dialEndedAt = 0
 
@@ -94,7 +94,7 @@ export class Connector {
       'no node has answered yet'
   }
 
-  /** How long dials have been failing. Null if connected, or if no dial was made recently: the cluster may be back. */
+  /** How long the client has been dialling. Null if connected, or if no dial is recent: the cluster may be back. */
   get outageMs (): number | null {
     const now = this.env.now()
     const isRecent = this.#configured.isRunning || now - this.#dialEndedAt <= this.settings.failureTimeoutMs
@@ -118,7 +118,7 @@ export class Connector {
     throw this.#failure()
   }
 
-  /** Calls `attempt`, which must be idempotent, on one node after another until it succeeds. */
+  /** Calls `attempt`, which must be idempotent. After a node failure, reconnects and repeats it, until `deadline`. */
   async retry<Result> (attempt: (connection: Connection) => Promise<Result>, deadline: number): Promise<Result> {
     for (;;) {
       const connection = this.open ?? await this.connected(deadline)

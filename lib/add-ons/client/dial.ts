@@ -21,7 +21,7 @@ import { errorOf } from './errors.ts'
 
 /** Leaves room for the welcome's list of members. */
 const WELCOME_BYTES_MAX = 128 * 1024
-/** After this long, a hang-up may just be the node's handshake timeout, as when one side was paused. */
+/** This long into a dial, a hang-up may just be the node's handshake timeout, as when one side was paused. */
 const PROMPT_MS = 0.9 * fixedLimits.handshakeMs.value
 
 export interface Dialling extends ConnectionSettings {
@@ -72,8 +72,8 @@ export async function dial (
 }
 
 /**
- * `isPrompt` returns whether the dial began only recently. A hang-up that early is not due to the handshake timeout of
- * the node, so it indicates a node that is too old to serve clients.
+ * `isPrompt`: whether it is too early for the node's handshake timeout, so that a hang-up suggests a node too old to
+ * serve clients.
  */
 async function handshake (
   { env, secret, clientId, failureTimeoutMs, leaseMs, pieceBytes }: Dialling,

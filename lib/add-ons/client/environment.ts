@@ -79,9 +79,7 @@ export function setTimerAfterIo (env: Environment, fn: () => void, delayMs: numb
   }
 }
 
-/**
- * Wraps an environment so that timeouts fire after pending I/O. Background timers, such as a lease's, are not delayed.
- */
+/** Makes timers fire after pending I/O, except those that do not keep the process alive, such as a lease's. */
 export function withTimeoutsAfterIo (env: ClientEnvironment): ClientEnvironment {
   return {
     now: () => env.now(),

@@ -10,7 +10,7 @@ const nodeFailureCodes = new Set<unknown>([
   'LEVEL_IO_ERROR'
 ])
 
-/** Whether the node or connection is at fault, so the call may succeed on another node. */
+/** Whether the node or connection seems at fault, so the call may succeed on another node. */
 export function isNodeFailure (error: unknown): boolean {
   const { code, outcome } = error as Partial<ReplicatorError>
   return outcome === 'unknown' || nodeFailureCodes.has(code)

@@ -21,7 +21,7 @@ export function warnTo (logger: Logger | null): (warning: string) => void {
   return warning => { (logger ?? console).warn(`quorum-level: ${warning}`) }
 }
 
-/** Only warns about an invalid logger, because a program may pass an option of this name to its hooks. */
+/** An invalid logger is just a warning, because a program may pass an option of this name to its hooks. */
 export function readLogger (given: Logger | null | undefined): Logger | null {
   if (given == null || isLogger(given)) return given ?? null
   warnTo(null)("The option 'logger' of connect() has no effect: it needs the methods debug, info, warn and error")
@@ -33,9 +33,9 @@ export class ClientEvents {
   readonly #emitter: Emitter
   readonly #env: Environment
   readonly #context = captureContext()
-  /** Null without a logger: a client prints no errors, because the affected calls reject. */
+  /** Null without a logger. Errors are then not printed, because the affected calls reject. */
   readonly #notices: Notices | null
-  /** The number of consecutive failed dials for each address dialled so far. */
+  /** Consecutive failed dials, by address. */
   readonly #failures = new Map<string, number>()
   #isReady = false
 
@@ -68,14 +68,13 @@ export class ClientEvents {
     this.#emit('ready')
   }
 
-  /** `failure`: the error of the calls that were waiting; null if there were none. */
   onDisconnect (address: Address, reason: string, failure: ReplicatorError | null): void {
     this.#log(failure === null ? 'info' : 'warn', 'disconnect', { address: hostAndPort(address), reason })
     this.#emit('disconnect', address.host, address.port)
     if (failure !== null) this.onError(failure)
   }
 
-  /** `waitingFor`: why no node admits the client; empty if it closes. */
+  /** `waitingFor`: why no node admits the client; empty if the client closes. */
   onNotReady (waitingFor: string): void {
     if (!this.#isReady) return
     this.#isReady = false

@@ -20,7 +20,7 @@ export interface FeedOptions<K, V> {
   readonly signal: AbortSignal | undefined
 }
 
-/** A client's `changes()`. It pulls, so a slow consumer costs no memory, and it resumes on any node. */
+/** A client's `changes()`. It pulls one batch at a time, which bounds its memory, and reopens after a node failure. */
 export function follow<K, V> (options: FeedOptions<K, V>): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
   const stop = new AbortController()
   const items = pull(options, stop)

@@ -19,7 +19,7 @@ import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
 import type { Trace } from './tracing.ts'
 
-/** The revision of the protocol that has `isConfined`. */
+/** The first revision with the call `isConfined`. */
 const CONFINED_REVISION = 4
 
 interface ClientHandleParts {
@@ -30,9 +30,8 @@ interface ClientHandleParts {
   readonly trace: Trace
   readonly warn: Handle['warn']
   connect (): Promise<void>
-  /** Returns the open database's components, or null. */
   current (): { readonly session: Session, readonly reads: RemoteReads, readonly pipeline: Pipeline } | null
-  /** Like `current()`, but waits for the database to open. Rejects if it is closed. */
+  /** Waits for the database to open. Rejects if it is closed. */
   opened (): Promise<{ readonly session: Session, readonly pipeline: Pipeline }>
 }
 
@@ -78,7 +77,6 @@ export class ClientHandle implements Handle {
     }
   }
 
-  /** A client has one timeout for all calls. */
   get readTimeoutMs (): number { return this.writeTimeoutMs }
 
   get processName (): string | undefined { return this.env.processName?.() }
@@ -89,10 +87,10 @@ export class ClientHandle implements Handle {
 
   get pipeline (): Pipeline | undefined { return this.#parts.current()?.pipeline }
 
-  /** The node's applied position as of its last answer, which covers everything this client has read. */
+  /** The node's visible position as of its last answer, so it covers the reads on that connection. */
   get position (): number { return this.#parts.current()?.session.connector.connection?.progress.applied ?? 0 }
 
-  /** Also reconnects in the background: a client dials only while a call waits, and callers may now fail fast. */
+  /** If it reports an outage, it also dials: a client dials only while a call waits, and callers may now fail fast. */
   outage (minMs: number): Outage | null {
     const connector = this.#parts.current()?.session.connector
     if (connector?.outageMs == null) return null
@@ -106,7 +104,7 @@ export class ClientHandle implements Handle {
     return { ms, waitingFor, canRead: false, canTransact: false }
   }
 
-  /** A closing node also counts as unavailable. */
+  /** A closing node counts as an outage, but a closed client does not. */
   isAway (error: unknown): boolean { return !this.isClosed && isNodeFailure(error) }
 
   /** The node checks the client's rights. */

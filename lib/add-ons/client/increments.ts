@@ -27,7 +27,7 @@ interface Batch extends TimeLimit {
   readonly beganAt: number
 }
 
-/** Batches a key's increments of one event-loop turn into a request, which needs no further round trips. */
+/** Batches concurrent increments of a key. The node computes the sums, so the client need not read the key. */
 export class Increments {
   readonly #db: AnyLevel
   readonly #session: Session
@@ -121,7 +121,7 @@ export class Increments {
     }
   }
 
-  /** Waits for this client's earlier calls. Progress in the write backlog extends a default timeout. */
+  /** Progress in the write backlog extends a default timeout. */
   async #waitFor (earlier: Promise<unknown>, batch: Batch): Promise<void> {
     const { env, connector } = this.#session
     let timer!: DeadlineTimer

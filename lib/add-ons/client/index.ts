@@ -90,7 +90,7 @@ const readOptions = optionsOf<ConnectOptions<any, any>>()(declarations)
  */
 type Url<Use> = Use extends { isCall: true } ? string | URL | undefined : NoInfer<Use>
 type InCall<K, V> = ConnectOptions<K, V> & { isCall: true }
-/** The second member lets a wrapper narrow its argument to a string. Only an empty string may also be spread. */
+/** The second member lets a wrapper narrow its argument to a string. It is `''` so that it can still be spread. */
 type InWrapper<K, V> = ConnectOptions<K, V> | (ConnectOptions<K, V> & '')
 
 /**

@@ -8,8 +8,8 @@ const [HANDLES_REVISION, OLD_HANDLES_MAX] = [4, 1024]
 const WAIT_MS_MIN = 50
 
 /**
- * Limits a client's concurrent iterator requests. If thousands of iterators open together, the first are read before
- * the others open, so that they finish and free their handles on the node. An idle iterator delays no other.
+ * Delays new iterators while many iterator requests are in flight, so that open ones finish first and free their
+ * handles on the node. Idle iterators do not count.
  */
 export class IteratorLimiter {
   readonly #env: Environment
@@ -27,8 +27,8 @@ export class IteratorLimiter {
   }
 
   /**
-   * Sends the request that opens an iterator. Queueing does not count against its timeout. It leaves the queue early if
-   * none is admitted for half that timeout, and the node may still have room.
+   * Sends the request that opens an iterator. Time in the queue extends `deadline`. If the queue stalls for half the
+   * time left, and the node may have room, the request is sent anyway.
    */
   async open<Result> (call: (deadline: number) => Promise<Result>, deadline: number): Promise<Result> {
     if (this.#running < this.#runningMax && this.#waiting.size === 0) return await this.read(() => call(deadline))
@@ -43,7 +43,7 @@ export class IteratorLimiter {
     return await this.read(callNow)
   }
 
-  /** Sends an open iterator's request without queueing. */
+  /** Sends a request without queueing. */
   read<Result> (call: () => Promise<Result>): Promise<Result> {
     this.#running++
     return this.#finish(call)

@@ -34,7 +34,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
   readonly #options: PrivateRangeOptions
   readonly #toData: ToData
   readonly #query: RangeQuery
-  /** Set inside a transaction. Everything fetched there enters the read set, so nothing is read ahead. */
+  /** Set inside a transaction, where fetched entries enter the read set, so the iterator does not read ahead. */
   readonly #run: AttemptSnapshot | null
   #opened: Promise<Opened> | null = null
   #piece: EntriesPiece = { entries: [], isEnd: false }

@@ -11,10 +11,9 @@ import { CACHE_BYTES_MAX } from './read-cache.ts'
 const CHAIN_MAX = 256
 /** When chains are slow, a call's deadline may move by up to this fraction of its timeout to match the chain's. */
 export const DEADLINE_SHARE_MAX = 0.25
-/** A lane claims a commit's keys, so that calls that read them wait for it, only if there are at most this many. */
+/** A commit with more operations claims no keys for its lane. */
 const OWNED_KEYS_MAX = 4096
 
-/** An unsettled call of `transaction()` on a client. */
 export class ClientCall {
   readonly call: Call
   /** See `RENEWAL`. */
@@ -50,7 +49,7 @@ export class ClientCall {
     this.#resolve(ending)
   }
 
-  /** Marks the call as waiting. None of its writes can commit now, so a timeout or abort ends it immediately. */
+  /** Marks the call as waiting, with no commit in flight, so a timeout or abort ends it immediately. */
   wait (lane: ClientLane | null = null): void {
     if (!this.isEnded) this.call.waitBehind(lane?.progress ?? null)
     this.call.onInterrupt(error => { this.end({ error }) })
@@ -58,7 +57,7 @@ export class ClientCall {
 }
 
 /**
- * A queue of calls that wait for a commit of the same client, because they have read a key that it writes. Lanes only
+ * A queue of transaction calls. A call moves to another lane if it has read a key that the lane is writing. Lanes only
  * avoid conflicts: the node still checks every commit.
  */
 export class ClientLane {
@@ -120,7 +119,7 @@ export class ClientLane {
     else this.progress.endBacklog()
   }
 
-  /** Claims the keys of a commit in flight for this lane. */
+  /** Claims the keys of a commit in flight, so that calls that read them can wait in this lane. */
   onSubmit (operations: readonly Operation[]): void {
     if (operations.length <= OWNED_KEYS_MAX) for (const { key } of operations) this.#own(readHash(key))
   }

@@ -1,7 +1,7 @@
 import type { Environment, Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 
-/** A time by both clocks of the client: the monotonic one stands still while the machine is suspended. */
+/** A time by both clocks of the client: the monotonic one may stand still while the machine is suspended. */
 export interface Instant {
   readonly at: number
   readonly wall: number
@@ -14,7 +14,7 @@ export function earlier (a: Instant, b: Instant): Instant {
   return { at: Math.min(a.at, b.at), wall: Math.min(a.wall, b.wall) }
 }
 
-/** Tracks how long some ephemeral keys are guaranteed to exist, and aborts a signal when that time ends. */
+/** Tracks how long some ephemeral keys can be relied on, and aborts a signal when that time ends. */
 export class LeaseTimer {
   readonly #env: Environment
   #end = NEVER
@@ -42,7 +42,6 @@ export class LeaseTimer {
     this.#timer = end.at === Infinity ? null : this.#env.setTimer(this.#expire, this.leftMs, false)
   }
 
-  /** Aborts the signal, because the keys may have expired. */
   lapse (reason: unknown): void {
     const controller = this.#controller
     this.#controller = null

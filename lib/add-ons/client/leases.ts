@@ -24,12 +24,12 @@ const RENEW_MS_MAX = fixedLimits.clientLeaseMs.value / 3
 const RETRY_MS = 250
 /** One renewal's limits: the number of keys, and the approximate size of keys and values. */
 const [RENEWAL_KEYS, RENEWAL_BYTES] = [1024, 1 << 20]
-/** This many extra renewals may run in slots borrowed from transactions. */
+/** The most slots that `#work()` borrows from transactions, to drain the queue in parallel. */
 const BORROWED_MAX = 3
 /** Errors with which a single key can fail a whole renewal. */
 const singleKeyErrors = new Set<unknown>([codes.conflict, codes.tooLarge])
 
-/** One put of an ephemeral key. The client owns the key while it has this deadline and value. */
+/** One put of an ephemeral key. The client owns the key while the stored deadline and value match. */
 interface Lease {
   /** The key in hex. */
   readonly name: string
@@ -38,9 +38,9 @@ interface Lease {
   readonly bytes: number
   /** The value of `#order` when the put was acknowledged. */
   readonly order: number
-  /** The key's expiry, as an age of the log. */
+  /** The log age at which the key expires. */
   deadline: number
-  /** The earliest local time at which the key can expire. */
+  /** The local time until which the client relies on the key. */
   safeUntil: Instant
   /** When the next renewal is due; Infinity while one is queued or in flight. */
   dueAt: number
@@ -54,7 +54,8 @@ export interface SendTime extends Instant {
 /** The ephemeral keys of a client. They have a TTL, which it renews on whichever node it is connected to. */
 export class ClientLeases {
   /**
-   * The read sets of the commits in flight. A renewal that overtook a commit that read its key would make it conflict.
+   * The read sets of transactions being committed. A renewal of such a key must not overtake the commit, which would
+   * then conflict.
    */
   readonly committing = new Set<readonly ReadTracker[]>()
   readonly #env: Environment
@@ -204,7 +205,7 @@ export class ClientLeases {
     this.#isOwnSlotUsed = false
   }
 
-  /** If no slot becomes free, the renewals run one by one in `RENEWAL_SLOT`. */
+  /** Gives up if no slot is free soon, since `RENEWAL_SLOT` also drains the queue. */
   async #workInBorrowedSlot (): Promise<void> {
     this.#borrowed++
     const slot = await this.#tickets.slots.take(this.#env.now() + RETRY_MS).catch(() => null)
@@ -215,7 +216,7 @@ export class ClientLeases {
     this.#borrowed--
   }
 
-  /** Renews a batch behind the uploads. That needs a free slot, because it must not hold up the other renewals. */
+  /** Renews a batch behind the uploads, in a borrowed slot so that other renewals need not wait; else queues it. */
   async #renewInOrder (batch: Lease[]): Promise<void> {
     const slot = await this.#tickets.slots.take(this.#env.now() + RETRY_MS).catch(() => null)
     if (slot === null) {
@@ -303,7 +304,7 @@ export class ClientLeases {
   }
 }
 
-/** Returns a test for whether one of these trackers has read a key. */
+/** Returns a test for whether one of these trackers may have read a key. */
 function readBy (trackers: readonly ReadTracker[]): (key: Uint8Array) => boolean {
   const hashes = new Set(trackers.flatMap(({ hashes }) => [...hashes]))
   const ranges = joinRanges(trackers.flatMap(({ ranges }) => ranges))

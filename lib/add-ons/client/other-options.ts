@@ -22,15 +22,15 @@ const strict = ['peers', 'secret', 'transport', 'timeoutMs', 'failureTimeoutMs',
 
 export interface SortedOptions {
   readonly declared: object
-  /** abstract-level hands these to its `postopen` hooks. */
+  /** The undeclared options, which abstract-level hands to its `postopen` hooks. */
   readonly forHooks: object
   readonly warnings: readonly string[]
 }
 
 /**
- * Throws a TypeError for a misspelling, and for an option that asks for encryption which nothing would provide. Other
- * options that seem to protect the caller get a warning, because programs share such names with their hooks. Beside a
- * URL or built-in TLS, which never accepted them, they are a TypeError, too.
+ * Throws a TypeError for a misspelt `strict` option, or one that asks for encryption which nothing would provide. Other
+ * `protective` options get a warning, because programs share such names with their hooks, but throw beside a URL or
+ * built-in TLS, which never accepted them.
  */
 export function sortOptions (
   options: { tls?: unknown, transport?: unknown }, known: readonly string[], hasUrl: boolean

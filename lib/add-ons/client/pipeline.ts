@@ -28,9 +28,9 @@ interface Write extends TimeLimit {
 }
 
 /**
- * Sends plain writes in call order, one batch at a time. Each attempt takes a new batch from the writes that still
- * wait, so one write's timeout or invalid data does not fail the others. Writes settle in order, and their deadlines
- * rise. See `spec/client.md`, "Batches".
+ * Sends plain writes in call order, one batch at a time. Each attempt takes a new batch, so one write's timeout or
+ * invalid data need not fail the others. Queued writes settle in order, and their deadlines rise. See `spec/client.md`,
+ * "Batches".
  */
 export class Pipeline {
   readonly #progress = new QueueProgress()
@@ -40,9 +40,9 @@ export class Pipeline {
   #batch: Write[] = []
   #queue: Write[] = []
   #queueBytes = 0
-  /** Whether a batch has left many writes queued, and the queue has not emptied since. */
+  /** Whether a batch has left a long queue behind, and no batch has emptied it since. */
   #hasBacklog = false
-  /** Halves when a batch is refused, until the offending write is sent alone. Doubles with each commit. */
+  /** Halves when a batch is refused, to isolate the offending write. Grows back with each commit. */
   #batchMax = BATCH_WRITES
   /** The ticket of the latest attempt that may still commit. */
   #unsettled: Ticket | null = null
@@ -55,7 +55,7 @@ export class Pipeline {
     this.#schema = schema
   }
 
-  /** When a batch last committed whose first write predates the backlog's detection. Default timeouts restart then. */
+  /** When the backlog last made progress (see `QueueProgress`), which restarts default timeouts. */
   get progressAt (): number { return this.#progress.progressAt }
 
   write (body: Uint8Array, idempotencyKey: string): Promise<void> {
@@ -196,7 +196,7 @@ export class Pipeline {
 
   #deadlineOf (write: Write): number { return deadlineBehind(write, this.#progress) }
 
-  /** Rejects each write at its deadline while an attempt runs, not counting the time that its upload was blocked. */
+  /** Rejects overdue writes during an attempt. A sent write gets back the time in `connection.blockedMs`. */
   #watch (connection: Connection, blockedMsBefore: number): void {
     const { env, connector } = this.#session
     const first = this.#batch[0] ?? this.#queue[0]

@@ -3,17 +3,17 @@ import type { ReadCache } from './read-cache.ts'
 
 /** After a conflict, the client expects retries until this many transactions have committed on their first attempt. */
 const CALM_COMMITS = 16
-/** Limits the prefetch requests in flight. They may wait on the node, and must not fill the connection's window. */
+/** A soft limit on prefetch requests in flight. They may wait on the node, and could fill the connection's window. */
 const CALLS_MAX = 128
 
 /** Before a transaction retries, fetches the keys that its last attempt read. One per client. */
 export class Prefetcher {
-  /** Counts first-attempt commits since the last conflict. */
+  /** Consecutive first attempts that have committed. */
   #calmCommits = CALM_COMMITS
   /** The number of prefetch requests in flight. */
   #calls = 0
 
-  /** Whether a first attempt is likely to conflict, so prefetching before the verdict pays off. */
+  /** Whether to prefetch before the verdict: a conflict is likely, and few prefetches are in flight. */
   get expectsConflict (): boolean { return this.#calmCommits < CALM_COMMITS && this.#calls < CALLS_MAX / 2 }
 
   onFirstVerdict (isConflict: boolean): void {

@@ -21,7 +21,7 @@ export interface ReadList extends Record<PointCall, Map<string, Uint8Array>> {
   bytes: number
 }
 
-/** The memory limit of one cache, and therefore of one prefetch. */
+/** Limits the estimated size of a `ReadList`, and of a cache's point reads. */
 export const CACHE_BYTES_MAX = 2 ** 20
 /** The assumed overhead per cached item, chosen so that a prefetch's keys fit into one call. */
 export const ITEM_BYTES = CACHE_BYTES_MAX / CALL_KEYS_MAX
@@ -53,7 +53,7 @@ export interface CacheSource {
 
 /**
  * Caches the reads of one attempt of a node's transaction, for all functions in the chain. The first read puts a key
- * into the node's read set, so later reads need no request.
+ * into the node's read set, so the node need not see later ones.
  */
 export class ReadCache {
   readonly source: CacheSource
@@ -149,7 +149,7 @@ export class ReadCache {
   }
 }
 
-/** Joins as many of the lists as fit into a cache. */
+/** Joins the first lists that fit into a cache. */
 function union (lists: readonly ReadList[]): ReadList {
   const all = emptyReadList()
   for (const list of lists) {

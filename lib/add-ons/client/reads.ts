@@ -41,7 +41,7 @@ export class RemoteReads {
     return this.#session.track(this.#gets.add({ key, deadline: this.#session.connector.deadline() }))
   }
 
-  /** Tries the batch once, within half the timeout. It may fail because of one key, or the values' total size. */
+  /** Tries once, in half of the first get's remaining time. After a failure, each get runs alone. */
   async #getTogether (gets: readonly Get[]): Promise<readonly Value[]> {
     const { connector } = this.#session
     const { deadline } = gets[0] as Get
@@ -56,7 +56,7 @@ export class RemoteReads {
     return (await this.#session.connector.retry(read, deadline))[0]
   }
 
-  /** `inOneCall`: rejects with LEVEL_TOO_LARGE if the values do not fit into one answer. */
+  /** `inOneCall`: up to `CALL_KEYS_MAX` keys are not split, so large values may cause LEVEL_TOO_LARGE. */
   getMany (keys: readonly Uint8Array[], held: HeldState | null, inOneCall = false): Promise<readonly Value[]> {
     // Transactions read TTLs from expiry records. A node does not expose those, so rebuild them from deadlines.
     if (keys[0] !== undefined && isExpiryKey(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
@@ -70,7 +70,6 @@ export class RemoteReads {
       (connection, state, deadline) => connection.call('has', { state, keys }, deadline)))
   }
 
-  /** See `Handle.lookup()`. */
   async lookup (query: Lookup): Promise<LookupResult | undefined> {
     const { gte, lt, first, prefix, size } = query
     const length = Math.max(gte.length, lt.length, first.length, prefix.length)

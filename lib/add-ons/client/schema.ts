@@ -39,7 +39,7 @@ export class ClientSchema {
     this.#wrap(this.#db)
   }
 
-  /** Whether writes wait for the schema, so that a later one must be deferred, too. Starts them if it is known. */
+  /** Whether writes are still deferred, so that a later one must be, too. First starts them if the schema is known. */
   holdsWrites (): boolean {
     if (this.#deferred.size > 0 && this.value > 0) this.#flush()
     return this.#deferred.size > 0

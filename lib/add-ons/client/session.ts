@@ -45,7 +45,7 @@ export class Session {
   /** Aborts when the database begins to close. */
   get closing (): AbortSignal { return this.#closing.signal }
 
-  /** Makes `close()` wait for `work`. */
+  /** Makes `close()` wait for `work`; with an infinite timeout, only while a node answers. */
   track<Result> (work: Promise<Result>, timeoutMs?: number): Promise<Result> {
     const onDone = timeoutMs === Infinity ? this.#onUnboundedDone : this.#onDone
     this.#running++
@@ -75,7 +75,7 @@ export class Session {
   /** Null, or resolves when the gets that were called so far are sent, or wait for a connection. */
   get gathering (): Promise<void> | null { return this.#gathering }
 
-  /** Returns null if a write may be sent now, or else a promise to await first. */
+  /** What a write must await, so as not to overtake earlier gets, or iterators and snapshots being opened. */
   writeBarrier (): Promise<unknown> | null {
     return this.#openings.size === 0 ? this.#gathering : Promise.all([...this.#openings, this.#gathering])
   }

@@ -13,17 +13,13 @@ const APPLICATION_SLOTS = SHARED_SLOTS - 1
 export const SLOTS_TAKEN = `this client runs ${APPLICATION_SLOTS} transactions at a time, and others wait for them. ` +
   "If a transaction's function writes without its tx, that write waits for its own caller: pass tx to it"
 
-/** The slot quota of either the application or the adapters. */
 interface Quota {
   readonly heldMax: number
   readonly held: Set<number>
   readonly waiting: Conditions
 }
 
-/**
- * Allocates slots to transactions and increments, in call order within each quota. A slot carries one write attempt at
- * a time.
- */
+/** Allocates the shared slots, in call order within each quota. */
 export class Slots {
   readonly #connector: Connector
   readonly #free = Array.from({ length: SHARED_SLOTS }, (_, i) => SLOTS_MAX - 1 - i)

@@ -14,7 +14,7 @@ export interface HeldState {
   read<Result> (read: StateRead<Result>): Promise<Result>
 }
 
-/** Reads `held`, or else the current state, on whichever node answers. */
+/** Reads `held` on its own node. If it is null, reads the current data, and fails over to other nodes. */
 export function readState<Result> (session: Session, held: HeldState | null, read: StateRead<Result>): Promise<Result> {
   if (held !== null) return held.read(read)
   const deadline = session.connector.deadline()

@@ -8,21 +8,18 @@ import { isInDoubt, withOutcome } from './errors.ts'
 import { RENEWAL_SLOT, Slots } from './slots.ts'
 
 /**
- * The maximum staleness of the log age on a new ticket. A ticket can be settled only for most of a receipt's lifetime,
- * counted from that age.
+ * The known log age is refreshed after this long, because a ticket can be settled only for most of a receipt's
+ * lifetime, counted from the log age on the ticket.
  */
 const FRESH_MS = fixedLimits.receiptMs.value / 10
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [10, 200]
 
-/**
- * An attempt's outcome: the node's `answer`, the `yielded` result of a commit whose answer was lost, or 'void' for a
- * retry.
- */
+/** The node's `answer`; the `yielded` result of a commit whose answer was lost; or 'void': a retry is safe. */
 export type Attempt<Answer> = { readonly answer: Answer } | { readonly yielded: WriteResult } | 'void'
 
 /**
- * Makes each write take effect exactly once. An attempt is never sent twice: if its answer is lost, a node settles its
- * ticket, and only a void ticket is followed by another attempt. See `spec/client.md`, "Exactly once".
+ * Keeps a retried write from being applied twice. If an attempt's answer is lost, a node must settle its ticket as void
+ * before another attempt follows. See `spec/client.md`, "Exactly once".
  */
 export class Tickets {
   readonly slots: Slots
@@ -54,7 +51,7 @@ export class Tickets {
     throw new ReplicatorError(codes.timeout, message, { outcome: 'aborted' })
   }
 
-  /** Refreshes the known log age; null if it is recent. Also resolves if `connection` closes. */
+  /** Refreshes the known log age; null if it is recent. After a node failure, may resolve with `connection` closed. */
   refresh (connection: Connection, deadline: number): Promise<void> | null {
     const { env } = this.#connector
     const { at, wall } = this.#ageSampledAt
@@ -71,7 +68,7 @@ export class Tickets {
     await this.#connector.retry(connection => this.#callSettle(connection, ticket, deadline), deadline)
   }
 
-  /** Sends one attempt, and determines its outcome. Rejects with the outcome `unknown` if no node knows. */
+  /** Sends one attempt, and determines its outcome. If that fails, rejects with the outcome `unknown`. */
   async attempt<Answer> (
     connection: Connection, slot: number, deadline: number, send: (ticket: Ticket) => Promise<Answer>
   ): Promise<Attempt<Answer>> {
@@ -116,7 +113,7 @@ export class Tickets {
     }
   }
 
-  /** Retries `settle` while the node's queue is full, so that load cannot make an outcome unknown. */
+  /** Retries `settle` until `deadline` while the node's queue is full, since giving up leaves the outcome unknown. */
   #callSettle (connection: Connection, ticket: Ticket, deadline: number): Promise<ResultOf<'settle'>> {
     const connector = this.#connector
     const isRenewal = ticket.slot === RENEWAL_SLOT

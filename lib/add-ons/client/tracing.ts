@@ -3,7 +3,6 @@
 export type TracedOperation =
   'get' | 'getMany' | 'hasMany' | 'iterator' | 'write' | 'transaction' | 'increment' | 'timeLeft' | 'sync' | 'ready'
 
-/** Runs a client call, and publishes it on the tracing channel. */
 export type Trace = <Result>(operation: TracedOperation, call: () => Promise<Result>) => Promise<Result>
 
 // Not imported: a client also runs where this module does not exist.

@@ -36,7 +36,7 @@ export class RemoteTransactions implements ChainHost {
   readonly verdicts: OutageTimer
   readonly begins: OutageTimer
   readonly #pipeline: Pipeline
-  /** The adapters' calls never queue behind those of the application, whose functions may be waiting for them. */
+  /** Separate, because the application's functions may be waiting for the adapters' calls. */
   readonly #queues: Readonly<Record<'application' | 'adapters', Queues>>
 
   constructor (db: AnyLevel, session: Session, pipeline: Pipeline) {

@@ -1,4 +1,4 @@
-/** Reads the argument of `connect(url)`. No message quotes any part of it: a secret may be in the wrong place. */
+/** Reads the argument of `connect(url)`. The errors here avoid quoting it: a secret may be in the wrong place. */
 import { hintFor } from '../../base/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readAddress } from '../../net/read-peers.ts'
@@ -10,7 +10,7 @@ const SECRET_BYTES_MIN = 16
 
 type Peers = NonNullable<ReplicatorOptions['peers']>
 
-/** The options of `connect()` that a URL can give. */
+/** The options of `connect()` that a URL can give, or conflict with. */
 export interface UrlOptions {
   peers?: Peers | undefined
   secret?: string | Uint8Array | undefined
