@@ -1,6 +1,6 @@
 import type { Environment } from '../../base/env.ts'
 
-/** A wall clock that differs from the time of the log by more than this is wrong. */
+/** The tolerated difference between a wall clock and log time. */
 export const SKEW_MS_MAX = 60_000
 
 /**
@@ -10,8 +10,8 @@ export const SKEW_MS_MAX = 60_000
  */
 export class QueueClock {
   /**
-   * Called when the skew (how far the wall clock is ahead of log time) changes by more than `SKEW_MS_MAX`. A late feed
-   * or a suspended process also looks like skew, until the next write arrives.
+   * Called when `now()` finds that the skew (the wall clock's lead over log time) has changed by more than
+   * `SKEW_MS_MAX`. A late feed or a suspended process also looks like skew, until the next write arrives.
    */
   onSkew = (): void => {}
   readonly #env: Environment

@@ -2,8 +2,8 @@
  * Stores and finds dead letters: one record for each death of a job. See `spec/queues.md`, "Deaths".
  *
  * Each has a stable cursor: the job id, and a suffix that orders the deaths of that id. An id refers to its *latest*
- * death. After a revival by id, earlier deaths can be revived only by cursor, so that no call by id runs an old payload
- * after a newer one.
+ * death. After a revival by id, earlier deaths can be revived only by cursor, so that repeating the call runs no older
+ * payload.
  *
  * A later success of the id *outlives* its deaths. They are still listed, counted and revived, but `get()` omits them.
  */
@@ -32,7 +32,7 @@ interface Outlived {
   readonly hasDiedSince?: boolean
 }
 
-/** A suffix of a dead letter's `dueKey`, which says that its id had no earlier dead letter. */
+/** A suffix of a dead letter's `dueKey`, set if `putDeath()` found no earlier death of the id. */
 const FIRST_DEATH_MARK = '+'
 const encoder = new TextEncoder()
 
@@ -93,14 +93,14 @@ async function readOutlived (draft: QueueDraft, id: string): Promise<Outlived | 
   return typeof stored?.suffix === 'string' ? stored as Outlived : undefined
 }
 
-/** Moves the id's dead letter, if any, to the sublevel `dead+earlier`, and returns it. */
+/** Moves the dead letter whose key is `id`, if any, to the sublevel `dead+earlier`, and returns it. */
 export async function moveToEarlier (draft: QueueDraft, id: string): Promise<DeadLetter | undefined> {
   const death = await read(draft, draft.storage.deadPrefix + id)
   if (death !== undefined) await move(draft, death, draft.storage.earlierPrefix + death.cursor)
   return death
 }
 
-/** Finds the dead letter with this cursor or, given a job id, that id's latest dead letter. */
+/** Finds the dead letter with this cursor, or the latest with this job id. `deleteLatest()` hides the earlier ones. */
 export async function findDeath (draft: QueueDraft, idOrCursor: string): Promise<DeadLetter | undefined> {
   const { storage } = draft
   if (!isCursor(idOrCursor)) {

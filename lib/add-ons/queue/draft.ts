@@ -7,8 +7,8 @@ import { BATCH_CHARS } from './storage.ts'
 export const FEW_JOBS = 64
 
 /**
- * Batches a transaction's reads and writes for many jobs. Reads see the draft's own writes. Nothing else may write the
- * queue in that transaction until `flush()`.
+ * Batches a transaction's reads and writes for many jobs. Reads see the draft's own writes. Other writes in the
+ * transaction leave cached values stale: see `forgetWritten()`.
  */
 export class QueueDraft {
   readonly storage: Storage

@@ -28,7 +28,7 @@ export interface Claim {
   readonly job: StoredJob
 }
 
-/** The outcome of a running job: its next state, and the job as it will be stored there. */
+/** The outcome of a running job: its next state, and its updated fields. */
 export interface JobEnding {
   /** The database key of the running job. */
   readonly key: string
@@ -37,7 +37,7 @@ export interface JobEnding {
   readonly delayMs?: number
 }
 
-/** Replaces a job's error text if the database refuses to store it. It is short, so that the job does not grow. */
+/** A short substitute for a job's error text, used after the database has refused to store the job. */
 const SHORT_ERROR = 'Too large to keep'
 /** After this many `onDead` failures, the job dies anyway, so that the alert for dead jobs fires. */
 export const ON_DEAD_TRIES = 10
@@ -79,7 +79,7 @@ export class EndingRules {
     return { key, to: 'dead', job: { ...job, error, diedAt: Math.floor(this.#storage.clock.now()) } }
   }
 
-  /** Schedules a retry of `onDead`, up to `ON_DEAD_TRIES`. The handler does not run again. */
+  /** The ending after `onDead` has failed: a retry of `onDead` without the handler, or death after `ON_DEAD_TRIES`. */
   onDeadFailure ({ key, job }: JobEnding, error: unknown): JobEnding {
     const onDeadFailures = (job.onDeadFailures ?? 0) + 1
     const failed = { ...job, diedAt: undefined, onDeadFailures, onDeadError: textOf(error) }

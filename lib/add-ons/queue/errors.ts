@@ -49,7 +49,7 @@ export function isRetryLater (error: any): error is RetryLater {
   return error?.[KIND] === 'later'
 }
 
-/** Creates the error for an attempt whose worker crashed. */
+/** Creates the error that `onError` gets for an earlier attempt, by default one whose lease expired. */
 export function lostAttempt (message = LEASE_LOST): ReplicatorError {
   return new ReplicatorError(codes.timeout, message)
 }

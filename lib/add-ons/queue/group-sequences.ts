@@ -7,7 +7,9 @@ import { groupPrefix } from './job.ts'
 import type { Storage } from './storage.ts'
 import { digitsOf } from './storage.ts'
 
-/** How many sequence numbers are checked for being free in the round trip that reads a group's last number. */
+/**
+ * At least this many sequence numbers are checked for being free in the round trip that reads a group's last number.
+ */
 const READ_AHEAD = 4
 /**
  * For a group that already has jobs, a client looks for free sequence numbers in blocks of this size. Competing adds

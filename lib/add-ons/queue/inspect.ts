@@ -12,16 +12,16 @@ import type { Storage } from './storage.ts'
 import { isQueueName, parseObject, REGISTRY, SAMPLE_RATE, TEXT, timeOf, within } from './storage.ts'
 import type { Counts } from './types.ts'
 
-/** Jobs are counted exactly up to this number. Larger counts are estimated from samples. */
+/** Unless `exact` is set, a sublevel of waiting or dead jobs with more keys than this is estimated from samples. */
 const EXACT_MAX = 10_000
-/** When counts are estimated, the oldest due job is sought among this many leading keys of each priority's range. */
+/**
+ * If the scan of the sublevel `waiting` stops at `EXACT_MAX`, this many leading keys of each band in it are also
+ * checked for lateness.
+ */
 const HEAD_MAX = 1000
 /** How many schedules are checked for a late tick. */
 const SCHEDULES_MAX = 1000
-/**
- * The most successors (jobs that wait for an earlier job with the same id) to read when looking for the oldest due
- * time. Each read downloads a payload.
- */
+/** The most successors to read when looking for the oldest due time. Each read downloads a payload. */
 const SUCCESSORS_MAX = 16
 const SUCCESSOR_PREFIX = '/successor/'
 
@@ -99,10 +99,7 @@ async function earliestTick (storage: Storage, tx: Transaction): Promise<number>
   }
 }
 
-/**
- * Counts dead letters. A job id that died several times counts several times. Ids whose latest dead letter was revived
- * are skipped, so that the count is 0 exactly when `dead()` is empty.
- */
+/** Counts dead letters, possibly several per id. To agree with `dead()`, skips ids whose latest was revived by id. */
 async function countDeaths (
   storage: Storage, tx: Transaction, exactMax: number
 ): Promise<{ count: number, isEstimate: boolean }> {
@@ -188,8 +185,8 @@ async function readDue (storage: Storage, tx: Transaction, place: string): Promi
 }
 
 /**
- * Returns the earliest due time among up to `SUCCESSORS_MAX` successors (jobs that wait for an earlier job with the
- * same id), or Infinity. Skips successors that are in the same group as the earlier job.
+ * Returns the earliest due time among up to `SUCCESSORS_MAX` successors, or Infinity. Skips those in the same group as
+ * their id's holder.
  */
 async function oldestSuccessor (storage: Storage, tx: Transaction, runningKeys: readonly string[]): Promise<number> {
   let ids: string[] = []

@@ -15,7 +15,7 @@ interface Bookkeeping {
    * A key or timestamp, which every version of this package removes when the job becomes claimable. By job state:
    *
    * - running: the key under which the job waited
-   * - blocked by another job: the time when this job was added
+   * - blocked by another job: the time from which this job can count as late
    * - dead: the suffix of the dead letter's cursor
    */
   readonly dueKey: string
@@ -24,7 +24,7 @@ interface Bookkeeping {
   /** The job's position in its group. */
   readonly sequence: number
   readonly replace: true
-  /** The number of consecutive attempts whose worker crashed. */
+  /** The number of consecutive crashes of the job's workers. `afterCrash()` may round it up to `SUSPECT_CRASHES`. */
   readonly crashes: number
   /** The number of crashed attempts that do not count against the limit, because another job may be to blame. */
   readonly excused: number
@@ -40,21 +40,21 @@ type Fields = DeadJob & Bookkeeping
 export type JobChange = { readonly [Name in Exclude<keyof Fields, 'id' | 'attempts'>]?: Fields[Name] | undefined }
 export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
-/** Names the default key range (band) of waiting jobs: the sublevel `due`. Workers of 0.6.0 claim only from it. */
+/** The name of the default band, the sublevel `due`. Workers of 0.6.0 claim only from it. */
 export const PLAIN = ''
 /** After this many crashes in a row, a job is a *suspect*. After one more, it runs as its worker's only job. */
 export const SUSPECT_CRASHES = 2
 /** Separates the job id from the suffix in a dead letter's cursor. */
 export const DEATH_SEPARATOR = '\0death\0'
 /**
- * A key suffix for a job in the sublevel `due` that has used all its attempts. The mark is in the key because version
- * 0.6.0 would keep an unknown field in the value even after reviving the job.
+ * A key suffix for a job in the sublevel `due` that only waits to become a dead letter. A field in the value would not
+ * do: version 0.6.0 keeps unknown fields when it revives a job.
  */
 const DYING_MARK = '~dying'
 
 /**
- * The isolation level of a crash suspect (a job whose workers crashed repeatedly), as stored in its key. An `'apart'`
- * job may run beside ordinary jobs, but needs the lock for suspects. An `'alone'` job runs as its worker's only job.
+ * The isolation level of a crash suspect, as stored in its key. An `'apart'` job may run beside ordinary jobs, but
+ * needs the suspect lock. An `'alone'` job runs as its worker's only job.
  */
 export type SuspectClass = 'apart' | 'alone'
 
@@ -71,10 +71,7 @@ export function parseWaiting (place: string, text: string): StoredJob {
   return isPlain(place) && place.includes(DYING_MARK) ? { ...job, onDeadFailures: 0 } : job
 }
 
-/**
- * A cheap check of a job's entry in the id index. True means that the job may be waiting only for `onDead`, and the
- * caller must read the job to be sure.
- */
+/** Whether the job with this entry in the id index may be waiting only for `onDead`. Read the job to be sure. */
 export function mayBeDyingAt (place: string): boolean {
   return place.startsWith('>') || place.startsWith('/lane/') || (isPlain(place) && place.includes(DYING_MARK))
 }
@@ -112,14 +109,14 @@ export function isExclusive (job: StoredJob, attempts: number): boolean {
   return isSuspect(job) && (suspectClassOf(job) === 'alone' || isDying(job) || job.attempts >= attempts)
 }
 
-/** The job as it was before its claim counted an attempt. */
+/** Gives back the attempt that the job's claim has spent, if any. */
 export function refunded (job: StoredJob): StoredJob {
   return isDying(job) ? job : { ...job, attempts: job.attempts - 1 }
 }
 
 /**
- * Chooses the band (key range) in which a job waits to be claimed. Workers of version 0.6.0 read only `PLAIN`, so every
- * job that uses only features of 0.6.0 goes there, even after crashes.
+ * Chooses the band in which a job waits to be claimed. Workers of version 0.6.0 read only `PLAIN`, so every job that
+ * uses only features of 0.6.0 goes there, even after crashes.
  */
 export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job

@@ -1,7 +1,7 @@
 /**
  * Computes from a queue's keys how long its oldest job has been due. See `spec/queues.md`, "Lateness".
  *
- * A waiting job's key begins with the time at which it becomes claimable. A group's first job, and the replacement of a
+ * In a band, jobs are sorted by the time at which they become claimable. A group's first job, and the replacement of a
  * failed job, represent older work, so their keys end with a *lateness mark* holding the original due time.
  */
 import { dueKeyOf, groupPrefix, groupPrefixAt, tagOf } from './job.ts'
@@ -67,8 +67,8 @@ export class OldestDue {
   }
 
   /**
-   * Returns the oldest due time, or Infinity. `hasAllGroups` says whether all waiting keys were scanned; if not, every
-   * group is assumed to have more jobs waiting. `readDue` fetches the due time of the job with a given key.
+   * Estimates the oldest due time, or Infinity. `hasAllGroups` says whether all waiting keys were scanned; if not,
+   * every group is assumed to have more jobs waiting. `readDue` fetches the due time of the job with a given key.
    */
   async result (hasAllGroups: boolean, now: number, readDue: (place: string) => Promise<number>): Promise<number> {
     const seconds = new Map([...this.#secondJobs].map(([prefix, place]) => [tagOf(prefix), place]))

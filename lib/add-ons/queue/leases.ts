@@ -26,7 +26,7 @@ export interface Lease extends LeaseNotes {
   readonly logTime?: number | undefined
   /** A counter that makes each renewal change the stored value, which shows other workers that this one is alive. */
   readonly renewals: number
-  /** How many times other workers found the lease unchanged since its last renewal. */
+  /** How many missed renewals other workers have recorded since the last renewal. */
   readonly misses: number
   /**
    * Whether an unfinished revocation has already requeued some of the worker's jobs. Without this flag, the last
@@ -53,7 +53,7 @@ export function runningPrefixes ({ runningPrefix }: Storage, worker: string): [p
   return [`${runningPrefix}${worker}/`, `${runningPrefix}${worker}+/`]
 }
 
-/** Extracts the worker id from a lease key; otherwise undefined. */
+/** The worker id in a lease key; undefined for any other key. */
 export function workerOf (storage: Storage, key: string): string | undefined {
   const prefix = leaseKeys(storage, '').find(prefix => key.startsWith(prefix))
   return prefix && key.slice(prefix.length)
@@ -75,8 +75,8 @@ export function challengeDelayOf ({ leaseMs, misses }: Lease): number {
 /**
  * Records a missed renewal in another worker's lease, if the stored value still equals `seen`. After `MISSES_MAX`
  * misses, revokes the lease instead. Recording a miss needs a commit, so a database outage of any length causes at most
- * one miss. Resolves with the lease's new value. Calls `onFailed` for each job that lost an attempt and will be
- * retried.
+ * one miss. Resolves with the lease's new value. Calls `onFailed` for each job that lost an attempt other than its
+ * last.
  */
 export async function challenge (
   storage: Storage, key: string, seen: string, policy: Policy, onFailed: (job: StoredJob) => void
@@ -114,7 +114,7 @@ export async function challenge (
 
 /**
  * Replaces the stored lease with `lease` if it still equals `seen`, and returns the value now stored. Sets a stopwatch
- * TTL, so that a worker that starts later can tell how old this write is.
+ * TTL, if the cluster supports TTLs, so that workers that start later can date this write.
  */
 export async function stamp (storage: Storage, key: string, seen: string, lease: Lease): Promise<string | undefined> {
   const put = (ttlMs: number): Promise<string | undefined> =>
@@ -129,7 +129,7 @@ export async function stamp (storage: Storage, key: string, seen: string, lease:
   })
 }
 
-/** The time since `stamp()` has written this key; null if it was written in another way. */
+/** The time since `stamp()` has written this key; null if the key has no TTL. */
 export async function ageOf (storage: Storage, key: string): Promise<number | null> {
   const leftMs = await storage.read(tx => tx.timeLeft(key, { db: storage.handle.db, keyEncoding: 'utf8' }))
   return leftMs === null ? null : STOPWATCH_MS - leftMs

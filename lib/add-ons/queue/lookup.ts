@@ -15,7 +15,7 @@ export interface LocatedJob {
   readonly job: StoredJob
 }
 
-/** The most concurrent range scans for jobs per transaction, because a client has a limit on open iterators. */
+/** The most concurrent `queueSearch()` searches per transaction, because a client has a limit on open iterators. */
 const SEARCHES_MAX = 3
 
 /** The batch size for reading running jobs in search of an id. */
@@ -24,8 +24,8 @@ const CANDIDATES_MAX = 64
 const lastSearches = new WeakMap<object, Array<Promise<unknown>>>()
 
 /**
- * Finds the waiting or running job with this id, through the id index. Running jobs claimed from the sublevel `due` are
- * missed, because the index lacks their running keys.
+ * Finds the job that holds this id, through the id index or under the key `id`. Running jobs claimed from the sublevel
+ * `due` are missed, because the index lacks their running keys.
  */
 export async function findHolder (draft: QueueDraft, id: string): Promise<LocatedJob | undefined> {
   const { storage } = draft

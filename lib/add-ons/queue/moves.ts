@@ -33,7 +33,7 @@ export function loadToAdd (draft: QueueDraft, job: StoredJob): Promise<void> {
   return loadToEnqueue(draft, job, [draft.storage.idKey(job.id), draft.storage.successorKey(job.id)])
 }
 
-/** Prefetches the keys that `addJob()` reads first. Resolves with whether a dead letter has the job's id. */
+/** Prefetches the keys that `addJob()` reads first. Resolves with whether `dead` has the job's id as a key. */
 export async function loadAddition (draft: QueueDraft, job: StoredJob): Promise<boolean> {
   const { storage, tx } = draft
   const [[hasDeaths]] =
@@ -68,7 +68,7 @@ export async function loadEndings (
   if (emptied.length > 0) await draft.load(emptied.map(([group]) => storage.tailKey(group)))
 }
 
-/** Adds a job with a caller-chosen id. */
+/** Adds a job whose id may be in use. */
 export async function addJob (draft: QueueDraft, given: StoredJob): Promise<Added> {
   const { id } = given
   const job: StoredJob = await loadAddition(draft, given) ? { ...given, hasDeaths: true } : given
@@ -93,8 +93,8 @@ function isIndexed (draft: QueueDraft, id: string): boolean {
 }
 
 /**
- * Whether the only job with this id has failed for good, and is just waiting for `onDead`. Its handler is finished, so
- * a new job with the same id may be added.
+ * Whether the only job with this id is stored as just waiting for `onDead`, so that a new job may use the id. False for
+ * a job that `findHolder()` misses.
  */
 export async function isOnlyDying (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
@@ -192,7 +192,7 @@ export async function enqueue (draft: QueueDraft, job: StoredJob): Promise<void>
   else putHolder(draft, groupPrefix(job.group as string) + digitsOf(sequence), asBlocked(storage, job, sequence))
 }
 
-/** Makes the group's next job claimable, at the back of the queue so that groups take turns. */
+/** Moves the group's next job, if any, into a band. It gets a new position, so that groups take turns. */
 async function advanceGroup (draft: QueueDraft, { group, sequence, dueKey = '' }: StoredJob): Promise<void> {
   if (group === undefined || sequence === undefined) return
   const { storage } = draft
@@ -241,7 +241,7 @@ function putHolder (draft: QueueDraft, place: string, job: StoredJob): void {
 }
 
 /**
- * Whether ending this running job must release an id index entry or a group. False if the job's id is the generated key
+ * Whether this running job may have an id index entry or a group to release. False if the job's id is the generated key
  * under which it waited: such a job has neither.
  */
 export const holdsId = (job: StoredJob): boolean => job.id !== job.dueKey
@@ -254,10 +254,7 @@ export async function release (draft: QueueDraft, job: StoredJob): Promise<void>
   await advanceGroup(draft, job)
 }
 
-/**
- * If the id has become free, enqueues its successor (the next job with this id). Resolves with whether a successor is
- * still waiting for the id.
- */
+/** If the id has become free, enqueues its successor. Resolves with whether a successor is still waiting. */
 export async function adoptSuccessor (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   if (await draft.get(storage.successorKey(id)) === undefined) return false
@@ -330,7 +327,7 @@ export async function revive (draft: QueueDraft, idOrCursor: string): Promise<bo
   return added
 }
 
-/** Deletes the waiting jobs with this id. Returns whether any was cancelled. */
+/** Deletes the waiting jobs with this id, except one that only awaits `onDead`. Returns whether it deleted any. */
 export async function cancel (draft: QueueDraft, id: string): Promise<boolean> {
   const { storage } = draft
   const holder = await findHolder(draft, id)

@@ -191,14 +191,14 @@ export class Queue<Payload = any, Input = Payload> {
     return listSchedules(this.#storage)
   }
 
-  /** Counts the jobs at one moment. Above 10,000, `waiting` and `dead` are estimates, unless you set `exact`. */
+  /** Counts the jobs at one moment. Above 10,000, `waiting` and `dead` may be estimates, unless you set `exact`. */
   async counts (options: CountOptions = {}): Promise<Counts> {
     return await countJobs(this.#storage, readCount(options).exact)
   }
 
   /**
-   * Finds the job with this id: running, else waiting, else the last finished one, if kept. A dead job is not returned
-   * if a later job with its id has succeeded.
+   * Finds the job with this id: running, else waiting, else the last finished one, if kept. A newer job hides one that
+   * is waiting to retry `onDead`, and a later success hides a dead job.
    */
   async get (id: string): Promise<FoundJob<Payload> | undefined> {
     assertName(id, 'An id')
@@ -239,8 +239,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Requeues a dead job with fresh attempts: the id's latest, or the one with this cursor. Returns false if there is
-   * none, or its id is taken.
+   * Requeues a dead job with fresh attempts. `id` is a job id, which selects its latest dead job, or a `cursor` from
+   * `list('dead')`. Returns false if there is no such job, or its id is in use.
    */
   revive (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
@@ -252,7 +252,7 @@ export class Queue<Payload = any, Input = Payload> {
     })
   }
 
-  /** Deletes all dead jobs with this id, or the one with this cursor. False if there is none. */
+  /** Deletes all dead jobs with this id, or just one if `id` is a `cursor` from `list('dead')`. False if none match. */
   deleteDead (id: string, options: ChangeOptions = {}): Promise<boolean> {
     return this.#changeDead(id, options, async (search, turn) => {
       const isDeleted = await queueSearch(search, () => deleteDead(search, id))
@@ -262,7 +262,7 @@ export class Queue<Payload = any, Input = Payload> {
     })
   }
 
-  /** Deletes a waiting job. False if there is none, as when it is running. */
+  /** Deletes the waiting jobs with this id, except one that only awaits `onDead`. Returns whether it deleted any. */
   async cancel (id: string, options: ChangeOptions = {}): Promise<boolean> {
     assertName(id, 'An id')
     return await this.#runOrdered(readChange(options).tx, id, undefined, (tx, _, turn) =>
@@ -282,9 +282,8 @@ export class Queue<Payload = any, Input = Payload> {
   }
 
   /**
-   * Runs `change`, which revives or deletes the dead letters of one job id, after earlier calls on that id in the same
-   * transaction. Calls on other ids cannot affect these dead letters, so `change` may read them from the draft `search`
-   * before awaiting `turn`, which waits for those calls.
+   * Runs `change`, which revives or deletes one id's dead letters, after the transaction's earlier calls on that id.
+   * Calls on other ids do not affect these dead letters, so `change` may read `search` before it awaits `turn.earlier`.
    */
   async #changeDead (
     idOrCursor: string, options: ChangeOptions, change: (search: QueueDraft, turn?: WriteSlot) => Promise<boolean>

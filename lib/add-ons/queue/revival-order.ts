@@ -7,15 +7,15 @@ export interface LatestDeath {
   readonly diedAt?: number | undefined
 }
 
-/** How many characters of dead letters are kept for sorting per scan. A scan may temporarily hold twice that. */
+/** The characters of dead letters that a scan keeps for sorting. It trims to this size once it holds twice as many. */
 const PASS_CHARS = 16 * 2 ** 20
 /** The estimated memory cost of a dead letter beyond its strings, in characters. */
 const OVERHEAD_CHARS = 64
 
 /**
  * Yields dead jobs in the order in which to revive them: ungrouped ones as scanned, then grouped ones by time of death,
- * which preserves each group's order. Calls `scan` again if the grouped jobs do not fit into the memory budget
- * `passChars`. Batches may be empty or large.
+ * to preserve each group's order. Calls `scan` again if the grouped jobs do not fit into the memory budget `passChars`.
+ * Batches may be empty or large.
  */
 export async function * inRevivalOrder<Death extends LatestDeath> (
   scan: () => AsyncIterable<Death[]>, passChars = PASS_CHARS

@@ -33,7 +33,7 @@ export function parseSchedule (text: string): StoredSchedule {
   return { ...stored as StoredSchedule, cron: String(stored.cron).slice(0, -1), next: nextTick }
 }
 
-/** Whether waiting for the schedule's `next` would skip a future tick, as when a fast clock computed `next`. */
+/** Whether `next` skips a tick later than both `last` and `now + SKEW_MS_MAX`, as when a fast clock computed it. */
 export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: number): boolean {
   const { next, last = 0 } = schedule
   const after = Math.max(now + SKEW_MS_MAX, last)
@@ -92,8 +92,8 @@ export async function listSchedules (storage: Storage, after = '', limit = Infin
 }
 
 /**
- * Returns the schedule's next tick. A slow clock can produce a tick from before the schedule was stored; in that case,
- * returns the first tick after the schedule was stored.
+ * Returns the schedule's `next`. If the stopwatch shows that `next` predates the schedule by over `SKEW_MS_MAX`, as a
+ * slow clock can cause, returns the first tick after the schedule was stored.
  */
 async function checkedNext (
   draft: QueueDraft, name: string, schedule: StoredSchedule, now: number

@@ -31,9 +31,9 @@ export interface OperationSink {
 export const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
 /** The prefix of the sublevel that lists the names of all queues. */
 export const REGISTRY = '!quorum-level.queues!'
-/** One in this many waiting or dead jobs gets a sample key, for estimating counts. */
+/** About one in this many waiting or dead jobs gets a sample key, for estimating counts. */
 export const SAMPLE_RATE = 256
-/** A transaction takes no more jobs after writing this many characters, to stay within an observer's 1 MiB limit. */
+/** A worker adds no more jobs to a transaction beyond this many written characters: observers accept only 1 MiB. */
 export const BATCH_CHARS = 128 * 1024
 /**
  * A TTL so long that the key never expires. Such a key serves as a stopwatch: this constant minus the remaining TTL is
@@ -69,8 +69,8 @@ export function timeOf (dueKey: string): number {
 }
 
 /**
- * Returns the clock to compare a job's due time with. A job without a delay is always due (`'immediate'`). A retry uses
- * `QueueClock` (`'corrected'`). Other jobs use the wall clock, which worker and producer often share.
+ * Returns the clock for a key's due time: none (`'immediate'`, always due), `QueueClock` (`'corrected'`, for retries),
+ * or the wall clock, which worker and producer often share.
  */
 export function timingOf (dueKey: string): typeof TIMINGS[number] {
   return dueKey[TIME_DIGITS] === '-' ? TIMINGS[Number(dueKey[TIMING_AT])] ?? 'wall' : 'wall'
@@ -111,18 +111,15 @@ export class Storage {
   readonly registryKey: string
   readonly pausedKey: string
   readonly rateKey: string
-  /** The job ids that have a `watchKey()`, because a newer job is waiting for the id. Maintained by `Supervisor`. */
+  /** The job ids that have a `watchKey()`, as last seen by the worker's `Supervisor`. */
   readonly watchedIds = new Set<string>()
-  /** The last sequence number that this process assigned in each group. Only used to guess which keys to prefetch. */
+  /** The last sequence number assigned here in recently used groups. Only used to guess which keys to prefetch. */
   readonly lastTails = new Map<string, number>()
   readonly #revivedPrefix: string
   readonly #jobReader: ValueReader
   #origin = ''
   #count = 0
-  /**
-   * The value of `#count` at which the new key is marked as a sample. One random key in every `SAMPLE_RATE` is marked,
-   * so that job counts can be estimated.
-   */
+  /** The randomly chosen `#count`, one in each `SAMPLE_RATE`, whose key is a sample for estimating job counts. */
   #sampled = 0
 
   /** `root` is prepended to all keys, to reach a queue whose producers and workers use a sublevel as their database. */
@@ -159,7 +156,7 @@ export class Storage {
     this.rateKey = `${this.indexPrefix}rate`
   }
 
-  /** A sentinel key after each sublevel, which stops LevelDB iterators from scanning the next sublevels' tombstones. */
+  /** Sentinel keys between sublevels, which stop LevelDB iterators from scanning the next sublevels' tombstones. */
   get fences (): string[] {
     const names = ['control', 'dead', 'done', 'due', 'index', 'running', 'waiting'] as const
     return names.map(name => `${this[`${name}Prefix`].slice(0, -1)}-end!`)
@@ -172,8 +169,8 @@ export class Storage {
   }
 
   /**
-   * Returns a unique key for a job due at `dueAt`, by default now. Keys with the same time and `timing` sort in call
-   * order.
+   * Returns a unique key for a job due at `dueAt`, by default now. This object's keys with equal time and `timing` sort
+   * in call order.
    */
   newKey (dueAt?: number, timing: typeof TIMINGS[number] = dueAt === undefined ? 'immediate' : 'wall'): string {
     const count = this.#count++ % 16 ** COUNTER_DIGITS

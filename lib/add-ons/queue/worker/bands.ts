@@ -10,26 +10,23 @@ export interface Choice {
   readonly places: string[]
   /** If no job was chosen: the delay before asking again, unless woken earlier. */
   readonly waitMs: number
-  /** If some chosen jobs are suspected of causing crashes: the mode in which to take the lock that isolates them. */
+  /** The mode in which to take the suspect lock, if crash suspects were chosen. */
   readonly lock?: SuspectLock | undefined
 }
 
-/** A worker's capacity for jobs suspected of causing crashes. */
+/** A worker's capacity for crash suspects. */
 export interface SuspectCapacity {
-  /** The mode in which the worker can now take the lock for running crash suspects: exclusive if possible. */
+  /** The mode in which the worker can now take the suspect lock: exclusive if possible. */
   readonly lock: SuspectLock
   readonly slots: number
   /** Returns how soon the worker could run the crash suspect with this job key as its only job. */
   isolation (place: string): Isolation
 }
 
-/** How often a worker reconsiders while it waits for running jobs to end, to isolate a job suspected of crashes. */
+/** How often a worker reconsiders while it waits for running jobs to end, to isolate a crash suspect. */
 const DRAIN_CHECK_MS = 1000
 
-/**
- * Chooses the jobs that one worker claims next. Claimable jobs are stored in *bands*: separate key ranges for each
- * priority, and for jobs suspected of causing crashes. Each band in use has a `Finder`.
- */
+/** Chooses the jobs that one worker claims next, using a `Finder` for each band. */
 export class Bands {
   readonly #storage: Storage
   readonly #concurrency: number
@@ -37,15 +34,15 @@ export class Bands {
   readonly #wake: () => void
   readonly #run: (finder: Finder) => void
   readonly #finders = new Map<string, Finder>()
-  /** The names of the bands, grouped by priority, highest first. */
+  /** The names of the bands other than those for crash suspects, grouped by priority, highest first. */
   #ranks: string[][] = []
   /** Whether the queue is paused. Starts as true, so that nothing is claimed before the feed has listed the bands. */
   #isPaused = true
   /** The earliest time for another claim, by the monotonic clock. */
   #notBefore = 0
   /**
-   * Whether a job suspected of causing crashes is waiting for the exclusive lock. To prevent starvation, the worker
-   * stops claiming other suspects until the lock is free.
+   * Whether a crash suspect is waiting for the exclusive lock. To prevent starvation, the worker stops claiming other
+   * suspects until the lock is free.
    */
   #needsExclusive = false
 
@@ -73,7 +70,7 @@ export class Bands {
     this.#wake()
   }
 
-  /** Chooses up to `count` jobs to claim. Jobs suspected of causing crashes come first, if `suspects` allows any. */
+  /** Chooses up to `count` jobs to claim. Crash suspects come first, if `suspects` allows any. */
   next (count: number, suspects?: SuspectCapacity): Choice {
     const blockedMs = this.#isPaused ? Infinity : Math.ceil(this.#notBefore - this.#storage.env.now())
     if (blockedMs > 0) return { places: [], waitMs: blockedMs }

@@ -25,7 +25,7 @@ import type { Rate, Results } from '../types.ts'
 
 /** The outcome of one `endAndClaim()` transaction. */
 export interface BatchResult {
-  /** The commit outcome of each result function's writes, in the order of the `runs` passed to `endAndClaim()`. */
+  /** The outcome of each of the `runs` passed to `endAndClaim()`, in order. */
   readonly verdicts: readonly Verdict[]
   /**
    * Whether this worker still held each job that it tried to end, in the order of `endings`. Shorter than `endings` if
@@ -35,13 +35,13 @@ export interface BatchResult {
   /** The new keys, without the sublevel prefix, of prefetched jobs that were requeued without starting. */
   readonly returned: string[]
   readonly claims: Claim[]
-  /** The keys of the requested jobs that are no longer waiting: claimed by this transaction, or already missing. */
+  /** The keys of the requested jobs that this transaction claimed, or found missing. */
   readonly gone: string[]
-  /** Whether another worker took some of the requested jobs. */
+  /** Whether a requested job was found missing, usually because another worker has claimed it. */
   wasRace: boolean
-  /** Whether a requested job is suspected of causing crashes, and must wait until no other such job runs. */
+  /** Whether a crash suspect was skipped because the suspect lock was available only in shared mode. */
   needsExclusive?: boolean
-  /** How long the rate limit or a pause blocks further claims. */
+  /** How long to wait before claiming again, because of the rate limit or a pause. */
   waitMs: number
 }
 
@@ -63,12 +63,12 @@ interface Admitted {
 const FIRST_CLAIMS = 16
 /** How long to wait after a claim finds the queue paused. Bridges the time until the feed reports the pause. */
 const PAUSED_MS = 100
-/** The sentinel keys that bound LevelDB's scans (`Storage.fences`) are rewritten once per this many claims. */
+/** `Storage.fences` are rewritten about once per this many jobs that a worker tries to claim. */
 const FENCE_CLAIMS = 4096
 
 /**
- * Performs a worker's writes: claiming jobs, ending them, and storing its lease. Calls of `endAndClaim()`, `recover()`
- * and `release()` must not overlap.
+ * Claims and ends a worker's jobs, and stores its lease. Calls of `endAndClaim()`, `recover()` and `release()` must not
+ * overlap.
  */
 export class Claims {
   readonly worker: string
@@ -76,7 +76,7 @@ export class Claims {
   hasLease = false
   /** Whether the last stored lease says that colocated workers may be running jobs. */
   hasNotedNeighbours = false
-  /** How many jobs fit into a transaction, estimated from recent ones. Reading more would be wasted. */
+  /** How many jobs fit into a transaction, judging by the sizes of the last jobs read. Reading more would be wasted. */
   jobsPerBatch = FIRST_CLAIMS
   readonly #storage: Storage
   readonly #policy: Policy
@@ -108,7 +108,7 @@ export class Claims {
     this.#prefixes = runningPrefixes(storage, this.worker)
   }
 
-  /** Whether a claim's outcome is unknown. If so, call `recover()` before claiming more. */
+  /** Whether this worker may have claims that it does not know of. If so, call `recover()` before claiming more. */
   get isInDoubt (): boolean { return this.#firstInDoubt !== null }
 
   /** Makes `recover()` reread all claims, since a restore may have brought finished ones back. */
@@ -125,10 +125,10 @@ export class Claims {
   }
 
   /**
-   * In one transaction, commits the buffered writes of result functions (`runs`), writes `endings`, and claims the jobs
-   * at `places`, in that order. `slots` is how many claimed jobs can start immediately if all runs commit. Claiming a
-   * crash suspect requires `lock`. A transaction with `runs` rejects with LEVEL_CONFLICT on a contended key, because
-   * waiting for the key would stall all the worker's jobs.
+   * In one transaction, commits the buffered writes of result functions (`runs`), writes `endings`, and tries to claim
+   * the jobs at `places`, in that order. `slots` is how many claimed jobs can start immediately if all runs commit.
+   * Claiming a crash suspect requires `lock`. A transaction with `runs` rejects with LEVEL_CONFLICT on a contended key,
+   * because waiting for the key would stall all the worker's jobs.
    */
   endAndClaim (
     runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,
@@ -225,8 +225,8 @@ export class Claims {
   }
 
   /**
-   * Finds the jobs claimed by transactions with an unknown outcome. Also rewrites the lease, which every claim reads,
-   * so that any claim still in flight conflicts instead of committing later.
+   * Returns this worker's stored claims from `#firstInDoubt` on. Also rewrites the lease, which every claim reads, so
+   * that any claim still in flight conflicts instead of committing later.
    */
   async recover (): Promise<Claim[]> {
     const storage = this.#storage
@@ -370,8 +370,7 @@ export class Claims {
 
   /**
    * Writes the worker's lease along with new claims if the stored lease is missing or outdated. Other workers need the
-   * lease to find these jobs after a crash. Once per `FENCE_CLAIMS` claims, also writes the sentinel keys that stop
-   * iterators from scanning the next sublevel's tombstones.
+   * lease to find these jobs after a crash. Occasionally also writes `Storage.fences`.
    */
   #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
     const storage = this.#storage

@@ -4,12 +4,12 @@
  */
 export type Isolation = 'now' | 'soon' | 'never'
 
-/** The lock mode for running jobs suspected of causing crashes: several at a time (shared), or one (exclusive). */
+/** The lock mode for running crash suspects: several at a time (shared), or one (exclusive). */
 export type SuspectLock = 'shared' | 'exclusive'
 
 /**
- * Why a worker keeps colocated workers from claiming jobs. `'draining'`: a job suspected of causing crashes is waiting
- * for all running jobs to end. `'alone'`: the suspected job is running.
+ * Why a worker keeps colocated workers from claiming jobs: a crash suspect waits for their jobs to end (`'draining'`),
+ * or is being claimed or run (`'alone'`).
  */
 export type ClaimStop = 'draining' | 'alone'
 
@@ -29,10 +29,7 @@ interface Shared {
   readonly members: Set<ColocatedWorkers>
   readonly locks: Map<ColocatedWorkers, SuspectLock>
   stop?: { readonly of: ColocatedWorkers, readonly kind: ClaimStop, readonly since: number } | undefined
-  /**
-   * The monotonic time at which a cooldown ends. Until then, no worker may pause the others' claims again in order to
-   * run a crash suspect alone.
-   */
+  /** The monotonic time before which no worker may pause the others' claims again. */
   freeUntil: number
 }
 
@@ -115,7 +112,7 @@ export class ColocatedWorkers {
     this.#wakeOthers()
   }
 
-  /** Takes, downgrades or (with undefined) releases this worker's lock for running crash suspects. */
+  /** Sets the mode in which this worker holds the suspect lock; undefined releases it. */
   hold (lock: SuspectLock | undefined): void {
     const { locks } = this.#shared
     if (locks.get(this) === lock) return

@@ -20,7 +20,7 @@ const GROWTH_MAX = 6
 const CURSOR_MS = 10_000
 const YIELD_MS_MIN = 10
 const YIELD_MS_MAX = 400
-/** How long to skip a job after the database refused its claim. */
+/** How long a worker skips a job whose claim the database has refused twice. A reserved job is forgotten instead. */
 const REFUSED_MS = 60_000
 
 /**
@@ -34,11 +34,10 @@ const REFUSED_MS = 60_000
  * contend for the rate limit's key anyway.
  */
 export class Finder {
-  /** Whether this key range may have due jobs that are not known yet. If so, no job of a lower priority is claimed. */
+  /** Whether this band may have due jobs that are not known yet. If so, `Bands` skips the bands of lower priority. */
   mayHaveMore = true
   /**
-   * Whether the last `next()` left a due job to other workers, after this worker lost a race for a claim. While set,
-   * jobs of lower priorities wait too. Applies only with a rate limit.
+   * Whether the last `next()` held back a due job for `#yieldMs`, under a rate limit. Lower priorities then wait too.
    */
   isYielding = false
   readonly #storage: Storage
@@ -59,9 +58,9 @@ export class Finder {
    * future time, to skip the job until then. Reserved keys have no entry.
    */
   readonly #seenAt = new Map<string, number>()
-  /** The earliest claim time of each job suspected of crashes, by key. Kept out of `#keys`, to block no other jobs. */
+  /** When each crash suspect may be claimed, by key. Kept out of `#keys`, to block no other jobs. */
   readonly #suspects = new Map<string, number>()
-  /** How long this worker leaves a due job to others, after one of them beat it to a claim; otherwise 0. */
+  /** How long this worker leaves a due job to others, after a claim found a job missing; otherwise 0. */
   #yieldMs = 0
   #isWanted = false
 
@@ -109,7 +108,7 @@ export class Finder {
     return { keys: keys.sort().slice(0, count), waitMs: keys.length < marked.length ? REFUSED_MS : undefined }
   }
 
-  /** Forgets claimed keys, and backs off if another worker competed for them. */
+  /** Forgets the keys of claimed or missing jobs, and backs off if `wasRace`. */
   onClaimed (keys: readonly string[], wasRace: boolean, tookMs: number): void {
     for (const key of keys) this.#remove(key)
     const longer = Math.min(YIELD_MS_MAX, Math.max(YIELD_MS_MIN, 2 * tookMs, this.#yieldMs))
@@ -227,7 +226,7 @@ export class Finder {
     return !this.#hasRate && key !== undefined && timeOf(key) <= this.#storage.clock.now()
   }
 
-  /** Picks the first `count` keys. After losing a claim to another worker, picks a random range, to avoid a repeat. */
+  /** Picks the first `count` keys or, while `#yieldMs` is set, a random range, to avoid other workers' picks. */
   #pickRange (keys: string[], count: number): string[] {
     if (keys.length <= count) return keys
     const from = this.#yieldMs === 0 ? 0 : count * Math.floor(this.#storage.random() * keys.length / count)
@@ -240,7 +239,7 @@ export class Finder {
     this.#seenAt.clear()
   }
 
-  /** Returns whether the key belongs to a job suspected of causing crashes, and if so adds the key to `#suspects`. */
+  /** Adds the key to `#suspects` if it belongs to a crash suspect, and returns whether it does. */
   #insertSuspect (key: string): boolean {
     if (suspectClassAt(key) === undefined) return false
     if (!this.#suspects.has(key)) this.#suspects.set(key, -Infinity)

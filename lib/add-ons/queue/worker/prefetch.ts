@@ -2,12 +2,12 @@ import type { Environment, Timer } from '../../../base/env.ts'
 import type { Claim } from '../endings.ts'
 
 const JOBS_PER_SLOT = 3
-/** Prefetched jobs are requeued unless they start within this time. */
+/** Prefetched jobs are requeued if they are still waiting this long after the worker's latest claim. */
 const HOLD_MS = 200
 
 /**
  * Holds jobs that are claimed but not yet started. While handlers are quicker than a transaction, a worker claims more
- * jobs than its `concurrency`. That saves transactions, but can keep a job from an idle worker for `HOLD_MS`.
+ * jobs than its `concurrency`. That saves transactions, but can keep a job from an idle worker for about `HOLD_MS`.
  */
 export class PrefetchedClaims {
   readonly claims: Claim[] = []
@@ -15,7 +15,7 @@ export class PrefetchedClaims {
   readonly #giveBack: (claim: Claim) => void
   #timer: Timer | undefined
   #isWorthwhile = false
-  /** The longest handler time since the last transaction began. */
+  /** The longest handler time since the last transaction began; Infinity after a failure or an unused prefetch. */
   #slowestMs = 0
 
   constructor (env: Environment, giveBack: (claim: Claim) => void) {
@@ -27,8 +27,8 @@ export class PrefetchedClaims {
   get perSlot (): number { return this.#isWorthwhile ? JOBS_PER_SLOT : 0 }
 
   /**
-   * Records a handler's duration. A handler that returns a `Results` function turns prefetching off, because its job
-   * keeps its slot until those writes have committed.
+   * Records a handler's duration. A handler that returns a `Results` function turns prefetching off for now, because
+   * its job keeps its slot until those writes have committed.
    */
   onHandled (tookMs: number, hasResults = false): void {
     this.#slowestMs = Math.max(this.#slowestMs, tookMs)

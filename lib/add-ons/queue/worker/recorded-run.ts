@@ -20,7 +20,7 @@ import type { Storage } from '../storage.ts'
  *
  * - `committed`: the writes were adopted.
  * - `lost`: the job's claim is gone.
- * - `conflict`: the reads are stale, so the function must run again.
+ * - `conflict`: the reads are stale or cannot be checked, so the function must run again.
  * - `apart`: the run may still be valid, but needs its own transaction.
  */
 export type Verdict = 'committed' | 'lost' | 'conflict' | 'apart'
@@ -31,7 +31,7 @@ type Observation = ReadonlyArray<Uint8Array | number | null | undefined>
 /** The most keys, or range entries, that a run may read and still be recorded. Ranges also have a byte limit. */
 const RECORDED_ITEMS_MAX = 10_000
 const RECORDED_RANGE_BYTES_MAX = 8 * 2 ** 20
-/** The limits on a run's reads and writes, above which it is not batched with other jobs. */
+/** The most keys that a run may read and still be batched. */
 const SMALL_KEYS_MAX = 64
 const SMALL_BYTES_MAX = 16 * 1024
 
@@ -51,7 +51,7 @@ class KeyRecorder extends ReadTracker {
   }
 }
 
-/** Whether a job's result function can share a commit with others: it has read no range, and touched little data. */
+/** Whether a result function is small enough to batch: it has read no range, and touched little data. */
 export function isSmall ({ reads, bytes }: TransactionView): boolean {
   return reads.size === reads.hashes.size && reads.size <= SMALL_KEYS_MAX && bytes <= SMALL_BYTES_MAX
 }
@@ -69,17 +69,14 @@ export class RecordedRun {
   #isSettled = false
   #controller: AbortController | null = null
 
-  /**
-   * `key` is the database key of the running job. The job's result function will read from the transaction `reading`,
-   * while its writes are buffered here.
-   */
+  /** The result function will read from the transaction `reading`, while its writes are buffered here. */
   constructor (key: string, reading: Transaction) {
     this.key = key
     this.#tx = Transaction.nestedIn(reading, this.#reads, this)
     this.#view = Transaction.viewOf(this.#tx)
   }
 
-  /** The transaction's abort signal, created lazily because few functions use it. */
+  /** The result function's `tx.signal`, created lazily because few functions use it. */
   get signal (): AbortSignal { return (this.#controller ??= new AbortController()).signal }
 
   /** Whether the values that the function read were captured, so that a later transaction can validate them. */
@@ -96,7 +93,7 @@ export class RecordedRun {
 
   get isSmall (): boolean { return isSmall(this.#view) && this.bytes <= SMALL_BYTES_MAX }
 
-  /** Runs the result function `fn` on the transaction `reading`, and records the values read, for later validation. */
+  /** Runs the result function `fn`, and tries to record the values that it read from `reading`. */
   async execute (storage: Storage, reading: Transaction, fn: (tx: Transaction) => Promise<unknown>): Promise<void> {
     try {
       const value = await fn(this.#tx)
@@ -143,8 +140,8 @@ export class RecordedRun {
   }
 
   /**
-   * Validates each run's reads in `tx`, and copies the writes of the valid runs into `tx`, in order. Returns each run's
-   * outcome, which holds only if `tx` commits.
+   * Copies the writes of `runs` into `tx`, in order. Skips a run whose claim is gone, whose reads are stale, or that
+   * writes the same key as an adopted run. The verdicts hold only if `tx` commits.
    */
   static async adopt (
     storage: Storage, tx: Transaction, runs: readonly RecordedRun[], isBatch: boolean
@@ -180,7 +177,7 @@ export class RecordedRun {
 
 /**
  * Reads from `tx` the keys and ranges that each result function has read. Returns the values for each function, or null
- * where they exceed the size limit.
+ * if its ranges hold too much.
  */
 async function observe (
   storage: Storage, tx: Transaction, reads: readonly KeyRecorder[]

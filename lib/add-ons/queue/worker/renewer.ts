@@ -8,7 +8,7 @@ interface RenewerHost {
   readonly env: Environment
   readonly claims: Claims
   readonly leaseMs: number
-  /** The condition variable on which the renewer waits for a lease. The worker signals it after each transaction. */
+  /** The worker's condition variable, on which the renewer waits for `claims.hasLease`. */
   readonly changed: Conditions
   isBusy (): boolean
   isUploading (): boolean
@@ -34,7 +34,7 @@ export class LeaseRenewer {
     this.#isIdle = this.isReleaseDue = false
   }
 
-  /** Renews until `signal` aborts or a renewal fails, then rejects. The next call renews immediately. */
+  /** Renews until `signal` aborts or a renewal fails, then rejects. The next call renews a held lease immediately. */
   async run (signal: AbortSignal): Promise<void> {
     const { env, claims, leaseMs, changed, isBusy, onRenewed, onReleaseDue } = this.#host
     for (let began = -Infinity; ;) {

@@ -21,8 +21,8 @@ const READ_SHARE = 0.05
 
 /**
  * Ends a job together with the writes of the user's function `results`, and returns whether the worker still held the
- * job. Rejects if the function fails, or `signal` aborts. After a database error, awaits `onRetry`, and retries. If
- * given, `firstTry` makes the first try in place of `claims.complete()`.
+ * job. Rejects if the function fails or stalls, its writes are refused, or `signal` aborts. After a transient database
+ * error, awaits `onRetry`, and retries. If given, `firstTry` makes the first try in place of `claims.complete()`.
  */
 export async function commitResults (
   storage: Storage, claims: Claims, ending: JobEnding, results: Results, signal: AbortSignal,

@@ -6,8 +6,8 @@
  * - apart: the batch conflicted, failed or declined the run, so the run commits separately.
  * - again: the reads are stale, so the function reruns in its own transaction.
  *
- * A batch never calls user functions, or waits for a contended key of theirs, so no job holds up another. The batch
- * must repeat each run's reads, so only small runs that seldom conflict are batched.
+ * A batch never calls user functions, or waits for a contended key of theirs, which would stall its other jobs. The
+ * batch must repeat each run's reads, so only small runs that seldom conflict are batched.
  */
 import { assert } from '../../../base/errors.ts'
 import { UNTRACED } from '../../../replicator/transactions/call.ts'
@@ -25,11 +25,11 @@ import type { Results } from '../types.ts'
 export type Offer = (run: RecordedRun) => Promise<Verdict>
 
 const GROUP_MAX = 256
-/** After a result function was too large to batch, this many small ones commit separately before batching resumes. */
+/** After a result function was unfit for batching, this many small ones run separately before batching resumes. */
 const PAUSE_AFTER_LARGE = 64
 /**
  * When failed attempts to batch outnumber successful ones by `MISSES_MAX`, batching is disabled until this many small
- * result functions have committed in separate transactions.
+ * result functions have run separately.
  */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
@@ -44,7 +44,7 @@ export class SharedResults {
   #pause = 1
   #misses = 0
 
-  /** `signal` aborts all transactions not yet submitted. */
+  /** `signal` aborts the transactions that this object starts, unless already submitted. */
   constructor (storage: Storage, claims: Claims, signal: AbortSignal) {
     this.#storage = storage
     this.#claims = claims

@@ -18,11 +18,11 @@ interface SupervisorHost {
   readonly bands: { open (band: string): void, setPaused (isPaused: boolean): void }
   report (error: unknown): void
   /**
-   * Called when the change feed restarts and finds this worker's lease stored. A restore from a backup may have brought
-   * back old claims, so the worker must check for them.
+   * Called when the change feed's snapshot contains this worker's lease. A restore from a backup may have brought back
+   * old claims, so the worker must check for them.
    */
   onOwnLease (): void
-  /** Called when another worker's crash has cost a job an attempt. */
+  /** Called for each job that loses an attempt, other than its last, when this supervisor revokes a lease. */
   onFailed (job: StoredJob): void
 }
 
@@ -49,7 +49,7 @@ const TICK_CONCURRENCY = 8
 
 /**
  * Follows the sublevel `control` for one worker. Revokes expired leases, adds scheduled jobs, and notifies the worker
- * of pauses, and of new key ranges (bands) to claim from.
+ * of pauses and new bands.
  */
 export class Supervisor {
   readonly #storage: Storage
@@ -171,8 +171,8 @@ export class Supervisor {
   }
 
   /**
-   * Returns the task that checks a new schedule's first tick against the time when the schedule was stored. Computing
-   * that time needs a correct clock, so the task waits while this worker's clock is far behind the log.
+   * Checks a new schedule's first tick against the time when the schedule was stored. Computing that time needs a
+   * correct clock, so the duty waits while this worker's clock is far behind the log.
    */
   #stopwatchDuty (key: string): Duty {
     const storage = this.#storage
@@ -217,7 +217,7 @@ export class Supervisor {
     else this.#set(key, next)
   }
 
-  /** Limits concurrent work on schedules, so that thousands due at midnight cannot starve other transactions. */
+  /** Limits concurrent work on schedules, so that thousands due at midnight do not starve other transactions. */
   #throttled (key: string, duty: Duty, run: Duty['run']): ReturnType<Duty['run']> {
     const turn = this.#ticks++ % TICK_CONCURRENCY
     const ticked = Promise.allSettled([this.#ticking[turn]])
@@ -226,7 +226,7 @@ export class Supervisor {
     return ticked
   }
 
-  /** Adds jobs for a schedule's due ticks. Checks log time too, so that a clock jump cannot consume future ticks. */
+  /** Adds jobs for a schedule's due ticks. Checks log time too, or a large clock jump would consume future ticks. */
   async #tick (key: string, next: number): ReturnType<Duty['run']> {
     const storage = this.#storage
     let until = storage.clock.now()
