@@ -196,7 +196,10 @@ export class Pipeline {
 
   #deadlineOf (write: Write): number { return deadlineBehind(write, this.#progress) }
 
-  /** Rejects overdue writes during an attempt. A sent write gets back the time in `connection.blockedMs`. */
+  /**
+   * Rejects overdue writes during an attempt. A sent write's deadline is extended by the time for which a blocked event
+   * loop has held up uploads since the attempt began.
+   */
   #watch (connection: Connection, blockedMsBefore: number): void {
     const { env, connector } = this.#session
     const first = this.#batch[0] ?? this.#queue[0]

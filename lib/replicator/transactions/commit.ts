@@ -72,8 +72,8 @@ function toEntries (
 }
 
 /**
- * Whether the attempt called a write on an observer, whose snapshot may be outdated. The coordinator must then validate
- * its reads, even if it wrote nothing.
+ * Whether the attempt called a write that depends on reads, on an observer, whose snapshot may be outdated. The
+ * coordinator must then validate its reads, even if it wrote nothing.
  */
 function isStaleWrite ({ isObserver }: TransactionsHost, { view, call }: TransactionRun): boolean {
   const isWrite = view.isWrite || view.isEnsuring
