@@ -100,7 +100,7 @@ export async function moveToEarlier (draft: QueueDraft, id: string): Promise<Dea
   return death
 }
 
-/** Finds the dead letter with this cursor, or the latest with this job id. `deleteLatest()` hides the earlier ones. */
+/** Finds a dead letter by cursor, or a job id's latest. A search by id skips those left by `deleteLatest()`. */
 export async function findDeath (draft: QueueDraft, idOrCursor: string): Promise<DeadLetter | undefined> {
   const { storage } = draft
   if (!isCursor(idOrCursor)) {

@@ -95,8 +95,8 @@ export class EndingRules {
   }
 
   /**
-   * Moves a running job to its next state. For a requeued job, resolves like `requeue()`: usually with the new key,
-   * without the sublevel prefix. Returns no promise if nothing needs to be read, which speeds up the common case.
+   * Moves a running job to its next state. Resolves with a requeued job's new place, if `requeue()` gives one. For
+   * speed, returns no promise if nothing needs to be read.
    */
   write (draft: QueueDraft, { key, to, job, delayMs }: JobEnding): Promise<string | void> | undefined {
     draft.del(key)

@@ -3,7 +3,6 @@
  *
  * - A *job key* (`place`) is a job's key within its sublevel.
  * - A *band* is a key range from which workers claim jobs, sorted by *due key*: the due time and a unique suffix.
- * - A *suspect* is a job whose workers crashed repeatedly.
  * - A *dying* job has failed for good. It is claimed only to run `onDead`, if any, and to become a dead letter.
  */
 import { isPlain, parseObject } from './storage.ts'
@@ -40,7 +39,7 @@ type Fields = DeadJob & Bookkeeping
 export type JobChange = { readonly [Name in Exclude<keyof Fields, 'id' | 'attempts'>]?: Fields[Name] | undefined }
 export type StoredJob = JobChange & Pick<DeadJob, 'id' | 'attempts'>
 
-/** The name of the default band, the sublevel `due`. Workers of 0.6.0 claim only from it. */
+/** The name of the default band, the sublevel `due`. */
 export const PLAIN = ''
 /** After this many crashes in a row, a job is a *suspect*. After one more, it runs as its worker's only job. */
 export const SUSPECT_CRASHES = 2
@@ -58,7 +57,7 @@ const DYING_MARK = '~dying'
  */
 export type SuspectClass = 'apart' | 'alone'
 
-/** Parses a job. An invalid value becomes a job without attempts left, so it dies and blocks nothing. */
+/** Parses a job. An invalid value becomes a job without attempts left, so it dies instead of blocking its band. */
 export function parseJob (key: string, text: string): StoredJob {
   const job = parseObject(text)
   if (typeof job?.id === 'string' && Number.isSafeInteger(job.attempts)) return job as StoredJob
@@ -115,8 +114,9 @@ export function refunded (job: StoredJob): StoredJob {
 }
 
 /**
- * Chooses the band in which a job waits to be claimed. Workers of version 0.6.0 read only `PLAIN`, so every job that
- * uses only features of 0.6.0 goes there, even after crashes.
+ * Chooses a job's band. A job with a priority, a group, `replace` or a failed `onDead` gets its priority's band. If
+ * such a job, or one with `excused` attempts, is a suspect, it gets the band of its `SuspectClass`. All other jobs get
+ * `PLAIN`, the only band that workers of version 0.6.0 read.
  */
 export function bandOf (job: JobChange): string {
   const { priority = 0, group, replace, excused = 0, onDeadFailures = 0 } = job

@@ -123,7 +123,7 @@ export async function checkStart (storage: Storage, name: string, now: () => num
 
 /**
  * Adds jobs for as many ticks up to `until` as fit into one transaction, which also advances the schedule. Resolves
- * with the stored schedule.
+ * with the schedule's JSON.
  */
 export async function addTicks (
   storage: Storage, name: string, until: number, now: () => number
@@ -152,7 +152,10 @@ export async function addTicks (
   }))
 }
 
-/** Moves a schedule's next tick back if it skips ticks after `logTime`. Resolves with the stored schedule. */
+/**
+ * Corrects a schedule whose `next` is too late according to `skipsTicks()`, as a fast clock can cause. The new `next`
+ * is the first tick after both `logTime` and `last`. Resolves with the schedule's JSON.
+ */
 export async function rewind (storage: Storage, key: string, logTime: number): Promise<string | undefined> {
   return await storage.transaction(tx => QueueDraft.apply(storage, tx, async draft => {
     const text = await draft.get(key)

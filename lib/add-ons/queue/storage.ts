@@ -269,7 +269,7 @@ export class Storage {
     return keys.length === 0 ? [] : await tx.getMany<string, string>(keys, { db: this.handle.db, ...TEXT })
   }
 
-  /** Reads the values of `keys` in order, up to `READ_BYTES`. The result may therefore be shorter than `keys`. */
+  /** Reads the values of `keys` in order, and stops once they reach `READ_BYTES`. */
   getFirst (tx: Transaction, keys: readonly string[]): Promise<Array<string | undefined>> {
     const { db } = this.handle
     return this.#jobReader.read(keys, (some, options) => tx.getMany<string, Uint8Array>(some, { db, ...options }))
@@ -283,7 +283,7 @@ export class Storage {
     return await tx.iterator<string, string>({ db: this.handle.db, ...range, ...TEXT }).all()
   }
 
-  /** The first entries of a range, within `READ_BYTES`. */
+  /** Reads a range's entries until they reach `READ_BYTES`. */
   firstEntries (tx: Transaction, range: Range): Promise<BoundedEntries> {
     return readEntries(tx.iterator<string, string>({ db: this.handle.db, ...range, ...TEXT, ...IN_PIECES }))
   }

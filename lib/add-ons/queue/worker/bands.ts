@@ -14,7 +14,6 @@ export interface Choice {
   readonly lock?: SuspectLock | undefined
 }
 
-/** A worker's capacity for crash suspects. */
 export interface SuspectCapacity {
   /** The mode in which the worker can now take the suspect lock: exclusive if possible. */
   readonly lock: SuspectLock

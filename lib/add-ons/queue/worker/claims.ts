@@ -45,7 +45,6 @@ export interface BatchResult {
   waitMs: number
 }
 
-/** Supplies the status stored in a worker's lease. */
 export interface LeaseSource {
   notes (): LeaseNotes
   /** Whether colocated workers may be running jobs. When the answer changes, the next claim updates the lease. */
@@ -59,7 +58,7 @@ interface Admitted {
   readonly empty: readonly string[]
 }
 
-/** How many jobs a worker requests before it knows their size. */
+/** The most jobs claimed per transaction until their size is known. */
 const FIRST_CLAIMS = 16
 /** How long to wait after a claim finds the queue paused. Bridges the time until the feed reports the pause. */
 const PAUSED_MS = 100
@@ -127,8 +126,8 @@ export class Claims {
   /**
    * In one transaction, commits the buffered writes of result functions (`runs`), writes `endings`, and tries to claim
    * the jobs at `places`, in that order. `slots` is how many claimed jobs can start immediately if all runs commit.
-   * Claiming a crash suspect requires `lock`. A transaction with `runs` rejects with LEVEL_CONFLICT on a contended key,
-   * because waiting for the key would stall all the worker's jobs.
+   * Pass `lock` if `places` includes suspects. With `runs`, rejects with LEVEL_CONFLICT on a contended key, because
+   * waiting would stall all the worker's jobs.
    */
   endAndClaim (
     runs: readonly RecordedRun[], endings: readonly JobEnding[], places: readonly string[], slots: number,

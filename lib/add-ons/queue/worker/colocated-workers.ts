@@ -100,7 +100,7 @@ export class ColocatedWorkers {
   }
 
   /**
-   * Pauses the other workers' claims, or (with undefined) ends this worker's pause. While `mustYield()` is true, pass
+   * Pauses the other workers' claims; undefined ends a pause that this worker began. While `mustYield()` is true, pass
    * only undefined.
    */
   setClaimStop (kind: ClaimStop | undefined): void {

@@ -27,7 +27,7 @@ const REFUSED_MS = 60_000
  * Suggests which keys of a band a worker should claim, so that workers rarely collide. Claims verify these hints. See
  * `spec/queues.md`, "Finding jobs".
  *
- * - Following: while few jobs are due, a feed mirrors the queue's head. A worker that loses a race briefly backs off.
+ * - Following: while few jobs are due, a feed mirrors the band's head. A worker that loses a race briefly backs off.
  * - Reserving: under a backlog, workers reserve key ranges by advancing a shared cursor.
  *
  * With a rate limit, workers never reserve: the jobs of a range could take arbitrarily long to start, and all claims

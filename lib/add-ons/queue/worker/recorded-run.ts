@@ -51,7 +51,7 @@ class KeyRecorder extends ReadTracker {
   }
 }
 
-/** Whether a result function is small enough to batch: it has read no range, and touched little data. */
+/** Whether a result function may be small enough to batch: it read few keys and no range, and wrote little. */
 export function isSmall ({ reads, bytes }: TransactionView): boolean {
   return reads.size === reads.hashes.size && reads.size <= SMALL_KEYS_MAX && bytes <= SMALL_BYTES_MAX
 }
@@ -83,8 +83,8 @@ export class RecordedRun {
   get isRecorded (): boolean { return this.#observed !== null }
 
   /**
-   * Whether the result function tried to write. A conditional write or an add-on's write counts even if it changed
-   * nothing.
+   * Whether the result function called a write that depends on reads, such as an increment, even if it changed nothing.
+   * A plain `put()` does not count.
    */
   get isWrite (): boolean { return this.#view.isWrite || this.#view.isEnsuring }
 

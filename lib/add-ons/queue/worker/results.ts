@@ -14,7 +14,7 @@ interface FunctionRun {
   ownError?: unknown
 }
 
-/** The attempt fails after this many consecutive failed transactions that the user's function probably caused. */
+/** `commitResults()` rejects once the user's function has stalled or thrown LEVEL_QUEUE_FULL this often in a row. */
 const STRIKES_MAX = 3
 /** The database counts as responsive if a read takes less than this share of the write timeout. */
 const READ_SHARE = 0.05

@@ -25,8 +25,8 @@ interface Member {
 const WAIT_MS = 10
 
 /**
- * Runs several jobs' result functions concurrently in one read-only transaction, isolated from each other's writes. A
- * slow function may use the whole timeout; finished runs proceed without it.
+ * Runs several jobs' result functions concurrently in one read-only transaction, isolated from each other's writes.
+ * Finished functions wait only briefly for slow ones, which may use the transaction's whole timeout.
  */
 export class RunGroup {
   readonly #storage: Storage

@@ -28,8 +28,8 @@ const GROUP_MAX = 256
 /** After a result function was unfit for batching, this many small ones run separately before batching resumes. */
 const PAUSE_AFTER_LARGE = 64
 /**
- * When failed attempts to batch outnumber successful ones by `MISSES_MAX`, batching is disabled until this many small
- * result functions have run separately.
+ * Once recent failures to batch outnumber recent successes by `MISSES_MAX`, this many small result functions run
+ * separately before batching resumes.
  */
 const PAUSE_AFTER_MISSES = 256
 const MISSES_MAX = 8
