@@ -28,7 +28,7 @@ interface Outlived {
    * has succeeded since they died.
    */
   readonly suffix: string
-  /** Whether the id has died again since its last success. */
+  /** Set if a job with this id has died since `suffix` was stored, so that the next success must advance `suffix`. */
   readonly hasDiedSince?: boolean
 }
 

@@ -26,7 +26,8 @@ const WAIT_MS = 10
 
 /**
  * Runs several jobs' result functions concurrently in one read-only transaction, isolated from each other's writes.
- * Finished functions wait only briefly for slow ones, which may use the transaction's whole timeout.
+ * `add()` resolves once all have finished, so that they can commit together. After about `WAIT_MS`, it resolves for
+ * those that have finished, while the slow ones keep running, up to the transaction's timeout.
  */
 export class RunGroup {
   readonly #storage: Storage
