@@ -1,3 +1,5 @@
+import { assert } from './errors.ts'
+
 /** The result with which `together()` asks to run a call alone. */
 export const ALONE = Symbol('alone')
 
@@ -64,8 +66,10 @@ export function joined<Key> (lists: ReadonlyArray<readonly Key[]>): Key[] {
 /** Cuts the values of a joined read into those of each call. */
 export function splitLike<Value> (lists: ReadonlyArray<readonly unknown[]>, values: readonly Value[]): Value[][] {
   let end = 0
-  return lists.map(({ length }) => {
+  const parts = lists.map(({ length }) => {
     end += length
     return values.slice(end - length, end)
   })
+  assert(end === values.length, 'a joined read has one value for each key')
+  return parts
 }

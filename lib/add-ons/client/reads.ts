@@ -1,5 +1,5 @@
 import { Batcher } from '../../base/batcher.ts'
-import { codes } from '../../base/errors.ts'
+import { assert, codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { encodeExpiry, isExpiryKey, userKeyOf } from '../../store/layout.ts'
 import { CALL_KEYS_MAX, LOOKUP_ENTRIES_MAX, LOOKUP_TEXT_BYTES, STEP_KEYS } from '../../wire/client-messages.ts'
@@ -58,8 +58,10 @@ export class RemoteReads {
 
   /** `inOneCall`: up to `CALL_KEYS_MAX` keys are not split, so large values may cause LEVEL_TOO_LARGE. */
   getMany (keys: readonly Uint8Array[], held: HeldState | null, inOneCall = false): Promise<readonly Value[]> {
+    const areRecords = keys.some(isExpiryKey)
+    assert(!areRecords || keys.every(isExpiryKey), 'a read has either values or expiry records')
     // Transactions read TTLs from expiry records. A node does not expose those, so rebuild them from deadlines.
-    if (keys[0] !== undefined && isExpiryKey(keys[0])) return this.#expiryRecords(keys.map(userKeyOf), held)
+    if (areRecords) return this.#expiryRecords(keys.map(userKeyOf), held)
     const get = (keys: readonly Uint8Array[], held: HeldState | null): Promise<readonly Value[]> =>
       readState(this.#session, held, (connection, state, deadline) => connection.call('get', { state, keys }, deadline))
     return inOneCall && keys.length <= CALL_KEYS_MAX ? get(keys, held) : this.#read(keys, held, get)
