@@ -43,10 +43,10 @@ export class Child<M> {
   }
 
   /** Starts one of `processes/`. Resolves when it can be called. */
-  static async start<M> (program: string, config: object): Promise<Child<M>> {
+  static async start<M> (program: string, config: object, flags: readonly string[] = []): Promise<Child<M>> {
     const child = new Child<M>(fork(fileURLToPath(new URL(`${program}.js`, programs)), [JSON.stringify(config)], {
       // Nothing of the parent's: its loader for TypeScript would cost time and memory in what is measured.
-      execArgv: ['--expose-gc'],
+      execArgv: ['--expose-gc', ...flags],
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc']
     }))

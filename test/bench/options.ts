@@ -9,6 +9,7 @@ const presets = {
   rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenario stores' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
   costMs: { full: 600, quick: 200, about: 'for which one round of the scenarios costs and adapters is measured' },
+  countedRequests: { full: 300, quick: 150, about: 'in one round of the scenario counts' },
   checkoutRounds: { full: 5, quick: 3, about: 'of each contender in each row of the scenarios checkout and embedded' },
   checkoutMs: { full: 500, quick: 300, about: 'for which one of them is measured' },
   warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two; the warm-up of each row is in proportion' },
@@ -87,7 +88,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 
@@ -105,7 +106,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
   --report FILE             measures nothing: shows what is in FILE, and draws the chart
   --help
 
-For the scenario compare; the last two also choose the commits of client-sizes, costs, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
+For the scenario compare; the last two also choose the commits of client-sizes, costs, counts, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
 
   --rows A,B                these rows
   --with A,B                these contenders beside this tree; default etcd,redis,redis-grouped,bare; "--with tree" for none
@@ -126,7 +127,7 @@ export function parseOptions (args: string[]): BenchOptions {
   const hasLineup = (rows ?? others ?? against) !== null
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
   const parts = list('parts')
-  const takesCommits = ['client-sizes', 'costs', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
+  const takesCommits = ['client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
   if (hasLineup && !scenarios.includes('compare') && !(rows === null && takesCommits)) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     runs: number('runs', quick || withRounds.includes(scenarios.join()) ? 1 : runsDefault),

@@ -11,6 +11,7 @@ import { clientSizes } from './scenarios/client-sizes.ts'
 import { collection } from './scenarios/collection.ts'
 import { compare } from './scenarios/compare.ts'
 import { costs } from './scenarios/costs.ts'
+import { counts } from './scenarios/counts.ts'
 import { embedded } from './scenarios/embedded.ts'
 import { exchange, exchangeMemory } from './scenarios/exchange.ts'
 import { expiry } from './scenarios/expiry.ts'
@@ -36,4 +37,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

@@ -1,6 +1,6 @@
 /** Warms up the shops of the scenarios `checkout` and `embedded`, and measures their rates in alternating rounds. */
 import { Child } from '../child.ts'
-import { untilQuiet } from '../compare/cpu.ts'
+import { cpuMs, hasCpuTimes, untilQuiet } from '../compare/cpu.ts'
 import { orderOf } from '../compare/rounds.ts'
 import { sum } from '../measure-load.ts'
 import type { Rate } from '../processes/remote.ts'
@@ -21,6 +21,8 @@ interface Contender {
   /** Of all processes together. */
   connections: number
   rates: number[]
+  /** The CPU time of its Node.js processes for one request, in each round. */
+  cpuUs: number[]
   /** A demoted member makes writes look cheaper than they are. */
   demotedRounds: number
 }
@@ -32,6 +34,8 @@ const warmUpCallers = 12
 
 export const peerColumns: readonly Column[] = [
   { key: 'spreadPercent', title: 'spread %', digits: 0 },
+  { key: 'cpuUs', title: 'CPU µs', digits: 0 },
+  { key: 'cpuRatio', title: 'CPU: tree / this', digits: 2, range: true },
   { key: 'postgres', title: 'PostgreSQL', digits: 0 },
   { key: 'postgresRatio', title: 'x PostgreSQL', digits: 2, range: true },
   { key: 'pipelined', title: 'pipelined', digits: 0 },
@@ -72,7 +76,7 @@ async function warmUp ({ settings, note }: Bench, rows: readonly RateRow[], syst
 async function measureRow ({ settings, note }: Bench, row: RateRow, systems: System[], callers: Callers): Promise<Row[]> {
   note(row.title)
   const contenders = systems.flatMap(system => styles.flatMap(style =>
-    (isOurs(system) ? [row.processes] : row.poolSizes).map((connections): Contender => ({ system, style, connections, rates: [], demotedRounds: 0 }))))
+    (isOurs(system) ? [row.processes] : row.poolSizes).map((connections): Contender => ({ system, style, connections, rates: [], cpuUs: [], demotedRounds: 0 }))))
   const driveOf = ({ system, style, connections }: Contender): Drive => ({
     system,
     clients: system.clients.slice(0, row.processes),
@@ -82,10 +86,16 @@ async function measureRow ({ settings, note }: Bench, row: RateRow, systems: Sys
   // These requests open the connections, and warm up what only this row runs. A lone caller takes far longer for each.
   const count = Math.ceil(settings.warmUpRequests / (row.callers === 1 ? 20 : 6))
   for (const contender of contenders) await drive(driveOf(contender), 'run', count)
+  await untilQuiet(systems.flatMap(pidsOf))
   for (let round = 0; round < settings.checkoutRounds; round++) {
     for (const contender of orderOf(contenders, round)) {
+      const usedMs = (): number => hasCpuTimes ? sum(pidsOf(contender.system).map(cpuMs)) : 0
+      const before = usedMs()
+      const { calls, perSecond } = await drive(driveOf(contender), 'rate', settings.checkoutMs)
+      // The CPU time includes what the round has deferred, such as a compaction.
       await untilQuiet(systems.flatMap(pidsOf))
-      contender.rates.push(await drive(driveOf(contender), 'rate', settings.checkoutMs))
+      contender.rates.push(perSecond)
+      contender.cpuUs.push((usedMs() - before) * 1000 / calls)
       if (!await areAllLive(contender.system)) contender.demotedRounds++
     }
   }
@@ -104,8 +114,8 @@ interface Drive {
   callers?: Callers
 }
 
-/** Makes requests for `amount` milliseconds (`rate`), or `amount` requests (`run`). Resolves with the requests a second. */
-async function drive ({ system, clients, load, callers }: Drive, method: 'rate' | 'run', amount: number): Promise<number> {
+/** Makes requests for `amount` milliseconds (`rate`), or `amount` requests (`run`). */
+async function drive ({ system, clients, load, callers }: Drive, method: 'rate' | 'run', amount: number): Promise<Rate> {
   const share = method === 'run' ? Math.ceil(amount / clients.length) : amount
   const rates: Rate[] = callers === undefined
     ? await Promise.all(clients.map(client => client.call(method, { ...load, callers: load.callers / clients.length }, share)))
@@ -113,11 +123,11 @@ async function drive ({ system, clients, load, callers }: Drive, method: 'rate' 
   const requests = sum(rates.map(({ calls }) => calls))
   if (load.request === 'checkout') system.checkouts += requests
   // The round lasts until the slowest process has finished. A sum of rates would hide a process that the others have starved.
-  return requests / Math.max(...rates.map(({ calls, perSecond }) => calls / perSecond))
+  return { calls: requests, perSecond: requests / Math.max(...rates.map(({ calls, perSecond }) => calls / perSecond)) }
 }
 
 /** This tree is the first system in `all`. */
-function compareRates ({ system, style, rates, demotedRounds }: Contender, all: Contender[]): Row['values'] {
+function compareRates ({ system, style, rates, cpuUs, demotedRounds }: Contender, all: Contender[]): Row['values'] {
   const values: Row['values'] = { perSecond: median(rates), spreadPercent: spreadOf(rates), ...demotedRounds > 0 && { demotedRounds } }
   const peers = all.filter(each => !isOurs(each.system)).sort((a, b) => median(b.rates) - median(a.rates))
   for (const [key, peerStyle] of [['postgres', 'sequential'], ['pipelined', 'concurrent']] as const) {
@@ -127,6 +137,9 @@ function compareRates ({ system, style, rates, demotedRounds }: Contender, all: 
     values[`${key}Ratio`] = medianRatio(rates, fastest.rates)
     values[`${key}Connections`] = fastest.connections
   }
-  if (system.commit !== undefined) values.gain = medianRatio(all.find(each => each.style === style)!.rates, rates)
+  const tree = all.find(each => each.style === style)!
+  if (system.commit !== undefined) values.gain = medianRatio(tree.rates, rates)
+  if (hasCpuTimes) values.cpuUs = median(cpuUs)
+  if (hasCpuTimes && system.commit !== undefined) values.cpuRatio = medianRatio(tree.cpuUs, cpuUs)
   return values
 }

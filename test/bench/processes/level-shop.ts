@@ -10,7 +10,7 @@ import { reviewsPerPage } from './shop-pages.ts'
 import type { Order, Product, Shop, ShopContents } from './shop.ts'
 import { runCalls } from './shop.ts'
 
-type ShopOwner = Table.TableOwner & Queue.QueueOwner
+export type ShopOwner = Table.TableOwner & Queue.QueueOwner
 
 export interface MemberConfig {
   system: 'member'
