@@ -2,6 +2,7 @@
  * The monitor's data page: from the built package, from source, and from a bundled server. Only the first test runs in
  * Firefox and WebKit, too.
  */
+import { once } from 'node:events'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -11,11 +12,12 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { z } from 'zod'
 import { adminLimits } from '../../lib/add-ons/http-api/protocol.ts'
+import { runActive } from '../../lib/add-ons/lock/index.ts'
 import { monitor } from '../../lib/add-ons/monitor/index.ts'
 import { queue } from '../../lib/add-ons/queue/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { Prompt } from '../cluster/run-prompt.ts'
-import { serve, startNode, TOKEN } from '../support/admin.ts'
+import { fill, serve, startNode, TOKEN } from '../support/admin.ts'
 import { builtPackage } from '../support/built-package.ts'
 import { defer, errorCode, eventually, tempDirectory } from '../support/toolkit.ts'
 import { engine, startEngine } from './engines.ts'
@@ -161,7 +163,7 @@ inChromium('odd data, mistakes, conflicts and a read-only token, behind a proxy 
   })
   const { page, field, shows, press, follow, confirm, enter, download } = await newPage(t)
   await page.goto(`http://${host}/ops/db`)
-  await follow('Tables and queues')
+  await follow('Browse data')
   await enter('Token', 'wrong')
   await shows('does not accept the token')
   await enter('Token', ` ${TOKEN} `)
@@ -437,5 +439,71 @@ inChromium('a bundled server has the same page, and a monitor without tokens has
 
   const plain = await serve(t, monitor(replicator))
   t.equal((await fetch(`http://${plain}/admin/`, asBrowser)).status, 404)
-  t.doesNotMatch(await (await fetch(`http://${plain}/`)).text(), /Tables and queues/)
+  t.doesNotMatch(await (await fetch(`http://${plain}/`)).text(), /Browse data/)
+})
+
+inChromium('plain keys and locks: pages, bytes, large values, and the rights of a token', async (t) => {
+  const { db, replicator } = await startNode(t)
+  await fill(db, 'doc/', 70, '{"title":"<b>Jörg</b>"}')
+  await fill(db, 'large/', 10, 'x'.repeat(1_500_000))
+  await db.sublevel('tenant').put('own', 'visible')
+  await db.put(Buffer.of(0xff, 0, 0x5c), Buffer.of(0x41, 0x80, 0), { keyEncoding: 'buffer', valueEncoding: 'buffer' })
+  const stop = new AbortController()
+  const running = runActive(replicator, 'broker', signal => once(signal, 'abort'), { signal: stop.signal }).catch(() => {})
+  defer(t, () => { stop.abort(); return running })
+  const tenant = 'the-token-of-one-tenant'
+  const host = await serve(t, monitor(replicator, { adminToken: TOKEN, dataTokens: [{ token: tenant, sublevel: 'tenant', readOnly: true }] }))
+  const { page, shows, press, follow, enter } = await newPage(t)
+  const keys = () => page.locator('td > a').allTextContents()
+  await page.goto(`http://${host}/admin/`)
+  await enter('Token', TOKEN)
+  await shows('!tenant!own')
+  await shows('<b>Jörg</b>')
+  await fitsScreens(t, page, 'keys')
+  await enter('Prefix', 'doc/')
+  await shows('doc/00049')
+  await follow('Next page')
+  await shows('20 keys on this page')
+  t.equal(await page.getByText('Next page').count(), 0)
+
+  await enter('Prefix', 'large/')
+  await shows('large/00000')
+  const { length } = await keys()
+  t.ok(length <= 3, `bytes end the page, after ${length} of 10 keys`)
+  await follow('Next page')
+  await follow(`large/0000${length}`)
+  await shows('Showing the first 65,536 bytes')
+
+  await follow('Keys')
+  await enter('Prefix', '\\q')
+  await page.getByRole('alert').getByText('Write a byte like').waitFor()
+  await enter('Prefix', '\\xFF')
+  await follow('\\xff\\x00\\\\')
+  await shows('41 80 00')
+  await fitsScreens(t, page, 'value')
+  await follow('Text')
+  await shows('A\\x80\\x00')
+  await follow('Locks')
+  await shows('broker')
+  t.deepEqual(await page.locator('td').allTextContents(), ['broker', 'a', '0'])
+
+  await press('Sign out')
+  await enter('Token', tenant)
+  await shows('This cannot be shown')
+  await follow('Keys')
+  await shows('visible')
+  t.deepEqual([await keys(), await page.locator('nav a').allTextContents()], [['own'], ['Keys']])
+  await page.goto(`http://${host}/admin/#keys&key=doc/00000`)
+  await shows('This key does not exist')
+})
+
+inChromium('plain keys of an eventual node, which has no tables or queues', async (t) => {
+  const { db, node } = await startNode(t, { consistency: 'eventual', minConsensus: 0 })
+  await db.put('color', 'red')
+  const { page, shows, follow, enter } = await newPage(t)
+  await page.goto(`http://${node}/admin/`)
+  await enter('Token', TOKEN)
+  await follow('color')
+  await shows('3 bytes')
+  t.equal(await page.locator('pre').textContent(), 'red')
 })

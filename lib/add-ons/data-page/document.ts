@@ -3,8 +3,8 @@ import { colors, policyOf } from '../monitor/page.ts'
 import { loadAssets } from './assets.ts'
 
 /**
- * Builds the data page, a browser UI for tables and queues. It is the same for all users: its script, which `assets.ts`
- * bundles from `client/`, asks for a token and calls the admin routes.
+ * Builds the data page, a browser UI for keys, tables and queues. It is the same for all users: its script, which
+ * `assets.ts` bundles from `client/`, asks for a token and calls the admin routes.
  */
 export async function dataPage (): Promise<{ type: string, body: string, policy: string }> {
   const assets = await loadAssets()

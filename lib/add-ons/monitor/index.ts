@@ -9,6 +9,7 @@ import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { mergedWritesOf } from '../serve/stats.ts'
 import type { DataToken, DataTokens } from '../http-api/data-tokens.ts'
 import { adminOf } from '../http-api/index.ts'
+import { ActiveLockReader } from './active-locks.ts'
 import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
 import { OtherMonitors, readOthers } from './others.ts'
@@ -137,9 +138,13 @@ export function monitor (
       await Promise.all([describeSelf(replicator, history, archive), asked, queuesOf(replicator)])
     return report(replicator, own, history, answers, queues)
   }
+  const activeLocks = new ActiveLockReader(replicator)
   let digest: Promise<ReplicaDigest> | null = null
   const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({
-    '/': async () => ({ type: 'text/html; charset=utf-8', body: page(await status(), admin !== null) }),
+    '/': async () => {
+      const [cluster, active] = await Promise.all([status(), activeLocks.read()])
+      return { type: 'text/html; charset=utf-8', body: page(cluster, admin !== null, active) }
+    },
     '/status.json': async () => json(await status()),
     // Requested by other monitors.
     '/node.json': async () => {

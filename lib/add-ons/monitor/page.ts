@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto'
 import { describeAbsence } from './absence.ts'
+import type { ActiveLock, ActiveLocks } from './active-locks.ts'
+import { noActiveLocks } from './active-locks.ts'
 import { latencyChart, rateChart } from './chart.ts'
 import type { ExchangeReport } from './exchange-report.ts'
 import type { OwnLink } from './exchanges.ts'
@@ -48,6 +50,7 @@ dl { display: grid; grid-template-columns: auto 1fr; gap: 0 1rem; margin-top: .4
 dt { color: var(--soft) }
 dd { text-align: right; font-variant-numeric: tabular-nums }
 .link { font-size: .85rem; margin-top: .4rem; padding-top: .4rem; border-top: 1px solid var(--line) }
+.note { font-size: .85rem; margin-top: .4rem }
 header p { overflow-wrap: anywhere }
 progress { width: 100%; accent-color: var(--fair) }
 .charts { grid-template-columns: repeat(auto-fit, minmax(min(100%, 24rem), 1fr)) }
@@ -116,7 +119,7 @@ export const policy = policyOf(style, script)
 
 const signs: Record<Health, string> = { good: '●', fair: '▲', bad: '■' }
 
-export function page (status: Status, hasDataPage = false): string {
+export function page (status: Status, hasDataPage = false, active = noActiveLocks): string {
   const { at, name, summary, blockedSince, remarks, nodes, exchanges, history, events } = status
   const { observerLags = [], queues = [] } = status
   const latest = events.slice(-EVENTS_MAX).reverse()
@@ -128,7 +131,7 @@ export function page (status: Status, hasDataPage = false): string {
 <title>${signs[worstOf([summary, ...remarks])]} ${name}: ${summary.text}</title>
 <style>${new Html(style)}</style>
 <p id="lost" role="alert" hidden>This node does not answer any more. This is its last known state.</p>
-${hasDataPage ? html`<a id="data" href="admin/">Tables and queues</a>` : null}<main>
+${hasDataPage ? html`<a id="data" href="admin/">Browse data</a>` : null}<main>
 <header>${headline(summary)}
 <p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>
 ${remarks.map(one => html`<p>${remark(one)}</p>`)}
@@ -136,6 +139,7 @@ ${remarks.map(one => html`<p>${remark(one)}</p>`)}
 <section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>
 ${observerLags.length === 0 ? null : html`<p>${describeObservers(observerLags, 'connected observer')}</p>`}
 </section>
+${activeSection(active, status)}
 ${exchanges.length === 0
   ? null
   : html`<section><h2>Exchanges</h2><div class="cards">${exchanges.map(exchangeCard)}</div></section>`}
@@ -200,6 +204,25 @@ function facts (self: Self): Html[] {
     fact('last scrub', describeLastScrub(self.scrub)),
     fact('version', version)
   ]
+}
+
+function activeSection ({ locks, warning }: ActiveLocks, status: Status): Html | null {
+  if (locks.length === 0 && warning === '') return null
+  return html`<section><h2>Active processes</h2>
+<p>${warning === '' ? null : remark({ health: 'fair', text: warning })}</p>
+<div class="cards">${locks.map(lock => activeCard(lock, status))}</div>
+<p class="note soft">Each card is one lock of runActive(). To see the locks' names, use the admin token with
+quorum-level locks or the data page.</p></section>`
+}
+
+function activeCard ({ holder, standbys }: ActiveLock, status: Status): Html {
+  const known = [...status.nodes, ...status.observerLags ?? [], status].find(({ id }) => id === holder)
+  const name = holder === null ? 'a client' : known?.name ?? holder.slice(0, 8)
+  const unwell = status.nodes.find(({ id, health }) => id === holder && health !== 'good')
+  return html`<article data-active="${name}"><h3>${name} <span class="tag">active</span></h3>
+<p>${unwell === undefined ? null : remark({ health: unwell.health, text: unwell.state })}</p>
+<p class="${standbys === 0 ? 'fair' : 'soft'}">${standbys === 0 ? 'no standby' : counted(standbys, 'standby')}</p>
+</article>`
 }
 
 function exchangeCard (exchange: ExchangeReport): Html {

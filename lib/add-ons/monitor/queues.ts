@@ -12,6 +12,7 @@ import { counted, duration } from './format.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
 import type { Watched } from './self.ts'
+import { within } from './within.ts'
 
 export interface QueueReport extends Counts {
   readonly name: string
@@ -110,12 +111,6 @@ class JobCounter {
     this.#last = { counts, at, reuseMs: isReused ? Math.min(REUSE_MS_MAX, 9 * (at - began)) : 0 }
     return counts
   }
-}
-
-async function within<Result> (ms: number, promise: Promise<Result>): Promise<Result | null> {
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<null>(resolve => { timer = setTimeout(resolve, ms, null) })
-  return await Promise.race([promise, late]).finally(() => { clearTimeout(timer) })
 }
 
 /** Returns only advisories: queue problems concern the application, not the cluster's health. */

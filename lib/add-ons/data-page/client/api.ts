@@ -1,6 +1,6 @@
 /** Calls the admin routes of spec/admin.md. Their URLs are relative, so any path prefix works. */
-import { parseExact } from '../../http-api/json-numbers.ts'
 import type { DescribedField, IndexReport, Warning } from '../../http-api/protocol.ts'
+import { readLines } from './read-lines.ts'
 
 export type Row = Record<string, unknown>
 
@@ -68,10 +68,11 @@ export function setToken (given: string): void {
   tabStorage()?.setItem(STORAGE_KEY, given)
 }
 
+/** A reply that exceeds `bytesMax` is cancelled after a whole line, and its `end` is `{ isCut: true }`. */
 export async function call<Line, End = unknown> (
-  route: string, body = {}, signal?: AbortSignal
+  route: string, body = {}, signal?: AbortSignal, bytesMax = Infinity
 ): Promise<{ lines: Line[], end: End }> {
-  const lines = await post(route, body, signal).catch((cause: Error) => {
+  const lines = await post(route, body, bytesMax, signal).catch((cause: Error) => {
     throw new Error(`The node did not answer (${cause.message})`)
   })
   const { end, error } = lines.pop()
@@ -79,7 +80,7 @@ export async function call<Line, End = unknown> (
   return { lines, end }
 }
 
-async function post (route: string, body: object, signal?: AbortSignal): Promise<any[]> {
+async function post (route: string, body: object, bytesMax: number, signal?: AbortSignal): Promise<any[]> {
   const type = 'application/x-ndjson'
   // A relative URL would inherit a proxy's login, which fetch() refuses.
   const response = await fetch(location.origin + location.pathname + route, {
@@ -91,9 +92,7 @@ async function post (route: string, body: object, signal?: AbortSignal): Promise
     signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...signal === undefined ? [] : [signal]])
   })
   if (response.headers.get('content-type')?.startsWith(type) !== true) throw new Error(`HTTP ${response.status}`)
-  const lines: any[] = (await response.text()).split('\n').filter(line => line !== '').map(line => parseExact(line))
-  if ((lines.at(-1)?.end ?? lines.at(-1)?.error) === undefined) throw new Error('the reply was cut')
-  return lines
+  return await readLines(response.body!, bytesMax)
 }
 
 /** Runs the operations in one transaction, which takes effect once even if the browser repeats the request. */

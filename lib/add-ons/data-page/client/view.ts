@@ -6,7 +6,7 @@ import type { Content } from './dom.ts'
 import { box, element, note } from './dom.ts'
 
 export const PAGE_SIZE = 50
-const CELL_CHARS = 200
+export const CELL_CHARS = 200
 /** A cell with more characters may end in an ellipsis. */
 const NARROW_CELL_CHARS = 12
 

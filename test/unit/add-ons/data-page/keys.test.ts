@@ -1,0 +1,34 @@
+import { isUtf8 } from 'node:buffer'
+import test from 'tape'
+import { escapeBytes, parseBytes } from '../../../../lib/add-ons/data-page/client/byte-text.ts'
+import { readLines } from '../../../../lib/add-ons/data-page/client/read-lines.ts'
+
+const timeout = 20_000
+
+test('the text of any key is printable, and leads back to its bytes', { timeout }, async (t) => {
+  const parts = [...['', ' ', '\\', 'x41', '\n', '\0', 'ö', '😀', '\ufeff', '\u202e', '\u00a0'].map(text => Buffer.from(text)), Buffer.of(0xff), Buffer.of(0xc3)]
+  const keys = parts.flatMap(a => parts.flatMap(b => parts.map(c => Buffer.concat([a, b, c]))))
+  t.deepEqual(keys.filter(key => {
+    const base64 = key.toString('base64')
+    const text = escapeBytes(isUtf8(key) ? key.toString() : { base64 })
+    return !/^[ -~ö😀]*$/u.test(text) || parseBytes(text).base64 !== base64
+  }), [])
+  for (const text of ['\\', 'a\\n', '\\x4']) t.throws(() => parseBytes(text), /Write a byte like/, text)
+})
+
+test('a reply is cancelled after a whole line, and a broken one is never taken for a page', { timeout }, async (t) => {
+  let cancelled = 0
+  const read = (text: string, bytesMax: number) => readLines(new ReadableStream({
+    start (controller) {
+      for (const byte of Buffer.from(text)) controller.enqueue(Uint8Array.of(byte))
+      controller.close()
+    },
+    cancel () { cancelled++ }
+  }), bytesMax)
+  const entries = '\n{"key":"ö"}\n{"key":"b"}\n'
+  t.deepEqual(await read(`${entries}{"end":{}}\n`, Infinity), [{ key: 'ö' }, { key: 'b' }, { end: {} }])
+  for (const bytesMax of [1, 20]) t.deepEqual(await read(entries, bytesMax), [{ key: 'ö' }, { end: { isCut: true } }])
+  t.equal(cancelled, 2)
+  t.deepEqual(await read('{"error":{}}\n', 1), [{ error: {} }])
+  t.equal(await read(entries, 100).catch((error: Error) => error.message), 'the reply was cut')
+})

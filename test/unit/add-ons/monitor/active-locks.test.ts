@@ -1,0 +1,61 @@
+import { once } from 'node:events'
+import { mock } from 'node:test'
+import test from 'tape'
+import type { Test } from 'tape'
+import { acquire, runActive } from '../../../../lib/add-ons/lock/index.ts'
+import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
+import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
+import { deskOf, serve, startNode, TOKEN } from '../../../support/admin.ts'
+import { servedCluster } from '../../../support/served.ts'
+import { defer, eventually } from '../../../support/toolkit.ts'
+
+const timeout = 60_000
+
+function compete (t: Test, db: Parameters<typeof runActive>[0], name: string) {
+  const controller = new AbortController()
+  const stop = () => { controller.abort() }
+  const active = new Promise<void>(resolve => {
+    runActive(db, name, async signal => {
+      resolve()
+      if (!signal.aborted) await once(signal, 'abort')
+    }, { signal: controller.signal }).catch(error => { if (!controller.signal.aborted && error.code !== 'LEVEL_REPLICATOR_CLOSED') t.error(error) })
+  })
+  defer(t, stop)
+  return { active, stop }
+}
+
+const textAt = async (address: string) => (await (await fetch(`http://${address}`)).text()).replace(/(<[^>]*>|\s)+/g, ' ')
+
+test('the status page shows the active processes, and no name of a lock or client', { timeout }, async (t) => {
+  const cluster = await servedCluster(t)
+  const [a, b] = [cluster.nodes[0]!.replicator, cluster.nodes[1]!.replicator]
+  const node = await serve(t, monitor(b, { adminToken: TOKEN }))
+  const shows = (text: string) => eventually(async () => (await textAt(node)).includes(text), 20_000)
+  await acquire(a, 'private-ordinary+')
+  t.doesNotMatch(await textAt(node), /Active processes/, 'an ordinary lock is not shown')
+
+  const first = compete(t, a, 'private-broker')
+  await first.active
+  compete(t, b, 'private-broker')
+  await compete(t, cluster.client(), 'private-broker-2').active
+  await shows(`Active processes ${a.stats().name} active 1 standby a client active no standby Each`)
+  for (const path of ['/', '/status.json', '/node.json', '/metrics']) t.notOk(/private-|pid \d/.test(await textAt(node + path)), path)
+  t.match((await (await deskOf(t)).run(`locks ${node}`)).stdout, /^client \(pid \d+ on [^+]+\) +0 +private-broker-2$/m)
+  first.stop()
+  await shows(`Active processes ${b.stats().name} active no standby`)
+})
+
+test('the status page says when its list of locks is incomplete', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  await Promise.all(Array.from({ length: 101 }, (_, i) => compete(t, replicator, `lock ${i}`).active))
+  const text = await textAt(node)
+  t.deepEqual([text.match(/no standby/g)?.length, text.includes('too many locks')], [100, true])
+
+  const { mock: reads } = mock.method(Object.getPrototypeOf(requireKernel(replicator).hidden), 'keys', async function * () {
+    yield await new Promise<never>(() => {})
+  })
+  t.teardown(() => { reads.restore() })
+  const pages = await Promise.all([textAt(node), textAt(node)])
+  t.ok(pages.every(page => page.includes('The locks could not be read: timeout')), 'a hung read does not hold up the page')
+  t.equal(reads.callCount(), 1)
+})
