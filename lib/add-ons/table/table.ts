@@ -20,6 +20,7 @@ import { Selection } from './selection.ts'
 import type { TableStorage } from './storage.ts'
 import { progressAt } from './storage.ts'
 import { describeRows, storeDescription } from './schema/strict/describe.ts'
+import { SchemaWarnings } from './schema/warnings.ts'
 import { validatorOf } from './schema/index.ts'
 import { callsIn } from './table-calls.ts'
 import type {
@@ -40,6 +41,7 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
   readonly #reader: RowReader
   readonly #validator: RowValidator
   readonly #timeForms: TimeFormWarning
+  #referenceWarnings: SchemaWarnings | undefined
 
   constructor (storage: TableStorage) {
     this.#storage = storage
@@ -66,7 +68,9 @@ export class Table<Row = any, Input = Row, Fields = any, Indexes = any> {
       await this.#writer.define(tx, await storage.readDefinitions(tx)), { signal })
     this.#writer.isDefined = true
     if (storage.declared.strict !== undefined) {
-      const description = describeRows(storage.declared, storage.name)
+      const description = describeRows(storage.declared, storage.name, text => {
+        (this.#referenceWarnings ??= new SchemaWarnings(storage.name)).print(text)
+      })
       this.#timeForms.setDescription(description)
       await storeDescription(storage, description, signal)
     }

@@ -148,6 +148,7 @@ export interface TableOptions<Input, Output, Fields, Indexes> {
   /**
    * The description of a strict table's rows, as JSON Schema 2020-12. The commands, the HTTP API and the data page use
    * it, and it tells the table which fields are times. Your program's writes are validated only by `schema`.
+   * `ready()` warns about each `$ref` that it cannot follow, such as a recursive one, or one to another document.
    * @defaultValue the description that the `schema` library provides through Standard JSON Schema
    */
   readonly jsonSchema?: object | undefined
