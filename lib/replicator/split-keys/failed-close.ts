@@ -3,14 +3,14 @@
  * call on a LevelDB that has closed crashes the process, and classic-level cannot be asked whether it has.
  */
 import type { PrivateLevel } from '../../database/private-api.ts'
+import { handleKeyOf } from './native-store.ts'
 
 /**
  * Detects whether LevelDB may have closed, by watching accesses to classic-level's native handle. Closing needs that
  * handle, so without an access it is still open.
  */
 export function watchNativeCalls (root: PrivateLevel): { readonly mayHaveClosed: boolean, stop (): void } {
-  // The first such symbol is classic-level's, since its constructor runs before that of a subclass.
-  const key = Object.getOwnPropertySymbols(root).find(symbol => symbol.description === 'context')
+  const key = handleKeyOf(root)
   if (key === undefined) return { mayHaveClosed: true, stop () {} }
   const descriptor = Object.getOwnPropertyDescriptor(root, key) as PropertyDescriptor
   const calls = { mayHaveClosed: false, stop () { Reflect.defineProperty(root, key, descriptor) } }

@@ -4,7 +4,7 @@ import type { PrivateLevel } from '../../database/private-api.ts'
 import { ManifestTail } from '../../store/leveldb/manifest-tail.ts'
 import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
 import { rejectOnceClosed } from './failed-close.ts'
-import { BYTES, NativeStore, ownsLevelDb, withMethod } from './native-store.ts'
+import { BYTES, hasClassicApi, NativeStore, ownsLevelDb, withMethod } from './native-store.ts'
 import { SplitKeyGuard } from './split-key-guard.ts'
 import type { CheckedPart } from './store-check.ts'
 
@@ -95,7 +95,7 @@ export class ForwardingStore {
   }
 
   /** Finds the inner database, which may be private, by watching where a new iterator attaches itself. */
-  #findInner ({ onError }: CheckedPart): PrivateLevel | undefined {
+  #findInner ({ onError, warn }: CheckedPart): PrivateLevel | undefined {
     const owners: Array<PrivateLevel & { readonly location?: unknown }> = []
     const { attachResource } = AbstractLevel.prototype
     function record (this: PrivateLevel, ...args: Parameters<typeof attachResource>): void {
@@ -105,6 +105,11 @@ export class ForwardingStore {
     const iterator: object = withMethod(AbstractLevel.prototype, 'attachResource', record, () =>
       this.#native.iterator(this.#native.call, { ...BYTES, reverse: false, limit: 0 }))
     ;(iterator as { close (): Promise<void> }).close().catch(onError)
-    return owners.find(db => db.location === this.#location && db.status === 'open' && ownsLevelDb(db))
+    const inner = owners.find(db => db.location === this.#location && db.status === 'open' && ownsLevelDb(db))
+    if ([this.#root, ...owners].some(hasClassicApi) && !owners.some(ownsLevelDb)) {
+      warn("The store is not a known version of classic-level, so LevelDB's split keys are not detected, and a read " +
+        'can return an old value. Upgrade quorum-level, or use classic-level 3.0.0. See spec/leveldb.md')
+    }
+    return inner
   }
 }

@@ -47,10 +47,23 @@ const METHODS = [
 
 const symbols = AbstractIterator as unknown as { keyEncoding: symbol, valueEncoding: symbol }
 
-/** Whether this is classic-level or a subclass, and not a database that forwards its calls to one. */
+/**
+ * Whether this is classic-level or a subclass, and not a database that forwards its calls to one. Only private traits
+ * distinguish the two, so either is enough: the getter of `location`, or the symbol of the native handle.
+ */
 export function ownsLevelDb (root: PrivateLevel): boolean {
+  return hasClassicApi(root) && (Object.hasOwn(basePrototypeOf(root), 'location') || handleKeyOf(root) !== undefined)
+}
+
+/** Whether the database's class has the methods that classic-level documents beyond those of abstract-level. */
+export function hasClassicApi (root: PrivateLevel): boolean {
   const base = basePrototypeOf(root)
-  return ['location', 'getProperty'].every(name => Object.hasOwn(base, name)) && 'repair' in base.constructor
+  return Object.hasOwn(base, 'getProperty') && 'repair' in base.constructor
+}
+
+/** The key of classic-level's native handle: the first such symbol, since a subclass's constructor runs later. */
+export function handleKeyOf (root: PrivateLevel): symbol | undefined {
+  return Object.getOwnPropertySymbols(root).find(symbol => symbol.description === 'context')
 }
 
 function basePrototypeOf (object: object): object {
