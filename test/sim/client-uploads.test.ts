@@ -283,3 +283,36 @@ tape('a client with one peer moves to another member for a write behind a long u
   t.equal(await codeOf(Promise.all([upload, sleep(9000).then(() => db.put('other', 'later'))])), 'ok')
   t.deepEqual(hosts, ['c'])
 })
+
+tape('sync() waits for the plain writes that were called before it', { timeout }, async t => {
+  for (const seed of seedsOr(1, 6)) {
+    const random = new Random(seed)
+    const { codeOf, db: open, lines, node } = await scene(5 * MBIT, {}, random.pick(transports))
+    const db = seed % 3 === 0 ? lines.connect({ peers: ['a:1'], secret }) : open
+    const keys = times(1 + random.below(4), i => `key ${i}`)
+    const value = text(random.pick([100_000, 700_000]))
+    const writes = keys.map(key => random.pick([
+      () => db.put(key, value), () => db.batch([{ type: 'put', key, value }])
+    ])())
+    await lines.until(db.sync())
+    t.deepEqual(await lines.until(node.db.hasMany(keys)), keys.map(() => true), `seed ${seed}`)
+    const last = [db.put('last', value), db.sync(), db.get('first').then(() => db.close())]
+    t.equal(await codeOf(Promise.all([...writes, ...last])), 'ok', 'close() lets it finish')
+  }
+})
+
+tape('a full downlink is not taken for a slow uplink', { timeout }, async t => {
+  for (const transport of transports) {
+    const { codeOf, db, lines, server, sleep } = await scene(2 * MBIT, {}, transport)
+    await lines.until(db.put('document', text(3000)))
+    const state = { isReading: true }
+    const readers = times(150, async i => {
+      await sleep(12 * i)
+      while (state.isReading) await db.get('document')
+    })
+    await lines.until(sleep(4300))
+    const code = await codeOf(db.put('photo', text(700_000)))
+    state.isReading = false
+    t.deepEqual([code, await codeOf(Promise.all(readers)), server.stats().connections], ['ok', 'ok', 1], transport)
+  }
+})
