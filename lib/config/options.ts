@@ -266,6 +266,8 @@ export interface ReplicatorOptions {
    * several seconds, it becomes the coordinator, which saves its writes a round trip. If the coordinator cannot reach a
    * member, the role moves to a node that can. With `'fixed'`, this node keeps the role in both cases, and even if its
    * disk is slow. It still loses the role if it stops responding, or cannot reach a majority and `minConsensus` peers.
+   * The role follows writes only at 20 or more a second. For a node more than 10 ms of round trip from the coordinator,
+   * that rate falls in proportion: 4 a second at 50 ms, and one in each second from 200 ms.
    * @defaultValue `'auto'`
    */
   coordinator?: 'auto' | 'fixed' | undefined

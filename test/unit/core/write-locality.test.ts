@@ -6,7 +6,7 @@ const timeout = 30_000
 
 /** Windows of a second, of which a test says what each brings. */
 class Seconds {
-  readonly locality = new WriteLocality(true)
+  readonly locality = new WriteLocality(true, id => id === 'far' ? 50 : 1)
   now = 0
 
   constructor () {
@@ -91,4 +91,11 @@ tape('only a hand-over is a move', { timeout }, async (t) => {
   first.locality.onView(null, viewOf(), first.now)
   t.equal(first.pass(5, { b: 20 }).member, 'b', 'it is the first')
   t.equal(new Seconds().pass(4, { b: 20 }).move('a', 'a').pass(4, { b: 20 }).member, null, 'but any view begins to count anew')
+})
+
+tape('a distant member needs fewer writes', { timeout }, async (t) => {
+  t.equal(new Seconds().pass(5, { far: 4 }).member, 'far')
+  t.equal(new Seconds().pass(5, { far: 3 }).member, null)
+  t.equal(new Seconds().pass(5, { far: 4, a: 3 }).member, null, 'but still two thirds of all')
+  t.equal(new Seconds().pass(5, { b: 19 }).member, null, 'unlike a near one')
 })
