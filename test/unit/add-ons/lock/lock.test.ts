@@ -486,6 +486,9 @@ test('wrong arguments are named', { timeout }, async (t) => {
   const replicator = Replicator(db)
   t.teardown(() => replicator.close())
   t.match(String((await rejection(runOnOne(replicator, 'x', 5 as any)))?.message), /'fn' must be a function/)
+  t.match(String((await rejection(acquire(db.sublevel('a') as any, 'x')))?.message), /not a sublevel/)
+  const foreign = { db: new MemoryLevel(), stats: () => replicator.stats() }
+  t.match(String((await rejection(acquire(foreign as any, 'x')))?.message), /the same copy of quorum-level/)
 })
 
 test('a node that is purged keeps no lock of others', { timeout }, async (t) => {
