@@ -16,6 +16,9 @@ export default [
       'no-restricted-syntax': ['error', {
         selector: 'MemberExpression[object.callee.name=/^set(Timeout|Interval)$/]',
         message: 'A timer can be a number, as in Electron. Use unrefTimer() of lib/base/env.ts.'
+      }, {
+        selector: 'BinaryExpression[operator="instanceof"][right.name=/^(Uint8Array|ArrayBuffer)$/]',
+        message: 'Bytes can come from another realm, as in jsdom. Use isBytes() of lib/base/is-bytes.ts.'
       }]
     }
   }

@@ -1,6 +1,7 @@
 // Browsers have no sockets, so they use `lib/browser/diagnosis.ts` instead.
 import type { Duplex } from 'node:stream'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { isBytes } from '../base/is-bytes.ts'
 import { explainAlert } from './tls/alerts.ts'
 
 const causes: Readonly<Record<string, string>> = {
@@ -48,7 +49,7 @@ export function isHttpCheck (first: Uint8Array): boolean {
 
 /** Explains first bytes that are not a frame, and answers a TLS client. Returns null if a node may have sent them. */
 export function refuseForeignProtocol (first: unknown, stream: Duplex, cause: unknown): ReplicatorError | null {
-  if (!(first instanceof Uint8Array)) return null
+  if (!isBytes(first)) return null
   const alert = explainAlert(first)
   if (alert !== null) return new ReplicatorError(codes.tls, alert)
   const what = detectProtocol(first)

@@ -1,4 +1,4 @@
-/** `examples/one-process.js`, with the compiled package, on the other runtimes that docs/support.md names. */
+/** The compiled package on the other runtimes that docs/support.md names. */
 import { execFile, execFileSync } from 'node:child_process'
 import { copyFileSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -6,6 +6,8 @@ import { promisify } from 'node:util'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { builtPackage } from '../support/built-package.ts'
+import { installOnce } from '../support/recipes.ts'
+import { authority } from './certificate.ts'
 
 const timeout = 600_000
 
@@ -44,4 +46,36 @@ test('three nodes in one process work on each runtime', { timeout }, async (t) =
     writeFileSync(join(project, 'try.mjs'), code.replace('3001, 3002, 3003', (await freePorts(3)).join(', ')))
     t.equal(await run(...words[runtime] ?? [], 'try.mjs'), output, name)
   }
+})
+
+test('on Bun, a monitor that requires TLS answers only probes in plain text', { timeout }, async (t) => {
+  const bun = execFileSync(process.execPath, ['scripts/programs/install-runtimes.js', 'Bun 1.3'], { encoding: 'utf8' }).trim()
+  const project = makeProject()
+  t.teardown(() => { rmSync(project, { recursive: true }) })
+  writeFileSync(join(project, 'try.mjs'), `
+    import { once } from 'node:events'
+    import { MemoryLevel } from 'memory-level'
+    import { Replicator } from 'quorum-level'
+    import { monitor, monitorServer } from 'quorum-level/monitor'
+    const node = Replicator(new MemoryLevel(), { tls: ${JSON.stringify(authority().issue('node', { names: ['127.0.0.1'] }))} })
+    const server = monitorServer(node, monitor(node)).listen(0, '127.0.0.1')
+    await Promise.all([once(server, 'listening'), node.ready()])
+    for (const path of ['livez', 'metrics', 'status.json']) {
+      const url = 'http://127.0.0.1:' + server.address().port + '/' + path
+      console.log(path + ' ' + (await fetch(url, { keepalive: false })).status)
+    }
+    process.exit()`)
+  const env = { ...process.env, DO_NOT_TRACK: '1' }
+  const { stdout } = await promisify(execFile)(bun, ['--no-install', 'try.mjs'], { cwd: project, env, timeout: 120_000 })
+  t.equal(stdout, 'livez 200\nmetrics 400\nstatus.json 400\n')
+})
+
+test('nodes and clients work in Vitest with jsdom', { timeout }, async (t) => {
+  const vitest = join(await installOnce('vitest-3', ['vitest@3.2.4', 'jsdom@26.1.0']), 'node_modules/vitest/vitest.mjs')
+  const project = makeProject()
+  t.teardown(() => { rmSync(project, { recursive: true }) })
+  copyFileSync('test/fixtures/jsdom.spec.js', join(project, 'jsdom.spec.js'))
+  const args = [vitest, 'run', '--globals', '--environment=jsdom', '--no-color']
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: project, timeout: 200_000 })
+  t.match(stdout, /Tests +1 passed/)
 })

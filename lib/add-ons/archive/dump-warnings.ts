@@ -1,5 +1,6 @@
 /** Warnings about dumps that may lack keys or TTLs. */
 import type { AnyLevel } from '../../base/any-level.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import { endOf } from '../http-api/protocol.ts'
 import type { StoredRange } from './part-warning.ts'
@@ -29,6 +30,6 @@ export async function warnOfTtls (db: AnyLevel, bounds: Bounds): Promise<void> {
 function storedRange (db: AnyLevel, { gt, gte, lt, lte }: Bounds): StoredRange {
   const prefix = Buffer.from(rootOf(db).prefix)
   const stored = (key: unknown, ...rest: number[]): Buffer | undefined =>
-    key instanceof Uint8Array ? Buffer.concat([prefix, key, Buffer.from(rest)]) : undefined
+    isBytes(key) ? Buffer.concat([prefix, key, Buffer.from(rest)]) : undefined
   return { gte: stored(gte) ?? stored(gt, 0) ?? prefix, lt: stored(lte, 0) ?? stored(lt) ?? endOf(prefix) }
 }

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { codes } from '../../base/errors.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 import { TTL_MS_MAX } from '../../wire/operations.ts'
 import type { Member } from './json-members.ts'
 import { membersOf } from './json-members.ts'
@@ -37,8 +38,8 @@ export async function * readEntries (pieces: Pieces, onIgnored: OnIgnored = () =
   let decoder: Decoder | null = null
   let bytes = 0
   let head = ''
-  for await (const given of typeof pieces === 'string' || pieces instanceof Uint8Array ? [pieces] : pieces) {
-    const piece = typeof given === 'string' || given instanceof Uint8Array ? given : toLine(given)
+  for await (const given of typeof pieces === 'string' || isBytes(pieces) ? [pieces] : pieces) {
+    const piece = typeof given === 'string' || isBytes(given) ? given : toLine(given)
     if (head.length < 2) {
       head += typeof piece === 'string' ? piece.slice(0, 2) : String.fromCharCode(...piece.subarray(0, 2))
       if (gzipHeads.includes(head.slice(0, 2))) {
@@ -57,7 +58,7 @@ function toLine (entry: unknown): string {
   // Use the original value, because `Buffer.toJSON()` runs before the replacer.
   return `${JSON.stringify(entry, function (this: Record<string, unknown>, name: string, json: unknown) {
     const { [name]: given } = this
-    return given instanceof Uint8Array ? { base64: Buffer.from(given).toString('base64') } : json
+    return isBytes(given) ? { base64: Buffer.from(given).toString('base64') } : json
   })}\n`
 }
 

@@ -1,4 +1,5 @@
 import type { AnyLevel } from '../../base/any-level.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 import { bounds, flag, number, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
 import { isHidden } from '../../store/keys.ts'
 import { isArchiveKey } from '../../store/own-keys.ts'
@@ -242,7 +243,7 @@ function spanOf (root: AnyLevel, { db = root, gt, gte, lt, lte }: RestoreRangeOp
   }
   const start = textOf(prefix)
   const encode = (key: unknown): string =>
-    start + textOf(key instanceof Uint8Array ? key : Buffer.from(db.keyEncoding().encode(key) as string))
+    start + textOf(isBytes(key) ? key : Buffer.from(db.keyEncoding().encode(key) as string))
   // A prefix ends with its separator, which is ASCII.
   const end = start === '' ? null : start.slice(0, -1) + String.fromCharCode(start.charCodeAt(start.length - 1) + 1)
   return {

@@ -2,6 +2,7 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompress, brotliDecompressSync, constants } from 'node:zlib'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 
 // See `spec/archive.md` for the file format.
 const MAGIC = Buffer.from('QLA')
@@ -30,8 +31,8 @@ export type Key = Uint8Array | string
 
 export function readKey (key: Key | undefined): Uint8Array | null {
   if (key === undefined) return null
-  if (key instanceof Uint8Array && key.length === 32) return key
-  const text: unknown = key instanceof Uint8Array ? textOf(key) : key
+  if (isBytes(key) && key.length === 32) return key
+  const text: unknown = isBytes(key) ? textOf(key) : key
   if (typeof text !== 'string' || !/^[0-9a-f]{64}$/i.test(text.trim())) {
     throw new TypeError("The option 'key' must be 32 bytes, or 64 hex digits")
   }

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { stringifyDeep } from '../../base/deep-json.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 
 /** The bytes or characters encoded at a time. A multiple of three, so base64 pieces can be concatenated. */
 export const PIECE_SIZE = 3 * 2 ** 14
@@ -34,7 +35,7 @@ export function compactCopy (bytes: Uint8Array): Buffer | string {
 
 /** The estimated memory that a value holds until it is encoded. With an `overhead` of 0, that of its content. */
 export function sizeOf (value: unknown, overhead = VALUE_BYTES, depth = 0): number {
-  if (value instanceof Uint8Array) return overhead + value.length
+  if (isBytes(value)) return overhead + value.length
   if (typeof value === 'string') return 2 * value.length
   if (!isContainer(value, depth)) return 2 * (JSON.stringify(value)?.length ?? 0)
   let bytes = overhead
@@ -65,7 +66,7 @@ function isContainer (value: unknown, depth: number): value is object {
 
 function partsOf (value: unknown, depth: number): Iterable<string> {
   if (value instanceof JsonText) return slicesOf(value.text)
-  if (value instanceof Uint8Array) {
+  if (isBytes(value)) {
     const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
     if (!isUtf8(bytes)) return base64Parts(bytes)
     return bytes.length > PIECE_SIZE ? textParts(bytes) : [JSON.stringify(bytes.toString())]

@@ -1,11 +1,12 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
+import { isBytes } from '../../base/is-bytes.ts'
 
 /** What `readToken()` accepts, for messages. */
 export const TOKEN_RULE = '16 to 1,024 ASCII characters without spaces, such as the output of: openssl rand -hex 32'
 
 /** Returns the token trimmed, since headers cannot carry surrounding whitespace; null if invalid. */
 export function readToken (given: unknown): string | null {
-  const text = given instanceof Uint8Array ? Buffer.from(given).toString() : given
+  const text = isBytes(given) ? Buffer.from(given).toString() : given
   return typeof text === 'string' && /^[!-~]{16,1024}$/.test(text.trim()) ? text.trim() : null
 }
 

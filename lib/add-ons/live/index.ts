@@ -6,6 +6,7 @@ import type { ServerResponse } from 'node:http'
 import { unrefTimer } from '../../base/env.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 import { both, callback, checked, integer, optional, optionsOf } from '../../base/options.ts'
 import { abortable, onAbort } from '../../base/wait.ts'
 import { handleOf } from '../handle/index.ts'
@@ -113,7 +114,7 @@ const originList = checked(
 const readOptions = optionsOf<LiveOptions>()({
   secret: checked(
     'a string or Uint8Array of at least 16 bytes',
-    secret => (typeof secret === 'string' || secret instanceof Uint8Array) && Buffer.byteLength(secret) >= 16
+    secret => (typeof secret === 'string' || isBytes(secret)) && Buffer.byteLength(secret) >= 16
   ),
   devices: optional(checked('a sublevel', db => typeof db?.sublevel === 'function' && prefixOf(db) !== '')),
   mutatorTimeoutMs: optional(count, 5000),

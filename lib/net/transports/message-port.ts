@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream'
+import { isBytes } from '../../base/is-bytes.ts'
 import type { Transport } from '../transport.ts'
 import { MessageStream } from './message-stream.ts'
 
@@ -34,7 +35,7 @@ export function messagePortTransport (
  */
 export function messagePortStream (port: MessagePortLike): Duplex {
   const stream = new MessageStream({
-    send (message) { port.postMessage(message, message instanceof Uint8Array ? [message.buffer] : []) },
+    send (message) { port.postMessage(message, isBytes(message) ? [message.buffer] : []) },
     close (isClean) {
       if (!isClean) port.postMessage(destroyed, [])
       port.close()

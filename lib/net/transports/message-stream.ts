@@ -1,4 +1,5 @@
 /** The base of the WebSocket and MessagePort transports, which each supply a `Channel`. */
+import { isBytes } from '../../base/is-bytes.ts'
 import { Duplex } from '../duplex.ts'
 
 type Callback = (error?: Error | null) => void
@@ -71,7 +72,7 @@ export class MessageStream extends Duplex {
   /** Validates and handles a message from the channel. */
   receive (message: unknown): void {
     if (this.destroyed || this.#lost !== null) return
-    if (message instanceof Uint8Array && message.length > 0) this.#onBytes(message)
+    if (isBytes(message) && message.length > 0) this.#onBytes(message)
     else if (typeof message === 'number') this.#onAck(message)
     else if (message === null) this.#onEnd()
     else this.#fail('a message of an unknown type')

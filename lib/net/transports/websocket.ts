@@ -93,8 +93,11 @@ export function webSocketStream (socket: WebSocketLike): Duplex {
 }
 
 function decode (data: unknown): unknown {
-  if (data instanceof ArrayBuffer) return data.byteLength === 0 ? null : new Uint8Array(data)
-  return typeof data === 'string' ? Number(data) : undefined
+  if (typeof data === 'string') return Number(data)
+  // Unlike `instanceof`, the tag also identifies a buffer of another realm.
+  const buffer = data as ArrayBuffer | undefined
+  if (buffer?.[Symbol.toStringTag] !== 'ArrayBuffer') return undefined
+  return buffer.byteLength === 0 ? null : new Uint8Array(buffer)
 }
 
 function defaultUrl (port: number, host: string): string {

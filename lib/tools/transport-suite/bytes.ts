@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import { realEnvironment } from '../../base/env.ts'
+import { isBytes } from '../../base/is-bytes.ts'
 
 const { nextTurn } = realEnvironment
 
@@ -48,7 +49,7 @@ export class PatternReader {
   }
 
   #take (chunk: unknown): void {
-    if (!(chunk instanceof Uint8Array)) this.wrong ??= 'what arrives is not bytes'
+    if (!isBytes(chunk)) this.wrong ??= 'what arrives is not bytes'
     else for (const byte of chunk) if (byte !== byteAt(this.count++)) this.wrong ??= `byte ${this.count - 1} is wrong`
     this.#notify()
   }

@@ -1,4 +1,5 @@
 /** The catalog of a folder's deltas, as of the last listing. Files are immutable, so each header is read once. */
+import { isBytes } from '../../../base/is-bytes.ts'
 import type { Replica } from '../delta-transport.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'
@@ -113,7 +114,7 @@ export class DeltaCatalog {
   /** Returns null if the file is gone or unusable. A failure is recorded on the entry. */
   async readPiece ({ entry, pieces }: StoredDelta, number: number): Promise<Uint8Array | null> {
     const piece = this.#cachedPieces.get(entry) ?? await this.read(entry, pieces === 0 ? 'head' : number)
-    return piece instanceof Uint8Array ? piece : null
+    return isBytes(piece) ? piece : null
   }
 
   /** Reads one file, and records whether it is intact. Returns a piece, a head file's body, or null on failure. */
@@ -248,13 +249,13 @@ export class DeltaCatalog {
     const { header, body } = head
     if (header.id !== entry.id) throw damagedError('its id is not that of its file')
     if (entry.delta !== null) {
-      if (body instanceof Uint8Array !== (entry.delta.pieces === 0)) throw damagedError('its file was replaced')
+      if (isBytes(body) !== (entry.delta.pieces === 0)) throw damagedError('its file was replaced')
       return body
     }
     entry.isOwn &&= header.site === this.#replica.site
     this.#add(entry, head, content.length, false)
     if (entry.failure?.kind === 'invalid') this.onRecovered(entry)
-    if (body instanceof Uint8Array && this.#cachedBytes + content.length <= CACHED_BYTES_MAX) {
+    if (isBytes(body) && this.#cachedBytes + content.length <= CACHED_BYTES_MAX) {
       this.#cachedPieces.set(entry, body)
       this.#cachedBytes += content.length
     }
@@ -264,7 +265,7 @@ export class DeltaCatalog {
   /** Registers a delta. If `isWrittenHere`, it is newer than all listed deltas. */
   #add (entry: CatalogEntry, head: HeadFile, headBytes: number, isWrittenHere: boolean): StoredDelta {
     const [header, { body }] = [this.#packer.pack(head.header), head]
-    const { pieces, bytes } = body instanceof Uint8Array ? { pieces: 0, bytes: 0 } : body
+    const { pieces, bytes } = isBytes(body) ? { pieces: 0, bytes: 0 } : body
     const [listing, seenAt] = [this.listings, this.#replica.env.now()]
     const delta = new StoredDelta(entry, { header, pieces, bytes: headBytes + bytes, listing, seenAt })
     for (const { delta: other } of this.#entries.values()) {

@@ -1,5 +1,6 @@
 /** The names and formats of an exchange's files. See `spec/exchange-folder.md`. */
 import { createHash } from 'node:crypto'
+import { isBytes } from '../../../base/is-bytes.ts'
 import type { Flaw } from '../../folders/seal.ts'
 import { isEncrypted, unseal } from '../../folders/seal.ts'
 import type { Environment } from '../../../base/env.ts'
@@ -55,7 +56,7 @@ export function encodeHead ({ header, body }: HeadFile): Uint8Array {
   const out = new ByteWriter(256)
   out.u8(FORMAT)
   out.bytes(encodeHeader(header))
-  if (body instanceof Uint8Array) {
+  if (isBytes(body)) {
     out.varint(0)
     out.bytes(body)
   } else {
