@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { readFileSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type { BuildContext, Plugin } from 'esbuild'
+import type { BuildContext, BuildOptions, Plugin } from 'esbuild'
 import { context } from 'esbuild'
 import { listSources } from '../../test/support/list-sources.ts'
 import { sourceOf } from './engines.ts'
@@ -31,6 +31,10 @@ export function needsLoader (file: string): boolean {
   return withLoader.some(name => isNamedBy(sourceOf(file), name))
 }
 
+export const compilerOptions: BuildOptions = {
+  bundle: true, ignoreAnnotations: true, packages: 'external', platform: 'node', format: 'esm', target: 'node20', logLevel: 'silent'
+}
+
 /** One for all jobs, so that it parses each source file only once. Its entry points are indexes into `entries`. */
 let compiler: Promise<BuildContext> | undefined
 let entries: readonly string[] = []
@@ -52,18 +56,12 @@ async function compile (files: readonly string[]): Promise<Program> {
   const loaded = { args: ['--import', 'tsx', RUNNER, ...files.map(file => `${file}=${sourceOf(file)}`)], remove () {} }
   if (files.some(needsLoader)) return loaded
   compiler ??= context({
+    ...compilerOptions,
     entryPoints: Array.from({ length: 1 + FILES_MAX }, (_, i) => ({ in: `entry:${i}`, out: String(i) })),
     outdir: draft,
-    bundle: true,
     splitting: true,
-    ignoreAnnotations: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
     sourcemap: 'external',
     sourcesContent: false,
-    logLevel: 'silent',
     plugins: [entriesOfJob, asIfInPlace]
   })
   entries = [RUNNER, ...files.map(sourceOf)]
@@ -90,18 +88,23 @@ const entriesOfJob: Plugin = {
 
 const META = /\bimport\.meta\.(url|filename|dirname)\b/g
 
-const asIfInPlace: Plugin = {
+/** Replaces the paths of `import.meta`, which would be those of the compiled module. */
+export function withOwnPaths (source: string, path: string): string {
+  const meta = { url: pathToFileURL(path).href, filename: path, dirname: dirname(path) }
+  return source.replaceAll(META, (_, name: keyof typeof meta) => JSON.stringify(meta[name]))
+}
+
+let filesWithMeta: string[] | undefined
+
+export const asIfInPlace: Plugin = {
   name: 'as if in place',
   setup (bundle) {
     // Only these few pass through this process.
-    const names = ['bin', 'examples', 'lib', 'scripts', 'test']
+    filesWithMeta ??= ['bin', 'examples', 'lib', 'scripts', 'test']
       .flatMap(top => listSources(top, { recursive: true }).map(file => join(top, file)))
       .filter(file => file.endsWith('.ts') && readFileSync(file, 'utf8').search(META) >= 0)
       .map(file => file.replaceAll(/\W/g, '\\$&'))
-    bundle.onLoad({ filter: new RegExp(`(${names.join('|')})$`) }, ({ path }) => {
-      const meta = { url: pathToFileURL(path).href, filename: path, dirname: dirname(path) }
-      const contents = readFileSync(path, 'utf8').replaceAll(META, (_, name: keyof typeof meta) => JSON.stringify(meta[name]))
-      return { contents, loader: 'ts' }
-    })
+    const filter = new RegExp(`(${filesWithMeta.join('|')})$`)
+    bundle.onLoad({ filter }, ({ path }) => ({ contents: withOwnPaths(readFileSync(path, 'utf8'), path), loader: 'ts' }))
   }
 }

@@ -21,9 +21,6 @@ export const engineRuns: readonly string[] = otherEngines.flatMap(engine => list
   .filter(name => !excluded[engine]?.includes(name))
   .map(name => `browser/${engine}/${name}`))
 
-/** What `TEST_LEAVE_OUT` may name: all runs in an engine, or one. */
-export const engineNames: readonly string[] = [...otherEngines.map(engine => `browser/${engine}`), ...engineRuns]
-
 /** Undefined for an ordinary file. */
 export function engineOf (file: string): string | undefined {
   return IN_ENGINE.exec(file)?.[1]

@@ -1,14 +1,16 @@
 /** Divides the test files into jobs, one process each, and decides which job starts when. */
+import { recordedSeeds } from './ci-selection.ts'
 import { FILES_MAX, needsLoader } from './compile-job.ts'
 import { costs } from './costs.ts'
 import type { Selection, Tier } from './select.ts'
-import { slowFiles } from './slow-checks.ts'
 import { exceedsQuickTier, groupOf, nameOf } from './tiers.ts'
 
 export interface Job {
   name: string
   files: string[]
   tier: Tier
+  /** The value of `SEEDS`. */
+  seeds?: string
   /** Runs in virtual time, and keeps a CPU busy. Other jobs run in real time, and wait for much of it. */
   computes: boolean
   /** An estimate. */
@@ -20,14 +22,16 @@ export interface Job {
  * this length. The quick tier and named groups have short jobs, so that they keep every CPU busy.
  */
 const jobSeconds = { long: 180, short: 30 }
+/** Outside the quick tier, a file in real time that takes this long has a process of its own: some measure its memory. */
+const ALONE_SECONDS = 15
 /** Groups whose files never share a process. */
 const isolated = ['browser', 'cluster', 'level']
 /** Groups that never wait for a real timer. */
 const computing = ['property', 'sim', 'tidy', 'transcript']
 
 /**
- * Neighbouring files of one group form a job. A file that CI may leave out has a job of its own, so that the same files
- * share a process on every turn. The longest jobs come first.
+ * Neighbouring files of one group form a job. With `--ci`, a search has a second job for the seeds that catch planted
+ * bugs. The longest jobs come first.
  */
 export function planJobs ({ files, tier, isWhole }: Selection): Job[] {
   const secondsMax = tier === 'ci' || (tier === 'all' && isWhole) ? jobSeconds.long : jobSeconds.short
@@ -35,18 +39,23 @@ export function planJobs ({ files, tier, isWhole }: Selection): Job[] {
   let last: Job | undefined
   for (const file of files) {
     const seconds = secondsOf(file, tier)
-    const isSlow = slowFiles.includes(file)
+    const isAlone = tier !== 'quick' && !isComputeOnly(file) && seconds >= ALONE_SECONDS
     const [first] = last?.files ?? []
     const isAlike = first !== undefined && groupOf(first) === groupOf(file) && needsLoader(first) === needsLoader(file) &&
-      !isolated.includes(groupOf(file)) && !isSlow
+      !isolated.includes(groupOf(file)) && !isAlone
     if (last !== undefined && isAlike && last.seconds + seconds <= secondsMax && last.files.length < FILES_MAX) {
       last.name = `${nameOf(first)} and ${last.files.length} more`
       last.files.push(file)
       last.seconds += seconds
     } else {
       jobs.push({ name: nameOf(file), files: [file], tier, computes: isComputeOnly(file), seconds })
-      if (!isSlow) last = jobs.at(-1)
+      if (!isAlone) last = jobs.at(-1)
     }
+  }
+  for (const [file, seeds] of tier === 'ci' ? recordedSeeds() : []) {
+    if (!isWhole && !files.includes(file)) continue
+    const seconds = secondsOf(file, tier) / 4
+    jobs.push({ name: `${nameOf(file)} with SEEDS=${seeds}`, files: [file], tier, seeds, computes: isComputeOnly(file), seconds })
   }
   return jobs.sort((a, b) => b.seconds - a.seconds)
 }

@@ -3,15 +3,15 @@
  *
  *     npm test                    the quick tier
  *     npm test -- --all           every file, in full
- *     npm test -- --ci            every file, but of the largest searches only this commit's part
+ *     npm test -- --ci            the selection that a plain `.ci/run` adds to the quick tier
  *     npm test -- unit cluster    these groups, in full
  *     npm test -- unit frame      the files of this group whose path contains "frame", in full
+ *     npm test -- lib/store       the tests of this folder, in full
  */
 import { execFileSync } from 'node:child_process'
 import { availableParallelism, cpus } from 'node:os'
 import { leftOut } from '../../test/support/left-out.ts'
 import { closeCompiler } from './compile-job.ts'
-import { countCommits } from './history.ts'
 import type { Job } from './jobs.ts'
 import { planJobs, runPool } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
@@ -47,10 +47,6 @@ try {
   if (!selection.files.every(isInQuickTier)) {
     execFileSync(process.execPath, ['scripts/install.js', 'full'], { stdio: 'inherit' })
   }
-  if (selection.tier === 'ci') {
-    process.env.TEST_COMMIT_NUMBER ??= String(countCommits() ?? 0)
-    console.log(`The parts of the searches are those of TEST_COMMIT_NUMBER=${process.env.TEST_COMMIT_NUMBER}.`)
-  }
   await runPool(planJobs(selection), availableParallelism(), run).finally(closeCompiler)
 
   const recordPath = writeRecord({
@@ -68,7 +64,7 @@ try {
   console.log(`\nThe time by group (${recordPath} has each file):\n${timeByGroup(times)}`)
   if (leftOut.length > 0) console.log(`\nLeft out: ${leftOut.join(' ')}`)
   const hint = selection.tier === 'quick' ? ' This was the quick tier; `npm test -- --all` runs every file.' : ''
-  console.log(`\nRan ${times.length} of ${selection.files.length} files in ${process.uptime().toFixed(0)} s.${hint}`)
+  console.log(`\nRan ${new Set(times.map(({ file }) => file)).size} of ${selection.files.length} files in ${process.uptime().toFixed(0)} s.${hint}`)
 } catch (err) {
   if (!(err instanceof UsageError)) throw err
   console.log(err.message)

@@ -5,12 +5,14 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { beginRun } from '../../test/support/folders.ts'
+import { olderReleases } from '../../test/support/left-out.ts'
 import { shortRunFlags } from '../../test/support/node-flags.ts'
 import { compileJob } from './compile-job.ts'
 import { engineOf, isolation } from './engines.ts'
 import type { Job } from './jobs.ts'
 import type { FileTime } from './read-tap.ts'
 import { readTap, skippedIn } from './read-tap.ts'
+import type { Tier } from './select.ts'
 import { withSourcePositions } from './source-positions.ts'
 import { takeTurn } from './take-turn.ts'
 
@@ -28,9 +30,9 @@ export interface JobResult {
 const timeoutMinutesFor = (usualSeconds: number): number => Math.max(30, Math.round(6 * usualSeconds / 60))
 
 /** Windows has no process groups: `taskkill` finds what a process has started, as long as that process lives. */
-const hasGroups = process.platform !== 'win32'
+export const hasGroups: boolean = process.platform !== 'win32'
 /** The process groups of the jobs. No signal from the terminal reaches them, so they are killed with this process. */
-const running = new Set<number | undefined>()
+export const running: Set<number | undefined> = new Set()
 process.on('exit', () => { running.forEach(killGroup) })
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
 
@@ -39,16 +41,22 @@ const thisRun = beginRun()
 // esbuild, the compiler of TypeScript and Kubernetes are written in Go, and by default collect garbage far too often.
 process.env.GOGC ??= '300'
 
-export interface JobOptions {
-  /** The value of `SEEDS`. */
-  seeds?: string
-  timeoutMinutes?: number
+export const jobFlags: readonly string[] = [...shortRunFlags, '--min-semi-space-size=16']
+
+export function environmentOf (tier: Tier): NodeJS.ProcessEnv {
+  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun }
+  if (tier === 'ci') env.TEST_LEAVE_OUT = olderReleases.join()
+  // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
+  // Only npm gets it back, through `npmEnvironment()`.
+  env.TEST_EXTRA_CA_CERTS ??= env.NODE_EXTRA_CA_CERTS
+  delete env.NODE_EXTRA_CA_CERTS
+  return env
 }
 
-export async function runJob (job: Job, options: JobOptions = {}): Promise<JobResult> {
+export async function runJob (job: Job, timeoutMinutes: number = timeoutMinutesFor(job.seconds)): Promise<JobResult> {
   const endTurn = await takeTurn(job.name)
   const started = performance.now()
-  const run = await runTape(job, options).finally(endTurn)
+  const run = await runTape(job, timeoutMinutes).finally(endTurn)
   const tap = readTap(run.stdout)
 
   // A process that ends badly may have reported nothing wrong: it counts as one failure more.
@@ -74,23 +82,16 @@ interface Run {
   fault: string | null
 }
 
-async function runTape (job: Job, { seeds, timeoutMinutes = timeoutMinutesFor(job.seconds) }: JobOptions): Promise<Run> {
-  const { files, tier } = job
+async function runTape ({ files, tier, seeds = process.env.SEEDS }: Job, timeoutMinutes: number): Promise<Run> {
   const [engine] = files.map(engineOf)
   const wrapper = engine === undefined ? [] : isolation(files)
   const { args, remove } = await compileJob(files)
-  const env: NodeJS.ProcessEnv = { ...process.env, NODE_TAPE_NO_ONLY_TEST: 'true', TEST_TIER: tier, TEST_RUN: thisRun, TEST_ENGINE: engine }
-  if (seeds !== undefined) env.SEEDS = seeds
-  // With it, each process parses all certificates at its start, which takes longer than the rest of that start.
-  // Only npm gets it back, through `npmEnvironment()`.
-  env.TEST_EXTRA_CA_CERTS ??= env.NODE_EXTRA_CA_CERTS
-  delete env.NODE_EXTRA_CA_CERTS
+  const env = { ...environmentOf(tier), TEST_ENGINE: engine, SEEDS: seeds }
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
   const report = join(folder, 'tap')
   const stdout = openSync(report, 'a')
-  const flags = [...shortRunFlags, '--min-semi-space-size=16']
-  const [command = '', ...words] = [...wrapper, process.execPath, ...flags, ...args]
+  const [command = '', ...words] = [...wrapper, process.execPath, ...jobFlags, ...args]
   // In a process group of its own, so that a time-out ends what the tests have started, too.
   const child = spawn(command, words, { env, stdio: ['ignore', stdout, 'pipe'], detached: hasGroups })
   const kill = () => { killGroup(child.pid) }
@@ -125,7 +126,7 @@ async function runTape (job: Job, { seeds, timeoutMinutes = timeoutMinutesFor(jo
   }
 }
 
-function killGroup (pid: number | undefined): void {
+export function killGroup (pid: number | undefined): void {
   if (pid === undefined) return
   try {
     if (hasGroups) process.kill(-pid, 'SIGKILL')

@@ -60,7 +60,7 @@ async function runBatch (search: Search): Promise<void> {
   const seeds = size === 1 ? `${first}` : `${first}-${first + size - 1}`
   search.running++
   // A batch hangs if it takes five minutes more than six times the usual time of its whole file.
-  const { failed, failures, skipped, seconds } = await runJob(job, { seeds, timeoutMinutes: Math.round(5 + job.seconds / 10) })
+  const { failed, failures, skipped, seconds } = await runJob({ ...job, seeds }, Math.round(5 + job.seconds / 10))
   search.running--
   search.seconds += seconds
   search.size = Math.min(Math.ceil(size * BATCH_SECONDS / seconds), GROWTH_MAX * size, search.sizeMax)

@@ -94,6 +94,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'sim/queue-results': ['a job that wants a contended key holds up no', 'under faults, results commit exactly once, and'],
   'sim/queues': ALL,
   'sim/readiness': ['members stay ready while others join, leave and'],
+  'sim/recorded-seeds': ALL,
   'sim/scrub-seeds': ALL,
   'sim/seeds': ['no seed shows a violation'],
   'sim/slow-link-seeds': ALL,

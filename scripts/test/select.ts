@@ -1,7 +1,12 @@
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
+import { dirname } from 'node:path/posix'
+import { testOf } from '../../test/sim/mutants/catches.ts'
+import { mutants } from '../../test/sim/mutants/index.ts'
+import { olderReleases } from '../../test/support/left-out.ts'
 import { isStray, listSources } from '../../test/support/list-sources.ts'
-import { engineNames, engineRuns } from './engines.ts'
-import { slowChecks } from './slow-checks.ts'
+import { isInCiSelection } from './ci-selection.ts'
+import { engineRuns } from './engines.ts'
+import { slowTests } from './slow-tests.ts'
 import { isInQuickTier, isNamedBy } from './tiers.ts'
 
 export class UsageError extends Error {}
@@ -20,8 +25,8 @@ export interface Selection {
 const noGroups = ['bench', 'fixtures', 'heap', 'power', 'support', 'types']
 
 /**
- * Words that are names of groups choose groups, the others choose files by a part of their path. `leftOut` names groups,
- * slow checks and runs in other engines.
+ * Words that are names of groups choose groups. The others choose files by a part of their path, or by the path of what
+ * they test. `leftOut` names tests, their folders, and releases.
  */
 export function select (args: readonly string[], leftOut: readonly string[] = []): Selection {
   const options = args.filter(arg => arg.startsWith('-'))
@@ -32,21 +37,33 @@ export function select (args: readonly string[], leftOut: readonly string[] = []
   }
 
   const groups = listGroups()
-  const known = [...new Set([...groups, ...slowChecks.map(({ name }) => name), ...engineNames])]
-  const unknown = leftOut.find(name => !known.includes(name))
-  if (unknown !== undefined) throw new UsageError(`TEST_LEAVE_OUT cannot name ${unknown}, only ${known.join(' ')}`)
+  const tests = groups.flatMap(listTests)
+  const unknown = leftOut.find(name => !olderReleases.includes(name) && !tests.some(file => isNamedBy(file, name)))
+  if (unknown !== undefined) throw new UsageError(`TEST_LEAVE_OUT names ${unknown}, which is no test, folder of tests or older release`)
 
   const chosen = words.filter(word => groups.includes(word))
   const parts = words.filter(word => !groups.includes(word))
-  const files = groups
-    .filter(group => chosen.length === 0 || chosen.includes(group))
-    .flatMap(listTests)
+  const files = tests
+    .filter(file => chosen.length === 0 || chosen.some(group => isNamedBy(file, group)))
     .filter(file => !leftOut.some(name => isNamedBy(file, name)))
-    .filter(file => parts.length === 0 || parts.some(part => file.includes(part)))
+    .filter(file => parts.length === 0 || parts.some(part => file.includes(part) || isTestOf(file, part)))
+    .filter(file => option !== '--ci' || words.length > 0 || isInCiSelection(file))
     .filter(file => option !== '--quick' || isInQuickTier(file))
 
   if (files.length === 0) throw new UsageError(`no test matches ${args.join(' ')}; the groups are ${groups.join(', ')}`)
   return { files, tier: option.slice('--'.length) as Tier, isWhole: words.length === 0 && leftOut.length === 0 }
+}
+
+/** Whether the file tests this file or folder: as its unit test, by the list of slow tests, or by catching a bug in it. */
+function isTestOf (file: string, word: string): boolean {
+  if (!existsSync(word)) return false
+  const path = word.replaceAll(/^\.\/|\/$/g, '')
+  const subjects = [
+    ...dirname(file).startsWith('test/unit/') ? [dirname(file).replace('test/unit', 'lib')] : [],
+    ...slowTests.filter(({ name }) => isNamedBy(file, name)).flatMap(({ subjects }) => subjects),
+    ...mutants.filter(mutant => testOf(mutant) === file).map(mutant => mutant.file)
+  ]
+  return subjects.some(subject => `${subject}/`.startsWith(`${path}/`) || path.startsWith(`${subject}/`))
 }
 
 function listGroups (): string[] {

@@ -6,7 +6,6 @@ import { parseArgs } from 'node:util'
 import { buildSync } from 'esbuild'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { cpuMs } from '../../scripts/test/cpu-time.ts'
-import { countCommits } from '../../scripts/test/history.ts'
 import { entryPoints } from '../support/entry-points.ts'
 import { root, temporaryFolder } from '../support/folders.ts'
 import { releasedSource } from '../support/released.ts'
@@ -18,12 +17,7 @@ import type { Feature } from './part.ts'
 import { NODES } from './part.ts'
 import { runPart } from './run-part.ts'
 
-const USAGE = 'Usage: npm run heap -- [--release VERSION] [--percent N] [--ci | FEATURE… | SHAPE… | FEATURE:SHAPE…]'
-
-/** Plain CI takes so much of the data, which is still more than the heap holds of the large values. */
-const CI_PERCENT = '35'
-/** Even then, these take several minutes, so they get no turn. */
-const LONG: readonly string[] = ['tables:tiny', 'exchanges:tiny', 'exchanges:large']
+const USAGE = 'Usage: npm run heap -- [--release VERSION] [--percent N] [FEATURE… | SHAPE… | FEATURE:SHAPE…]'
 
 interface Part {
   readonly name: string
@@ -33,8 +27,8 @@ interface Part {
 }
 
 async function main (): Promise<number> {
-  const { values: { release, ci, percent = ci === true ? CI_PERCENT : '100', help }, positionals } = parseArgs({
-    options: { release: { type: 'string' }, percent: { type: 'string' }, ci: { type: 'boolean' }, help: { type: 'boolean' } },
+  const { values: { release, percent = '100', help }, positionals } = parseArgs({
+    options: { release: { type: 'string' }, percent: { type: 'string' }, help: { type: 'boolean' } },
     allowPositionals: true
   })
   if (!/^[1-9]\d*$/.test(percent)) throw new Error(`--percent takes a whole number above 0\n${USAGE}`)
@@ -46,7 +40,7 @@ async function main (): Promise<number> {
     console.log(`${USAGE}\nThe parts: ${known.map(({ name }) => name).join(' ')}`)
     return 0
   }
-  const parts = ci === true ? [partInTurn(known)] : positionals.length > 0 ? positionals.flatMap(word => partsNamed(known, word)) : known
+  const parts = positionals.length > 0 ? positionals.flatMap(word => partsNamed(known, word)) : known
   let failed = 0
   for (const part of parts) if (!await passes(part, programs)) failed++
   console.log(`${parts.length - failed} passed, ${failed} failed`)
@@ -71,11 +65,6 @@ function compile (source: string): string {
     format: 'esm'
   })
   return folder
-}
-
-function partInTurn (known: readonly Part[]): Part {
-  const short = known.filter(({ name }) => !LONG.includes(name))
-  return short[(countCommits() ?? 0) % short.length]!
 }
 
 function partsNamed (known: readonly Part[], word: string): Part[] {

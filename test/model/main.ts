@@ -3,31 +3,24 @@ import { rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { parseArgs, promisify } from 'node:util'
 import { build } from 'esbuild'
-import { STORMS } from '../sim/harness/view-storm.ts'
-import { mutants } from '../sim/mutants/index.ts'
-import type { Mutant } from '../sim/mutants/index.ts'
-import { mutantNameOf } from '../sim/mutants/protocol.ts'
-import { runMutant } from '../sim/mutants/run.ts'
 import type { BugName } from './bugs.ts'
 import { bugs } from './bugs.ts'
 import type { JobResult } from './job.ts'
-import { digestOfModels, savedResults, saveResults, tableOf } from './results.ts'
+import { savedResults, saveResults, tableOf } from './results.ts'
 import type { Search } from './searches.ts'
 import { searches } from './searches.ts'
 
 const bugNames = Object.keys(bugs) as BugName[]
 const help = `Checks the models of the protocol: see spec/model/README.md.
 
-  npm run model                  all searches, the real code against the model, and each planted bug in both
+  npm run model                  all searches, the real code against the model, and the planted bugs of the models
   npm run model -- --save        the same, and then writes the results into that page
   npm run model -- --quick       smaller bounds, and most planted bugs of the models
-  npm run model -- --ci          like the first, but only if a model has changed since the last --save
   npm run model -- --bug NAME    the trace of one planted bug
 
 The planted bugs are: ${bugNames.join(', ')}.
 `
 const STORM_TEST = 'test/sim/model.test.ts'
-const SEEDS_MAX = 600
 /** Each takes up to 2 GB. */
 const PROCESSES_MAX = 4
 const program = `.tmp/model/job-${process.pid}.mjs`
@@ -41,10 +34,10 @@ function refuse (message: string): never {
   process.exit(2)
 }
 
-function readOptions (): { save?: boolean, quick?: boolean, ci?: boolean, help?: boolean, bug?: string } {
+function readOptions (): { save?: boolean, quick?: boolean, help?: boolean, bug?: string } {
   const flag = { type: 'boolean' } as const
   try {
-    return parseArgs({ options: { save: flag, quick: flag, ci: flag, help: flag, bug: { type: 'string' } } }).values
+    return parseArgs({ options: { save: flag, quick: flag, help: flag, bug: { type: 'string' } } }).values
   } catch (error) {
     refuse((error as Error).message)
   }
@@ -74,16 +67,6 @@ function checkModelBug (name: BugName): Check {
   }]
 }
 
-function checkCodeBug (name: BugName): Check {
-  return [`bug ${name} in the code`, async () => {
-    const mutant = mutants.find(mutant => mutant.name === mutantNameOf(name)) as Mutant
-    const failure = await runMutant(mutant, mutant.test === STORM_TEST ? STORMS + 1 - (mutant.from ?? 1) : SEEDS_MAX)
-    if (failure === null) return [false, 'not caught']
-    const place = typeof failure.place === 'number' ? `seed ${failure.place}` : /seed \d+/.exec(failure.message)?.[0]
-    return [true, `caught by ${place ?? 'its test'}`]
-  }]
-}
-
 const checkCode: Check = ['the code follows the model', async () => {
   const { stdout } = await runProgram(process.execPath, ['--import', 'tsx', STORM_TEST])
   return [true, `${stdout.match(/^ok \d+ seed/gm)?.length} storms`]
@@ -105,16 +88,15 @@ async function runChecks (checks: readonly Check[]): Promise<number> {
 }
 
 async function checkAll (isQuick: boolean, saves: boolean): Promise<boolean> {
-  const digest = digestOfModels()
   const counts = new Map<string, number>()
   const isSlow = (name: BugName): boolean => (searches[bugs[name].search] as Search).hasSlowBugs === true
   const checks = [
     ...Object.keys(searches).map(name => checkSearch(name, isQuick, counts)),
     ...bugNames.filter(name => !isQuick || !isSlow(name)).map(checkModelBug),
-    ...isQuick ? [] : [checkCode, ...bugNames.map(checkCodeBug)]
+    ...isQuick ? [] : [checkCode]
   ]
   const failed = await runChecks(checks)
-  if (saves && failed === 0) saveResults(digest, tableOf(counts))
+  if (saves && failed === 0) saveResults(tableOf(counts))
   const isOutdated = !isQuick && failed === 0 && !savedResults().includes(tableOf(counts))
   if (isOutdated) console.log('not ok spec/model/README.md has other results: run npm run model -- --save')
   console.log(`${checks.length - failed} passed, ${failed + Number(isOutdated)} failed`)
@@ -133,10 +115,7 @@ const options = readOptions()
 if (Object.keys(options).length > 1) refuse('Give at most one option.')
 if (options.bug !== undefined && !Object.hasOwn(bugs, options.bug)) refuse('There is no such bug.')
 if (options.help === true) process.stdout.write(help)
-else if (options.ci === true && savedResults().includes(digestOfModels())) {
-  // The searches are deterministic and use nothing of `lib`, so they would give the same results again.
-  console.log('Not searched again: spec/model/README.md has the results of these files.')
-} else {
+else {
   // The tsx loader names each function at run time, which slows a search down.
   await build({ entryPoints: ['test/model/job.ts'], outfile: program, bundle: true, platform: 'node', format: 'esm' })
   process.on('exit', () => { rmSync(program) })

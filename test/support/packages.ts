@@ -21,7 +21,7 @@ import { queue } from '../../lib/add-ons/queue/index.ts'
 import { serve } from '../../lib/add-ons/serve/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { entryPoints } from './entry-points.ts'
-import { leftOut, pairsCheckOf } from './left-out.ts'
+import { leftOut } from './left-out.ts'
 import { importReleased, releasedFile, releasedSource } from './released.ts'
 import type { Release } from './releases.ts'
 import { releaseNamed, releasesSince } from './releases.ts'
@@ -81,9 +81,9 @@ export interface Version {
   load (): Promise<Package>
 }
 
-/** The release `first` and each later one, paired with this version in both orders. In CI, all but the last take turns. */
+/** The release `first` and each later one, paired with this version in both orders. `--ci` takes only the last. */
 export function versionPairs (first: string): Array<[Version, Version]> {
-  const paired = releasesSince(first).filter((release) => !leftOut.includes(pairsCheckOf(release)))
+  const paired = releasesSince(first).filter((release) => !leftOut.includes(release.name))
   return paired.flatMap(({ name }): Array<[Version, Version]> => {
     const released = { name, load: () => releasedPackage(name) }
     return [[released, thisVersion], [thisVersion, released]]

@@ -5,7 +5,7 @@ import { listFiles } from './source.ts'
 
 const timeout = 30_000
 
-// Few of them are planted in each run of CI.
+// A plain run of CI plants none of them.
 test('each planted bug still has a place in the source', { timeout }, async (t) => {
   t.ok(mutants.length > 0, 'there are bugs')
   t.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length, 'each has a name of its own')

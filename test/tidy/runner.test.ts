@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'tape'
 import { engineOf } from '../../scripts/test/engines.ts'
@@ -8,47 +8,60 @@ import { isComputeOnly, planJobs, runPool } from '../../scripts/test/jobs.ts'
 import { readTap } from '../../scripts/test/read-tap.ts'
 import { readRecords, timeByGroup, writeRecord } from '../../scripts/test/records.ts'
 import { select, UsageError } from '../../scripts/test/select.ts'
-import { exceptions, fullTierOnly, groupOf, isNamedBy } from '../../scripts/test/tiers.ts'
+import { exceptions, slowTests } from '../../scripts/test/slow-tests.ts'
+import { groupOf, isNamedBy, nameOf } from '../../scripts/test/tiers.ts'
 import { temporaryFolder } from '../support/folders.ts'
+import { releases } from '../support/releases.ts'
 import { listFiles } from './source.ts'
 
 const timeout = 30_000
 const all = select(['--all'])
 
-test('--all and --ci run every file', { timeout }, async (t) => {
+test('--all runs every file', { timeout }, async (t) => {
   t.same(all.files.filter(file => engineOf(file) === undefined).sort(), listFiles('test').filter(path => path.endsWith('.test.ts')).sort())
   t.same([select([]).tier, all.tier], ['quick', 'all'])
-  t.same(select(['--ci']), { ...all, tier: 'ci' })
 
   const helpers = listFiles('test').filter(path => path.endsWith('.ts') && !path.endsWith('.test.ts'))
   const scaling = helpers.filter(path => /\/tier\.ts'|TEST_TIER/.test(readFileSync(path, 'utf8')))
   t.same(scaling, ['test/support/tier.ts'], 'no helper scales a search unnoticed')
 })
 
-test('consecutive commits run every case of a search between them, and --all runs them at once', { timeout }, async (t) => {
+test('--ci runs the first part of a search, and --all every case', { timeout }, async (t) => {
   const cases = Array.from({ length: 60 }, (_, i) => i + 1)
   const program = `
     import { sampler, searchSeeds } from './test/support/tier.ts'
     console.log(JSON.stringify([${JSON.stringify(cases)}.filter(sampler(3)), searchSeeds(60, 3), searchSeeds(1, 3)]))
   `
-  const casesOf = (TEST_TIER: string, commit = 0, SEEDS?: string): number[][] => {
-    const env = { ...process.env, TEST_TIER, TEST_COMMIT_NUMBER: String(commit), SEEDS }
+  const casesOf = (TEST_TIER: string, SEEDS?: string): number[][] => {
+    const env = { ...process.env, TEST_TIER, SEEDS }
     return JSON.parse(execFileSync(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', program], { encoding: 'utf8', env }))
   }
-  const commits = [1001, 1002, 1003].map(commit => casesOf('ci', commit))
-  for (const kind of [0, 1]) {
-    t.same(commits.flatMap(parts => parts[kind]!).sort((a, b) => a - b), cases)
-    t.same(commits.map(parts => Math.round(parts[kind]!.length / 10)), [2, 2, 2])
-  }
-  for (const parts of commits) t.same(parts.slice(2), [[1]])
-  t.same(casesOf('all', 1001), [cases, cases, [1]])
-  t.same(casesOf('ci', 1001, '3,7-8').slice(1), [[3, 7, 8], [3, 7, 8]])
-  t.same(casesOf('quick', 1001)[1], [1, 2, 3, 4, 5, 6])
+  const [sampled = [], ...seeds] = casesOf('ci')
+  t.same([Math.round(sampled.length / 10), seeds], [2, [cases.slice(0, 20), [1]]])
+  t.same(casesOf('all'), [cases, cases, [1]])
+  t.same(casesOf('ci', '3,7-8').slice(1), [[3, 7, 8], [3, 7, 8]])
+  t.same(casesOf('quick')[1], [1, 2, 3, 4, 5, 6])
 })
 
-test('the lists of tiers name files that exist', { timeout }, async (t) => {
-  const names = [...fullTierOnly, ...exceptions]
+test('the list of slow tests names files that exist', { timeout }, async (t) => {
+  const names = [...slowTests.map(({ name }) => name), ...exceptions]
   t.same(names.filter(name => !all.files.some(file => isNamedBy(file, name))), [])
+  t.same(slowTests.flatMap(({ subjects }) => subjects).filter(path => !existsSync(path)), [])
+})
+
+test('a path of the source selects its unit tests, its slow tests, and those that catch its planted bugs', { timeout }, async (t) => {
+  for (const path of ['lib/add-ons/lock', './lib/add-ons/lock/', 'lib/add-ons/lock/ticket.ts']) {
+    const names = select([path]).files.map(nameOf)
+    const asked = ['unit/add-ons/lock/lock', 'cluster/jobs', 'sim/recorded-seeds', 'unit/add-ons/live/cuts', 'cluster/disks']
+    t.same(asked.map(name => names.includes(name)), [true, true, true, false, false], path)
+  }
+  t.throws(() => select(['lib/add-ons/locks']), UsageError)
+})
+
+test('TEST_LEAVE_OUT names tests, their folders, and releases but the last', { timeout }, async (t) => {
+  const inChromium = listFiles('test/browser').filter(path => path.endsWith('.test.ts'))
+  t.same(select(['browser'], ['browser/firefox', 'browser/webkit', 'cluster/disks', '0.1.0']).files, inChromium.sort())
+  for (const name of [releases.at(-1)!.name, 'brows']) t.throws(() => select(['--all'], [name]), UsageError)
 })
 
 test('groups and files that are named run in full', { timeout }, async (t) => {

@@ -25,7 +25,7 @@ import type { Focus } from '../harness/settings.ts'
 import { transactionMutants } from './transaction.ts'
 import { wearMutants } from './wear.ts'
 
-/** A bug to plant: a change of the sources that the simulator must catch. */
+/** A bug to plant: a change of the sources that a test or the simulator must catch. */
 export interface Mutant {
   readonly name: string
   readonly file: string
@@ -40,7 +40,7 @@ export interface Mutant {
   readonly test?: string
   /** A text that the failed assertion of that file must contain. */
   readonly failure?: string
-  /** The first seed. Default 1. */
+  /** The first seed that `--save` tries. Default 1. */
   readonly from?: number
 }
 

@@ -1,70 +1,67 @@
-/** Plants bugs one by one, and ends with `N passed, N failed`, where a bug passes if it is caught. */
-import { readFileSync, writeFileSync } from 'node:fs'
+/** Plants bugs one by one, and ends with `N passed, N failed`, where a bug passes if the tests of a plain `.ci/run` catch it. */
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { countCommits } from '../../../scripts/test/history.ts'
+import { readCatches, testOf, writeCatches } from './catches.ts'
+import { findCatch } from './find-catch.ts'
+import type { Verdict } from './first-failure.ts'
 import type { Mutant } from './index.ts'
 import { mutants } from './index.ts'
-import type { Failure } from './run.ts'
-import { runMutant } from './run.ts'
+import type { Run } from './run.ts'
+import { withMutant } from './run.ts'
 
-const SEEDS_MAX = 600
-const CI_PARTS = 20
-/** Where each bug was last caught. A stale or missing hint only costs time. */
-const HINTS_FILE = 'test/sim/mutants/hints.json'
+const usage = `Plants bugs, each of which has to be caught by its recorded test and seed.
 
-const usage = `Plants bugs, each of which has to be caught.
+  npm run mutants                          all of them
+  npm run mutants -- 'a removed' lib/net   those whose name or file contains one of these texts
 
-  npm run mutants                   all of them
-  npm run mutants -- 'a removed'    those whose names contain this text
-  npm run mutants -- --part 2/4     every fourth, from the second on
-  npm run mutants -- --ci           one part of ${CI_PARTS}, which moves with the commit
+  --save       searches for a test and a seed for each bug that is new or survives, and records them
+  --seeds N    the most seeds of such a search; default: 200
+  --jobs N     bugs at a time; default: one for each CPU`
 
-  --save                            saves where they were caught, which later runs try first`
-
-const { values: { ci, save, part: chosenPart, ...unknown }, positionals } = parseArgs({ options: { part: { type: 'string' } }, strict: false })
-const hints = JSON.parse(readFileSync(HINTS_FILE, 'utf8')) as Record<string, Failure['place']>
-
-/** Gives no bug if the arguments are wrong. */
-function choose (): Mutant[] {
-  const part = chosenPart ?? (ci === true ? `${(countCommits() ?? 0) % CI_PARTS + 1}/${CI_PARTS}` : '1/1')
-  const [number = 0, count = 1] = /^(\d+)\/(\d+)$/.exec(String(part))?.slice(1).map(Number) ?? []
-  if (Object.keys(unknown).length > 0) return []
-  return mutants.filter(({ name }) => name.includes(positionals.join(' '))).filter((_, i) => i % count === number - 1)
+function refuse (message: string): never {
+  console.error(`${message}\n\n${usage}`)
+  process.exit(2)
 }
 
-async function plant (mutant: Mutant): Promise<boolean> {
-  const started = performance.now()
-  const report = (result: string, detail: string): void => {
-    console.log(`${result} ${mutant.name}, ${Math.round((performance.now() - started) / 1000)} s: ${detail}`)
-  }
+function readArguments (): { save: boolean, seeds: number, jobs: number, texts: string[] } {
   try {
-    const failure = await runMutant(mutant, SEEDS_MAX, hints[mutant.name])
-    if (failure === null) {
-      report('not ok', `not caught by ${mutant.test ?? `${SEEDS_MAX} seeds`}`)
-      return false
-    }
-    hints[mutant.name] = failure.place
-    report('ok', `${mutant.test === undefined ? 'seed ' : ''}${failure.place}: ${failure.message.slice(0, 120)}`)
-    return true
+    const options = { save: { type: 'boolean' }, seeds: { type: 'string' }, jobs: { type: 'string' } } as const
+    const { values: { save = false, seeds = 200, jobs = availableParallelism() }, positionals } = parseArgs({ options, allowPositionals: true })
+    return { save, seeds: Number(seeds), jobs: Number(jobs), texts: positionals.length > 0 ? positionals : [''] }
   } catch (error) {
-    report('not ok', String(error))
-    return false
+    refuse((error as Error).message)
   }
 }
 
-const waiting = choose()
-const counts = { passed: 0, failed: 0 }
-if (waiting.length === 0) {
-  console.log(`No planted bug matches these arguments.\n\n${usage}`)
-  counts.failed++
+const { save, seeds, jobs, texts } = readArguments()
+if (!Number.isInteger(seeds) || seeds < 0) refuse('--seeds must be a whole number.')
+if (!Number.isInteger(jobs) || jobs < 1) refuse('--jobs must be a positive integer.')
+const matches = ({ name, file }: Mutant, text: string): boolean => name.includes(text) || file.includes(text)
+for (const text of texts) if (!mutants.some(mutant => matches(mutant, text))) refuse(`No planted bug matches "${text}".`)
+
+async function judge (mutant: Mutant, run: Run): Promise<Verdict> {
+  const recorded = readCatches()[mutant.name]
+  const verdict: Verdict = recorded === undefined ? { error: 'no catch is recorded' } : await run(recorded)
+  if (verdict.failure !== undefined || !save) return verdict
+  const { found, ...searched } = await findCatch(mutant, run, seeds, recorded)
+  if (found !== undefined) writeCatches({ ...readCatches(), [mutant.name]: found }, mutants)
+  return searched
 }
-await Promise.all(Array.from({ length: availableParallelism() }, async () => {
-  for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
-    const outcome = await plant(mutant) ? 'passed' : 'failed'
-    counts[outcome]++
+
+const waiting = mutants.filter(mutant => texts.some(text => matches(mutant, text))).values()
+const counts = { passed: 0, failed: 0 }
+await Promise.all(Array.from({ length: jobs }, async () => {
+  for (const mutant of waiting) {
+    const started = performance.now()
+    const { failure, error = `not caught by ${testOf(mutant)}` } = await withMutant(mutant, run => judge(mutant, run))
+      .catch((error: unknown): Verdict => ({ error: String(error) }))
+    const label = `${mutant.name}, ${((performance.now() - started) / 1000).toFixed(1)} s`
+    console.log(failure === undefined ? `not ok ${label}: ${error.slice(0, 1000)}` : `ok ${label}: ${failure.message.slice(0, 120)}`)
+    counts[failure === undefined ? 'failed' : 'passed']++
   }
 }))
-if (save === true) writeFileSync(HINTS_FILE, `${JSON.stringify(hints, mutants.map(({ name }) => name).sort(), 2)}\n`)
-if (counts.failed > 0) process.exitCode = 1
+if (counts.failed > 0) {
+  process.exitCode = 1
+  if (!save) console.log('If the code has changed, npm run mutants -- --save searches for new seeds.')
+}
 console.log(`${counts.passed} passed, ${counts.failed} failed`)

@@ -1,99 +1,93 @@
-import { execFile, spawn } from 'node:child_process'
-import { readFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+/** Compiles a test file with a planted bug, and runs it as `npm test -- --ci` does, up to its first failure. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { build } from 'esbuild'
-import type { Mutant } from './index.ts'
-import { shortRunFlags } from '../../support/node-flags.ts'
-import type { Focus } from '../harness/settings.ts'
-import { noTrials } from '../harness/trials.ts'
+import type { Plugin } from 'esbuild'
+import { asIfInPlace, compilerOptions, withOwnPaths } from '../../../scripts/test/compile-job.ts'
+import { environmentOf, hasGroups, jobFlags, killGroup, running } from '../../../scripts/test/run-job.ts'
+import { temporaryFolder } from '../../support/folders.ts'
+import type { Catch } from './catches.ts'
+import { testOf } from './catches.ts'
+import type { Verdict, Wanted } from './first-failure.ts'
+import type { Edit, Mutant } from './index.ts'
 
 const TIMEOUT_MS = 900_000
-const FILTERED_TAPE = resolve('test/sim/mutants/filtered-tape.ts')
 
-export interface Failure {
-  /** A seed of the simulator, or the title of a test. */
-  readonly place: number | string
-  readonly message: string
+export type Run = (where: Catch) => Promise<Verdict>
+
+const folder = temporaryFolder('mutants-')
+let builds = 0
+const unchanged = new Map<string, Promise<string>>()
+
+/** Plants the bug for the duration of `use`. Rejects if it does not compile. */
+export async function withMutant<T> (mutant: Mutant, use: (run: Run) => Promise<T>): Promise<T> {
+  const module = await compile(testOf(mutant), [planting([mutant, ...mutant.with ?? []])])
+  try {
+    return await use(where => runModule(mutant, module, { ...where, text: mutant.failure }))
+  } finally {
+    rmSync(module)
+  }
 }
 
-/**
- * Runs the bug's test file, or else up to `seeds` seeds of the simulator, with the bug planted. Resolves to the first
- * failure, or to null. If `hint` is the place of an earlier failure, that is tried first.
- */
-export async function runMutant (mutant: Mutant, seeds: number, hint?: Failure['place']): Promise<Failure | null> {
-  const { name, test, failure = '', focus = {}, from = 1, ...edit } = mutant
+/** Runs the bug's test on the true code. */
+export async function runWithoutBug (mutant: Mutant, where: Catch): Promise<Verdict> {
+  return await runModule(mutant, await compileOnce(testOf(mutant)), where)
+}
+
+function planting (edits: readonly Edit[]): Plugin {
   const edited = new Map<string, string>()
-  for (const { file, find, replace } of [edit, ...edit.with ?? []]) {
+  for (const { file, find, replace } of edits) {
     const path = resolve(file)
     const original = edited.get(path) ?? readFileSync(path, 'utf8')
-    if (original.split(find).length !== 2) throw new Error(`The place for "${name}" is not exactly once in ${file}`)
+    if (original.split(find).length !== 2) throw new Error(`The text to find is not exactly once in ${file}`)
     edited.set(path, original.replace(find, () => replace))
   }
-
-  // Inside the repository, so that packages are found.
-  const outfile = join('.tmp', 'mutants', `${name.replaceAll(/[^a-z]+/gi, '-')}-${process.pid}.mjs`)
-  await build({
-    entryPoints: [test ?? 'test/sim/main.ts'],
-    outfile,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    packages: 'external',
-    plugins: [{
-      name: 'plant',
-      setup (bundle) {
-        bundle.onResolve({ filter: /^tape$/ }, ({ importer }) => importer === FILTERED_TAPE ? null : { path: FILTERED_TAPE })
-        bundle.onLoad({ filter: /\.ts$/ }, ({ path }) => edited.has(path) ? { contents: edited.get(path) as string, loader: 'ts' } : null)
+  return {
+    name: 'plant',
+    setup (bundle) {
+      for (const [path, source] of edited) {
+        const filter = new RegExp(`^${path.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')}$`)
+        bundle.onLoad({ filter }, () => ({ contents: withOwnPaths(source, path), loader: 'ts' }))
       }
-    }]
-  })
-
-  const search = (place?: Failure['place']): Promise<Failure | null> => test === undefined
-    ? firstViolationOf(outfile, focus, Number(place ?? from), place === undefined ? seeds : 1)
-    : firstFailureOf(outfile, failure, { ONLY_TEST: place?.toString(), SEEDS: seedsFor(test, from, seeds) })
-  try {
-    return (hint === undefined ? null : await search(hint)) ?? await search()
-  } finally {
-    await rm(outfile, { force: true })
+    }
   }
 }
 
-/** Most files search their own seeds. These need more to find a planted bug. */
-function seedsFor (test: string, from: number, count: number): string | undefined {
-  if (test === 'test/sim/model.test.ts') return `${from}-${from + count - 1}`
-  return /(sim\/exchange(-rollbacks)?|exchange-model|exchange\/handover)\.test\.ts$/.test(test) ? '1-100' : undefined
+async function compile (file: string, plugins: readonly Plugin[]): Promise<string> {
+  const outfile = join(folder, `${builds++}.js`)
+  await build({ ...compilerOptions, entryPoints: [file], outfile, plugins: [...plugins, asIfInPlace] })
+  return outfile
 }
 
-function firstViolationOf (file: string, focus: Focus, from: number, seeds: number): Promise<Failure | null> {
-  const only = JSON.stringify({ changes: null, repeats: 0, asks: 0, observers: null, ...noTrials, ...focus })
-  const args = [...shortRunFlags, file, '--seeds', String(seeds), '--from', String(from), '--workers', '1', '--first', '--only', only]
-  return new Promise((resolve, reject) => {
-    execFile(process.execPath, args, { maxBuffer: 1e8, timeout: TIMEOUT_MS }, (error, stdout, stderr) => {
-      const [, seed, message] = /^seed (\d+):.*\n +(.*)/m.exec(stdout) ?? []
-      if (error === null) resolve(null)
-      else if (error.code === 1 && message !== undefined) resolve({ place: Number(seed), message })
-      else reject(new Error(`${error.message}\n${stdout}\n${stderr}`))
-    })
-  })
+function compileOnce (file: string): Promise<string> {
+  const module = unchanged.get(file) ?? compile(file, [])
+  unchanged.set(file, module)
+  return module
 }
 
-/** The first assertion of a test file that fails with this text; null if none does. */
-async function firstFailureOf (file: string, text: string, env: NodeJS.ProcessEnv): Promise<Failure | null> {
-  const child = spawn(process.execPath, [...shortRunFlags, '--min-semi-space-size=16', file], {
-    env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'inherit'], timeout: TIMEOUT_MS
+async function runModule (mutant: Mutant, module: string, { seeds, ...wanted }: Catch & Wanted): Promise<Verdict> {
+  const args = [...jobFlags, await compileOnce('test/sim/mutants/first-failure.ts'), `${testOf(mutant)}=${module}`]
+  const title = mutant.test === undefined ? mutant.name : wanted.title
+  // A run ends in the middle of a test, which then removes neither its directories nor its processes.
+  const temporary = mkdtempSync(join(tmpdir(), 'mutant-'))
+  const env = { ...environmentOf('ci'), SEEDS: seeds, TMPDIR: temporary, WANTED_FAILURE: JSON.stringify({ ...wanted, title }) }
+  const child = spawn(process.execPath, args, {
+    env, stdio: ['ignore', 'ignore', 'pipe', 'pipe'], detached: hasGroups, timeout: TIMEOUT_MS, killSignal: 'SIGKILL'
   })
+  running.add(child.pid)
   try {
-    let [heading, hasEnded] = ['', false]
-    for await (const line of createInterface(child.stdout)) {
-      if (line.startsWith('not ok') && line.includes(text)) return { place: heading, message: line }
-      if (line.startsWith('# ')) heading = line.slice(2)
-      hasEnded ||= line.startsWith('1..')
-    }
-    if (!hasEnded) throw new Error(`${file} has crashed or hangs`)
-    return null
+    const output = Promise.all([text(child.stderr as Readable), text(child.stdio[3] as Readable)])
+    await once(child, 'exit')
+    killGroup(child.pid)
+    const [stderr, verdict] = await output
+    return verdict === '' ? { error: `a crash or a hang is no catch: ${stderr}` } : JSON.parse(verdict) as Verdict
   } finally {
-    child.kill()
+    running.delete(child.pid)
+    rmSync(temporary, { recursive: true, force: true, maxRetries: 3 })
   }
 }
