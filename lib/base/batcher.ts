@@ -1,4 +1,5 @@
 import { assert } from './errors.ts'
+import { mergeWatcher } from './merge-watcher.ts'
 
 /** The result with which `together()` asks to run a call alone. */
 export const ALONE = Symbol('alone')
@@ -39,10 +40,15 @@ export class Batcher<Item, Result> {
     const policy = this.#policy
     const size = policy.sizeOf?.(item) ?? 1
     if (this.#open === null || this.#open.size + size > policy.sizeMax) this.#open = this.#newBatch()
-    const index = this.#open.items.push(item) - 1
+    const { items } = this.#open
+    const index = items.push(item) - 1
     this.#open.size += size
-    return this.#open.results.then(results =>
-      results === null || results[index] === ALONE ? policy.alone(item) : results[index] as Result)
+    return this.#open.results.then(results => {
+      if (results !== null && results[index] !== ALONE) return results[index] as Result
+      const alone = policy.alone(item)
+      if (items.length > 1) alone.catch(error => { mergeWatcher()?.onFailed(error, items) })
+      return alone
+    })
   }
 
   #newBatch (): Batch<Item, Result> {
@@ -50,8 +56,11 @@ export class Batcher<Item, Result> {
     const results: Batch<Item, Result>['results'] = new Promise(resolve => {
       this.#policy.schedule(() => {
         if (this.#open?.items === items) this.#open = null
-        if (items.length === 1) resolve(null)
-        else this.#policy.together(items).then(resolve, () => { resolve(null) })
+        if (items.length === 1) return resolve(null)
+        this.#policy.together(items).then(resolve, error => {
+          mergeWatcher()?.onDropped(error, [items])
+          resolve(null)
+        })
       })
     })
     return { items, size: 0, results }

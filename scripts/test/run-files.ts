@@ -6,6 +6,7 @@
 import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import tape from 'tape'
+import { takeHiddenErrors } from '../../test/support/hidden-errors.ts'
 import { hasDefaultSeeds } from '../../test/support/seeds.ts'
 import { cpuMs } from './cpu-time.ts'
 import { searches } from './searches.ts'
@@ -34,6 +35,16 @@ for (const name of ['deepEqual', 'deepEquals', 'isEquivalent', 'same'] as const)
 const TIMEOUT_FACTOR = 3
 const { timeoutAfter } = Test.prototype
 Test.prototype.timeoutAfter = function (this: tape.Test, ms) { timeoutAfter.call(this, TIMEOUT_FACTOR * ms) }
+
+// A test fails if a merge of calls has hidden an error.
+const runnable = Test.prototype as tape.Test & { run (): void }
+const { run } = runnable
+runnable.run = function () {
+  this.teardown(() => {
+    for (const error of takeHiddenErrors()) this.error(error, `merged calls fail, but no lone call does: ${String(error)}`)
+  })
+  run.call(this)
+}
 
 // With SEEDS, only the seeded tests of a search run. Tape calls this as it declares a test at the top level of a file.
 let seededTitles: readonly string[] | undefined

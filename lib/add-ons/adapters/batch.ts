@@ -1,6 +1,7 @@
 import type { Transaction } from '../../../index.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
+import { mergeWatcher } from '../../base/merge-watcher.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { RecordDraft } from './record.ts'
 import type { StoreCall } from './store-call.ts'
@@ -61,9 +62,11 @@ export class Batch {
       return true
     } catch (error) {
       if (entries.length > 1 && isRefusal(error)) {
+        mergeWatcher()?.onDropped(error, [this])
         const half = entries.length >> 1
         return [await this.#commit(entries.slice(0, half)), await this.#commit(entries.slice(half))].includes(true)
       }
+      mergeWatcher()?.onFailed(error, this)
       for (const { call } of entries) call.reject(error)
       return false
     }

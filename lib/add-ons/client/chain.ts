@@ -10,6 +10,7 @@
 import type { Environment } from '../../base/env.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
+import { mergeWatcher } from '../../base/merge-watcher.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { mapKeyOf, Overlay } from '../../database/overlay.ts'
 import type { HealthCheck } from '../../replicator/transactions/call.ts'
@@ -363,7 +364,10 @@ export class Chain implements CacheSource {
       this.#host.session.connector.failOver(this.connection, error, this.deadline)
     } catch {
       // A single call may have caused the error, for example with an oversized value.
-      if (this.#callers.length > 1) return this.#dissolve()
+      if (this.#callers.length > 1) {
+        mergeWatcher()?.onDropped(error, callers)
+        return this.#dissolve()
+      }
       await this.#settle(() => ({ error }))
       callers[0]?.end({ error })
     }

@@ -1,3 +1,4 @@
+import { mergeWatcher } from '../../base/merge-watcher.ts'
 import { captureContext } from '../../base/context.ts'
 import { readHash } from '../../core/model/read-set.ts'
 import type { Call } from '../../replicator/transactions/call.ts'
@@ -45,6 +46,7 @@ export class ClientCall {
   }
 
   end (ending: CallResult): void {
+    if ('error' in ending) mergeWatcher()?.onFailed(ending.error, this)
     this.isEnded = true
     this.#resolve(ending)
   }

@@ -1,5 +1,6 @@
 import type { Timer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { mergeWatcher } from '../../base/merge-watcher.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { optionLimits } from '../../config/limits.ts'
 import { BACKLOG_MIN, QueueProgress } from '../../replicator/transactions/call.ts'
@@ -176,6 +177,7 @@ export class Pipeline {
       for (const write of batch) write.isInDoubt = wasInDoubt
       const isReadOnly = connector.settings.readOnly || connection.admission.isReadOnly
       if (bodies.length === 1 || isReadOnly || env.now() >= deadline) throw error
+      mergeWatcher()?.onDropped(error, batch)
       this.#batchMax = Math.ceil(bodies.length / 2)
     }
   }
@@ -234,6 +236,8 @@ export class Pipeline {
   }
 }
 
-function fail ({ isInDoubt, reject }: Write, error: unknown): void {
+function fail (write: Write, error: unknown): void {
+  const { isInDoubt, reject } = write
+  mergeWatcher()?.onFailed(error, write)
   reject(withOutcome(error, isInDoubt ? 'unknown' : 'aborted'))
 }

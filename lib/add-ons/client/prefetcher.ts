@@ -1,3 +1,4 @@
+import { mergeWatcher } from '../../base/merge-watcher.ts'
 import type { ClientCall } from './lanes.ts'
 import type { ReadCache } from './read-cache.ts'
 
@@ -26,6 +27,9 @@ export class Prefetcher {
     if (lists.length === 0) return null
     const calls = cache.prefetch(lists, Math.max(1, (CALLS_MAX - this.#calls) >> 1))
     this.#calls += calls.length
-    return Promise.allSettled(calls).then(() => { this.#calls -= calls.length })
+    return Promise.allSettled(calls).then(results => {
+      this.#calls -= calls.length
+      for (const each of results) if (each.status === 'rejected') mergeWatcher()?.onDropped(each.reason, callers)
+    })
   }
 }

@@ -1,6 +1,7 @@
 import { ALONE, Batcher } from '../../base/batcher.ts'
 import { captureContext } from '../../base/context.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
+import { mergeWatcher } from '../../base/merge-watcher.ts'
 import { onAbort } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
@@ -57,6 +58,9 @@ export class WriteBatcher {
     this.#measureTurn()
     try {
       return await this.#backlog.runBehind(call, () => this.#start(key, call)) as Result
+    } catch (error) {
+      mergeWatcher()?.onFailed(error, call)
+      throw error
     } finally {
       call.close()
     }
@@ -127,6 +131,9 @@ export class WriteBatcher {
       return await this.#storage.transaction(async tx => {
         results = undefined
         const settled = await Promise.allSettled(calls.map(call => call.context(() => call.fn(tx))))
+        settled.forEach((each, i) => {
+          if (each.status === 'rejected') mergeWatcher()?.onDropped(each.reason, [calls[i] as Call])
+        })
         return (results = settled.map(each => each.status === 'fulfilled' ? each.value : ALONE))
       }, { [ONCE]: true, [UNTRACED]: true, timeoutMs: this.#timeoutOf(calls) } as TransactionOptions)
     } catch (error) {

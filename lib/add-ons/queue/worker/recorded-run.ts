@@ -5,6 +5,7 @@
  */
 import { joined, splitLike } from '../../../base/batcher.ts'
 import { assert, codes, ReplicatorError } from '../../../base/errors.ts'
+import { mergeWatcher } from '../../../base/merge-watcher.ts'
 import { joinRanges } from '../../../core/model/read-set.ts'
 import { mapKeyOf, Overlay } from '../../../database/overlay.ts'
 import { ReadTracker } from '../../../database/read-tracker.ts'
@@ -112,6 +113,7 @@ export class RecordedRun {
       // the error if it persists.
       const [observed] = await Promise.allSettled([observe(storage, reading, [this.#reads])])
       if (observed.status === 'fulfilled') this.#observed = observed.value[0] ?? null
+      else mergeWatcher()?.onDropped(observed.reason, [storage])
       for (const item of this.#observed ?? []) if (isBytes(item)) this.#observedBytes += item.length
     }
   }

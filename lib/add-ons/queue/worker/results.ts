@@ -1,6 +1,7 @@
 /** Commits the user's function together with a job's completion, and distinguishes its errors from the database's. */
 import type { ReplicatorError } from '../../../base/errors.ts'
 import { codes } from '../../../base/errors.ts'
+import { mergeWatcher } from '../../../base/merge-watcher.ts'
 import type { Claims } from './claims.ts'
 import type { JobEnding } from '../endings.ts'
 import { isTransient, stalledResults } from '../errors.ts'
@@ -50,6 +51,7 @@ export async function commitResults (
       if (failures === 1 && firstTry !== undefined) return await firstTry(observed)
       return await claims.complete(ending, observed, { signal })
     } catch (error) {
+      mergeWatcher()?.onFailed(error, storage)
       if (signal.aborted || !isTransient(error)) throw error
       const isOwn = lastRun?.ownError === error
       // Retry after `queueFull` even if the probe succeeded: an overloaded node may refuse only some reads.
