@@ -12,6 +12,8 @@ export class Cluster {
   readonly #tell: (text: string) => void
   #nodes: readonly NodeProcess[]
   #isClosing = false
+  /** The URL of each node's monitor; empty until a page is requested. */
+  readonly #monitors = new Map<string, string>()
 
   constructor (plan: Plan, tell: (text: string) => void) {
     this.#plan = plan
@@ -40,7 +42,21 @@ export class Cluster {
   /** Starts the monitor of a node, with its admin routes. */
   async page (name: string): Promise<{ url: string, tokenFile: string }> {
     const tokenFile = await this.#plan.tokenFile()
-    return { url: await this.node(name).call('page', [tokenFile]), tokenFile }
+    const url = await this.node(name).call('page', [tokenFile, [...this.#monitors.values()]])
+    if (!this.isSites) await this.#linkMonitors()
+    return { url, tokenFile }
+  }
+
+  /** A page gets each member's details from that member's monitor. So this starts them all, then shares their URLs. */
+  async #linkMonitors (): Promise<void> {
+    const tokenFile = await this.#plan.tokenFile()
+    const running = this.nodes.filter((node) => node.isUp && !node.isPaused)
+    const share = async (node: NodeProcess): Promise<void> => {
+      this.#monitors.set(node.name, await node.call('page', [tokenFile, [...this.#monitors.values()]]))
+    }
+    // A node may die meanwhile. The page then says that its details are missing.
+    await Promise.allSettled(running.map(share))
+    await Promise.allSettled(running.map(share))
   }
 
   async startAll (): Promise<void> {
@@ -56,6 +72,7 @@ export class Cluster {
     if (node.isUp) throw new CallError({ message: `${name} is up already` })
     await this.#open(node)
     await this.#save()
+    if (this.#monitors.size > 0) await this.#linkMonitors()
     if (!node.isReachable || !this.#isEnough) return false
     await this.#ready(node)
     return true
@@ -74,6 +91,7 @@ export class Cluster {
       throw err
     }
     await this.#keep(this.#nodes)
+    if (this.#monitors.size > 0) await this.#linkMonitors()
     if (!this.#isEnough) return false
     await this.#ready(node)
     return true

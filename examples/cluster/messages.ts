@@ -124,7 +124,7 @@ export interface Calls {
   /** Tells of all changes from now on, or no longer: that is returned. */
   watch (): boolean
   /** The URL of a page that shows the cluster, until the node closes. It has the admin routes, too. */
-  page (tokenFile: string): string
+  page (tokenFile: string, others: string[]): string
   /** Adds the sample shop, and runs its worker until the node closes. */
   shop (): void
   stats (): Stats

@@ -27,6 +27,8 @@ interface Opened {
   watching: AbortController | null
   /** Where the page is; empty if nobody has asked for it. */
   page: string
+  /** The monitors of all nodes. A restarted node gets a new port. */
+  monitors: URL[]
   hasShop: boolean
 }
 
@@ -52,7 +54,7 @@ async function open (options: NodeOptions, isCut: boolean): Promise<void> {
     transport: wire.dial
   })
   const sync = isSite ? exchange<typeof db>(replicator, { site: name, host, port, peers, transport: wire.dial, failureTimeoutMs }) : null
-  opened = { db, replicator, sync, wire, watching: null, page: '', hasShop: false }
+  opened = { db, replicator, sync, wire, watching: null, page: '', monitors: [], hasShop: false }
 
   replicator.on('ready', () => {
     const { isCoordinator, epoch, members, live } = replicator.stats()
@@ -119,10 +121,12 @@ const handlers: Handlers = {
     return opened.watching !== null
   },
 
-  async page (id, tokenFile) {
+  async page (id, tokenFile, others) {
     const opened = node()
+    opened.monitors = others.map((url) => new URL(url))
     if (opened.page === '') {
-      const server = createServer(monitor(opened.replicator, { adminToken: await readFile(tokenFile) })).listen(0, '127.0.0.1')
+      const listener = monitor(opened.replicator, { adminToken: await readFile(tokenFile) }, { others: () => opened.monitors })
+      const server = createServer(listener).listen(0, '127.0.0.1')
       await once(server, 'listening')
       opened.replicator.once('closed', () => { server.close().closeAllConnections() })
       opened.page = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`

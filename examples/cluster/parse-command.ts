@@ -27,34 +27,34 @@ const scanLimitDefault = 100
 const traceLimitDefault = 20
 
 const usages: Record<Command['type'], [arguments: string, meaning: string]> = {
-  tour: ['', 'a short demonstration that checks each of its steps, and leaves your keys alone'],
-  put: ['NODE KEY VALUE', 'write on a node; it is written when every live node has it'],
+  tour: ['', 'run a self-checking demonstration; your keys are untouched'],
+  put: ['NODE KEY VALUE', 'write a key, and wait until every live node has it'],
   get: ['NODE KEY', 'read from the node\'s own disk'],
   del: ['NODE KEY', 'delete'],
-  batch: ['NODE put KEY VALUE del KEY ...', 'any number of both, all or nothing'],
-  load: ['NODE FILE', 'write the entries of a file, {"key": "...", "value": "..."} each, one after the other or in an array'],
-  scan: ['NODE [PREFIX [LIMIT]]', `list entries in key order, at most ${scanLimitDefault} unless told`],
-  watch: ['NODE', 'tell what anybody writes, as it arrives there; once more: no longer'],
-  page: ['NODE', 'a page for your browser that shows the cluster, as the node sees it; and the address for admin commands'],
-  shop: ['NODE', 'add the tables and the queue of a small shop, and a page to browse and edit them'],
+  batch: ['NODE put KEY VALUE del KEY ...', 'write and delete several keys atomically'],
+  load: ['NODE FILE', 'import {"key": "...", "value": "..."} lines, or an array'],
+  scan: ['NODE [PREFIX [LIMIT]]', `list entries in key order (default limit: ${scanLimitDefault})`],
+  watch: ['NODE', 'print each write as the node applies it; repeat to stop'],
+  page: ['NODE', 'print the address of the status page and admin commands'],
+  shop: ['NODE', 'add sample tables and a queue, and print the data page URL'],
   kill: ['NODE', 'end its process with SIGKILL'],
   start: ['NODE', 'start its process again'],
-  pause: ['NODE', 'make its process stand still, with SIGSTOP'],
-  resume: ['NODE', 'let it go on'],
-  cut: ['NODE', 'cut its connections to the others, as if its cable was pulled'],
-  mend: ['NODE', 'let them connect again'],
-  sync: ['', 'with --sites: wait until each site has the writes of the others'],
-  conflicts: ['NODE', 'with --sites: the keys that were written at several sites at once'],
-  join: ['NODE [witness]', 'start one more, with a new letter; all it knows is one of the others'],
-  leave: ['NODE', 'let it leave the cluster in order, and end it'],
-  remove: ['NODE [force]', 'remove one that is dead; "force": where the others cannot know it'],
-  recover: ['', 'if a majority is gone for good: those that are up are the cluster'],
-  status: ['', 'what each node says about itself'],
-  trace: ['[NODE [LIMIT]]', `what has happened last, on one or on all; ${traceLimitDefault} events unless told`],
-  check: ['', 'are all replicas identical?'],
+  pause: ['NODE', 'freeze its process with SIGSTOP'],
+  resume: ['NODE', 'unfreeze its process'],
+  cut: ['NODE', 'disconnect it from the other nodes'],
+  mend: ['NODE', 'reconnect it'],
+  sync: ['', 'with --sites: wait until all sites have all writes'],
+  conflicts: ['NODE', 'with --sites: list keys written concurrently'],
+  join: ['NODE [witness]', 'add a node, named by a new letter'],
+  leave: ['NODE', 'remove it from the cluster gracefully, and stop it'],
+  remove: ['NODE [force]', 'remove a dead node; "force" asserts that it is down'],
+  recover: ['', 'after losing a majority, form a cluster of the survivors'],
+  status: ['', 'show the status of each node'],
+  trace: ['[NODE [LIMIT]]', `show recent events of one or all nodes (default limit: ${traceLimitDefault})`],
+  check: ['', 'check that all replicas are identical'],
   wait: ['', 'wait for the commands in the background'],
   help: ['', 'this list'],
-  quit: ['', 'close all nodes (as exit, Ctrl-C and the end of the input do)']
+  quit: ['', 'stop all nodes (also exit, Ctrl-C or end of input)']
 }
 
 export const commandNames = Object.keys(usages)
@@ -62,8 +62,8 @@ export const commandNames = Object.keys(usages)
 export const commandsHelp = [
   ...Object.entries(usages).map(([name, [args, meaning]]) => `  ${`${name} ${args}`.padEnd(39)}${meaning}`),
   '',
-  'Quote words that have spaces or are empty: "two words", \'it\'. An & at the end of the line runs it in the',
-  'background. A line that begins with # is a comment.'
+  'Quote words that have spaces or are empty: "two words", \'it\'. An & at the end of the line',
+  'runs it in the background. A line that begins with # is a comment.'
 ].join('\n')
 
 /** Null for an empty line or a comment. Throws a UsageError whose message is one line. */

@@ -92,6 +92,8 @@ inChromium('a support case in the shop of the demo, on three processes, with the
   const ask = async (route: string, body: object) => await (await fetch(`${other}admin/${route}?reply=json`, {
     method: 'POST', headers: { 'quorum-level-token': token }, body: JSON.stringify(body)
   })).json()
+  const { nodes } = await (await fetch(`${other}status.json`)).json()
+  t.equal(nodes.filter(({ self }: { self: unknown }) => self !== null).length, 3, 'the status page has details of each member')
   const stateOfJob = async () => (await ask('job', { queue: 'shipments', id: 'order-17' })).job.state
   await eventually(async () => await stateOfJob() === 'dead')
 
@@ -489,7 +491,7 @@ inChromium('plain keys and locks: pages, bytes, large values, and the rights of 
 
   await press('Sign out')
   await enter('Token', tenant)
-  await shows('This cannot be shown')
+  await shows('Could not load this page')
   await follow('Keys')
   await shows('visible')
   t.deepEqual([await keys(), await page.locator('nav a').allTextContents()], [['own'], ['Keys']])

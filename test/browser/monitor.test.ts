@@ -107,7 +107,7 @@ test('the status page', { timeout }, async (t) => {
   cluster.machine('oslo').pause()
   watched.hang('oslo')
   await cluster.run(() => false, 3000)
-  await page.getByRole('heading', { name: 'Writes on berlin pause: no answer from oslo' }).waitFor()
+  await page.getByRole('heading', { name: 'Writes on berlin are paused: no answer from oslo' }).waitFor()
   await shows(page, 'oslo', 'live, but silent for')
   if (SCREENSHOTS !== undefined) await page.screenshot({ path: join(SCREENSHOTS, 'monitor-frozen.png'), fullPage: true })
   cluster.machine('oslo').resume()
@@ -117,7 +117,7 @@ test('the status page', { timeout }, async (t) => {
 
   watched.kill('lisbon')
   await watched.pass(25, 25_000)
-  await page.getByRole('heading', { name: '2 of 3 members are live; writes go on' }).waitFor()
+  await page.getByRole('heading', { name: '2 of 3 members are live; accepting writes' }).waitFor()
   await shows(page, 'lisbon', 'not connected')
 
   // What it lacks takes longer than a failover.
@@ -129,7 +129,7 @@ test('the status page', { timeout }, async (t) => {
   await cluster.until(berlin.db.put('after', 'the failover'))
   await cluster.run(() => berlin.replicator.stats().pause === null)
   mock.timers.tick(Date.UTC(2026, 0, 1) + Math.ceil(cluster.world.now) - Date.now())
-  await page.getByRole('heading', { name: '1 of 3 members is live; writes go on' }).waitFor()
+  await page.getByRole('heading', { name: '1 of 3 members is live; accepting writes' }).waitFor()
   await shows(page, 'lisbon', 'catching up')
   await shows(page, 'oslo', 'not connected')
   await shows(page, 'oslo', 'missing since')

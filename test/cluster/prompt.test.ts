@@ -530,10 +530,12 @@ function withoutTime (line: string): string {
 /** The row of a node in the first table of `status`, by the titles of its columns; empty if it has none. */
 function statusOf (lines: readonly string[], name: string): Record<string, string> {
   const rows = lines.map((line) => line.trim().split(/\s{2,}/))
-  const from = rows.findIndex((row) => row[0] === 'node' && row[1] === 'process')
-  const titles = rows[from] ?? []
-  const cells = rows.slice(from).find(([first]) => first === name) ?? []
-  return Object.fromEntries(cells.map((cell, i) => [titles[i] ?? '', cell]))
+  return Object.fromEntries(['process', 'reads'].flatMap((title) => {
+    const from = rows.findIndex((row) => row[0] === 'node' && row[1] === title)
+    const titles = rows[from] ?? []
+    const cells = rows.slice(from).find(([first]) => first === name) ?? []
+    return cells.map((cell, i) => [titles[i] ?? '', cell])
+  }))
 }
 
 /** As the next start finds them. */

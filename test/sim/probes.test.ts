@@ -48,9 +48,9 @@ class Probe {
     if (isNew) this.changes.push({ state, ms })
     else if (ms % 1000 !== 0) return
     const [{ code }, { summary }] = [await this.get('/readyz'), await this.page()]
-    const onPage = /^Writes on \w+ (pause|wait): \w/.exec(summary.text)?.[1] ?? 'go on'
+    const onPage = /^Writes on \w+ are (paused|blocked): \w/.exec(summary.text)?.[1] ?? 'go on'
     const said = [status, this.events.at(-1) ?? 'ready', code, onPage].join()
-    const expected = { ready: 'ready,ready,200,go on', paused: 'ready,ready,200,pause', notready: 'notready,notready,503,wait' }
+    const expected = { ready: 'ready,ready,200,go on', paused: 'ready,ready,200,paused', notready: 'notready,notready,503,blocked' }
     if (said !== expected[state] || (state !== 'ready' && summary.health === 'good')) {
       throw new Error(`${this.machine.name} is ${state} after ${ms} ms, and says ${said}: ${JSON.stringify(summary)}`)
     }
@@ -100,7 +100,7 @@ for (const [victim, role] of ['the coordinator', 'a follower'].entries()) {
     await scene.watch(others, 7000)
     for (const probe of others) {
       t.deepEqual([probe.events, probe.states], [[], ['paused', 'ready']])
-      t.equal((await probe.page()).summary.text, '2 of 3 members are live; writes go on')
+      t.equal((await probe.page()).summary.text, '2 of 3 members are live; accepting writes')
     }
   })
 
@@ -117,7 +117,7 @@ for (const [victim, role] of ['the coordinator', 'a follower'].entries()) {
       for (const probe of others) {
         within(t, probe.msUntil('paused'), 400, 1000, 'paused')
         const { summary, nodes } = await probe.page()
-        t.equal(summary.text, `Writes on ${probe.machine.name} pause: no answer from ${machine.name} (${machine.name}:1)`)
+        t.equal(summary.text, `Writes on ${probe.machine.name} are paused: no answer from ${machine.name} (${machine.name}:1)`)
         t.match(nodes.find(({ name }) => name === machine.name)!.state, /^live, but silent for 3/)
         t.match((await probe.get('/metrics')).body, /^quorum_level_write_pause_seconds 2\.\d+$/m)
       }
@@ -138,7 +138,7 @@ for (const [victim, role] of ['the coordinator', 'a follower'].entries()) {
     await scene.cluster.until(written, 1)
     for (const probe of others) {
       const { summary, nodes } = await probe.page()
-      t.deepEqual([probe.events, summary.text], [[], '2 of 3 members are live; writes go on'])
+      t.deepEqual([probe.events, summary.text], [[], '2 of 3 members are live; accepting writes'])
       t.equal(nodes.find(({ name }) => name === machine.name)!.state, 'silent')
     }
   })

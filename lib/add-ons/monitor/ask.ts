@@ -25,7 +25,7 @@ export async function fetchFromMonitor (url: URL, file: string, timeoutMs: numbe
   const secure = await tlsOptionsOf(url, tls)
   const response = await request(new URL(file, folder), { headers: loginOf(url), ...secure }, timeoutMs)
   const { statusCode = 0, statusMessage = '', headers } = response
-  const answer = await text(response).catch(() => { throw new Error('its answer broke off') })
+  const answer = await text(response).catch(() => { throw new Error('its response was cut short') })
   if (statusCode === 404) throw new Error('there is no monitor')
   if (statusCode >= 300 && statusCode < 400) throw new Error('it redirects to another address: give that one')
   if (statusCode !== 200) {
@@ -39,7 +39,7 @@ export async function fetchFromMonitor (url: URL, file: string, timeoutMs: numbe
   try {
     return JSON.parse(answer)
   } catch {
-    throw new Error('what answers there is no monitor')
+    throw new Error('the response is not from a monitor')
   }
 }
 

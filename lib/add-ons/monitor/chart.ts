@@ -25,7 +25,7 @@ interface Chart {
 
 export function rateChart (name: string, at: number, history: readonly Moment[]): Html {
   return draw(at, history, {
-    title: `Cluster writes that reach ${name}`,
+    title: `Cluster write rate, seen by ${name}`,
     lines: [['last 5 s', ({ writesPerSecond }) => writesPerSecond]],
     scaleOf: linear,
     format: value => `${value < 10_000 ? decimal(value) : `${decimal(value / 1000)}k`}/s`
@@ -34,8 +34,8 @@ export function rateChart (name: string, at: number, history: readonly Moment[])
 
 export function latencyChart (name: string, at: number, history: readonly Moment[]): Html {
   return draw(at, history, {
-    title: `Writes on ${name} took`,
-    lines: [['median', ({ medianMs }) => medianMs], ['99 %', ({ p99Ms }) => p99Ms]],
+    title: `Write latency on ${name}`,
+    lines: [['median', ({ medianMs }) => medianMs], ['p99', ({ p99Ms }) => p99Ms]],
     scaleOf: logarithmic,
     format: duration
   })

@@ -58,7 +58,7 @@ function sentences (events: readonly TraceEvent[], names: Names): Array<Required
     if (event.event === 'resume') {
       // A silent member holds up writes for a while before the trace has any event of it.
       const beganAt = event.at - event.ms
-      if (writesWait === null) add('Writes wait', beganAt)
+      if (writesWait === null) add('Writes blocked', beganAt)
       else if (writesWait.at - beganAt > NOTICE_MS) Object.assign(writesWait, { at: beganAt, firstAt: beganAt })
     }
     if (event.event === 'ready' || event.event === 'resume') writesWait = null
@@ -92,7 +92,7 @@ function isResumeNext (events: readonly TraceEvent[], after: number): boolean {
 function describeEvent (event: TraceEvent, names: Names): string {
   switch (event.event) {
     case 'start':
-      return `Start ${event.start} of this node`
+      return `This node started (start ${event.start})`
     case 'stop':
       return event.why === 'closed' ? 'This node was closed' : 'This node has stopped'
     case 'failed':
@@ -100,45 +100,45 @@ function describeEvent (event: TraceEvent, names: Names): string {
     case 'error':
       return `Error: ${event.message}`
     case 'up':
-      return `Connected with ${names([event.peer])}`
+      return `Connected to ${names([event.peer])}`
     case 'down': {
       const name = names([event.peer])
-      return `Connection with ${name} lost: ${event.message.replace(event.peer.slice(0, 8), () => name)}`
+      return `Connection to ${name} lost: ${event.message.replace(event.peer.slice(0, 8), () => name)}`
     }
     case 'disconnect':
-      return `Hung up on ${names([event.peer])}: ${event.reason}`
+      return `Disconnected from ${names([event.peer])}: ${event.reason}`
     case 'view':
       return describeView(event, names)
     case 'removed':
       return 'This node was removed from the cluster'
     case 'change':
       return event.wanted
-        ? `Asked to ${event.what === 'remove' ? 'remove' : 'go on with only'} ${names(event.members)}`
+        ? `Asked to ${event.what === 'remove' ? 'remove' : 'recover with only'} ${names(event.members)}`
         : ''
     case 'deny':
       return `${names([event.id])} was refused by ${names([event.by])}: ${event.why}`
     case 'ready':
-      return 'Writes commit'
+      return 'Accepting writes'
     case 'resume':
-      return `Writes commit again${event.ms < WAIT_MIN_MS ? '' : `, after a pause of ${duration(event.ms)}`}`
+      return `Writes resumed${event.ms < WAIT_MIN_MS ? '' : `, after a pause of ${duration(event.ms)}`}`
     case 'lag':
       return `${names([event.member])} is slow: ${slowCauses[event.cause]}`
     case 'demote':
       return `${names([event.member])} is demoted, so that writes do not wait for it`
     case 'notready':
-      return `Writes wait${event.waitingFor === '' ? '' : ` (${event.waitingFor})`}`
+      return `Writes blocked${event.waitingFor === '' ? '' : ` (${event.waitingFor})`}`
     case 'waiting':
       return event.reason.charAt(0).toUpperCase() + event.reason.slice(1)
     case 'sync':
       return `${syncs[event.phase]} ${names([event.source])}`
     case 'synced':
-      return 'Has everything that it lacked'
+      return 'Caught up'
     case 'serve':
-      return `Gives a copy of the data to ${names([event.peer])}`
+      return `Sending a snapshot to ${names([event.peer])}`
     case 'slow':
-      return `The disk took ${event.done ? '' : 'more than '}${(event.ms / 1000).toFixed(1)} s for one step`
+      return `The disk took ${event.done ? '' : 'more than '}${(event.ms / 1000).toFixed(1)} s for one write`
     case 'pause':
-      return `This process stood still for ${(event.ms / 1000).toFixed(1)} s`
+      return `This process stalled for ${(event.ms / 1000).toFixed(1)} s`
     case 'reject':
       return `Writes were rejected: ${event.code}, ${event.outcome}`
     default:
@@ -147,23 +147,23 @@ function describeEvent (event: TraceEvent, names: Names): string {
 }
 
 const syncs = {
-  log: 'Gets what was written meanwhile from',
-  copy: 'Gets a copy of the data from',
-  verify: 'Compares its copy with that of'
+  log: 'Catching up from the log of',
+  copy: 'Receiving a snapshot from',
+  verify: 'Verifying its data against'
 }
 
 function describeView (view: TraceEvent & { event: 'view' }, names: Names): string {
   const { coordinator, members, live, excluded, admitted, joined, left } = view
   const changes = [
-    [excluded, 'goes on without'],
-    [admitted.filter(id => !joined.includes(id)), 'has back'],
-    [joined, 'has the new member'],
-    [left, 'has parted with']
+    [excluded, 'excluded'],
+    [admitted.filter(id => !joined.includes(id)), 'readmitted'],
+    [joined, 'added'],
+    [left, 'removed']
   ] as const
   const described = changes.filter(([ids]) => ids.length > 0 && ids.length < members.length)
     .map(([ids, what]) => `${what} ${names(ids)}`).join(', ')
   return (
-    `The cluster ${described === '' ? 'goes on' : described}: ${names([coordinator])} coordinates, ` +
+    `The cluster ${described === '' ? 'began a new epoch' : described}: ${names([coordinator])} is coordinator, ` +
     `${live.length} of ${members.length} ${live.length === 1 ? 'is' : 'are'} live`
   )
 }

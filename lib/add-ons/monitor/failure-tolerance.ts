@@ -24,8 +24,9 @@ export function describeTolerance (stats: ReplicatorStats): FailureTolerance | n
   if (members === null || stats.members.length === 1) return null
   const { byMajority, byOption } = limitsOf(stats)
   const cause = hasMinConsensus ? `minConsensus is ${minConsensus}` : 'without minConsensus, writes need all members'
-  const count = members === 0 ? 'No member' : counted(members, 'member')
-  return { members, text: `${count} may fail${byOption < byMajority ? `: ${cause}` : ''}` }
+  const tolerance =
+    members === 0 ? 'One more failure would stop writes' : `Can tolerate ${counted(members, 'member failure')}`
+  return { members, text: `${tolerance}${byOption < byMajority ? `: ${cause}` : ''}` }
 }
 
 /**

@@ -140,46 +140,46 @@ function bucketsOf ({ count, sumMs, atMost }: Latency): Sample[] {
   ]
 }
 
-gauge('info', 'The node; always 1.', ({ id, name, role, version, cluster }) => [
+gauge('info', 'Node identity and version, as labels; always 1.', ({ id, name, role, version, cluster }) => [
   [{ id, name, role, version, cluster }, 1]
 ])
-gauge('status', 'The status of the node: 1 for the one that it has.', stats =>
+gauge('status', 'Node status: 1 for the current one, 0 for the others.', stats =>
   statuses.map(status => [{ status }, Number(status === stats.status)])
 )
-gauge('readable', 'Whether consistent reads are answered here.', ({ readable }) => Number(readable))
-gauge('coordinator', 'Whether the node coordinates the cluster.', ({ isCoordinator }) => Number(isCoordinator))
+gauge('readable', 'Whether the node can serve consistent reads.', ({ readable }) => Number(readable))
+gauge('coordinator', 'Whether the node is the coordinator (leader).', ({ isCoordinator }) => Number(isCoordinator))
 gauge(
   'members',
-  'Members that hold the data, as this node knows it.',
+  'Number of data members known to this node.',
   ({ members, witnesses }) => members.length - witnesses.length
 )
-gauge('live_members', 'Members that hold every write.', ({ live }) => live.length)
+gauge('live_members', 'Number of live (in-sync) members.', ({ live }) => live.length)
 gauge(
   'failure_tolerance',
-  'How many more members may fail before writes on this node stop; missing unless it is a member with data.',
+  'Number of further member failures that writes on this node can tolerate; only on data members.',
   ({ failureTolerance }) => failureTolerance ?? []
 )
 gauge(
   'min_consensus',
-  'The option minConsensus of this node; missing without it.',
+  'The configured minConsensus; absent if it is not set.',
   ({ hasMinConsensus, minConsensus }) => hasMinConsensus ? minConsensus : []
 )
 gauge(
   'observers',
-  'Observers that are connected with this node.',
+  'Number of connected observers.',
   ({ peers }) => peers.filter(({ observer }) => observer).length
 )
-gauge('epoch', 'The number of the view that is installed here.', ({ epoch }) => epoch)
+gauge('epoch', 'The current epoch (view number) on this node.', ({ epoch }) => epoch)
 gauge(
   'write_pause_seconds',
-  'For how long writes have waited on a node that is still ready, as during a failover.',
+  'Duration of the current write pause on a ready node, for example during a failover.',
   ({ pause }) => (pause?.ms ?? 0) / 1000
 )
-counter('autopilot_actions_total', 'What autopilot has done on this node.', ({ autopilot }) =>
+counter('autopilot_actions_total', 'Total autopilot actions on this node.', ({ autopilot }) =>
   Object.entries(autopilot?.actions ?? {}).map(([action, count]) => [{ action }, count])
 )
-gauge('catching_up', 'Whether the node is getting what it lacks.', ({ sync }) => Number(sync !== null))
-gauge('log_position', 'Positions of the log.', ({ logStart, end, durable, committed, applied }) => {
+gauge('catching_up', 'Whether the node is catching up.', ({ sync }) => Number(sync !== null))
+gauge('log_position', 'Log positions on this node.', ({ logStart, end, durable, committed, applied }) => {
   // Omitted until the log is loaded. A jump from 0 would look like a burst of writes.
   if (logStart === 0) return []
   return Object.entries({ start: logStart, end, durable, committed, applied }).map(([at, position]) => [
@@ -187,24 +187,24 @@ gauge('log_position', 'Positions of the log.', ({ logStart, end, durable, commit
     position
   ])
 })
-gauge('log_bytes', 'About how much the log takes.', ({ logBytes }) => logBytes)
+gauge('log_bytes', 'Approximate size of the log.', ({ logBytes }) => logBytes)
 gauge(
   'disk_busy_seconds',
-  'How long the oldest step that is being stored has taken so far.',
+  'Age of the oldest disk write in progress.',
   ({ disk }) => disk.busyMs / 1000
 )
 ofDisk('disk_free_bytes', 'Free space on the file system of the database.', ({ diskFree }) => diskFree)
-ofDisk('disk_size_bytes', 'The size of that file system.', ({ diskSize }) => diskSize)
+ofDisk('disk_size_bytes', 'Total size of the file system of the database.', ({ diskSize }) => diskSize)
 gauge(
   'waiting_writes',
-  'Writes called here that are not settled.',
+  'Number of pending writes submitted to this node.',
   ({ pendingWrites, queuedWrites }) => pendingWrites + queuedWrites
 )
-gauge('waiting_writes_bytes', 'The bytes of these writes.', ({ waitingBytes }) => waitingBytes)
-gauge('waiting_reads', 'Reads called here that wait.', ({ waitingReads }) => waitingReads)
+gauge('waiting_writes_bytes', 'Total size of pending writes.', ({ waitingBytes }) => waitingBytes)
+gauge('waiting_reads', 'Number of pending reads on this node.', ({ waitingReads }) => waitingReads)
 gauge(
   'time_ahead_seconds',
-  'How far the time of the log is ahead of the clocks.',
+  'How far log timestamps are ahead of the system clocks.',
   ({ timeAheadMs }) => timeAheadMs / 1000
 )
 
@@ -212,10 +212,10 @@ gauge(
 const secrets = (read: (use: SecretUse) => number) => (stats: ReplicatorStats): Value[] =>
   [{ name: '', secrets: stats.secrets }, ...stats.exchanges].flatMap(({ name, secrets }) =>
     secrets.map((use, secret): Value => [{ exchange: name, secret }, read(use)]))
-gauge('secret_connections', 'Connections that this secret has authenticated.', secrets(use => use.connections))
+gauge('secret_connections', 'Open connections authenticated with this secret.', secrets(use => use.connections))
 gauge(
   'secret_last_used_timestamp_seconds',
-  'When the last of them was open; 0 if there was none since the start.',
+  'When a connection with this secret was last open; 0 if none since startup.',
   secrets(use => (use.lastUsed ?? 0) / 1000)
 )
 
@@ -226,49 +226,52 @@ gauge(
   "When this node's TLS certificate, or one of its issuers, expires.",
   ofTls(({ expiresAt }) => expiresAt === null ? [] : expiresAt / 1000)
 )
-gauge('tls_certificate_expires_soon', 'Whether that is within expiryWarningMs.', ofTls(tls => Number(tls.expiresSoon)))
+gauge('tls_certificate_expires_soon', 'Whether the TLS certificate expires within expiryWarningMs.',
+  ofTls(tls => Number(tls.expiresSoon)))
 gauge('tls_renewal_failing', 'Whether a new certificate is refused.', ofTls(tls => Number(tls.renewalError !== null)))
 gauge('tls_plain_connections', 'Accepted connections in plain text.', ofTls(tls => tls.plainConnections))
 gauge(
   'tls_plain_last_used_timestamp_seconds',
-  'When the last of them was open; 0 if there was none since the start.',
+  'When a plain-text connection was last open; 0 if none since startup.',
   ofTls(({ plainLastUsed }) => (plainLastUsed ?? 0) / 1000)
 )
 
-counter('rejected_writes_total', 'Writes called here that were rejected.', ({ rejectedWrites }) =>
+counter('rejected_writes_total', 'Total failed writes submitted to this node, by error code.', ({ rejectedWrites }) =>
   Object.entries({ ...noRejections, ...rejectedWrites }).map(([code, count]) => [{ code }, count])
 )
 counter(
   'unknown_writes_total',
-  'Those of them of which the outcome is unknown.',
+  'Total failed writes whose outcome is unknown.',
   ({ unknownWrites }) => unknownWrites
 )
-histogram('write_duration_seconds', 'How long committed writes took that were called here.', ({ write }) => write)
-histogram('append_duration_seconds', 'How long it took to append to the log, durably.', ({ append }) => append)
-histogram('apply_duration_seconds', 'How long it took to apply writes to the data.', ({ apply }) => apply)
+histogram('write_duration_seconds', 'Latency of committed writes submitted to this node.', ({ write }) => write)
+histogram('append_duration_seconds', 'Latency of durable log appends.', ({ append }) => append)
+histogram('apply_duration_seconds', 'Latency of applying writes to the store.', ({ apply }) => apply)
 
 gauge(
   'scrub_last_timestamp_seconds',
-  'When the last complete scrub of the node ended; missing if there was none since its start.',
+  'End time of the last complete scrub; absent if none since startup.',
   ({ scrub }) => scrub.last === null ? [] : scrub.last.endedAt / 1000
 )
 gauge(
   'scrub_checked_timestamp_seconds',
-  'When the last complete scrub of the node began, also before a restart; missing if there was none.',
+  'Start time of the last complete scrub, kept across restarts; absent if none.',
   ({ scrub }) => scrub.checkedAt === null ? [] : scrub.checkedAt / 1000
 )
-gauge('scrub_overdue', 'Whether some data are unchecked for twice the interval.', ({ scrub }) => Number(scrub.overdue))
-gauge('scrub_repairing', 'Whether the node is outvoted, and being repaired.', ({ scrub }) => Number(scrub.repairing))
+gauge('scrub_overdue', 'Whether some data has not been scrubbed for twice the scrub interval.',
+  ({ scrub }) => Number(scrub.overdue))
+gauge('scrub_repairing', 'Whether the node differs from the majority and is being repaired.',
+  ({ scrub }) => Number(scrub.repairing))
 gauge(
   'scrub_damaged_keys',
-  'Entries on which a member was outvoted in the last complete scrub.',
+  'Keys on which a member differed from the majority in the last complete scrub.',
   ({ scrub }) => scrub.last?.damagedKeys ?? 0
 )
-gauge('scrub_disputed_keys', 'Entries on which members differ without a majority.', ({ scrub }) => scrub.disputedKeys)
-counter('scrub_repaired_keys_total', 'Entries that were repaired on the node.', ({ scrub }) => scrub.repairedKeys)
+gauge('scrub_disputed_keys', 'Keys on which members differ without a majority.', ({ scrub }) => scrub.disputedKeys)
+counter('scrub_repaired_keys_total', 'Total keys repaired on this node.', ({ scrub }) => scrub.repairedKeys)
 gauge(
   'scrub_repaired_timestamp_seconds',
-  'When an entry was last repaired on the node, also before a restart; missing once that is acknowledged.',
+  'Time of the last repair on this node, kept across restarts; absent once acknowledged.',
   ({ scrub }) => scrub.repairs == null ? [] : scrub.repairs.at / 1000
 )
 gauge(
@@ -287,25 +290,25 @@ gauge(
 const members = (read: (peer: PeerStats) => number) => ({ members, peers }: ReplicatorStats): Value[] => {
   return peers.filter(({ id }) => members.includes(id)).map(peer => [{ peer: peer.id, name: peer.name }, read(peer)])
 }
-gauge('peer_live', 'Whether this member holds every write.', members(({ live }) => Number(live)))
+gauge('peer_live', 'Whether this member is live (in sync).', members(({ live }) => Number(live)))
 gauge(
   'peer_connected',
-  'Whether this member is connected with this node.',
+  'Whether this member is connected to this node.',
   members(({ connected }) => Number(connected))
 )
 gauge(
   'peer_applied_position',
-  'What this member holds of the log, as far as this node knows.',
+  'Last known applied log position of this member.',
   members(({ applied }) => applied)
 )
 counter(
   'peer_received_bytes_total',
-  'What came from this member over the present connection.',
+  'Bytes received from this member on the current connection.',
   members(({ bytesIn }) => bytesIn)
 )
 counter(
   'peer_sent_bytes_total',
-  'What went to this member over the present connection.',
+  'Bytes sent to this member on the current connection.',
   members(({ bytesOut }) => bytesOut)
 )
 
@@ -317,7 +320,7 @@ const slowness = (read: (slow?: SlowMember) => Values) => (stats: ReplicatorStat
 gauge('member_slow', 'Whether this member is slow: 1 for the cause.', slowness(slow =>
   Object.keys(slowCauses).map(cause => [{ cause }, Number(cause === slow?.cause)])))
 gauge('member_learner', 'Whether this member is demoted.', slowness(slow => Number(slow?.learner === true)))
-counter('member_demotions_total', 'How often this member was demoted.', slowness(slow => slow?.demotions ?? 0))
+counter('member_demotions_total', 'Total demotions of this member.', slowness(slow => slow?.demotions ?? 0))
 
 // No label names a link: other sites choose their names, and there may be thousands.
 const exchanges = (read: (exchange: ExchangeStats) => Values) => (stats: ReplicatorStats) =>
@@ -326,7 +329,7 @@ const exchanges = (read: (exchange: ExchangeStats) => Values) => (stats: Replica
   )
 gauge(
   'exchange_status',
-  'The status of the exchange: 1 for the one that it has.',
+  'Exchange status: 1 for the current one, 0 for the others.',
   exchanges(exchange => exchangeStatuses.map(status => [{ status }, Number(status === exchange.status)]))
 )
 gauge(
@@ -336,42 +339,43 @@ gauge(
 )
 gauge(
   'exchange_lag_seconds',
-  'How long the oldest write has waited that one of its links lacks.',
+  'Age of the oldest write not yet delivered over every link of the exchange.',
   exchanges(({ lagMs }) => lagMs / 1000)
 )
-gauge('exchange_last_contact_timestamp_seconds', 'The latest contact with any of its links.', exchanges(exchange => {
+gauge('exchange_last_contact_timestamp_seconds', 'Time of the last contact on any link.', exchanges(exchange => {
   const at = lastContactOf(exchange)
   return at === null ? [] : at / 1000
 }))
-gauge('exchange_links', 'Its folder, its peers and its inbound connections.', exchanges(({ links }) => {
+gauge('exchange_links', 'Number of exchange links: folder, peers and inbound connections.', exchanges(({ links }) => {
   const up = links.filter(({ connected }) => connected).length
   return [[{ state: 'connected' }, up], [{ state: 'disconnected' }, links.length - up]]
 }))
 gauge('exchange_keys', 'Keys of the exchange that have a value.', exchanges(({ keys }) => keys))
 gauge('exchange_conflicts', 'Keys that several sites wrote concurrently.', exchanges(({ conflicts }) => conflicts))
-gauge('exchange_tombstones', 'Deleted keys that are remembered.', exchanges(({ tombstones }) => tombstones))
-counter('exchange_errors_total', 'Errors that the exchange has reported here.', exchanges(({ errors }) => errors))
+gauge('exchange_tombstones', 'Number of tombstones of deleted keys.', exchanges(({ tombstones }) => tombstones))
+counter('exchange_errors_total', 'Total exchange errors on this node.', exchanges(({ errors }) => errors))
 
-ofClients('gauge', 'clients', 'Clients that are connected with this node.', ({ clients }) => clients)
-ofClients('gauge', 'client_secret_connections', 'Those of them that use this secret.', ({ secrets }) =>
+ofClients('gauge', 'clients', 'Number of connected clients.', ({ clients }) => clients)
+ofClients('gauge', 'client_secret_connections', 'Number of connected clients that use this secret.', ({ secrets }) =>
   secrets.map(({ clients }, secret) => [{ secret }, clients]))
-ofClients('gauge', 'client_pending_calls', 'Calls of clients that are not answered yet.', ({ pending }) => pending)
-ofClients('gauge', 'client_handles', 'Their open iterators, snapshots, feeds and transactions.', stats => stats.handles)
-ofClients('counter', 'client_connections_total', 'Accepted connections of clients.', stats => stats.connections)
-ofClients('counter', 'client_calls_total', 'Calls of clients, each with its reads or writes.', stats => stats.calls)
-ofClients('counter', 'client_refusals_total', 'Connections and calls of clients that were refused.', ({ refusals }) =>
+ofClients('gauge', 'client_pending_calls', 'Number of client calls in progress.', ({ pending }) => pending)
+ofClients('gauge', 'client_handles', 'Open client iterators, snapshots, feeds and transactions.',
+  stats => stats.handles)
+ofClients('counter', 'client_connections_total', 'Total accepted client connections.', stats => stats.connections)
+ofClients('counter', 'client_calls_total', 'Total client calls; a batch counts as one.', stats => stats.calls)
+ofClients('counter', 'client_refusals_total', 'Total refused client connections and calls.', ({ refusals }) =>
   Object.entries(refusals).map(([reason, count]) => [{ reason: reason === 'notReady' ? 'notready' : reason }, count]))
 
-ofQueues('queue_jobs', 'The jobs of a queue. Above 10,000, this is an estimate.', queue =>
+ofQueues('queue_jobs', 'Number of jobs in the queue, by state; an estimate above 10,000.', queue =>
   (['waiting', 'running', 'dead'] as const).map(state => [{ state }, queue[state]]))
-ofQueues('queue_oldest_due_seconds', 'How long its oldest due job has waited.', queue => queue.oldestDueMs / 1000)
+ofQueues('queue_oldest_due_seconds', 'Wait time of the oldest due job.', queue => queue.oldestDueMs / 1000)
 
 ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
 ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)
-ofArchive('archive_failing', 'Whether the archive has an error here.', ({ error }) => Number(error !== null))
+ofArchive('archive_failing', 'Whether archiving is failing on this node.', ({ error }) => Number(error !== null))
 ofArchive(
   'archive_behind_seconds',
-  'How old the oldest write is that the archive lacks.',
+  'Age of the oldest write not yet archived.',
   ({ behindMs }) => behindMs / 1000
 )
-ofArchive('archive_behind_entries', 'How many entries of the log the archive lacks.', stats => stats.behindEntries)
+ofArchive('archive_behind_entries', 'Number of log entries not yet archived.', stats => stats.behindEntries)

@@ -23,9 +23,9 @@ export function lagsOf (
     .sort((a, b) => (b.behind ?? committed) - (a.behind ?? committed))
 }
 
-/** For example "2 connected observers: web1 (lacks 120), web2 (up to date)". */
+/** For example "2 connected observers: web1 (behind by 120), web2 (up to date)". */
 export function describeObservers (lags: readonly ObserverLag[], noun: string): string {
   const shown = lags.slice(0, OBSERVERS_SHOWN).map(({ name, behind }) =>
-    `${name} (${behind === null ? 'no position yet' : behind === 0 ? 'up to date' : `lacks ${decimal(behind)}`})`)
+    `${name} (${behind === null ? 'no position yet' : behind === 0 ? 'up to date' : `behind by ${decimal(behind)}`})`)
   return `${counted(lags.length, noun)}: ${shown.join(', ')}${lags.length > OBSERVERS_SHOWN ? ', …' : ''}`
 }

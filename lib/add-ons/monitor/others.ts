@@ -95,7 +95,7 @@ async function askOne (address: URL, tls: RequestTls | undefined): Promise<Answe
   try {
     const json = await fetchFromMonitor(address, 'node.json', REQUEST_TIMEOUT_MS, tls)
     const self = readSelf(json)
-    if (self === null) return { url, error: 'what answers there is no monitor' }
+    if (self === null) return { url, error: 'the response is not from a monitor' }
     return { url, self, mergedWrites: readMergedWrites(json) }
   } catch (error) {
     return { url, error: (error as Error).message, isSilent: error instanceof NoAnswerError }
@@ -144,7 +144,7 @@ function mayReplace ({ id, name, address }: PeerStats, last: Occupant): boolean 
 
 function warningOn (answer: Answer, own: ReplicatorStats): Remark | null {
   const warning = (text: string): Remark => ({ health: 'fair', text })
-  if ('error' in answer) return warning(`No answer from the monitor at ${answer.url}: ${answer.error}`)
+  if ('error' in answer) return warning(`No response from the monitor at ${answer.url}: ${answer.error}`)
   const { id, status, why, cluster = '' } = answer.self
   // If this node could not open its database, the report without an id is its own.
   if (id === '' && status === 'failed' && own.id !== '') return warning(`The node at ${answer.url} has stopped: ${why}`)

@@ -23,6 +23,7 @@ const HEADLINE_MAX = 80
 const EVENTS_SHOWN = 20
 /** Includes the collapsed events. */
 const EVENTS_MAX = 200
+const NO_DETAILS = "No details: this member's monitor did not respond, or is not listed in 'others' or --monitors."
 
 export const colors = `
 :root { color-scheme: light dark; --text: #1d2329; --soft: #5d6873; --back: #f4f5f7; --card: #fff; --line: #d9dde2;
@@ -130,12 +131,12 @@ export function page (status: Status, hasDataPage = false, active = noActiveLock
 <link rel="icon" href="data:,">
 <title>${signs[worstOf([summary, ...remarks])]} ${name}: ${summary.text}</title>
 <style>${new Html(style)}</style>
-<p id="lost" role="alert" hidden>This node does not answer any more. This is its last known state.</p>
+<p id="lost" role="alert" hidden>This node is not responding. This is its last known state.</p>
 ${hasDataPage ? html`<a id="data" href="admin/">Browse data</a>` : null}<main>
 <header>${headline(summary)}
 <p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>
 ${remarks.map(one => html`<p>${remark(one)}</p>`)}
-<p class="soft">As ${name} sees it, ${timeOf(at)} UTC</p></header>
+<p class="soft">Reported by node "${name}" at ${timeOf(at)} UTC</p></header>
 <section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>
 ${observerLags.length === 0 ? null : html`<p>${describeObservers(observerLags, 'connected observer')}</p>`}
 </section>
@@ -146,11 +147,11 @@ ${exchanges.length === 0
 ${queues.length === 0
   ? null
   : html`<section><h2>Queues</h2><div class="cards">${queues.map(queueCard)}</div></section>`}
-<section><h2>The last ten minutes (UTC)</h2><div class="cards charts">
+<section><h2>Last ten minutes (UTC)</h2><div class="cards charts">
 ${rateChart(name, at, history)}
 ${latencyChart(name, at, history)}
 </div></section>
-<section><h2>What ${name} has seen last (UTC)</h2>${eventList(latest.slice(0, EVENTS_SHOWN), at)}${
+<section><h2>Recent events (UTC)</h2>${eventList(latest.slice(0, EVENTS_SHOWN), at)}${
   latest.length <= EVENTS_SHOWN
     ? null
     : html`<details><summary>Earlier events</summary>${eventList(latest.slice(EVENTS_SHOWN), at)}</details>`}</section>
@@ -187,20 +188,21 @@ ${url === '' ? name : html`<a href="${url}">${name}</a>`} ${tags.map(tag => html
 <p class="${health === 'good' ? 'soft' : health}">${state}</p>
 <p>${absence == null ? null : describeAbsence(absence, connected, now)}</p>
 ${self !== null && self.sync !== '' ? html`<progress max="1" value="${self.syncDone}"></progress>` : null}
-<dl>${behind > 0 ? fact('lacks', counted(behind, 'write')) : null}${
-  self !== null && (live || connected) ? facts(self) : null}</dl></article>`
+<dl>${behind > 0 ? fact('behind by', counted(behind, 'write')) : null}${
+  self !== null && (live || connected) ? facts(self) : null}</dl>
+<p class="note soft">${self === null && (live || connected) ? NO_DETAILS : null}</p></article>`
 }
 
 function facts (self: Self): Html[] {
   const { waitingWrites, waitingBytes, p99Ms, diskBusyMs, diskFree, diskSize, logBytes, version } = self
-  const free = diskSize === 0 ? 'keeps up' : `${size(diskFree)} free`
+  const free = diskSize === 0 ? 'responsive' : `${size(diskFree)} free`
   const disk = diskBusyMs >= 1000 ? `busy for ${duration(diskBusyMs)}` : free
   return [
-    fact('waiting', waitingWrites === 0 ? 'no writes' : `${counted(waitingWrites, 'write')} (${size(waitingBytes)})`),
-    fact('99 % of writes took', p99Ms === 0 ? '–' : duration(p99Ms)),
+    fact('pending', waitingWrites === 0 ? 'no writes' : `${counted(waitingWrites, 'write')} (${size(waitingBytes)})`),
+    fact('p99 write latency', p99Ms === 0 ? '–' : duration(p99Ms)),
     ...self.clients === undefined ? [] : [fact('clients', decimal(self.clients))],
     fact('disk', disk),
-    fact('log', size(logBytes)),
+    fact('log size', size(logBytes)),
     fact('last scrub', describeLastScrub(self.scrub)),
     fact('version', version)
   ]
@@ -237,7 +239,7 @@ ${name} <span class="tag">on ${node}</span> <span class="tag">site ${site}</span
   fact('links connected', `${decimal(connectedCount)} of ${decimal(linkCount)}`),
   fact('keys', decimal(keys)),
   fact('conflicts', decimal(conflicts)),
-  fact('errors since its start', decimal(errors))
+  fact('errors since startup', decimal(errors))
 ]}</dl>${links.map(linkLine)}${more > 0 ? html`<p class="link soft">and ${decimal(more)} more</p>` : null}${
   sitesLine(exchange)}</article>`
 }
@@ -258,7 +260,7 @@ ${name} ${tags.map(tag => html`<span class="tag">${tag}</span>`)}</h3>
 
 function sitesLine ({ sites, siteCount }: ExchangeReport): Html | null {
   if (sites.length === 0) return null
-  const heard = sites.map(site => `${site.site} ${site.silentMs < 0 ? 'before this start' : formatLastContact(site)}`)
+  const heard = sites.map(site => `${site.site} ${site.silentMs < 0 ? 'before startup' : formatLastContact(site)}`)
   const more = siteCount > sites.length ? `, and ${decimal(siteCount - sites.length)} more` : ''
   return html`<p class="link soft">last heard: ${heard.join(', ')}${more}</p>`
 }

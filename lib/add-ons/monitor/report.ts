@@ -234,28 +234,31 @@ function summarize (
   const holding = nodes.filter(({ role }) => role === 'member')
   const isAnyReady = holding.some(({ self }) => self?.status === 'ready')
   if (status !== 'ready') {
-    return { health: isAnyReady || role === 'observer' ? 'fair' : 'bad', text: `Writes on ${name} wait${because}` }
+    const health = isAnyReady || role === 'observer' ? 'fair' : 'bad'
+    return { health, text: `Writes on ${name} are blocked${because}` }
   }
   // Witnesses and observers are ready while they reach the coordinator. Only the members know whether writes commit.
   const reached = role === 'member' ? [] : holding.filter(({ live, connected }) => live && connected)
   const [first] = reached
   if (first?.self != null && reached.every(({ self }) => self !== null && self.status !== 'ready')) {
-    return { health: isAnyReady ? 'fair' : 'bad', text: `Writes on ${first.name} wait: ${first.self.why}` }
+    return { health: isAnyReady ? 'fair' : 'bad', text: `Writes on ${first.name} are blocked: ${first.self.why}` }
   }
-  if (pause !== '') return { health: 'fair', text: `Writes on ${name} pause: ${pause}` }
+  if (pause !== '') return { health: 'fair', text: `Writes on ${name} are paused: ${pause}` }
   const paused = holding.find(({ self }) => self !== null && self.pause !== '')
-  if (paused?.self != null) return { health: 'fair', text: `Writes on ${paused.name} pause: ${paused.self.pause}` }
+  if (paused?.self != null) return { health: 'fair', text: `Writes on ${paused.name} are paused: ${paused.self.pause}` }
   const live = holding.filter(({ live }) => live).length
   if (live < holding.length) {
     return {
       health: 'fair',
       text:
         `${live} of ${holding.length} members ${live === 1 ? 'is' : 'are'} live` +
-        (role === 'member' || isAnyReady ? '; writes go on' : '')
+        (role === 'member' || isAnyReady ? '; accepting writes' : '')
     }
   }
   const waiting = holding.find(({ self }) => self?.status === 'notready')
-  if (waiting?.self != null) return { health: 'fair', text: `Writes on ${waiting.name} wait: ${waiting.self.why}` }
+  if (waiting?.self != null) {
+    return { health: 'fair', text: `Writes on ${waiting.name} are blocked: ${waiting.self.why}` }
+  }
   return { health: 'good', text: live === 1 ? 'The only member is live' : `All ${live} members are live` }
 }
 
@@ -273,7 +276,7 @@ function remarksOnDisk ({ name, self }: NodeReport): Remark[] {
     diskFree < FREE_SHARE_MIN * diskSize
       ? `The disk of ${name} is nearly full: ${size(diskFree)} of ${size(diskSize)} are free`
       : '',
-    diskBusyMs > BUSY_MAX_MS ? `The disk of ${name} has been busy with one step for ${duration(diskBusyMs)}` : ''
+    diskBusyMs > BUSY_MAX_MS ? `The disk of ${name} has been busy with one write for ${duration(diskBusyMs)}` : ''
   ]
     .filter(text => text !== '')
     .map(text => ({ health: 'fair', text }))
@@ -285,7 +288,7 @@ function remarksOnTime ({ timeAheadMs }: ReplicatorStats): Remark[] {
     ? []
     : [{
         health: 'fair',
-        text: `The clocks were wrong: by the time of the log, writes are made ${duration(timeAheadMs)} from now`
+        text: `The clocks were wrong: log timestamps are ${duration(timeAheadMs)} in the future`
       }]
 }
 
@@ -304,13 +307,13 @@ function remarksOnArchive (selves: readonly Self[], isAll: boolean): Remark[] {
     const running = all.some(other => other.folder === folder && other.running)
     const isBehind = behindEntries > 0 || behindMs > 0
     const lag = `${duration(behindMs)} and ${counted(behindEntries, 'write')}`
-    const state = isBehind ? `is ${lag} behind` : 'has everything'
+    const state = isBehind ? `is ${lag} behind` : 'is up to date'
     if (error !== '') {
       return { health: 'fair', text: `The archive ${folder} ${isBehind ? `${state}, and ` : ''}has an error: ${error}` }
     }
-    if (!running && isAll) return { health: 'fair', text: `Nobody writes the archive ${folder}; it ${state}` }
+    if (!running && isAll) return { health: 'fair', text: `No node is writing the archive ${folder}; it ${state}` }
     if (behindMs > ARCHIVE_BEHIND_MAX_MS) return { health: 'fair', text: `The archive ${folder} ${state}` }
-    if (!running) return { health: 'good', text: `A node that was not asked may write the archive ${folder}` }
+    if (!running) return { health: 'good', text: `A node that did not report may be writing the archive ${folder}` }
     return { health: 'good', text: `The archive ${folder} ${state}` }
   })
 }

@@ -101,14 +101,14 @@ function remarksOnRepairs (scrub: OwnScrub & { name: string }): Remark[] {
 
 function lastOf ({ agoMs, checkedAgoMs }: OwnScrub): string {
   if (agoMs >= 0) return `the last one ended ${duration(agoMs)} ago`
-  return checkedAgoMs < 0 ? 'none has ended since its start' : `the last one began ${duration(checkedAgoMs)} ago`
+  return checkedAgoMs < 0 ? 'none has finished since startup' : `the last one began ${duration(checkedAgoMs)} ago`
 }
 
 /** Describes a node's last complete scrub. Monitors of earlier versions report none. */
 export function describeLastScrub (scrub: OwnScrub | undefined): string {
   if (scrub === undefined) return 'none yet'
   if (scrub.agoMs < 0) {
-    return scrub.checkedAgoMs < 0 ? 'none yet' : `${duration(scrub.checkedAgoMs)} ago, before its start`
+    return scrub.checkedAgoMs < 0 ? 'none yet' : `${duration(scrub.checkedAgoMs)} ago, before startup`
   }
   const found = scrub.damagedKeys + scrub.disputedKeys
   const clean = scrub.onlyFiles ? 'files clean, not compared' : 'clean'

@@ -126,13 +126,13 @@ async function follow (
     if (flushed === true) {
       // Keep archiving even if the output is closed.
       await output
-        .print(stats, `Everything up to position ${stats.position} is in ${text}, and what is written follows`)
+        .print(stats, `Everything up to position ${stats.position} is in ${text}; archiving new writes continuously`)
         .catch(() => {})
     }
     const waits = unrefTimer(setTimeout(() => {
       const { running, error } = kept.stats()
       if (running || error !== null || flushed !== true) return
-      output.note(`Another node writes the archive ${text}, or did until now: this one waits to take its place`)
+      output.note(`Another node writes the archive ${text}, or did until now: this one waits as a standby`)
     }, STANDBY_NOTICE_MS))
     await Promise.race([stopped, failed]).finally(() => { clearTimeout(waits) })
     // Observers lag, so sync to archive everything acknowledged before the signal.

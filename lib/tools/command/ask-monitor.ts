@@ -33,7 +33,7 @@ export async function askMonitor<Answer extends { name: string }> (
     const answer = await fetchFromMonitor(url, file, timeoutMs, tls)
     // Other services may also return `name`, so check `fields` too.
     if (!['name', ...fields].every(field => Object.hasOwn(Object(answer), field))) {
-      throw new Error('what answers there is no monitor')
+      throw new Error('the response is not from a monitor')
     }
     return answer as Answer
   } catch (error) {

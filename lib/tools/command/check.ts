@@ -49,11 +49,11 @@ export const check = command({
       const table = formatTable(['node', 'position', 'entries', 'data'], rows, output.columns)
       await output.print(
         { same: isSame, nodes: digests },
-        `${table}\n\n${isSame ? `All ${digests.length} hold the same` : 'They differ'}`
+        `${table}\n\n${isSame ? `All ${digests.length} nodes hold the same data` : 'The nodes hold different data'}`
       )
       return isSame
     }
-    throw new Error('So much is written that no two nodes could be compared: try again when it is quieter')
+    throw new Error('The write rate is too high to compare the nodes at one position: try again later, or use scrub')
   }
 })
 

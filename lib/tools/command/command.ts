@@ -95,5 +95,5 @@ export function shutdownSignal (): AbortSignal {
   return controller.signal
 }
 
-/** Commands by name, in the order of the help text. Each is loaded when it is needed. */
-export type Commands = Readonly<Record<string, () => Promise<Command>>>
+/** Commands by name, in the order of the help text. Each is loaded when needed, and listed under its `group`. */
+export type Commands = Readonly<Record<string, { (): Promise<Command>, readonly group?: string }>>

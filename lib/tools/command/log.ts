@@ -59,22 +59,22 @@ function describeAction ({ kind, reason, operations = [] }: LogEntry): string {
     const more = operations.length - OPERATIONS_SHOWN
     return `${shown.join(', ')}${more > 0 ? `, and ${more} more` : ''}`
   }
-  return kind === 'skip' ? `not carried out: ${reasons[reason ?? 'withdrawn']}` : kinds[kind]
+  return kind === 'skip' ? `rejected: ${reasons[reason ?? 'withdrawn']}` : kinds[kind]
 }
 
 const kinds = {
   open: 'begins to write',
-  end: 'is gone, with what it owned',
-  seeded: 'has brought its data along',
-  line: 'goes on in a new epoch'
+  end: 'is gone; its ephemeral keys are deleted',
+  seeded: 'imported its existing data',
+  line: 'begins a new epoch'
 }
 
 const reasons = {
   withdrawn: 'withdrawn',
-  seeded: 'its data are there already',
+  seeded: 'its data was already imported',
   repeated: 'written before, under this idempotency key',
   differs: 'another write has this idempotency key',
-  conflict: 'a transaction had read what others wrote meanwhile',
+  conflict: 'transaction conflict',
   crowded: 'too many nodes own keys'
 }
 

@@ -83,7 +83,7 @@ export async function momentOf (
     const shown = names.slice(-CHECKPOINTS_SHOWN).join(', ') + (names.length > CHECKPOINTS_SHOWN ? ', and older' : '')
     throw new ReplicatorError(
       codes.archiveGap,
-      `The archive has no checkpoint ${JSON.stringify(text)}, and that is no position, and no time like ` +
+      `The archive has no checkpoint ${JSON.stringify(text)}, and that is neither a position nor a time like ` +
         `'2026-12-25 03:14:52 +0100' or '10 minutes ago'. Its checkpoints: ${shown || 'none'}`
     )
   }

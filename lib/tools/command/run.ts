@@ -10,19 +10,21 @@ import type { AdminError, Command, Commands, ParsedOptions, Option, Options, Out
 import { UsageError } from './command.ts'
 import type { Streams } from './output.ts'
 import { Output } from './output.ts'
+import { wrap } from './text-table.ts'
 
 const common: Options = {
   json: { what: 'print JSON, one value per line' },
-  help: { what: 'this text' }
+  help: { what: 'show this help' }
 }
 
 const outcomes: Readonly<Record<Outcome, string>> = {
   aborted: 'Nothing was changed.',
-  partial: 'Only a part was done. The command can be repeated.',
-  unknown: 'The outcome is unknown: the change may have been made, or may still be. Check before you go on.'
+  partial: 'The change was partly applied. The command can be repeated.',
+  unknown: 'The outcome is unknown: the change may have been made, or may still be. Check before you continue.'
 }
 
 const HELP = ['--help', '-h', 'help']
+const HELP_COLUMNS = 100
 
 /** Runs a command line of `quorum-level`. Resolves with the exit code. */
 export async function run (commands: Commands, typed: readonly string[], streams: Streams = process): Promise<number> {
@@ -141,21 +143,22 @@ function checkWords (name: string, { words }: Command, given: readonly string[])
   const most = words.includes('…') ? Infinity : wanted.length
   if (given.length >= least && given.length <= most) return
   throw new UsageError(
-    `It is 'quorum-level ${name}${words === '' ? '' : ` ${words}`}'. See 'quorum-level ${name} --help'`
+    `Usage: 'quorum-level ${name}${words === '' ? '' : ` ${words}`}'. See 'quorum-level ${name} --help'`
   )
 }
 
 async function overview (commands: Commands): Promise<string> {
-  const all = await Promise.all(Object.entries(commands).map(async ([name, load]) => {
-    const { words, summary } = await load()
-    return [`${name} ${words}`, summary] as const
-  }))
-  return `quorum-level COMMAND
+  const width = Math.max(...Object.keys(commands).map(name => name.length))
+  const all = await Promise.all(Object.entries(commands).map(async ([name, load]) =>
+    ({ group: load.group ?? 'Commands', row: [name.padEnd(width), (await load()).summary] as const })))
+  const groups = [...new Set(all.map(({ group }) => group))]
+    .map(title => `${title}:\n${columns(all.filter(({ group }) => group === title).map(({ row }) => row))}`)
+  return `quorum-level COMMAND [ARGUMENTS] [OPTIONS]
 
-${columns(all)}
+${groups.join('\n\n')}
 
-Each command has --help, with examples, and --json. The exit code is 0 if all is well, 1 if not, and 2 if the result
-could not be determined.`
+Run 'quorum-level COMMAND --help' for arguments, options and examples. Every command takes --json.
+The exit code is 0 for success, 1 for a negative result, and 2 for an error or an unknown result.`
 }
 
 function describe (name: string, { summary, notes, words, options, examples }: Command): string {
@@ -164,18 +167,30 @@ function describe (name: string, { summary, notes, words, options, examples }: C
   })
   return `quorum-level ${name} ${words === '' ? '' : `${words} `}[OPTIONS]
 
-${summary}${notes === undefined ? '' : `\n\n${notes}`}
+${paragraphs(notes === undefined ? summary : `${summary}\n\n${notes}`)}
 
 ${columns(listed)}
 
 Examples:
 
-${examples.map(([example, what]) => `  # ${what}\n  npx quorum-level ${example}`).join('\n\n')}`
+${examples.map(([example, what]) => `  # ${what}\n${shellLines(example)}`).join('\n\n')}`
+}
+
+function paragraphs (text: string): string {
+  return text.split('\n\n').map(one => wrap(one.replace(/\n */g, ' '), HELP_COLUMNS).join('\n')).join('\n\n')
+}
+
+/** Breaks a long example before an option, with the shell's line continuation. */
+function shellLines (example: string): string {
+  const line = `  npx quorum-level ${example}`
+  const at = line.length > HELP_COLUMNS ? line.lastIndexOf(' --', HELP_COLUMNS - 2) : -1
+  return at === -1 ? line : `${line.slice(0, at)} \\\n   ${line.slice(at)}`
 }
 
 function columns (rows: ReadonlyArray<readonly [string, string]>): string {
   const width = Math.max(...rows.map(([left]) => left.length))
-  return rows.map(([left, right]) => `  ${left.padEnd(width)}  ${right}`).join('\n')
+  return rows.flatMap(([left, right]) => wrap(right, HELP_COLUMNS - width - 4)
+    .map((line, i) => `  ${(i === 0 ? left : '').padEnd(width)}  ${line}`)).join('\n')
 }
 
 function messageOf (error: Error): string {

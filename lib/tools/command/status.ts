@@ -32,7 +32,7 @@ export const status = command({
     const { at, health, summary, blockedSince, remarks, nodes, observers, exchanges = [] } = status
     const columns = Number.isFinite(output.columns) ? output.columns : PIPE_COLUMNS
     const table = fitTable(
-      ['node', 'state', 'lacks', 'waiting', '99 % took', 'disk free', 'log', 'version', 'last scrub'],
+      ['node', 'state', 'behind', 'pending', 'p99 latency', 'disk free', 'log', 'version', 'last scrub'],
       nodes.map(rowOf),
       columns
     )
@@ -76,7 +76,7 @@ function rowOf (node: NodeReport): Cell[] {
   return [
     name,
     // The reason for stopping is printed above the table.
-    isKnownToCoordinate(node) ? `${state}, coordinates` : state.replace(/^stopped: .*/s, 'stopped'),
+    isKnownToCoordinate(node) ? `${state}, coordinator` : state.replace(/^stopped: .*/s, 'stopped'),
     behind === 0 ? null : decimal(behind),
     ...(self === null
       ? [null, null, null, null, null, null]

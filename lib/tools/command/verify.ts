@@ -47,7 +47,7 @@ export const verify = command({
     else if (!isUnknown) conclude(verdictOf(found.branches))
     await output.print(found, lines.join('\n'))
     if (isUnknown) {
-      throw new Error(`Whether the archive is whole is not known: ${unavailable.length} of its files could not be read`)
+      throw new Error(`The archive could not be verified: ${unavailable.length} of its files could not be read`)
     }
     return whole
   }
@@ -77,5 +77,5 @@ function ageOf (found: readonly Branch[]): string {
 /** Summarizes an archive that failed verification. */
 function verdictOf (found: readonly Branch[]): string {
   const hasMoments = found.some(({ moments }) => moments.length > 0)
-  return hasMoments ? 'Something is missing, or damaged' : 'Nothing can be restored'
+  return hasMoments ? 'Files are missing or damaged' : 'Nothing can be restored'
 }

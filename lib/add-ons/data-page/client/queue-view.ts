@@ -26,9 +26,9 @@ const actions = {
     done: 'Ended the delay of',
     effect: 'Its delay ends. It still waits for the earlier jobs of its group, a pause and the rate.'
   },
-  retry: { verb: 'Retry', done: 'Queued', effect: 'It gets all its attempts again.' },
+  retry: { verb: 'Retry', done: 'Queued', effect: 'Its attempts are reset.' },
   discard: { verb: 'Delete', done: 'Deleted', effect: 'This cannot be undone.' },
-  pause: { verb: 'Pause', done: 'Paused', effect: 'Running jobs go on. No other starts until the queue is resumed.' },
+  pause: { verb: 'Pause', done: 'Paused', effect: 'Running jobs continue. No others start until you resume it.' },
   resume: { verb: 'Resume', done: 'Resumed', effect: 'Workers start its waiting jobs again.' }
 }
 

@@ -18,7 +18,7 @@ interface Tally {
 }
 
 export async function retryAll (view: View, queue: Named): Promise<void> {
-  const effect = note('Each gets all its attempts again. Of several deaths of one id, only the latest is retried.')
+  const effect = note('Their attempts are reset. Of several dead jobs with one id, only the latest is retried.')
   if (!await confirmed(`Retry all dead jobs of ${titleOf(queue)}?`, 'Retry all', effect)) return
   const tally = { retried: 0, skipped: 0 }
   const summary = (): string => `Queued ${counted(tally.retried, 'job')}.` + (tally.skipped === 0

@@ -101,7 +101,7 @@ function rowForm (row: Row, rules: FieldRules, onSubmit: (draft: Draft) => unkno
 
 async function save (view: View, table: ListedTable, operation: object): Promise<void> {
   const { key, changes = [], checked, warnings = [] } = await dryRun<RowResult & { key: unknown[] }>(operation)
-  if (changes.length === 0) return showMessage('You have changed nothing.')
+  if (changes.length === 0) return showMessage('No changes to save.')
   const hasDeclaredType = (path: string): boolean =>
     checked !== undefined && table.fields?.find(({ name }) => name === path)?.types !== undefined
   const side = (value: unknown, className: string): Content => value === undefined

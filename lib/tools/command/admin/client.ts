@@ -92,7 +92,7 @@ export class AdminClient {
         if (error !== undefined) throw response.statusCode === 200 ? new AdminError(error) : refused(error)
         if (end !== undefined) return end
       }
-      throw connectionLost('its answer broke off')
+      throw connectionLost('its response was cut short')
     } catch (error) {
       const { message, code, outcome } = error as AdminError
       const doubt = response?.statusCode === 401 && secretWarning(this.#token, `--token-file or ${TOKEN_VARIABLE}`)
@@ -167,7 +167,7 @@ function assertIsAdmin ({ statusCode = 0, statusMessage = '', headers }: Incomin
     ? "there are no admin routes: give serve a --token-file, or the monitor an 'adminToken', and check its path"
     : statusMessage.startsWith('This monitor ')
       ? statusMessage
-      : `what answers there is no admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
+      : `the response is not from an admin route (HTTP ${`${statusCode} ${statusMessage}`.trim()})`
   // A proxy that times out may already have forwarded the request.
   throw statusCode >= 400 && statusCode < 500 && statusCode !== 408 ? refused({ message }) : new AdminError({ message })
 }
@@ -177,7 +177,9 @@ async function * linesOf (response: IncomingMessage): AsyncGenerator<string[], v
   for (let rest = ''; ;) {
     const timer = setTimeout(() => { response.destroy(timedOut(adminLimits.silenceMs)) }, adminLimits.silenceMs)
     const { done, value } = await chunks.next()
-      .catch((error: Error) => { throw error instanceof AdminError ? error : connectionLost('its answer broke off') })
+      .catch((error: Error) => {
+        throw error instanceof AdminError ? error : connectionLost('its response was cut short')
+      })
       .finally(() => { clearTimeout(timer) })
     if (done === true) return
     const lines = value.split('\n')
@@ -220,7 +222,7 @@ function timedOut (ms: number): AdminError {
 }
 
 function notAdminRoute (): AdminError {
-  return new AdminError({ code: codes.protocol, message: 'what answers there is no admin route' })
+  return new AdminError({ code: codes.protocol, message: 'the response is not from an admin route' })
 }
 
 /** Encodes bytes for a request. As JSON text, some bytes would take six characters. */

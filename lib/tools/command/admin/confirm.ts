@@ -8,7 +8,7 @@ export async function confirm (output: Output, plan: string, yes: boolean): Prom
   output.note(plan)
   if (yes) return true
   if (!output.isInteractive) throw new UsageError('Nothing was changed, since a prompt needs a terminal: add --yes')
-  if (await output.ask('Go on?')) return true
+  if (await output.ask('Continue?')) return true
   output.note('Nothing was changed')
   return false
 }

@@ -37,7 +37,7 @@ export const del = command({
     if ([key !== undefined, isRange, options.all].filter(Boolean).length !== 1) {
       throw new UsageError('Give one of these: a key, a range such as --prefix, or --all')
     }
-    keys.refuseEmptyBound(options, 'To delete all keys, say --all')
+    keys.refuseEmptyBound(options, 'To delete all keys, pass --all')
     const client = await AdminClient.forChange(node, options, 'data')
     const deleted = key === undefined
       ? await deleteRange(client, keys, options, output)

@@ -23,7 +23,7 @@ export const get = command({
     const [keys, values] = [new KeySpace(options), new Encoding('value-encoding', options['value-encoding'])]
     const key = keys.read(text)
     if (options.raw && (output.isJson || options['value-encoding'] !== undefined)) {
-      throw new UsageError('--raw goes with neither --json nor --value-encoding')
+      throw new UsageError('--raw cannot be combined with --json or --value-encoding')
     }
     if (options.raw && output.isTerminal) throw new UsageError('--raw is for a file or a pipe, not for a terminal')
     const found = await withData(node, options, output, async data => await data.get(key))

@@ -53,5 +53,5 @@ export function labelOf ({ id, name }: { id: string, name: string }): string {
 export function stateOf ({ role, connected, live, coordinator }: Member): string {
   if (!connected) return 'not connected'
   if (role === 'observer') return 'connected'
-  return !live ? 'not live' : coordinator ? 'live, coordinates' : 'live'
+  return !live ? 'not live' : coordinator ? 'live, coordinator' : 'live'
 }

@@ -17,7 +17,7 @@ export async function confirmedPath (file: string, output: Output, yes: boolean)
     if (error.code !== 'ENOENT') throw error
   })
   if (there === undefined) return file
-  if (!there.isFile()) throw new UsageError(`${file} is no regular file: leave it out, and use > instead`)
+  if (!there.isFile()) throw new UsageError(`${file} is not a regular file: omit it, and use > instead`)
   return await confirm(output, `This replaces ${file} (${size(there.size)})`, yes) ? await realpath(file) : null
 }
 

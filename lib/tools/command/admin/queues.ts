@@ -43,7 +43,7 @@ export const queues = command({
     if (options['run-now']) {
       if (queue === undefined || ids.length === 0) throw new UsageError('Give a queue, and the ids of waiting jobs')
       if (revive || options.delete || all || options.limit !== undefined) {
-        throw new UsageError('--run-now goes with none of --revive, --delete, --all and --limit')
+        throw new UsageError('--run-now cannot be combined with --revive, --delete, --all or --limit')
       }
       return await runNow(await AdminClient.forChange(node, options), fields, [...new Set(ids)], output)
     }

@@ -22,7 +22,7 @@ export const recover = command({
     const withData = ids.filter(id => known.get(id)?.role === 'member').length
     const names = survivors.map(labelOf).join(', ')
     const plan = `This makes a new cluster of ${names}${gone && `, without ${gone}`}.\n` +
-      'Writes that only the missing members had are LOST, also acknowledged ones.\n' +
+      'Writes that only the missing members had are LOST, even acknowledged ones.\n' +
       'They must never start again: if a majority of them does, there are two clusters.'
     if (!await confirm(output, plan, options.yes)) return false
 

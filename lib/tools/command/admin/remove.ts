@@ -28,7 +28,7 @@ export const remove = command({
     if (member.id === cluster.id) throw new UsageError(`${client.label} is ${labelOf(member)}: ask another member`)
     const others = voters.filter(other => other !== member)
     const plan = [
-      `This removes ${labelOf(member)} (${stateOf(member)}) for good. It can return only with an empty database.`,
+      `This removes ${labelOf(member)} (${stateOf(member)}) permanently. It can return only with an empty database.`,
       ...member.connected ? ['It is running, and will stop.'] : [],
       `That leaves ${counted(others.length, 'member')}: ${others.map(labelOf).join(', ')}`
     ].join('\n')

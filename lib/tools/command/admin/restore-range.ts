@@ -99,7 +99,7 @@ export const restoreRange = command({
       onError = error => partialFailure(error, target.written, `it wrote ${counted(target.written, unit)}`)
       const restored = await pass(shown, span, 'restoring', target).catch(async (error: unknown) => {
         await warnOfTables(client, target.bypassed, output)
-        output.note(`To go on, repeat the command with --to ${preview.position}`)
+        output.note(`To continue, repeat the command with --to ${preview.position}`)
         throw error
       })
       for (const note of [...inUseNote(inUse, selection), ...queueNotes(restored)]) output.note(note)
@@ -132,8 +132,8 @@ function inUseNote ({ keys, count }: { keys: Buffer[], count: number }, { unit, 
   if (count === 0) return []
   const more = count > keys.length ? [`and ${decimal(count - keys.length)} more`] : []
   const heading = unit === 'row'
-    ? 'These rows are not brought back, because their keys are in use'
-    : 'These keys are not brought back, because they are in use'
+    ? 'These rows are not restored, because their keys are in use'
+    : 'These keys are not restored, because they are in use'
   return [[`${heading}. To replace what is there now, add --overwrite:`, ...keys.map(nameOf), ...more].join('\n  ')]
 }
 

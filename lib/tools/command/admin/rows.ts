@@ -92,7 +92,7 @@ export const rows = command({
     const query = Object.keys(queryOptions).find(has)
     if (actions > 1) throw new UsageError('Give only one of --insert, --replace, --delete, and --set with --unset')
     if (query !== undefined && (isChange || key.length > 0)) {
-      throw new UsageError(`--${query} is for listing rows, and goes with neither a key nor a change`)
+      throw new UsageError(`--${query} is for listing rows, and cannot be combined with a key or a change`)
     }
     if (has('field') && !has('contains')) throw new UsageError('--field needs --contains')
     if (options.contains === '' || options.field === '') throw new UsageError('--contains and --field cannot be empty')
@@ -121,7 +121,7 @@ function typed (text: string | undefined): object | undefined {
 }
 
 function rowOf ({ row }: Replies['row'][1]): FoundRow['row'] {
-  if (row === null) throw new UsageError('The value at this key is no JSON object: use --replace or --delete')
+  if (row === null) throw new UsageError('The value at this key is not a JSON object: use --replace or --delete')
   return row
 }
 
@@ -149,7 +149,7 @@ async function list (session: Session, format: RowFormat): Promise<boolean> {
     const isByKey = index === undefined && [...eq, gt, gte, lt, lte, prefix].some(value => value !== undefined)
     if (count === 0) output.note(`No row matches${isByKey ? '. Without --index, the search is by the key.' : ''}`)
   } else if (count < limit) {
-    output.note(`The search was stopped after ${counted(examined, 'row')}. To go on, add --after ${cursor}`)
+    output.note(`The search was stopped after ${counted(examined, 'row')}. To continue, add --after ${cursor}`)
     return false
   } else {
     output.note(`There ${contains === undefined ? 'are' : 'may be'} more rows: raise --limit, or add --after ${cursor}`)

@@ -116,7 +116,7 @@ async function printReport (report: CheckReport, isRepaired: boolean, output: Ou
       `The rows ${keys.map(printableJson).join(' and ')} both have ${printableJson(values)} in the unique index ` +
       `${printableInLine(index)}: change one, and repair again`),
     ...invalid.map(key =>
-      `The value at ${printableJson(key)} is no JSON object, lies under the wrong key, or cannot be indexed`)
+      `The value at ${printableJson(key)} is not a JSON object, is stored under the wrong key, or cannot be indexed`)
   ]
   const [lacking, surplus] = isRepaired ? ['added', 'deleted'] : ['missing', 'stale']
   const entries = `${decimal(missing)} ${lacking}, ${decimal(stale)} ${surplus}`

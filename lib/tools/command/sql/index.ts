@@ -92,7 +92,7 @@ export const sql = command({
 function fileTypeOf (file: string, isCsv: boolean): FileType {
   const type = FILE_TYPES.find(type => type === extname(file).toLowerCase())
   if (type === undefined) throw new UsageError('The file of --output must end in .csv, .parquet or .duckdb')
-  if (isCsv && type !== '.csv') throw new UsageError(`--csv does not go with a ${type} file`)
+  if (isCsv && type !== '.csv') throw new UsageError(`--csv cannot be used with a ${type} file`)
   // DuckDB would replay that log into the new file.
   if (type === '.duckdb' && existsSync(`${file}.wal`)) {
     throw new UsageError(`${file}.wal exists: close the program that has this database open, or give another name`)

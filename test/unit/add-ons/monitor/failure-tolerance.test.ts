@@ -34,17 +34,17 @@ async function statusOf (cluster: SimCluster, name: string): Promise<Status> {
 }
 
 const shapes: Array<[names: string, minConsensus: number | undefined, tolerance: number, text: string]> = [
-  ['abc', 1, 1, '1 member may fail'],
-  ['ab', 1, 0, 'No member may fail'],
-  ['ab', 0, 0, 'No member may fail'],
-  ['abc', 0, 1, '1 member may fail'],
-  ['abc', 2, 0, 'No member may fail: minConsensus is 2'],
-  ['abc', undefined, 0, 'No member may fail: without minConsensus, writes need all members'],
-  ['abw', 0, 1, '1 member may fail'],
-  ['abw', 1, 0, 'No member may fail: minConsensus is 1'],
-  ['abcd', 1, 1, '1 member may fail'],
-  ['abcde', 2, 2, '2 members may fail'],
-  ['abcde', 3, 1, '1 member may fail: minConsensus is 3']
+  ['abc', 1, 1, 'Can tolerate 1 member failure'],
+  ['ab', 1, 0, 'One more failure would stop writes'],
+  ['ab', 0, 0, 'One more failure would stop writes'],
+  ['abc', 0, 1, 'Can tolerate 1 member failure'],
+  ['abc', 2, 0, 'One more failure would stop writes: minConsensus is 2'],
+  ['abc', undefined, 0, 'One more failure would stop writes: without minConsensus, writes need all members'],
+  ['abw', 0, 1, 'Can tolerate 1 member failure'],
+  ['abw', 1, 0, 'One more failure would stop writes: minConsensus is 1'],
+  ['abcd', 1, 1, 'Can tolerate 1 member failure'],
+  ['abcde', 2, 2, 'Can tolerate 2 member failures'],
+  ['abcde', 3, 1, 'Can tolerate 1 member failure: minConsensus is 3']
 ]
 const isChosen = sampler()
 
@@ -111,7 +111,7 @@ test('after a cluster has shrunk from five to three, minConsensus is named', { t
 })
 
 test('quorum-level status prints it, and fails if minConsensus leaves none', { timeout }, async (t) => {
-  for (const [minConsensus, code, line] of [[1, 0, '1 member may fail'], [2, 1, 'No member may fail']] as const) {
+  for (const [minConsensus, code, line] of [[1, 0, 'Can tolerate 1 member failure'], [2, 1, 'One more failure would stop writes']] as const) {
     const { a: { replicator } } = await realCluster(t, { minConsensus })
     const address = await serve(t, monitor(replicator))
     // On a busy machine, a member may be silent or excluded for a moment.

@@ -36,20 +36,20 @@ test('each pause keeps its own times', { timeout }, async (t) => {
     { at: at + ms, event: 'resume', ms }
   ]
   t.deepEqual(describeEvents([...pause(1000, 400), ...pause(15_000, 400)], String), [
-    { at: 1000, text: 'Writes wait (reason 1000)' },
-    { at: 1400, text: 'Writes commit again, after a pause of 400 ms' },
-    { at: 15_000, text: 'Writes wait (reason 15000)' },
-    { at: 15_400, text: 'Writes commit again, after a pause of 400 ms' }
+    { at: 1000, text: 'Writes blocked (reason 1000)' },
+    { at: 1400, text: 'Writes resumed, after a pause of 400 ms' },
+    { at: 15_000, text: 'Writes blocked (reason 15000)' },
+    { at: 15_400, text: 'Writes resumed, after a pause of 400 ms' }
   ])
   const silent: TraceEvent[] = [
     { at: 5900, event: 'lease', state: 'expired' }, ...pause(6000, 200).slice(0, 2), { at: 6200, event: 'resume', ms: 5200 }, { at: 6300, event: 'lease', state: 'valid' }
   ]
   t.deepEqual(describeEvents(silent, String).map(({ at, text }) => `${at} ${text}`), [
-    '1000 Writes wait (reason 6000)',
+    '1000 Writes blocked (reason 6000)',
     '5900 Lease expired: consistent reads waited 400 ms',
-    '6200 Writes commit again, after a pause of 5.2 s'
+    '6200 Writes resumed, after a pause of 5.2 s'
   ])
-  t.deepEqual(describeEvents([{ at: 3000, event: 'resume', ms: 2000 }], String)[0], { at: 1000, text: 'Writes wait' }, 'also if no failover ended it')
+  t.deepEqual(describeEvents([{ at: 3000, event: 'resume', ms: 2000 }], String)[0], { at: 1000, text: 'Writes blocked' }, 'also if no failover ended it')
   const error = { event: 'error', code: '', message: 'refused' } as const
   t.deepEqual(describeEvents([{ ...error, at: 1000, last: 9000, count: 3 }, { ...error, at: 10_000, last: 10_000, count: 1 }], String), [
     { at: 10_000, text: 'Error: refused (4 times, first at 00:00:01)', count: 4, firstAt: 1000 }
@@ -113,7 +113,7 @@ test('a node that has lost the others calls nobody live', { timeout }, async (t)
   t.deepEqual(status.nodes.map(({ state }) => state).sort(), ['not connected', 'not connected', 'writes there wait'])
   t.equal(status.blockedSince, alone.replicator.stats().statusSince)
   t.doesNotMatch(page(status), />coordinator</)
-  t.match(page(status), /Writes on \w wait:<\/h1><p>waiting for members/, 'a long reason is no heading')
+  t.match(page(status), /Writes on \w are blocked:<\/h1><p>waiting for members/, 'a long reason is no heading')
 })
 
 test('a waiting write is counted apart from its bytes', { timeout }, async (t) => {

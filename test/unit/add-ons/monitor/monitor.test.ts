@@ -63,7 +63,7 @@ test('one monitor asks the others', { timeout }, async (t) => {
   t.equal(status.summary.text, 'The only member is live')
   t.deepEqual(status.remarks, [
     { health: 'fair', text: `The node at ${other.url}/ belongs to another cluster, ${other.replicator.stats().cluster.slice(0, 8)}`, isAdvisory: true },
-    { health: 'fair', text: `No answer from the monitor at ${nobody.url}/: what answers there is no monitor` }
+    { health: 'fair', text: `No response from the monitor at ${nobody.url}/: the response is not from a monitor` }
   ])
   t.equal(status.health, 'fair')
   const wrong: Array<[options: object, message: RegExp]> = [
@@ -90,7 +90,7 @@ test('a login of other monitors is used, and shown nowhere', { timeout }, async 
   const { url } = await start(t, 'berlin', { others: [login('s3cret%3A'), login('wr0ng')] })
   const [, text] = await get(`${url}/status.json`)
   t.deepEqual((JSON.parse(text) as Status).remarks.map(({ text }) => text.replace(/, \w+$/, '')), [
-    `The node at ${guarded.url}/ belongs to another cluster`, `No answer from the monitor at ${guarded.url}/: Unauthorized`
+    `The node at ${guarded.url}/ belongs to another cluster`, `No response from the monitor at ${guarded.url}/: Unauthorized`
   ])
   t.notOk(/s3cret|wr0ng/.test(text + (await get(url))[1]))
   for (const others of [['https://ann:s3#cret@db1:9000'], ['ftp://ann:s3#cret@db1:9000'], ['ann:s3#cret@db1:9000']]) {
@@ -151,7 +151,7 @@ test('why there is no answer is said in a few words', { timeout }, async (t) => 
   const why = async (place: string): Promise<unknown> => await fetchFromMonitor(new URL(place, url), 'node.json', timeout).catch(String)
   t.equal(await why('/proxy'), 'Error: Bad Gateway')
   t.equal(await why('/lines'), 'Error: Busy All 3 members are live', 'in one line')
-  t.equal(await why('/'), 'Error: its answer broke off')
+  t.equal(await why('/'), 'Error: its response was cut short')
 })
 
 test('probes: when to restart a node, and when not to send to it', { timeout }, async (t) => {

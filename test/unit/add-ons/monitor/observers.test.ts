@@ -29,7 +29,7 @@ test('every member shows how far each observer is behind', { timeout }, async (t
   for (const member of [coordinator, ...followers]) {
     const { peers, committed } = member.replicator.stats()
     t.same(['o', 'p'].map(name => peers.find(peer => peer.name === name)?.applied), [committed, committed - 7])
-    t.ok(page(await lookAt(member)).includes('2 connected observers: p (lacks 7), o (up to date)'))
+    t.ok(page(await lookAt(member)).includes('2 connected observers: p (behind by 7), o (up to date)'))
   }
 
   const [restarted] = followers

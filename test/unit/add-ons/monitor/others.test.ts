@@ -68,7 +68,7 @@ test('after blue/green the page is green, and a member that is down still shows'
   serverOfF?.close()
   const silent = await statusAt(urlOf(4))
   t.equal(silent.health, 'fair', 'the monitor of a live member is down')
-  t.ok(texts(silent.remarks).includes(`No answer from the monitor at ${urlOf(6)}`))
+  t.ok(texts(silent.remarks).includes(`No response from the monitor at ${urlOf(6)}`))
 })
 
 test('a dead observer is a warning on a monitor that has never asked it, also after a restart', { timeout }, async t => {
@@ -88,14 +88,14 @@ test('a dead observer is a warning on a monitor that has never asked it, also af
   const backup = observe('backup')
   t.match(await remarksWith(1), /^No member is at /m, 'no observer is missing')
   await backup.db.close()
-  t.match(await remarksWith(0), /^No answer from the monitor at /m)
+  t.match(await remarksWith(0), /^No response from the monitor at /m)
 
   await a.db.close()
   a = nodes.start('a')
   show = monitor(a.replicator, { others })
-  t.match(await remarksWith(0), /^No answer from the monitor at /m, 'after a restart')
+  t.match(await remarksWith(0), /^No response from the monitor at /m, 'after a restart')
   observe('web')
-  t.match(await remarksWith(1), /^No answer from the monitor at /m, 'another observer does not stand in')
+  t.match(await remarksWith(1), /^No response from the monitor at /m, 'another observer does not stand in')
   await rm(backup.directory as string, { recursive: true })
   observe('backup')
   t.match(await remarksWith(2), /^No member is at /m, 'it is back, with a new id')
@@ -131,7 +131,7 @@ for (const sign of ['name', 'port', 'monitor']) {
     await assertRemark(/^No member is at /m)
     await visit(sign)
     await visit('nothing')
-    await assertRemark(/^No answer from the monitor at /m)
+    await assertRemark(/^No response from the monitor at /m)
   })
 }
 

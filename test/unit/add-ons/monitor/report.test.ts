@@ -57,14 +57,14 @@ test('a witness votes, an observer follows, and what waits is said', { timeout }
   await cluster.until(cluster.machine('a').db.put('key', 'value'))
   t.ok(await cluster.run(() => replicator.stats().pause === null, 200))
   const alone = await lookAt(cluster, 'a')
-  t.deepEqual([alone.health, alone.summary.text], ['fair', '1 of 2 members is live; writes go on'])
+  t.deepEqual([alone.health, alone.summary.text], ['fair', '1 of 2 members is live; accepting writes'])
   t.deepEqual(alone.nodes.map(({ health, state, behind }) => [health, state, behind > 0]), [['good', 'live', false], ['bad', 'not connected', true], ['good', 'votes', false]])
 
   cluster.machine('w').kill()
   t.ok(await cluster.run(() => replicator.status === 'notready', 60_000))
   const waiting = await lookAt(cluster, 'a')
   t.equal(waiting.health, 'bad')
-  t.match(waiting.summary.text, /^Writes on a wait: /)
+  t.match(waiting.summary.text, /^Writes on a are blocked: /)
 
   await cluster.until(replicator.close())
   const closed = await lookAt(cluster, 'a')
@@ -91,7 +91,7 @@ test('that a witness or an observer is ready does not mean that writes go on', {
     told.push([name, health, summary.text.replace(/:.*/, '')])
   }
   t.deepEqual(told, [
-    ['a', 'bad', 'Writes on a wait'], ['w', 'bad', 'Writes on a wait'], ['o', 'bad', 'Writes on a wait'],
+    ['a', 'bad', 'Writes on a are blocked'], ['w', 'bad', 'Writes on a are blocked'], ['o', 'bad', 'Writes on a are blocked'],
     // Nobody has told these.
     ['w', 'fair', '1 of 2 members is live'], ['o', 'fair', '1 of 2 members is live']
   ])
@@ -111,7 +111,7 @@ test('a live member on which writes wait is not well', { timeout }, async (t) =>
   t.ok(await cluster.run(() => isBack() && goesOn('a') && goesOn('b'), 60_000))
   const { health, summary, nodes } = await lookAt(cluster, 'a', ['b', 'c'])
   t.equal(health, 'fair')
-  t.match(summary.text, /^Writes on c wait: minConsensus asks for 3 peers/)
+  t.match(summary.text, /^Writes on c are blocked: minConsensus asks for 3 peers/)
   t.deepEqual(nodes.map(({ health }) => health), ['good', 'good', 'fair'])
 })
 
@@ -136,13 +136,13 @@ test('an archive that another node writes is no reason to worry', { timeout }, a
     const { health, remarks } = await lookAt(cluster, 'a', others, '', writer)
     return [health, ...remarks.map(({ text }) => text)]
   }
-  t.deepEqual(await told([], 'b'), ['good', 'A node that was not asked may write the archive /backup'])
-  t.deepEqual(await told(['b'], 'b'), ['good', 'The archive /backup has everything'])
-  t.deepEqual(await told(['b'], 'nobody'), ['fair', 'Nobody writes the archive /backup; it has everything'])
+  t.deepEqual(await told([], 'b'), ['good', 'A node that did not report may be writing the archive /backup'])
+  t.deepEqual(await told(['b'], 'b'), ['good', 'The archive /backup is up to date'])
+  t.deepEqual(await told(['b'], 'nobody'), ['fair', 'No node is writing the archive /backup; it is up to date'])
   cluster.addMachine('o', ['a'], { role: 'observer' }).start()
   t.ok(await cluster.run(() => cluster.machine('a').replicator.stats().peers.some(({ observer }) => observer), 60_000))
   t.equal((await told(['b'], 'o'))[0], 'good', 'an observer may write it')
-  t.deepEqual(await told(['b', 'o'], 'o'), ['good', 'The archive /backup has everything'])
+  t.deepEqual(await told(['b', 'o'], 'o'), ['good', 'The archive /backup is up to date'])
 })
 
 test('an advisory is shown as a warning, but leaves the health good for scripts that wait for it', { timeout }, async (t) => {

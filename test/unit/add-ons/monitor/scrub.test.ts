@@ -81,7 +81,7 @@ tape('the monitor tells of scrubs and repairs from before a restart', { timeout 
   t.same(repaired(30, 1), ['good: a had 2 damaged keys, now repaired'])
   t.same(remarksOf({ repairedKeys: 1 }), ['fair: a had 1 damaged key since its start, now repaired'], 'an older node')
   t.same(remarksOf({ overdue: true, checkedAt: hoursAgo(72) }), ['fair: A scrub of a is overdue: the last one began 72 h ago'])
-  t.equal(describeLastScrub(describeScrub({ ...noScrub, checkedAt: hoursAgo(72) })), '72 h ago, before its start')
+  t.equal(describeLastScrub(describeScrub({ ...noScrub, checkedAt: hoursAgo(72) })), '72 h ago, before startup')
 })
 
 tape('below level 4, the monitor does not call data clean that were not compared', { timeout }, async t => {

@@ -59,5 +59,5 @@ test('waits of a few milliseconds are not listed', { timeout }, async (t) => {
     { at: 2000, event: 'lease', state: 'valid' },
     { at: 3000, event: 'notready', epoch: 1, waitingFor: '' },
     { at: 3000, event: 'resume', ms: 0 }
-  ], String).map(({ text }) => text), ['Writes wait', 'Writes commit again'])
+  ], String).map(({ text }) => text), ['Writes blocked', 'Writes resumed'])
 })

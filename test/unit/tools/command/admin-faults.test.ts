@@ -112,7 +112,7 @@ test('a redirect is not followed, and a login goes beside the token', { timeout 
     else response.writeHead(401).end()
   })
   t.equal((await run(`members ann:s3cret@${guarded}`)).code, 0)
-  t.equal((await run(`members ann:wrong@${guarded}`)).stderr, `quorum-level: http://${guarded}: what answers there is no admin route (HTTP 401 Unauthorized)\n`)
+  t.equal((await run(`members ann:wrong@${guarded}`)).stderr, `quorum-level: http://${guarded}: the response is not from an admin route (HTTP 401 Unauthorized)\n`)
 })
 
 test('a watch whose node shuts down says where to resume, and misses nothing', { timeout }, async (t) => {

@@ -89,7 +89,7 @@ test('wrong words change nothing', { timeout }, async (t) => {
     [['dump', node, '--prefix', 'a', '--prefix', 'b'], /'--prefix' can be given only once/],
     [['scan', node, '--limit', '0'], /whole number/],
     [['scan', 'db1'], /an address like db1:9000, or the directory of a database, not 'db1'/],
-    [['dump', node, folder], /is no regular file/],
+    [['dump', node, folder], /is not a regular file/],
     [['load', node, join(folder, 'missing')], /cannot be read \(ENOENT\)/],
     [['load', node, '-'], /needs --yes/],
     [['watch', node, '--since', 'yesterday'], /^quorum-level: .* --since must be a position/],
@@ -195,7 +195,7 @@ test('dump and load: the format of the library, in several writes, with progress
   await writeFile(file, broken)
   t.match((await run(`load ${from.node} ${file} --sublevel bad -y`)).stderr, /line 6002 does not end\nNothing was changed/)
   t.equal((await run(`scan ${from.node} --sublevel bad --count`)).stdout, '0\n')
-  t.match((await pipe(broken, `load ${from.node} - --sublevel bad -y`)).stderr, /Before that, it wrote 5,000 entries\nOnly a part was done/)
+  t.match((await pipe(broken, `load ${from.node} - --sublevel bad -y`)).stderr, /Before that, it wrote 5,000 entries\nThe change was partly applied/)
   t.deepEqual(valuesOf(await run(`del ${to.node} --sublevel copy --all -y --json`)), [{ deleted: 6001 }])
 })
 

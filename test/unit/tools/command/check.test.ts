@@ -46,7 +46,7 @@ async function startGuarded (t: Test, names: string[], silent: string[] = []): P
 test('check: all members, with the login of the first', { timeout }, async (t) => {
   const { code, stdout, stderr } = await runCommand(['check', await startGuarded(t, ['a', 'b', 'c'])])
   t.deepEqual([code, stderr], [0, ''])
-  t.match(stdout, /All 3 hold the same/)
+  t.match(stdout, /All 3 nodes hold the same data/)
 })
 
 test('check: all is well only if all were compared', { timeout }, async (t) => {
@@ -90,12 +90,12 @@ test('check: the same, and not', { timeout }, async (t) => {
   await nodes[1]?.db.put('b', '3')
   const differ = await runCommand(['check', ...urls])
   t.equal(differ.code, 1)
-  t.match(differ.stdout, /^node .*\nberlin .*\noslo .*\n\nThey differ\n$/)
+  t.match(differ.stdout, /^node .*\nberlin .*\noslo .*\n\nThe nodes hold different data\n$/)
 
   await nodes[1]?.db.put('c', '3')
   const never = await runCommand(['check', ...urls], true)
   t.equal(never.code, 2, 'they are at different positions')
-  t.match(never.stderr, /reading \[#+-+\].*quorum-level: So much is written/s)
+  t.match(never.stderr, /reading \[#+-+\].*quorum-level: The write rate is too high/s)
 
   const alone = await runCommand(['check', urls[0] as string])
   t.match(alone.stderr, /has no two nodes with data/, 'each is a cluster of its own')

@@ -89,9 +89,9 @@ test('verify ends with 1 for what is wrong, and with 2 for what it could not rea
   const [first = '', last = ''] = [logs[0], logs.at(-1)]
   await rm(last)
   await mkdir(last)
-  t.match(await verify(), /^2 .*is unavailable.*is not known: 1 of its files/s)
+  t.match(await verify(), /^2 .*is unavailable.*could not be verified: 1 of its files/s)
   await writeFile(first, 'damaged')
-  t.match(await verify(), /^1 .*Something is missing, or damaged\. The last write that can be restored is [\d.,]+ (m?s|min) old\n$/s)
+  t.match(await verify(), /^1 .*Files are missing or damaged\. The last write that can be restored is [\d.,]+ (m?s|min) old\n$/s)
   t.match(await verify('--quick'), /^0 .*Only the names/s)
   await rm(first)
   t.match(await verify('--quick'), /^1 .*lacks files/s)

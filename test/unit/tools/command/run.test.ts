@@ -18,10 +18,13 @@ test('help: all commands, and each', { timeout }, async (t) => {
   t.deepEqual(await runCommand([]), { code: 2, stdout: '', stderr: all.stdout }, 'no command is a mistake')
   t.deepEqual([all.code, all.stderr], [0, ''])
   t.equal((await runCommand(['--help'])).stdout, all.stdout)
+  t.match(all.stdout, /^Membership:\n {2}members /m, 'commands are grouped')
+  t.equal(all.stdout.match(/.{101,}/g), null, 'the list fits 100 columns')
   for (const name of Object.keys(commands)) {
     t.ok(all.stdout.includes(`\n  ${name} `), `${name} is listed`)
     const one = await runCommand([name, '--help'])
     t.ok(one.code === 0 && one.stdout.includes(`npx quorum-level ${name}`) && one.stdout.includes('--json'), `${name} has help with an example`)
+    t.equal(one.stdout.match(/.{101,}/g), null, `${name} fits 100 columns`)
     for (const words of [[name, '-h'], ['help', name], ['--json', name, '--help']]) t.equal((await runCommand(words)).stdout, one.stdout)
   }
   t.deepEqual(await runCommand(['-v']), await runCommand(['--version']))
@@ -32,8 +35,8 @@ test('wrong words and options: one line, and code 2', { timeout }, async (t) => 
   const wrong: Array<[words: string[], message: string]> = [
     [['stats'], `There is no command 'stats': did you mean 'status'? Commands: ${Object.keys(commands).join(', ')}`],
     [['toString'], `There is no command 'toString'. Commands: ${Object.keys(commands).join(', ')}`],
-    [['status'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
-    [['status', 'http://a', 'http://b'], "It is 'quorum-level status URL'. See 'quorum-level status --help'"],
+    [['status'], "Usage: 'quorum-level status URL'. See 'quorum-level status --help'"],
+    [['status', 'http://a', 'http://b'], "Usage: 'quorum-level status URL'. See 'quorum-level status --help'"],
     [['status', 'http://a', '--jsno'], "Unknown option '--jsno': did you mean '--json'? See 'quorum-level status --help'"],
     [['log', 'db1', '--last', '-5'], "Option '--last' argument is ambiguous. See 'quorum-level log --help'"],
     [['status', 'db1'], "An address is like db1:9000 or https://db1/monitor, not 'db1'"],

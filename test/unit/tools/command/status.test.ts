@@ -30,7 +30,7 @@ test('the status of a cluster', { timeout }, async (t) => {
 
   const { code, stdout, stderr } = await runCommand(['status', url])
   t.deepEqual([code, stderr], [0, ''])
-  t.match(stdout, /^The only member is live\n\nnode .*\nberlin\\x0alive +live, coordinates .*\n$/)
+  t.match(stdout, /^The only member is live\n\nnode .*\nberlin\\x0alive +live, coordinator .*\n$/)
 
   const json = await runCommand(['status', '--json', url])
   t.equal(json.code, 0)
@@ -52,7 +52,7 @@ test('it fits a terminal of any width, and loses nothing', { timeout }, async (t
   const state = 'live, but writes there wait: minConsensus asks for 3 peers'
   for (const name of ['db2', 'orders-2.orders.production.svc.cluster.local', '東京'.repeat(12)]) {
     const nodes = [node, { ...node, name, state }, { ...node, name: 'db3', state: 'not connected', connected: false, absence, self: null }]
-    const remarks = [{ health: 'fair', text: `No answer from the monitor at http://${name}:9000/: connect ECONNREFUSED 127.0.0.1:9000` }]
+    const remarks = [{ health: 'fair', text: `No response from the monitor at http://${name}:9000/: connect ECONNREFUSED 127.0.0.1:9000` }]
     const url = await serve(t, (request, response) => { response.end(JSON.stringify({ ...well, nodes, remarks })) })
     for (const width of [undefined, 120, 80, 60, 40, 20]) {
       const stdout = Object.assign(new PassThrough(), width && { columns: width })
@@ -72,9 +72,9 @@ test('what does not answer, and what is no monitor', { timeout }, async (t) => {
   const other = await serve(t, (request, response) => { response.end('{"nodes":0}') })
   const service = await serve(t, (request, response) => { response.end('{"name":"shop","status":"ok"}') })
   const missing = await serve(t, (request, response) => { response.writeHead(404).end() })
-  t.deepEqual(await runCommand(['status', other]), { code: 2, stdout: '', stderr: `quorum-level: ${other}/: what answers there is no monitor\n` })
+  t.deepEqual(await runCommand(['status', other]), { code: 2, stdout: '', stderr: `quorum-level: ${other}/: the response is not from a monitor\n` })
   for (const command of ['status', 'check']) {
-    t.deepEqual(await runCommand([command, service]), { code: 2, stdout: '', stderr: `quorum-level: ${service}/: what answers there is no monitor\n` })
+    t.deepEqual(await runCommand([command, service]), { code: 2, stdout: '', stderr: `quorum-level: ${service}/: the response is not from a monitor\n` })
   }
   t.deepEqual(await runCommand(['status', missing]), { code: 2, stdout: '', stderr: `quorum-level: ${missing}/: there is no monitor\n` })
   const replicator = Replicator(new MemoryLevel())
