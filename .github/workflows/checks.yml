@@ -11,20 +11,33 @@ permissions:
   contents: read
 
 jobs:
-  test:
-    if: github.event_name != 'schedule'
+  checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        # A change gets a plain run. A scheduled or manual run has all parts of `.ci/run --all`.
+        parts: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request')
+          && '["quick selection source"]'
+          || '["quick selection source", "tests", "platforms", "model mutants random", "heap", "power"]') }}
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 270
+    # The checks install packages of Debian, mount file systems, and create network namespaces.
+    container:
+      image: node:24-bookworm
+      options: --init --privileged --shm-size=2g
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
         with:
-          node-version: 20
-      # Each command installs only what it needs, so in this order a package in the wrong set fails.
-      - run: npm start </dev/null
-      - run: npm test
-      - run: npm run types
-      - run: npm run lint
+          # The tests take earlier releases from the history.
+          fetch-depth: 0
+      # The checkout belongs to the runner's user, and git refuses another user's repository.
+      - run: chown -R root:root .
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/run --install ${{ matrix.parts }}
 
   search:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -14,7 +14,7 @@ export const alwaysSelected: readonly string[] = [
   ...['adapters', 'archives', 'autopilot', 'databases', 'exchanges', 'feeds', 'live', 'queues', 'tables', 'transfers']
     .map(name => `released/${name}`),
   // The checks themselves
-  'tidy/ci', 'tidy/runner'
+  'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
 ]
 
 export function isInCiSelection (file: string): boolean {

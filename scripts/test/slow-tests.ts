@@ -202,6 +202,7 @@ sim/transfer-restarts lib/core
 sim/unconfirmed lib/replicator/autopilot
 sim/volume-snapshots lib/replicator/autopilot
 tidy/ci .ci
+tidy/mutant-runner test/sim/mutants
 tidy/release scripts/release
 tidy/runner scripts/test
 transcript/admission lib/core

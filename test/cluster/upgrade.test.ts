@@ -14,7 +14,7 @@ import { releasedEntry } from '../support/released.ts'
 import { mixedReleases } from '../support/left-out.ts'
 import { releases } from '../support/releases.ts'
 import { oneSeed } from '../support/seeds.ts'
-import { partOf, sampler } from '../support/tier.ts'
+import { partOf } from '../support/tier.ts'
 
 const timeout = 240_000
 const seed = oneSeed()
@@ -45,9 +45,6 @@ for (const release of mixedReleases) {
   /** The level rises with the last upgrade. Otherwise a node can go back at any time. */
   const rises = release.level < AUTOMATIC_LEVEL
   const finalLevel = Math.max(release.level, AUTOMATIC_LEVEL)
-
-  // With an older release where no level rises, these tests are one part of four.
-  const skip = !rises && release !== releases.at(-1) && !sampler(4)()
 
   for (const order of partOf(['followers', 'coordinator'], 2)) {
     test(`upgrade from ${release.name}: the ${order} first, with kills in the middle`, { timeout }, async (t) => {
@@ -85,7 +82,7 @@ for (const release of mixedReleases) {
     })
   }
 
-  test(`a new cluster with a founder of ${release.name} works at its level`, { timeout, skip }, async (t) => {
+  test(`a new cluster with a founder of ${release.name} works at its level`, { timeout }, async (t) => {
     const cluster = await createCluster(t, { replicator })
     const [a, b] = cluster.nodes as [ClusterNode, ClusterNode]
     await Promise.all(cluster.nodes.map((node) => node.start(node === b ? old : {})))
@@ -94,7 +91,7 @@ for (const release of mixedReleases) {
     t.deepEqual([await b.call('get', 'key'), (await a.call('stats')).level], ['value', release.level])
   })
 
-  test(`upgrade from ${release.name}: the last old node leaves, and the others go on with what is new`, { timeout, skip }, async (t) => {
+  test(`upgrade from ${release.name}: the last old node leaves, and the others go on with what is new`, { timeout }, async (t) => {
     const { cluster, load } = await released(t, old)
     const [first, second, third] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
     for (const node of [first, second]) {

@@ -78,6 +78,8 @@ if (process.platform === 'linux') {
     t.match(calls, /install-kubernetes[^]*-- --ci \[\][^]*-- --all \[\][^]*model \[\][^]*mutants \[\][^]*heap \[\][^]*power \[\]/)
     t.match(calls, /install-wine[^]*check\/install\.ts --git[^]*check\/package-managers[^]*check\/windows/)
     t.ok(stdout.includes(`\nParts: ${parts.join(' ')}\n`))
+    const scheduled = /\|\| '\[(.*)\]'/.exec(readFileSync('.github/workflows/checks.yml', 'utf8'))?.[1]
+    t.same(scheduled?.match(/\w+/g)?.sort(), [...parts].sort())
   })
 
   test('the parts of .ci/run make the calls of the whole, each once', { timeout }, async (t) => {
