@@ -8,7 +8,7 @@ const timeout = 120_000
 
 test('a worker prints no failure, however early its database closes', { timeout }, async t => {
   const { client } = await servedCluster(t)
-  const printed = [t.capture(console, 'error'), t.capture(console, 'warn')]
+  const printed = [t.capture(console as any, 'error'), t.capture(console as any, 'warn')]
   const starts = {
     client () {
       const db = client()

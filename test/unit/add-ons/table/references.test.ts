@@ -79,7 +79,7 @@ test('anchors that multiply the description are cut, and not refused', { timeout
 test('ready() names the references that it cannot follow, once', { timeout }, async t => {
   const node = Replicator(new MemoryLevel())
   defer(t, () => node.close())
-  const printed = t.capture(console, 'warn')
+  const printed = t.capture(console as any, 'warn')
   const properties = { a: { $ref: 'other.json' }, b: { $ref: '#/$defs/typo' }, c: { $ref: '#' }, d: { $dynamicRef: '#node' } }
   const rows = table(node, 'rows', { strict: true, key: ['id'], jsonSchema: { properties } })
   await rows.ready()
