@@ -49,6 +49,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'property/life-cycle': ALL,
   'property/unawaited': ALL,
   'released/compare/last-release': ALL,
+  'released/compare/transactions': ALL,
   'released/history/array-updates': ALL,
   'released/history/broken-links': ALL,
   'released/history/contention': ALL,

@@ -106,6 +106,7 @@ released/archives lib/add-ons/archive
 released/autopilot lib/replicator/autopilot
 released/client lib/add-ons/client lib/add-ons/serve
 released/clones lib/replicator/autopilot
+released/compare/transactions lib/add-ons/table lib/database lib/replicator/transactions
 released/databases lib/store
 released/exchanges lib/add-ons/exchange
 released/feeds lib/replicator/feeds

@@ -1,8 +1,37 @@
 import type { Mutant } from './index.ts'
 
 const bulk = { file: 'lib/add-ons/table/bulk.ts', test: 'test/sim/table-bulk.test.ts' }
+const shortcuts = 'test/unit/add-ons/table/shortcuts.test.ts'
 
 export const tableMutants: readonly Mutant[] = [
+  {
+    name: 'tables: a shortcut awaits only instances of the global Promise',
+    file: 'lib/add-ons/table/writer.ts',
+    find: 'isPromise(changed)',
+    replace: 'changed instanceof Promise',
+    test: shortcuts
+  },
+  {
+    name: 'tables: a shortcut skips the stored TTL',
+    file: 'lib/database/transacted-keys.ts',
+    find: 'this.#gate.mayHaveTtls !== false',
+    replace: 'false',
+    test: shortcuts
+  },
+  {
+    name: 'tables: a shortcut skips a TTL that is not stored yet',
+    file: 'lib/database/transacted-keys.ts',
+    find: 'operation === undefined ? null : this.#ttlOf(operation)',
+    replace: 'null',
+    test: shortcuts
+  },
+  {
+    name: 'tables: a shortcut ignores the condition of an index',
+    file: 'lib/add-ons/table/row-entries.ts',
+    find: 'each !== undefined || where !== undefined',
+    replace: 'each !== undefined',
+    test: shortcuts
+  },
   {
     name: 'tables: delMany() follows a cursor where rows can move',
     find: 'if (selection.range.canRowsMove) {',
