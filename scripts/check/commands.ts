@@ -22,7 +22,7 @@ const different = [
   // The machine may be busy.
   [/^db\d is slow: .*\n/gm, ''],
   // Who coordinates, and in which order the three were written.
-  [/, coordinates|(?<=greeting) \d/g, ''],
+  [/, coordinator|(?<=greeting) \d/g, ''],
   [/(db\d|^) +\d+(?= )/gm, '$1 POSITION'],
   [/(epoch|position) \d+|positions \d+ to \d+/g, 'POSITION'],
   [/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME'],

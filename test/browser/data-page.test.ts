@@ -177,7 +177,7 @@ inChromium('odd data, mistakes, conflicts and a read-only token, behind a proxy 
   await shows(/Downloaded 1 row.*1 value was changed.*Download JSON/)
 
   await follow('17')
-  for (const [text, answer] of [['1', 'changed nothing'], ['1,5', 'must be JSON'], ['1e999', 'too large'], ['"2"', 'from number to string']] as const) {
+  for (const [text, answer] of [['1', 'No changes to save'], ['1,5', 'must be JSON'], ['1e999', 'too large'], ['"2"', 'from number to string']] as const) {
     await enter('count', text)
     await shows(answer)
   }

@@ -14,7 +14,7 @@ import { describeObservers } from './observers.ts'
 import type { QueueReport } from './queues.ts'
 import { OVERDUE_MS } from './queues.ts'
 import type { NodeReport, Status } from './report.ts'
-import { isKnownToCoordinate } from './report.ts'
+import { describeState, isKnownToCoordinate } from './report.ts'
 import { describeLastScrub } from './scrub.ts'
 import type { Self } from './self.ts'
 import type { Told } from './event-log.ts'
@@ -51,6 +51,7 @@ dl { display: grid; grid-template-columns: auto 1fr; gap: 0 1rem; margin-top: .4
 dt { color: var(--soft) }
 dd { text-align: right; font-variant-numeric: tabular-nums }
 .link { font-size: .85rem; margin-top: .4rem; padding-top: .4rem; border-top: 1px solid var(--line) }
+p + .cards { margin-top: .4rem }
 .note { font-size: .85rem; margin-top: .4rem }
 header p { overflow-wrap: anywhere }
 progress { width: 100%; accent-color: var(--fair) }
@@ -181,16 +182,16 @@ function remark ({ health, text }: Remark): Html {
 }
 
 function card (node: NodeReport, now: number): Html {
-  const { name, role, health, state, live, connected, absence, behind, self, url } = node
+  const { name, role, health, live, connected, absence, behind, self, url } = node
   const tags = [...isKnownToCoordinate(node) ? ['coordinator'] : [], ...role === 'witness' ? ['witness'] : []]
   return html`<article data-node="${name}"><h3><span class="${health}">${signs[health]}</span>
 ${url === '' ? name : html`<a href="${url}">${name}</a>`} ${tags.map(tag => html`<span class="tag">${tag}</span>`)}</h3>
-<p class="${health === 'good' ? 'soft' : health}">${state}</p>
+<p class="${health === 'good' ? 'soft' : health}">${describeState(node)}</p>
 <p>${absence == null ? null : describeAbsence(absence, connected, now)}</p>
 ${self !== null && self.sync !== '' ? html`<progress max="1" value="${self.syncDone}"></progress>` : null}
 <dl>${behind > 0 ? fact('behind by', counted(behind, 'write')) : null}${
   self !== null && (live || connected) ? facts(self) : null}</dl>
-<p class="note soft">${self === null && (live || connected) ? NO_DETAILS : null}</p></article>`
+<p class="note soft">${self === null && health !== 'bad' ? NO_DETAILS : null}</p></article>`
 }
 
 function facts (self: Self): Html[] {
@@ -221,8 +222,9 @@ function activeCard ({ holder, standbys }: ActiveLock, status: Status): Html {
   const known = [...status.nodes, ...status.observerLags ?? [], status].find(({ id }) => id === holder)
   const name = holder === null ? 'a client' : known?.name ?? holder.slice(0, 8)
   const unwell = status.nodes.find(({ id, health }) => id === holder && health !== 'good')
-  return html`<article data-active="${name}"><h3>${name} <span class="tag">active</span></h3>
-<p>${unwell === undefined ? null : remark({ health: unwell.health, text: unwell.state })}</p>
+  const tag = unwell?.health === 'bad' ? 'last known holder' : 'active'
+  return html`<article data-active="${name}"><h3>${name} <span class="tag">${tag}</span></h3>
+<p>${unwell === undefined ? null : remark({ health: unwell.health, text: describeState(unwell) })}</p>
 <p class="${standbys === 0 ? 'fair' : 'soft'}">${standbys === 0 ? 'no standby' : counted(standbys, 'standby')}</p>
 </article>`
 }

@@ -215,6 +215,12 @@ function stateOf (
   return { health: 'fair', state: (peer === undefined ? self?.why : peer.why) || 'not live' }
 }
 
+/** A member's `state` as the screens word it. The field keeps its values, since scripts may compare them. */
+export function describeState ({ state }: NodeReport): string {
+  return state.replace(/^votes$/, 'voting')
+    .replace('writes there wait', 'writes are blocked').replace('writes there pause', 'writes are paused')
+}
+
 /** A coordinator that cannot be reached may have been replaced. */
 export function isKnownToCoordinate ({ coordinator, health }: NodeReport): boolean {
   return coordinator && health !== 'bad'

@@ -3,7 +3,7 @@ import { describeAbsence } from '../../add-ons/monitor/absence.ts'
 import { formatLastContact } from '../../add-ons/monitor/exchanges.ts'
 import { counted, decimal, duration, sinceOf, size } from '../../add-ons/monitor/format.ts'
 import { describeObservers } from '../../add-ons/monitor/observers.ts'
-import { isKnownToCoordinate } from '../../add-ons/monitor/report.ts'
+import { describeState, isKnownToCoordinate } from '../../add-ons/monitor/report.ts'
 import { describeLastScrub } from '../../add-ons/monitor/scrub.ts'
 import { askMonitor, monitorAt, requestTlsOf } from './ask-monitor.ts'
 import { command } from './command.ts'
@@ -72,7 +72,8 @@ function observersOf ({ observers, observerLags }: Status): string {
 }
 
 function rowOf (node: NodeReport): Cell[] {
-  const { name, state, behind, self } = node
+  const { name, behind, self } = node
+  const state = describeState(node)
   return [
     name,
     // The reason for stopping is printed above the table.

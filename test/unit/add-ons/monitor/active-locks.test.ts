@@ -7,7 +7,7 @@ import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
 import { deskOf, serve, startNode, TOKEN } from '../../../support/admin.ts'
 import { servedCluster } from '../../../support/served.ts'
-import { defer, eventually } from '../../../support/toolkit.ts'
+import { cluster as threeNodes, defer, eventually } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 
@@ -58,4 +58,13 @@ test('the status page says when its list of locks is incomplete', { timeout }, a
   const pages = await Promise.all([textAt(node), textAt(node)])
   t.ok(pages.every(page => page.includes('The locks could not be read: timeout')), 'a hung read does not hold up the page')
   t.equal(reads.callCount(), 1)
+})
+
+test('a node without a majority warns that its holder may be stale', { timeout }, async (t) => {
+  const { a, b, c } = await threeNodes(t, { minConsensus: 1 })
+  await compete(t, a.replicator, 'broker').active
+  const node = await serve(t, monitor(a.replicator))
+  t.equal((await textAt(node)).match(/No details/g)?.length, 2, 'without the option others, two cards say why they are empty')
+  await Promise.all([b.replicator.close(), c.replicator.close()])
+  await eventually(async () => /writes are blocked.*This node may be out of date/.test(await textAt(node)), 20_000)
 })
