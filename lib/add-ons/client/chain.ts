@@ -13,6 +13,7 @@ import { codes } from '../../base/errors.ts'
 import { mergeWatcher } from '../../base/merge-watcher.ts'
 import { nextTurnOf } from '../../base/wait.ts'
 import { mapKeyOf, Overlay } from '../../database/overlay.ts'
+import { equalBytes } from '../../net/equal-bytes.ts'
 import type { HealthCheck } from '../../replicator/transactions/call.ts'
 import { GRACE_MS, SLICE_MS } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
@@ -308,7 +309,7 @@ export class Chain implements CacheSource {
   async #write (writers: ReadonlyArray<readonly [ClientCall, TransactionRun]>): Promise<RunVerdict['is'] | 'void'> {
     const { connection } = this
     const { session: { tickets, leases }, prefetcher, verdicts } = this.#host
-    const operations = TransactionRun.operationsOf(writers.map(([, run]) => run))
+    const operations = operationsToSend(writers.map(([, run]) => run))
     const deadlines = operations.flatMap((operation, index) =>
       operation.type === 'put' && operation.deadline !== undefined ? [{ index, age: operation.deadline }] : [])
     const body = encodeOperations(operations)
@@ -413,6 +414,22 @@ export class Chain implements CacheSource {
     this.#lane = null
     if (lane !== null) this.#host.serve(lane)
   }
+}
+
+/**
+ * Merges the writes of a chain. Only the node knows `valueBytesMax`, so the largest value is sent even if a later
+ * function has overwritten it. The node checks that put, and then overwrites it too.
+ */
+function operationsToSend (runs: readonly TransactionRun[]): Operation[] {
+  const merged = TransactionRun.operationsOf(runs)
+  if (runs.length === 1) return merged
+  const sizeOf = (operation: Operation): number => operation.type === 'put' ? operation.value.length : 0
+  const all = merged.concat(...runs.map(({ view }) => [...view.writes.operations]))
+  const largest = all.reduce((a, b) => sizeOf(b) > sizeOf(a) ? b : a)
+  if (largest.type === 'del' || merged.includes(largest)) return merged
+  const { key, value } = largest
+  merged.splice(merged.findIndex(later => equalBytes(later.key, key)), 0, { type: 'put', key, value })
+  return merged
 }
 
 /** Collects as many written keys as fit into one request. */
