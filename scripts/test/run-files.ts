@@ -39,7 +39,7 @@ Test.prototype.timeoutAfter = function (this: tape.Test, ms) { timeoutAfter.call
 // A test fails if a merge of calls has hidden an error.
 const runnable = Test.prototype as tape.Test & { run (): void }
 const { run } = runnable
-runnable.run = function () {
+runnable.run = function (this: tape.Test) {
   this.teardown(() => {
     for (const error of takeHiddenErrors()) this.error(error, `merged calls fail, but no lone call does: ${String(error)}`)
   })

@@ -107,6 +107,7 @@ released/autopilot lib/replicator/autopilot
 released/client lib/add-ons/client lib/add-ons/serve
 released/clones lib/replicator/autopilot
 released/compare/transactions lib/add-ons/table lib/database lib/replicator/transactions
+released/concurrent-calls lib/add-ons/table
 released/databases lib/store
 released/exchanges lib/add-ons/exchange
 released/feeds lib/replicator/feeds
@@ -303,6 +304,7 @@ unit/add-ons/table/strict-schemas
 unit/bench/targets
 unit/browser/duplex
 unit/check/random-histories
+unit/concurrent/search lib/add-ons/client lib/add-ons/serve lib/add-ons/table lib/database lib/replicator/transactions
 unit/database/differential
 unit/database/key-index
 unit/examples examples

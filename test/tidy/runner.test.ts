@@ -124,7 +124,9 @@ test('a job reports each of its files, also after one that cannot be loaded or t
     rejecting: `import test from "tape"; test("two", async (t) => {
       t.teardown(async () => { throw new Error("planted") })
       t.teardown(() => { console.error("the next teardown runs") })
-    })`
+    })`,
+    hiding: `import test from "tape"; import { mergeWatcher } from "../../lib/base/merge-watcher.ts"
+      test("three", async () => { mergeWatcher().onDropped(new Error("planted"), [{}]) })`
   }).map(([name, code]) => {
     writeFileSync(`${folder}/${name}.test.ts`, code)
     return `${folder}/${name}.test.ts`
@@ -135,7 +137,7 @@ test('a job reports each of its files, also after one that cannot be loaded or t
   const { passed, failures, faults, times } = readTap(stdout)
   t.same([status, passed], [1, 1])
   t.match(stderr, /the next teardown runs/)
-  t.same(failures.map(text => text.split('\n')[0]), [`# ${files[0]}`, `# ${files[2]}: one`, `# ${files[3]}: two`])
+  t.same(failures.map(text => text.split('\n')[0]), [`# ${files[0]}`, `# ${files[2]}: one`, `# ${files[3]}: two`, `# ${files[4]}: three`])
   t.same(faults, [`${files[1]} asserted nothing`])
   t.same(times.map(({ file }) => file), files)
   if (process.platform === 'linux') t.ok(Number(times[1]?.cpuSeconds) >= 0.35, 'the CPU time of a child process counts')

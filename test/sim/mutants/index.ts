@@ -16,6 +16,7 @@ import { lineMutants } from './line.ts'
 import { lockMutants } from './lock.ts'
 import { logMutants } from './log.ts'
 import { observerMutants } from './observer.ts'
+import { concurrentMutants } from './concurrent.ts'
 import { pathMutants } from './paths.ts'
 import { protocolMutants } from './protocol.ts'
 import { queueMutants } from './queue.ts'
@@ -67,6 +68,7 @@ export const mutants: readonly Mutant[] = [
   ...queueMutants, ...exchangeMutants, ...folderMutants,
   ...logMutants,
   ...observerMutants,
+  ...concurrentMutants,
   ...pathMutants,
   ...scrubMutants,
   ...tableMutants,

@@ -19,14 +19,14 @@ const withoutCall = {
   limits: ['init', 'resetAll']
 }
 
-test('concurrent calls equal calls in turn', { timeout }, t => Scene.run(currentCode, 1, async scene => {
+test('concurrent calls equal calls in turn', { timeout }, async t => await Scene.run(currentCode, 1, async scene => {
   const comparison = new Comparison(scene)
   for (const wave of [conditionsBesideTtls, keptBesideRenewedTtls, overwrittenLargeValue, ...randomWaves(1, 1)]) {
     t.deepEqual([...await comparison.differencesOf(wave), ...takeHiddenErrors()], [], wave.name)
   }
 }))
 
-test('each method of a table, a queue and a store has a call', { timeout }, t => Scene.run(currentCode, 1, async scene => {
+test('each method of a table, a queue and a store has a call', { timeout }, async t => await Scene.run(currentCode, 1, async scene => {
   const called = calls.map(({ name }) => name.split(' ')[0])
   for (const name of Object.keys(withoutCall) as Array<keyof typeof withoutCall>) {
     const methods = methodsOf(scene.at('member')[name]).filter(method => !(method in EventEmitter.prototype))

@@ -11,7 +11,7 @@ const CASES_PER_WAVE = 16
 const PARTS = 6
 
 for (const seed of searchSeeds(18, PARTS)) {
-  test(`random pairs and triples of seed ${seed} equal calls in turn`, { timeout }, t => Scene.run(currentCode, seed, async scene => {
+  test(`random pairs and triples of seed ${seed} equal calls in turn`, { timeout }, async t => await Scene.run(currentCode, seed, async scene => {
     const comparison = new Comparison(scene)
     for (const wave of randomWaves(seed, CASES_PER_WAVE)) t.deepEqual(await comparison.differencesOf(wave), [], wave.name)
     if (hasDefaultSeeds) t.ok(scene.failovers > 0, 'a coordinator has died under pending calls')
@@ -19,7 +19,7 @@ for (const seed of searchSeeds(18, PARTS)) {
 }
 
 for (const wave of [pairsOf(/./, 'one transaction', 'client'), pairsOf(/./, 'retried', 'client', 'other client')]) {
-  test(`all ${wave.name} equal calls in turn`, { timeout }, t => Scene.run(currentCode, 1, async scene => {
+  test(`all ${wave.name} equal calls in turn`, { timeout }, async t => await Scene.run(currentCode, 1, async scene => {
     const comparison = new Comparison(scene)
     const differences: string[] = []
     for (const left = partOf(wave.cases, PARTS); left.length > 0;) {
