@@ -18,7 +18,12 @@ export function npmEnvironment (): NodeJS.ProcessEnv {
 export async function importFromNpm<Exports> (
   name: string, packages: readonly string[], source: string, unpacked?: string
 ): Promise<Exports> {
-  const folder = cachedFolder(name.replaceAll(/[/:]/g, '-'), (draft) => {
+  return await import(pathToFileURL(join(installFromNpm(name, packages, source, unpacked), 'index.mjs')).href) as Exports
+}
+
+/** Like `importFromNpm()`, but returns the folder. */
+export function installFromNpm (name: string, packages: readonly string[], source = '', unpacked?: string): string {
+  return cachedFolder(name.replaceAll(/[/:]/g, '-'), (draft) => {
     rmSync(draft, { recursive: true, force: true })
     mkdirSync(draft, { recursive: true })
     writeFileSync(join(draft, 'package.json'), '{ "private": true }\n')
@@ -28,5 +33,4 @@ export async function importFromNpm<Exports> (
     if (unpacked !== undefined) run('tar', '-xzf', run('npm', 'pack', '--ignore-scripts', '--loglevel=error', unpacked).trim())
     writeFileSync(join(draft, 'index.mjs'), source)
   })
-  return await import(pathToFileURL(join(folder, 'index.mjs')).href) as Exports
 }

@@ -1,0 +1,149 @@
+/** Real libraries, set up as docs/existing-programs.md says, keep each acknowledged write. */
+import { once } from 'node:events'
+import { createRequire } from 'node:module'
+import { createServer } from 'node:net'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
+import test from 'tape'
+import type { Test } from 'tape'
+import type { Deployment } from '../support/standby/deployment.ts'
+import { deploy } from '../support/standby/deployment.ts'
+import { standbyProject, testedLibraries } from '../support/standby/project.ts'
+import { defer, eventually, manual } from '../support/toolkit.ts'
+
+const timeout = 600_000
+const host = '127.0.0.1'
+const WRITERS = [0, 1, 2, 3]
+const project = standbyProject(testedLibraries)
+const library = createRequire(join(project, 'package.json'))
+
+/** Runs the scenario under concurrent writers. Returns the ids for which `write` has resolved with true. */
+async function underLoad (deployment: Deployment, write: (id: string, writer: number) => Promise<boolean>): Promise<string[]> {
+  const acknowledged: string[] = []
+  const stop = new AbortController()
+  const writers = WRITERS.map(async writer => {
+    for (let n = 0; !stop.signal.aborted; n++) {
+      if (await write(`${writer}-${n}`, writer)) acknowledged.push(`${writer}-${n}`)
+      else await delay(50)
+    }
+  })
+  await Promise.all([deployment.run(() => acknowledged.length).finally(() => { stop.abort() }), ...writers])
+  return acknowledged
+}
+
+/** The body of a successful response, or null. */
+async function request ({ port }: Deployment, body?: string | Uint8Array<ArrayBuffer>): Promise<Buffer | null> {
+  const options = body === undefined ? { signal: AbortSignal.timeout(60_000) } : { method: 'POST', body, signal: AbortSignal.timeout(3000) }
+  return await fetch(`http://${host}:${port}/notes`, options).then(async response => {
+    const bytes = Buffer.from(await response.arrayBuffer())
+    return response.ok ? bytes : null
+  }).catch(() => null)
+}
+
+function assertAll (t: Test, ids: readonly string[], isKept: (id: string) => boolean, subject: string): void {
+  t.same(['old', ...ids].filter(id => !isKept(id)), [], `the existing data and all ${ids.length} acknowledged writes are ${subject}`)
+}
+
+test("y-leveldb, in the guide's server", { timeout }, async t => {
+  const [Y, { LeveldbPersistence }] = [library('yjs'), library('y-leveldb')]
+  const deployment = await deploy(t, project, manual('docs/existing-programs.md').block('server.mjs'))
+  let clients = 0
+  function edit (id: string): Uint8Array<ArrayBuffer> {
+    const document = Object.assign(new Y.Doc(), { clientID: ++clients })
+    document.getMap().set(id, `text of ${id}`)
+    return Y.encodeStateAsUpdate(document)
+  }
+  const before = new LeveldbPersistence(deployment.directory)
+  await before.storeUpdate('/notes', edit('old'))
+  await before.destroy()
+
+  const ids = await underLoad(deployment, async id => await request(deployment, edit(id)) !== null)
+  // The first read of more than 500 updates merges and deletes them.
+  for (const read of ['first', 'second']) {
+    const document = new Y.Doc()
+    Y.applyUpdate(document, await eventually(() => request(deployment)))
+    assertAll(t, ids, id => document.getMap().get(id) === `text of ${id}`, `in the ${read} read`)
+  }
+})
+
+test("Aedes with QoS 2, in the example's broker", { timeout }, async t => {
+  const deployment = await deploy(t, project, `
+    import { runActive } from 'quorum-level/lock'
+    import { serveMqtt } from './broker.js'
+    import { replicator } from './node.mjs'
+    await runActive(replicator, 'broker', (signal, term) => serveMqtt(signal, term, (8080)), { onClose: 'resolve' })
+  `)
+  function connect (clientId: string, port: number, keepalive = 60): any {
+    const client = library('mqtt').connect({ host, port, clientId, clean: false, keepalive, connectTimeout: 3000, reconnectPeriod: 100 })
+    defer(t, () => client.end(true))
+    // The client reconnects and retransmits by itself.
+    return client.on('error', () => {})
+  }
+
+  const db = new (library('classic-level').ClassicLevel)(deployment.directory)
+  const before = await library('aedes').Aedes.createBroker({ persistence: library('aedes-persistence-level')(db) })
+  const server = createServer(before.handle).listen(0, host)
+  await once(server, 'listening')
+  const [subscriber, publisher] = ['subscriber', 'publisher'].map(id => connect(id, (server.address() as AddressInfo).port))
+  await subscriber.subscribeAsync('readings', { qos: 2 })
+  await subscriber.endAsync()
+  await publisher.publishAsync('readings', 'old', { qos: 2 })
+  await publisher.endAsync()
+  await new Promise(resolve => before.close(resolve))
+  server.close()
+  await db.close()
+
+  const publishers = WRITERS.map(writer => connect(`publisher-${writer}`, deployment.port, 3))
+  const ids = await underLoad(deployment, (id, writer) => publishers[writer].publishAsync('readings', id, { qos: 2 }).then(() => true))
+  await publishers[0].publishAsync('readings', 'last', { qos: 2 })
+
+  const received = new Set<string>()
+  connect('subscriber', deployment.port).on('message', (_: string, payload: Buffer) => received.add(String(payload)))
+  await eventually(() => received.has('last'), 240_000)
+  assertAll(t, ids, id => received.has(id), 'delivered')
+  const byWriter = (all: string[]): string[][] => WRITERS.map(writer => all.filter(id => id.startsWith(`${writer}-`)))
+  t.ok(isDeepStrictEqual(byWriter([...received]), byWriter(ids)), "each publisher's messages arrive in order")
+})
+
+test("PouchDB, on the example's adapter", { timeout }, async t => {
+  const deployment = await deploy(t, project, `
+    import { once } from 'node:events'
+    import { createServer } from 'node:http'
+    import { json } from 'node:stream/consumers'
+    import { replicator } from './node.mjs'
+    ${manual('examples/standby/README.md').block('pouch')}
+    async function serveShop (shop, signal) {
+      async function answer (request) {
+        if (request.method === 'GET') {
+          return [await shop.allDocs({ include_docs: true, attachments: true }), await shop.changes(), await shop.query('byText')]
+        }
+        const { id } = await shop.put(await json(request))
+        // One writer keeps the view up to date, so that faults also interrupt its writes.
+        return id.startsWith('0-') ? await shop.query('byText', { limit: 1 }) : {}
+      }
+      const server = createServer((request, response) => {
+        answer(request).then(body => response.end(JSON.stringify(body)), () => response.writeHead(500).end())
+      }).listen(8080)
+      if (!signal.aborted) await once(signal, 'abort')
+      server.close()
+      server.closeAllConnections()
+    }
+  `)
+  const dataOf = (id: string): string => Buffer.from([0, 255, 254, ...Buffer.from(id)]).toString('base64')
+  const documentOf = (id: string): object =>
+    ({ _id: id, text: `text of ${id}`, _attachments: { file: { content_type: 'application/octet-stream', data: dataOf(id) } } })
+  const before = new (library('pouchdb'))(deployment.directory)
+  await before.bulkDocs([documentOf('old'), { _id: '_design/byText', views: { byText: { map: 'function (doc) { emit(doc.text) }' } } }])
+  await before.query('byText')
+  await before.close()
+
+  const ids = await underLoad(deployment, async id => await request(deployment, JSON.stringify(documentOf(id))) !== null)
+  const [documents, changes, view] = JSON.parse(String(await eventually(() => request(deployment))))
+    .map(({ rows, results }: any) => new Map((rows ?? results).map((row: any) => [row.id, row])))
+  assertAll(t, ids, id => documents.get(id)?.doc.text === `text of ${id}`, 'in the documents')
+  assertAll(t, ids, id => documents.get(id)?.doc._attachments.file.data === dataOf(id), 'in the attachments')
+  assertAll(t, ids, id => changes.has(id), 'in the changes')
+  assertAll(t, ids, id => view.get(id)?.key === `text of ${id}`, 'in the view')
+})
