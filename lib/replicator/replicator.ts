@@ -79,7 +79,10 @@ export class DatabaseReplicator<T = AnyLevel> extends EventEmitter<ReplicatorEve
   constructor (db: AnyLevel, options?: ReplicatorOptions, internals: Internals = realInternals) {
     super()
     if (typeof db !== 'object' || db === null || typeof db.sublevel !== 'function') {
-      throw new TypeError("The first argument 'db' must be an abstract-level database")
+      throw new TypeError(
+        "The first argument 'db' must be an abstract-level database. " +
+          'If you use levelup, open its directory with classic-level: see docs/existing-programs.md'
+      )
     }
     const warnings: string[] = []
     this.#settings = readOptions(options, warning => {
