@@ -129,8 +129,8 @@ export class FileLog {
     this.#directory.free(this.#previousLog.splice(0))
   }
 
-  async append (groups: readonly Group[]): Promise<void> {
-    if (groups.length > 0) await this.#attempt(() => this.#append(groups))
+  append (groups: readonly Group[]): Promise<void> {
+    return groups.length === 0 ? Promise.resolve() : this.#attempt(() => this.#append(groups))
   }
 
   /** Durably removes all entries after `to`, which must end a group. */
