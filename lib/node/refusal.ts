@@ -39,7 +39,7 @@ export function refusalOf (
 export function queueFullError (
   { size, bytes }: { readonly size: number, readonly bytes: number },
   more: number,
-  { queueMax, queueBytesMax }: Settings
+  { queueMax, queueBytesMax }: Pick<Settings, 'queueMax' | 'queueBytesMax'>
 ): ReplicatorError | null {
   if (size < queueMax && (size === 0 || bytes + more <= queueBytesMax)) return null
   return refusal(

@@ -53,8 +53,11 @@ const variants = /^((iterator|keys|values)\(\)|\w+\(\) on |clear\(\) range|prewr
 /**
  * Runs abstract-level's own test suite on wrapped databases. `testsMin` is how many tests it has for the bare database,
  * so that none gets lost because a feature seems not to be supported. `isSampled` chooses among the variants.
+ * `afterEach` is awaited between the tests.
  */
-export function runSuite (make: MakeLevel, wrap: Wrap, testsMin: number, isSampled = (): boolean => true): void {
+export function runSuite (
+  make: MakeLevel, wrap: Wrap, testsMin: number, isSampled = (): boolean => true, afterEach?: () => Promise<void>
+): void {
   let tests = 0
 
   // Most of the tests of the suite have no time-out of their own; one that hangs must not hide those after it.
@@ -65,6 +68,7 @@ export function runSuite (make: MakeLevel, wrap: Wrap, testsMin: number, isSampl
     if (variants.test(name) && !isSampled()) return
     test(name, { timeout: 30000, ...options }, (t) => {
       running = { name, number: running.number + 1 }
+      if (afterEach !== undefined) t.teardown(afterEach)
       return callback(t)
     })
   }

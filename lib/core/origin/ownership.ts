@@ -19,6 +19,7 @@ interface Instant {
  */
 export class Ownership {
   readonly #host: Host
+  readonly #isStuck: () => boolean
   /** The session timeout; 0 without ephemeral keys. */
   #sessionMs = 0
   #origin = 0
@@ -28,7 +29,12 @@ export class Ownership {
   #coordinator: MemberId | null = null
   #epoch = 0
 
-  constructor (host: Host) {
+  /**
+   * `isStuck`: whether this node's disk hangs, and the cluster continues without it. The node then lets its session
+   * expire, or it would keep locks that it can neither use nor release.
+   */
+  constructor (host: Host, isStuck = (): boolean => false) {
+    this.#isStuck = isStuck
     this.#host = host
   }
 
@@ -114,6 +120,7 @@ export class Ownership {
 
   #sendRenew (): void {
     if (!this.isActive || this.#origin === 0 || this.#coordinator === null) return
+    if (!this.#resigns && this.#isStuck()) return
     const { now, wall } = this.#host
     const sent = Math.floor(now)
     if (this.#sent[this.#sent.length - 1]?.now !== sent) {

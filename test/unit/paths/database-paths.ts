@@ -6,6 +6,7 @@ import { MemoryLevel } from 'memory-level'
 import { guardKeys } from '../../../lib/base/page/shared-store.ts'
 import type { SimClusterOptions } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
+import { emptyScene } from '../../sim/harness/active-scene.ts'
 import { readyCluster } from '../../sim/harness/client-sockets.ts'
 
 export type Contents = Array<[key: string, value: string]>
@@ -98,6 +99,12 @@ export const paths: Record<string, (seed: number) => Promise<Opened>> = {
     const { db, connections } = sockets.connect('client')
     await cluster.until(db.open())
     return simulated(cluster, db, db, () => connections.length > 0)
+  },
+
+  async fenced (seed) {
+    const { cluster, queue, terms } = await emptyScene({ seed, names: ['a', 'b'], ...quick })
+    await queue(cluster.machine('a'))
+    return simulated(cluster, terms[0]!.db, undefined, () => !terms[0]!.signal.aborted)
   },
 
   eventual: seed => node('a', { seed, names: ['a', 'b'], replicator: { consistency: 'eventual' } }, r => r.exchange !== undefined),

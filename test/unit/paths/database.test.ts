@@ -77,7 +77,7 @@ async function * faultsOf (
   }
 }
 
-// A plain database and a page's store lack the options that the library adds, so a member is their reference.
+// A plain database, a fenced one and a page's store lack the options that the library adds, so a member is their reference.
 for (const hasAdded of isWhole ? [false, true] : []) {
   test(`each option of ${hasAdded ? 'the library' : 'abstract-level'} has the same effect on every path`, { timeout }, async (t) => {
     const [cases, openReference] = hasAdded ? [addedCases, paths.member!] : [levelCases, reference]
@@ -88,7 +88,7 @@ for (const hasAdded of isWhole ? [false, true] : []) {
       isDeepStrictEqual(expected[i], without[bare.findIndex(each => each.code('') === code(''))]))
     t.deepEqual(idle.map(({ code, option }) => code(option)), [], `each of ${cases.length} options has an effect on the reference`)
     for (const [path, open] of Object.entries(paths)) {
-      if (hasAdded && ['member', 'page'].includes(path)) continue
+      if (hasAdded && ['member', 'fenced', 'page'].includes(path)) continue
       const lacking = differences.filter(each => each.paths.includes(path) && ['getSync', 'snapshot'].includes(each.method))
       const own = cases.filter(({ method, option }) => !lacking.some(each => [method, option].includes(each.method)))
       const seen = await effectsOf(await open(1000), own, hasAdded)
@@ -102,7 +102,7 @@ if (isWhole) {
     const [owned, plain] = ['owned', 'plain'].map(prefix => ephemeralCases(prefix).map((_, i) => prefix + i)) as [string[], string[]]
     for (const [path, open] of Object.entries(paths)) {
       // With three members, the peer can go on without the owner.
-      if (path !== 'page') t.deepEqual(await keysAroundClose(await open(3)), [[...owned, ...plain], plain], `${path}: ephemeral keys`)
+      if (!['fenced', 'page'].includes(path)) t.deepEqual(await keysAroundClose(await open(3)), [[...owned, ...plain], plain], `${path}: ephemeral keys`)
     }
   })
 

@@ -1,0 +1,70 @@
+import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
+import { onAbort, withSignal } from '../../base/wait.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { handleOf } from '../handle/index.ts'
+import type { Fence } from './fence.ts'
+import { FencedDatabase } from './fenced-database.ts'
+import type { Lockable } from './ticket.ts'
+
+/** One period in which this process is the active one. */
+export interface Term {
+  /** The lock's fencing token, which rises from term to term. */
+  readonly token: number
+  /**
+   * Returns a new database on the replicated keys, as `new ClassicLevel(directory, options)` would. None of its writes
+   * commits once another process has taken over. Closing it leaves the node running.
+   */
+  open<K = string, V = string>(options?: AbstractDatabaseOptions<K, V>): AbstractLevel<any, K, V>
+}
+
+export type ActiveJob<Result> = (signal: AbortSignal, term: Term) => Promise<Result>
+
+interface TermLock {
+  readonly name: string
+  readonly token: number
+  readonly signal: AbortSignal
+  release (): Promise<void>
+}
+
+/**
+ * Runs `fn` for one term. The fence and the lock end together. `stop` also aborts at a graceful shutdown, which leaves
+ * both in place until `fn` has returned and its writes have settled.
+ */
+export async function runTerm<Result> (
+  replicator: Lockable, lock: TermLock, fence: Fence, stop: AbortSignal, fn: ActiveJob<Result>
+): Promise<Result> {
+  const opened = new Set<{ close (): Promise<void> }>()
+  const open: Term['open'] = options => {
+    const db = new FencedDatabase<any, any>(handleOf(replicator).db, fence, options)
+    opened.add(db)
+    return db.on('opening', () => opened.add(db)).on('closed', () => opened.delete(db))
+  }
+  let unlisten = (): void => {}
+  try {
+    return await withSignal([fence.ended, stop], async signal => {
+      // This listener follows that of `signal`, which so gets the fence's reason.
+      unlisten = onAbort(fence.ended, () => {
+        // A failed release is retried in the background.
+        void Promise.allSettled([lock.release()])
+        logEnd(replicator, lock.name, fence.ended.reason as Error)
+      })
+      onAbort(lock.signal, () => { fence.end('its lock may be lost') })
+      // A node with local reads may not have applied the last writes of the previous term yet.
+      await fence.read(() => (replicator as Lockable & { sync (): Promise<void> }).sync())
+      signal.throwIfAborted()
+      return await fn(signal, { token: lock.token, open })
+    })
+  } finally {
+    await Promise.allSettled([...opened].map(db => db.close()))
+    unlisten()
+    fence.end('its function has ended')
+  }
+}
+
+function logEnd (replicator: Lockable, name: string, { message, cause }: Error): void {
+  const handle = handleOf(replicator)
+  const line = `runActive(${JSON.stringify(name)}): ${message}${cause instanceof Error ? `: ${cause.message}` : ''}`
+  // A node's `warn()` would log each text only once.
+  if (handle.isClient) handle.warn(line)
+  else requireKernel(replicator).log(line)
+}
