@@ -87,6 +87,7 @@ interop/slow-line lib/net
 interop/transports lib/net
 level
 level/client lib/add-ons/client lib/add-ons/serve
+level/fenced lib/add-ons/lock
 level/intercept-classic lib/database
 level/intercept-memory lib/database
 level/intercept-waiting lib/database
@@ -113,6 +114,7 @@ released/concurrent-calls lib/add-ons/table
 released/databases lib/store
 released/exchanges lib/add-ons/exchange
 released/feeds lib/replicator/feeds
+released/history/active lib/add-ons/lock
 released/history/array-updates lib/add-ons/table
 released/history/broken-links lib/core
 released/history/chains lib/replicator/transactions
@@ -142,6 +144,8 @@ released/scrub lib/node/scrub
 released/table-programs lib/add-ons/table
 released/tables lib/add-ons/table
 released/transfers lib/core
+sim/active-storm lib/add-ons/lock
+sim/active-takeover lib/add-ons/lock lib/core/origin
 sim/adapter-slots lib/add-ons/adapters
 sim/archive-snapshots lib/add-ons/archive
 sim/archive-stops lib/add-ons/archive

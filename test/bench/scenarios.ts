@@ -1,5 +1,6 @@
 /** All scenarios, in the order in which a run measures them: what is compared is measured close to each other. */
 import type { Scenario } from './scenario.ts'
+import { active } from './scenarios/active.ts'
 import { adapters } from './scenarios/adapters.ts'
 import { archive } from './scenarios/archive.ts'
 import { archiveSnapshot } from './scenarios/archive-snapshot.ts'
@@ -37,4 +38,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

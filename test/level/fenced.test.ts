@@ -51,7 +51,7 @@ function open (options?: object): Level {
 }
 
 await refill()
-runSuite(open, db => db, 1400, sampler(6), refill)
+runSuite(open, db => db, 1470, sampler(6), refill)
 
 test('no call of the suite has ended a term', { timeout: 60_000 }, async (t) => {
   t.equal(terms, roots.length)

@@ -53,10 +53,10 @@ const variants = /^((iterator|keys|values)\(\)|\w+\(\) on |clear\(\) range|prewr
 /**
  * Runs abstract-level's own test suite on wrapped databases. `testsMin` is how many tests it has for the bare database,
  * so that none gets lost because a feature seems not to be supported. `isSampled` chooses among the variants.
- * `afterEach` is awaited between the tests.
+ * `prepare` is awaited before each test.
  */
 export function runSuite (
-  make: MakeLevel, wrap: Wrap, testsMin: number, isSampled = (): boolean => true, afterEach?: () => Promise<void>
+  make: MakeLevel, wrap: Wrap, testsMin: number, isSampled = (): boolean => true, prepare?: () => Promise<void>
 ): void {
   let tests = 0
 
@@ -68,8 +68,14 @@ export function runSuite (
     if (variants.test(name) && !isSampled()) return
     test(name, { timeout: 30000, ...options }, (t) => {
       running = { name, number: running.number + 1 }
-      if (afterEach !== undefined) t.teardown(afterEach)
-      return callback(t)
+      if (prepare === undefined) return callback(t)
+      // To return this promise would also end the tests that use callbacks.
+      prepare().then(async () => {
+        const result = callback(t)
+        if (result === undefined) return
+        await result
+        t.end()
+      }).catch(t.end)
     })
   }
 

@@ -4,6 +4,8 @@ import { ClassicLevel } from 'classic-level'
 import type * as Library from '../../../index.ts'
 import type { ReplicaDigest, ReplicatorOptions, ReplicatorStats, SyncProgress } from '../../../index.ts'
 import { freshKey, numberedKey, valueOf } from './entries.ts'
+import { activeMethods } from './active.ts'
+import type { ActiveMethods } from './active.ts'
 import { archiveMethods } from './archives.ts'
 import type { ArchiveMethods } from './archives.ts'
 import { adapterMethods } from './adapters.ts'
@@ -70,7 +72,7 @@ export interface CatchUp {
   syncMs: number
 }
 
-export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, AdapterMethods, ArchiveMethods, CostMethods, ExportMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TicketMethods, TroubleMethods {
+export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods, ReaderMethods, ActiveMethods, AdapterMethods, ArchiveMethods, CostMethods, ExportMethods, ScalingMethods, ScrubMethods, ServingMethods, SlowdownMethods, TicketMethods, TroubleMethods {
   ready (): Promise<void>
   stats (): Pick<ReplicatorStats, 'isCoordinator' | 'epoch' | 'live' | 'slowMembers' | 'end' | 'committed' | 'pendingWrites'>
   digest (): Promise<ReplicaDigest>
@@ -140,6 +142,7 @@ const methods: NodeMethods = {
   ...slowdownMethods,
   ...feedMethods(db, replicator),
   ...readerMethods(db),
+  ...activeMethods(replicator),
   ...archiveMethods(replicator),
   ...scalingMethods(db, replicator),
   ...scrubMethods(replicator),

@@ -135,5 +135,29 @@ export const lockMutants: readonly Mutant[] = [
     find: 'age: age > this.#reportedAge ? age : this.#stamp.age + passed',
     replace: 'age: Math.max(age, this.#stamp.age + passed)',
     focus: { ...competing, driftMax: 0, faults: { suspend: 0.3, killCoordinator: 0.05 } }
+  },
+  {
+    name: 'a fenced write that does not read its ticket',
+    file: 'lib/add-ons/lock/fence.ts',
+    find: 'if (!await line.has(tx, key)) return false',
+    replace: '',
+    test: 'test/unit/add-ons/lock/active.test.ts',
+    failure: 'the late write is not stored'
+  },
+  {
+    name: 'fenced writes in concurrent transactions',
+    file: 'lib/add-ons/lock/fence.ts',
+    find: 'if (!this.#isBusy) void this.#work()',
+    replace: 'void this.#work()',
+    test: 'test/unit/add-ons/lock/active.test.ts',
+    failure: 'the commits are in call order'
+  },
+  {
+    name: 'a term that outlasts a failed read',
+    file: 'lib/add-ons/lock/fence.ts',
+    find: '!invalidRead.has(codeOf(error))',
+    replace: 'false',
+    test: 'test/unit/add-ons/lock/active.test.ts',
+    failure: 'the signal has aborted'
   }
 ]
