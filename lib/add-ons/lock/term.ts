@@ -1,4 +1,5 @@
 import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
+import type { AnyLevel } from '../../base/any-level.ts'
 import { onAbort, withSignal } from '../../base/wait.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { handleOf } from '../handle/index.ts'
@@ -35,7 +36,7 @@ export async function runTerm<Result> (
 ): Promise<Result> {
   const opened = new Set<{ close (): Promise<void> }>()
   const open: Term['open'] = options => {
-    const db = new FencedDatabase<any, any>(handleOf(replicator).db, fence, options)
+    const db: AnyLevel = new FencedDatabase<any, any>(handleOf(replicator).db, fence, options)
     opened.add(db)
     return db.on('opening', () => opened.add(db)).on('closed', () => opened.delete(db))
   }
