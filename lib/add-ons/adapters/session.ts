@@ -200,7 +200,10 @@ export class SessionStore extends EventEmitter {
       if (call === 'compareAndSet' && (stored === undefined || generationOf(stored, id) !== expected)) {
         throw Object.assign(new Error('The session has ended, or was regenerated'), { code: 'ENOENT' })
       }
-      if (stored === undefined && (call === 'touch' || await tx.has(id, { db: storage.beside('destroyed') }))) return
+      if (stored === undefined) {
+        // Unlike LevelDB's `has()`, a get does not step over the deleted keys of expired markers.
+        if (call === 'touch' || await tx.get(id, { db: storage.beside('destroyed') }) !== undefined) return
+      }
       const data = stored !== undefined && (call === 'touch' || isUnmodified) ? stored : given
       // Another request has changed or renewed the cookie since this one got it.
       const isOutdated = stored !== undefined &&

@@ -10,6 +10,9 @@ import type { Reads } from './read-limiter.ts'
 import { readOne } from './read-limiter.ts'
 import type { Scope } from './scope.ts'
 
+/** Up to this many keys are looked up by one get each. */
+const GETS_MAX = 8
+
 /** Warns of tables whose indexes a request's raw writes have bypassed. */
 export class RawWrites {
   readonly #node: AdminNode
@@ -53,7 +56,8 @@ export class RawWrites {
     const snapshot = db.supports.explicitSnapshots ? db.snapshot() : undefined
     const options = { keyEncoding: 'utf8', valueEncoding: 'utf8', snapshot }
     try {
-      const found = db.supports.has ? await db.hasMany(keys, options) : keys.map(() => true)
+      // LevelDB's `hasMany()` steps over the deleted keys behind each absent one, so it only replaces many gets.
+      const found = db.supports.has && keys.length > GETS_MAX ? await db.hasMany(keys, options) : keys.map(() => true)
       for (const [i, key] of keys.entries()) {
         if (found[i] === true) found[i] = hasIndexes(await readOne(reads, () => db.get<string, string>(key, options)))
       }

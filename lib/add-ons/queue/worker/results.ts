@@ -41,7 +41,7 @@ export async function commitResults (
         await results(Object.assign(tx, { attempt: Math.max(tx.attempt, ++runs) }))
       } catch (error) {
         // The error may come from another database, so probe whether this one works.
-        if (isTransient(error) && await succeeds(storage.has(tx, [storage.newProbeKey()]))) run.ownError = error
+        if (isTransient(error) && await succeeds(storage.areTaken(tx, [storage.newProbeKey()]))) run.ownError = error
         throw error
       } finally {
         run.ended = env.now()

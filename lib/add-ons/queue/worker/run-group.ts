@@ -127,10 +127,10 @@ async function assertSnapshot (storage: Storage, tx: Transaction): Promise<void>
   const key = storage.newProbeKey()
   const snapshot = db.snapshot()
   try {
-    await db.has(key, { snapshot, keyEncoding: 'utf8' })
+    await db.get(key, { snapshot, keyEncoding: 'utf8' })
   } finally {
     await snapshot.close()
   }
   // A read in `tx` fails if the client has moved to another node, in which case the test above proves nothing.
-  await storage.has(tx, [key])
+  await storage.areTaken(tx, [key])
 }
