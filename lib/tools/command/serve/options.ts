@@ -44,6 +44,9 @@ export const options = {
   },
   archive: { value: 'FOLDER', what: 'back up every write, to a directory or s3://BUCKET/PREFIX' },
   keep: { value: 'AGE', what: 'the retention period of the archive: 36h, 30d, 8w (default: keep all)' },
+  'scrub-bytes-per-second': {
+    value: 'SIZE', what: 'the rate limit of scrubs: 8000000, 8MB, 8MiB, Infinity (default: 2MiB)'
+  },
   ...serverTlsOptions
 } as const
 
@@ -97,6 +100,7 @@ export function readSettings (words: readonly string[], flags: Flags, env = proc
       cluster,
       ...tls && { tls: tls.asOption },
       schema: wholeNumberOf('schema', flags.schema),
+      scrubBytesPerSecond: readScrubRate(flags['scrub-bytes-per-second']),
       autopilot: isAlone ? undefined : { members: readMembers(flags.members, addresses.length) }
     },
     endpoint: { ...at, port },
@@ -135,6 +139,15 @@ function readMembers (text: string | undefined, listed: number): number {
   const [members, max] = [wholeNumberOf('members', text?.trim()) ?? MEMBERS, fixedLimits.members.value - 1]
   if (members >= MEMBERS && members <= max) return members
   throw new UsageError(`--members takes ${MEMBERS} to ${max}. For a single node, give no peers`)
+}
+
+function readScrubRate (text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  if (/^\s*infinity\s*$/i.test(text)) return Infinity
+  const [, number, unit = ' ', binary] = /^(\d+(?:\.\d+)?) *(?:([kmg])(i)?)?b?(?:\/s)?$/i.exec(text.trim()) ?? []
+  const bytes = Math.round(Number(number) * (binary === undefined ? 1000 : 1024) ** ' kmg'.indexOf(unit.toLowerCase()))
+  if (Number.isSafeInteger(bytes) && bytes >= 2 ** 16) return bytes
+  throw new UsageError(`--scrub-bytes-per-second takes a size from 64KiB, like 8MB, or Infinity, not ${quoted(text)}`)
 }
 
 function readMonitor (text: string, at: { host?: string }, nodePort: number): Endpoint | null {

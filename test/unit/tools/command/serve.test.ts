@@ -90,3 +90,12 @@ test('serve: a wrong command line is refused before anything is made', { timeout
   }
   t.deepEqual((await readdir(root)).sort(), Object.keys(files).sort())
 })
+
+test('serve: the rate of scrubs', { timeout }, async (t) => {
+  const rateOf = (text?: string) => readSettings([], flags({ 'scrub-bytes-per-second': text }), {}).replicator.scrubBytesPerSecond
+  t.deepEqual(
+    [undefined, '8000000', ' 8MB', '8m', '1.5 MiB/s', '64KiB', '1G', 'infinity'].map(rateOf),
+    [undefined, 8e6, 8e6, 8e6, 1_572_864, 65_536, 1e9, Infinity]
+  )
+  for (const text of ['', '8', '0', '64kB', '-8MB', '8Mbit', 'fast']) t.throws(() => rateOf(text), /takes a size from 64KiB/, text)
+})
