@@ -32,6 +32,7 @@ const presets = {
   catchUpMegabytes: { full: 96, quick: 24, about: 'that a node lacks' },
   replacementEntries: { full: 1_000_000, quick: 100_000, about: 'in a cluster whose member is replaced, and a tenth of that' },
   replacementValueBytes: { full: 100, quick: 100, about: 'of each of them, beside a key of 16' },
+  largeMegabytes: { full: 1000, quick: 50, about: 'of the database in large, which needs five times that on disk' },
   pendingWrites: { full: 4000, quick: 4000, about: 'that are held up to see what they take; a node sends 4,096, the others queue' },
   loadMegabytes: { full: 300, quick: 30, about: 'that are loaded into one node, and then ten times as many' },
   overwriteMegabytes: { full: 400, quick: 20, about: 'that are written to ten keys of RocksDB, twice' },

@@ -19,6 +19,7 @@ import { expiry } from './scenarios/expiry.ts'
 import { failover } from './scenarios/failover.ts'
 import { fairness } from './scenarios/fairness.ts'
 import { growth } from './scenarios/growth.ts'
+import { large } from './scenarios/large.ts'
 import { limits } from './scenarios/limits.ts'
 import { live } from './scenarios/live.ts'
 import { machine } from './scenarios/machine.ts'
@@ -38,4 +39,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, slowMember, timeouts, catchUp, replacement, memory, growth, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
