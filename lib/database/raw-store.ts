@@ -243,10 +243,12 @@ export class RawStore implements Store {
   async sizeAfter (key: Uint8Array): Promise<number> {
     this.assertUsable()
     // Only some stores, such as classic-level, have this method.
-    const { approximateSize } = this.#root as {
+    const { approximateSize, status } = this.#root as {
+      status?: string
       approximateSize?: (start: Uint8Array, end: Uint8Array, options: object) => Promise<number>
     }
-    if (typeof approximateSize !== 'function') return 0
+    // It would wait for the opening, which may be waiting for this call.
+    if (typeof approximateSize !== 'function' || status === 'opening') return 0
     const size = approximateSize.call(this.#root, this.#rootKey(key), this.#rootKey(RESERVED), {
       keyEncoding: this.#native.format,
       [UNGATED]: true

@@ -17,13 +17,27 @@ export interface PeerStatusSource {
   labelOf (id: MemberId): string
 }
 
-/** Explains why a node is not ready; empty if nothing blocks it. `minConsensus` is null if the option is unset. */
-export function describeWaiting (core: Core | null, minConsensus: number | null, others: PeerStatusSource): string {
+/**
+ * Explains why a node is not ready; empty if nothing blocks it. `minConsensus` is null if the option is unset.
+ * `scanned`: see `Disk`.
+ */
+export function describeWaiting (
+  core: Core | null, minConsensus: number | null, others: PeerStatusSource, scanned = ''
+): string {
   const reason = describeBlocker(core, minConsensus, others)
+  const progress = describeProgress(core, others, scanned)
+  return reason === '' || progress === '' ? reason : `${reason} (${progress})`
+}
+
+/** Describes the progress of work that takes as long as the data are large; empty if there is none. */
+export function describeProgress (core: Core | null, others: PeerStatusSource, scanned = ''): string {
   const progress = core?.progress
-  if (reason === '' || progress?.phase !== 'copy' || progress.total === 0) return reason
+  const source = progress == null ? 'the other founders' : others.labelOf(progress.source)
+  const amount = scanned && `: ${scanned}`
+  if (core === null ? scanned !== '' : progress?.phase === 'verify') return `comparing its data with ${source}${amount}`
+  if (progress?.phase !== 'copy' || progress.done + progress.total === 0) return ''
   const [done, total] = [progress.done, progress.total].map(bytes => (bytes / 1e6).toFixed(1))
-  return `${reason} (copied ${done} of ${total} MB from ${others.labelOf(progress.source)})`
+  return `copied ${done}${progress.total === 0 ? '' : ` of ${total}`} MB from ${source}${amount}`
 }
 
 function describeBlocker (core: Core | null, minConsensus: number | null, others: PeerStatusSource): string {

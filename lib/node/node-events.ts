@@ -20,6 +20,10 @@ export interface NodeEvents extends Omit<
   onSync(progress: Progress): void
   /** Warns that a snapshot transfer keeps restarting. */
   onTransferRestart(warning: string): void
+  /** Called every few seconds during a long snapshot transfer or digest, with a human-readable text. */
+  onProgress(text: string): void
+  /** Called repeatedly while a founder digests more than a few MB, which holds up the opening of the database. */
+  onSlowStart(): void
   onAutopilot(effect: AutopilotEffect): void
   /** Called when an error has stopped this node, and no restart will follow. */
   onFailed(error: ReplicatorError): void

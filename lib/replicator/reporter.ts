@@ -67,6 +67,8 @@ export class Reporter {
         this.emit('notready')
       },
       onTransferRestart: warning => { notices.log(warning, 'warn', { event: 'transfer-restart' }) },
+      onProgress: text => { notices.log(`Not ready yet: ${text}`, 'info', { event: 'progress' }) },
+      onSlowStart: () => { lifecycle.onSlowStart() },
       onAutopilot: effect => { this.#host.autopilot()?.onEffect(lifecycle.run.node, effect) },
       onView: (view) => {
         this.#host.autopilot()?.remember(lifecycle.run.node)

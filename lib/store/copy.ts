@@ -81,6 +81,12 @@ function * operationsOf ({ entries, copy }: Effect & { type: 'restore' }): Gener
   yield { type: 'put', key: copyKey, value: encodeCopy(copy) }
 }
 
+/** A digest reports its progress each time it has read this much more. */
+const REPORT_BYTES = 4 * 1024 * 1024
+
+/** Receives a human-readable amount, like "120 MB read, about 12%". */
+type OnProgress = (amount: string) => void
+
 /**
  * Digests a range, from a snapshot taken at the call if the store supports that. The digest is empty without data. The
  * scan can take minutes, so `isStopping` ends it early, with a meaningless result.
@@ -88,13 +94,23 @@ function * operationsOf ({ entries, copy }: Effect & { type: 'restore' }): Gener
 export async function digestData (
   store: Store,
   isStopping: () => boolean = () => false,
-  range: ByteRange = { lt: RESERVED }
+  range: ByteRange = { lt: RESERVED },
+  onProgress?: OnProgress
 ): Promise<{ digest: string, entries: number }> {
   const digest = new Digest()
+  let [bytes, reported] = [0, 0]
   // Nothing may be awaited before this iterator takes its snapshot.
   for await (const chunk of store.entries(range)) {
     if (isStopping()) break
-    for (const [key, value] of chunk) digest.add(key, value)
+    for (const [key, value] of chunk) {
+      digest.add(key, value)
+      bytes += key.length + value.length
+      if (onProgress === undefined || bytes < reported + REPORT_BYTES) continue
+      reported = bytes
+      // The store knows only compressed sizes, which `bytes` cannot be compared with.
+      const share = 1 - await store.sizeAfter(key) / await store.sizeAfter(new Uint8Array(1))
+      onProgress(`${Math.round(bytes / 1e6)} MB read${share >= 0 ? `, about ${Math.floor(100 * share)}%` : ''}`)
+    }
   }
   return { digest: digest.entries === 0 ? '' : digest.hex(), entries: digest.entries }
 }
@@ -103,11 +119,13 @@ export async function digestData (
  * Digests the replicated data as of this call, for comparing replicas at one position. Empty if the store has no
  * snapshots.
  */
-export async function verificationDigest (store: Store, isStopping?: () => boolean): Promise<string> {
+export async function verificationDigest (
+  store: Store, isStopping?: () => boolean, onProgress?: OnProgress
+): Promise<string> {
   if (!store.snapshots) return ''
   // All three snapshots are taken before the first await.
   const [data, going, hidden] = await Promise.all([
-    digestData(store, isStopping),
+    digestData(store, isStopping, undefined, onProgress),
     digestData(store, isStopping, { gte: expiryStart, lt: expiryEnd }),
     digestData(store, isStopping, { gte: HIDDEN, lt: HIDDEN_END })
   ])

@@ -109,6 +109,7 @@ released/archives lib/add-ons/archive
 released/autopilot lib/replicator/autopilot
 released/client lib/add-ons/client lib/add-ons/serve
 released/clones lib/replicator/autopilot
+released/compare/split-keys lib/replicator/split-keys
 released/compare/transactions lib/add-ons/table lib/database lib/replicator/transactions
 released/concurrent-calls lib/add-ons/table
 released/databases lib/store
@@ -323,6 +324,7 @@ unit/net/tls-watcher
 unit/node/expiring-keys
 unit/node/image-interruptions
 unit/node/images
+unit/node/large-data
 unit/paths lib/database lib/replicator/transactions lib/add-ons/client lib/add-ons/table
 unit/replicator/autopilot/stores
 unit/replicator/close

@@ -1,3 +1,4 @@
+import type { Timer } from '../../base/env.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Input } from '../../core/model/effects.ts'
 import type { MemberId } from '../../core/model/entry.ts'
@@ -5,6 +6,7 @@ import type { ImageLayout } from '../../store/leveldb/manifest-writer.ts'
 import { bytesOf } from '../../store/leveldb/manifest-writer.ts'
 import { StagedImage } from '../../store/leveldb/staged-image.ts'
 import { storeError } from '../../store/store-error.ts'
+import type { Disk } from '../disk.ts'
 import type { ImageContext } from './context.ts'
 import type { Answer, Request } from './messages.ts'
 
@@ -83,9 +85,11 @@ export class ImageReceiver {
     if (offer?.type !== 'offer') return null
     this.#attempts++
     const staged = await StagedImage.create(database.location, database.Store, offer.layout)
+    let stopKeepalives = (): void => {}
     try {
       await this.#download(source, offer.id, offer.layout, staged)
-      await this.#check(source, applied, staged)
+      stopKeepalives = this.#keepAlive(source, applied)
+      await this.#check(staged)
       const high = await staged.strip(applied)
       await this.#install(staged, high)
       host.info.disk?.onImage()
@@ -94,6 +98,7 @@ export class ImageReceiver {
       await staged.remove(database.isOpen).catch((error: unknown) => {
         warn('The files of an image could not be deleted', error)
       })
+      stopKeepalives()
     }
   }
 
@@ -121,18 +126,29 @@ export class ImageReceiver {
     await writing
   }
 
-  /** Verifies all tables, sending keepalives because that can outlast the source's idle timeout. */
-  async #check (source: MemberId, applied: number, staged: StagedImage): Promise<void> {
+  /**
+   * Makes the source keep its log until the returned function is called. Checking and installing a large image can
+   * outlast the source's idle timeout.
+   */
+  #keepAlive (source: MemberId, applied: number): () => void {
     const { host: { env }, send, signal } = this.#context
-    let keptAt = -Infinity
+    let timer: Timer | undefined
     const keep = (): void => {
-      signal.throwIfAborted()
-      if (env.now() - keptAt < KEEPALIVE_MS) return
-      keptAt = env.now()
+      if (signal.aborted) return
       send(source, { type: 'keep', applied })
+      timer = env.setTimer(keep, KEEPALIVE_MS, false)
     }
     keep()
-    await staged.writeManifest(keep)
+    return () => { timer?.cancel() }
+  }
+
+  async #check (staged: StagedImage): Promise<void> {
+    const disk = this.#context.host.info.disk as Disk
+    let checked = 0
+    await staged.writeManifest(bytes => {
+      this.#context.signal.throwIfAborted()
+      disk.scanned = `${Math.round((checked += bytes) / 1e6)} MB checked`
+    }).finally(() => { disk.scanned = '' })
   }
 
   async #install (staged: StagedImage, high: number): Promise<void> {

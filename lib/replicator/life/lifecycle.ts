@@ -163,6 +163,11 @@ export class Lifecycle implements DatabaseEvents {
     if (!run.node.stopping) await this.#host.onStarted()
   }
 
+  /** `db.close()` waits for the opening, which waits for the node's start. So a slow start must be stopped from here. */
+  onSlowStart (): void {
+    if (this.#isCloseCalled && this.#host.db.status === 'opening') void this.#run.stop('database')
+  }
+
   onStoreUnopened (error: unknown): Promise<void> {
     return this.#abandonOpening(
       error instanceof ReplicatorError ? error : storeError('The database could not be opened', error)

@@ -11,6 +11,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import type { ReplicatorOptions, SyncProgress } from '../../../index.ts'
+import { realEnvironment } from '../../../lib/base/env.ts'
 import { decode, encode } from '../../../lib/node/images/messages.ts'
 import { monitor } from '../../../lib/add-ons/monitor/index.ts'
 import { unconfirmedKey } from '../../../lib/store/layout.ts'
@@ -261,6 +262,25 @@ test('a transfer resumes after a lost connection, and the source keeps its log f
   t.ok(await isEqual(d, a), 'the data are equal')
   t.deepEqual([images.size, installs.count], [1, 1], 'one image was enough')
   t.equal(new Set(opened).size, opened.length, 'no table came twice')
+})
+
+test('a source keeps its log while its receiver installs an image, however long that takes', { timeout }, async t => {
+  const { a, nodes, start } = await filled(t)
+  const installs = countInstalls(t)
+  // Shortens the time after which a source gives up a silent receiver.
+  const { setTimer } = realEnvironment
+  let idleMs = 60_000
+  defer(t, () => { realEnvironment.setTimer = setTimer })
+  realEnvironment.setTimer = (fn, ms, keepsAlive) => setTimer(fn, ms === 60_000 ? idleMs : ms, keepsAlive)
+  before(t, 'open', () => { idleMs = 5000 })
+  before(t, 'rename', async path => {
+    if (!path.endsWith('next-current') || installs.count > 0) return
+    await new Promise(resolve => setTimeout(resolve, idleMs + 1000))
+    await fillBeyondLogs(a, nodes.filter(({ replicator }) => replicator.stats().id !== d.replicator.stats().sync?.source))
+  })
+  const d = start('d', observer)
+  t.ok(await isEqual(d, a), 'the data are equal')
+  t.equal(installs.count, 1, 'one image was enough')
 })
 
 test('a receiver whose images outlast the log of their source says so', { timeout }, async t => {

@@ -199,7 +199,7 @@ tape('the records of a view that is accepted and of a copy', { timeout: 30_000 }
   t.deepEqual((await recover(store)).recovered.copy, { after: null, high: 9 })
 })
 
-tape('only a node that may found a cluster reads all of its data when it starts', { timeout: 30_000 }, async (t) => {
+tape('recovery finds out whether there are data without reading them', { timeout: 30_000 }, async (t) => {
   const store = await recordingStore()
   let isRead = false
   const { entries } = store
@@ -217,7 +217,7 @@ tape('only a node that may found a cluster reads all of its data when it starts'
   const bound = { epoch: 3, to: '', members: [nodeB], cluster: view.cluster }
   t.deepEqual(await start(bound, null), ['', false], 'without data')
   await store.batch([{ type: 'put', key: Buffer.from('k'), value: Buffer.from('v') }], { sync: true })
-  t.match((await start({ ...bound, cluster: '' }, null)).join(), /^[0-9a-f]{16},true$/)
+  t.deepEqual(await start({ ...bound, cluster: '' }, null), ['some', false], 'as a founder')
   const copy = { after: Buffer.from('k'), high: 7 }
   t.deepEqual(await start(bound, copy), ['some', false], 'in the middle of its first copy')
 })

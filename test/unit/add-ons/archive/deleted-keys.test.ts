@@ -13,17 +13,19 @@ import { defer, tempDirectory } from '../../../support/toolkit.ts'
 const timeout = 60_000
 const KEYS = Array.from({ length: 100 }, (_, i) => `key ${i}`)
 
-/** A node whose store records the keys that `hasMany()` has missed, and those that `getMany()` has loaded. */
+/** A node whose store records the keys that `has()` has missed, and those that gets have loaded. */
 async function start (t: Test) {
   const [missed, loaded]: [string[], string[]] = [[], []]
   const db = new MemoryLevel()
-  for (const [method, list, wanted] of [['_hasMany', missed, false], ['_getMany', loaded, true]] as const) {
-    const original = Reflect.get(db, method)
-    Reflect.set(db, method, async (keys: Uint8Array[], options: object) => {
+  for (const [method, list, wanted] of [['_has', missed, false], ['_get', loaded, true]] as const) {
+    const original = Reflect.get(db, `${method}Many`)
+    const many = async (keys: Uint8Array[], options: object): Promise<unknown[]> => {
       const results: unknown[] = await original.call(db, keys, options)
       list.push(...keys.filter((_, i) => Boolean(results[i]) === wanted).map(key => Buffer.from(key).toString()))
       return results
-    })
+    }
+    Reflect.set(db, `${method}Many`, many)
+    Reflect.set(db, method, async (key: Uint8Array, options: object) => (await many([key], options))[0])
   }
   const replicator = Replicator(db)
   defer(t, () => db.close())
