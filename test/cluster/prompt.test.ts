@@ -518,16 +518,17 @@ test('options that do not go together', { timeout }, async (t) => {
   }
 })
 
-/** Of the commands, what they print beside tables. */
+/** The output without tables, and without the notes below those of `status`. */
 function withoutTable (lines: readonly string[]): string[] {
-  return lines.filter((line) => !/^(node|[a-z]) {2}/.test(line))
+  const notes = /^[a-z], (waiting for|last error): .*(\n {2}.*)*/gm
+  return lines.join('\n').replace(notes, '').split('\n').filter((line) => !/^(node|[a-z]) {2}|^$/.test(line))
 }
 
 function withoutTime (line: string): string {
   return line.replace(/ after \d+\.\d s$/, '')
 }
 
-/** The row of a node in the first table of `status`, by the titles of its columns; empty if it has none. */
+/** The cells of a node in the first `status`, by the titles of its columns; empty if it has none. */
 function statusOf (lines: readonly string[], name: string): Record<string, string> {
   const rows = lines.map((line) => line.trim().split(/\s{2,}/))
   return Object.fromEntries(['process', 'reads'].flatMap((title) => {

@@ -50,6 +50,7 @@ test('it fits a terminal of any width, and loses nothing', { timeout }, async (t
   const [node] = well.nodes as [NodeReport]
   const absence = { since: well.at - 180_000, isExact: true }
   const state = 'live, but writes there wait: minConsensus asks for 3 peers'
+  const shown = 'live, but writes are blocked: minConsensus asks for 3 peers'
   for (const name of ['db2', 'orders-2.orders.production.svc.cluster.local', '東京'.repeat(12)]) {
     const nodes = [node, { ...node, name, state }, { ...node, name: 'db3', state: 'not connected', connected: false, absence, self: null }]
     const remarks = [{ health: 'fair', text: `No response from the monitor at http://${name}:9000/: connect ECONNREFUSED 127.0.0.1:9000` }]
@@ -62,7 +63,7 @@ test('it fits a terminal of any width, and loses nothing', { timeout }, async (t
       const text = String(stdout.read())
       t.deepEqual(text.split('\n').filter(line => line.replace(/[東京]/g, 'xx').length > columns), [], `${name} in ${columns} columns`)
       const joined = text.replace(/\s/g, '')
-      const lost = [name, ...state.split(' '), 'db3:missingsince', '(3min)', String(node.self?.version)].filter(word => !joined.includes(word))
+      const lost = [name, ...shown.split(' '), 'db3:missingsince', '(3min)', String(node.self?.version)].filter(word => !joined.includes(word))
       t.deepEqual(lost, [])
     }
   }
