@@ -76,6 +76,7 @@ fuzz/liar lib/core
 interop/child-process lib/net
 interop/client-process lib/add-ons/client lib/add-ons/serve
 interop/global-websocket lib/net
+interop/level-releases lib/database lib/replicator/split-keys
 interop/message-port lib/net
 interop/process-kinds
 interop/prometheus lib/add-ons/monitor docs/alerts.yml docs/monitor.md

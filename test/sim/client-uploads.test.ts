@@ -303,16 +303,16 @@ tape('sync() waits for the plain writes that were called before it', { timeout }
 
 tape('a full downlink is not taken for a slow uplink', { timeout }, async t => {
   for (const transport of transports) {
-    const { codeOf, db, lines, server, sleep } = await scene(2 * MBIT, {}, transport)
-    await lines.until(db.put('document', text(3000)))
-    const state = { isReading: true }
-    const readers = times(150, async i => {
-      await sleep(12 * i)
-      while (state.isReading) await db.get('document')
-    })
-    await lines.until(sleep(4300))
-    const code = await codeOf(db.put('photo', text(700_000)))
-    state.isReading = false
+    const { codeOf, db, lines, server, sleep } = await scene(MBIT, {}, transport)
+    lines.uplink = { bandwidth: 100 * MBIT, delayMs: 20 }
+    await lines.until(db.put('document', text(965)))
+    // Each answer arrives in one chunk, and needs 8 ms. The first 450 build a backlog, and the others keep it.
+    const readers = times(1200, i => sleep(Math.max(4 * i, 8 * i - 1800)).then(() => db.get('document')))
+    await lines.until(sleep(2500))
+    const began = lines.world.now
+    const code = await codeOf(db.put('photo', text(1e6)))
+    // Each answer waits about 1.8 s behind the others.
+    t.ok(lines.world.now - began < 2.25 * 1800, `${transport}: ${Math.round(lines.world.now - began)} ms`)
     t.deepEqual([code, await codeOf(Promise.all(readers)), server.stats().connections], ['ok', 'ok', 1], transport)
   }
 })

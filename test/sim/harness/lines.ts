@@ -148,8 +148,10 @@ export class Lines {
   disconnects = 0
   /** The nodes to which the new connections of clients avoid `line`. */
   readonly nearby = new Set<string>()
+  /** Replaces `line` from the clients to the nodes. */
+  uplink: Line | undefined
   /** The two directions of `line`, which all connections of clients share. */
-  readonly up = new Wire(this.world, () => this.line)
+  readonly up = new Wire(this.world, () => this.uplink ?? this.line)
   readonly down = new Wire(this.world, () => this.line)
   readonly #transport: TransportName
   readonly #clients: SimProcess[] = []

@@ -18,6 +18,7 @@ import { logMutants } from './log.ts'
 import { observerMutants } from './observer.ts'
 import { concurrentMutants } from './concurrent.ts'
 import { pathMutants } from './paths.ts'
+import { promiseMutants } from './promises.ts'
 import { protocolMutants } from './protocol.ts'
 import { queueMutants } from './queue.ts'
 import { scrubMutants } from './scrub.ts'
@@ -53,6 +54,7 @@ export interface Edit {
 
 /** Each was a hole in a draft of the protocol, or is known from comparable systems. */
 export const mutants: readonly Mutant[] = [
+  ...promiseMutants,
   ...protocolMutants,
   ...clientMutants,
   ...deferralMutants,
