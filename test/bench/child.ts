@@ -42,9 +42,10 @@ export class Child<M> {
     child.on('message', (reply: Reply) => { this.#onReply(reply) })
   }
 
-  /** Starts one of `processes/`. Resolves when it can be called. */
-  static async start<M> (program: string, config: object, flags: readonly string[] = []): Promise<Child<M>> {
-    const child = new Child<M>(fork(fileURLToPath(new URL(`${program}.js`, programs)), [JSON.stringify(config)], {
+  /** Starts one of `processes/`: compiled if it is given by name. Resolves when it can be called. */
+  static async start<M> (program: string | URL, config: object, flags: readonly string[] = []): Promise<Child<M>> {
+    const url = typeof program === 'string' ? new URL(`${program}.js`, programs) : program
+    const child = new Child<M>(fork(fileURLToPath(url), [JSON.stringify(config)], {
       // Nothing of the parent's: its loader for TypeScript would cost time and memory in what is measured.
       execArgv: ['--expose-gc', ...flags],
       serialization: 'advanced',

@@ -21,7 +21,7 @@ async function loneNode (t: Test): Promise<Replicator<any>> {
 test('tables work when the global Promise is not that of async functions, as with Bluebird', { timeout }, async t => {
   const node = await loneNode(t)
   const Native = Promise
-  globalThis.Promise = class<T> extends Native<T> {}
+  globalThis.Promise = class Other<T> extends Native<T> {}
   try {
     for (const [name, options] of Object.entries({ plain: {}, strict: { strict: true } })) {
       const rows = table(node, name, { key: ['id'], indexes: { byMail: { fields: ['mail'], unique: true } }, ...options })
