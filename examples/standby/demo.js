@@ -44,7 +44,7 @@ const publishing = (async () => {
 })()
 
 for (let kills = 0; kills < 2; kills++) {
-  await moreMessages(50)
+  await moreMessages(20)
   const [victim, killedAt] = [active, performance.now()]
   console.log(`\nKilling ${victim.name} with SIGKILL, after ${acknowledged} acknowledged messages`)
   victim.child.kill('SIGKILL')
@@ -59,7 +59,7 @@ await publishing
 
 const missing = new Set(Array.from({ length: acknowledged }, (_, i) => String(i)))
 connect('subscriber').on('message', (_, payload) => missing.delete(String(payload)))
-await until('all acknowledged messages', () => missing.size === 0)
+for (const number of missing) await until(`message ${number}`, () => !missing.has(number))
 console.log(`\nThe subscriber is back, and has received all ${acknowledged} acknowledged messages`)
 process.exit(0)
 

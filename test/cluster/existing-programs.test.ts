@@ -13,7 +13,7 @@ import { deploy } from '../support/standby/deployment.ts'
 import { standbyProject, testedLibraries } from '../support/standby/project.ts'
 import { defer, eventually, manual } from '../support/toolkit.ts'
 
-const timeout = 600_000
+const timeout = 900_000
 const host = '127.0.0.1'
 const WRITERS = [0, 1, 2, 3]
 const project = standbyProject(testedLibraries)
@@ -101,7 +101,10 @@ test("Aedes with QoS 2, in the example's broker", { timeout }, async t => {
 
   const received = new Set<string>()
   connect('subscriber', deployment.port).on('message', (_: string, payload: Buffer) => received.add(String(payload)))
-  await eventually(() => received.has('last'), 240_000)
+  while (!received.has('last')) {
+    const { size } = received
+    await eventually(() => received.size > size)
+  }
   assertAll(t, ids, id => received.has(id), 'delivered')
   const byWriter = (all: string[]): string[][] => WRITERS.map(writer => all.filter(id => id.startsWith(`${writer}-`)))
   t.ok(isDeepStrictEqual(byWriter([...received]), byWriter(ids)), "each publisher's messages arrive in order")

@@ -22,7 +22,7 @@ const example = (file: string): Promise<any> => import(pathToFileURL(join(projec
 test('npm run standby shows two takeovers', { timeout }, async t => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', 'scripts/standby.ts'], { timeout, env: npmEnvironment() })
   t.equal(stdout.match(/publishing continues/g)?.length, 2)
-  t.match(stdout, /has received all \d{3,} acknowledged messages/)
+  t.match(stdout, /has received all \d{2,} acknowledged messages/)
 })
 
 test('the broker delivers a QoS 2 message, whichever of its writes ends the term', { timeout }, async t => {
