@@ -48,12 +48,12 @@ function decode (bytes, asBuffer) {
 }
 
 /**
- * Like leveldown 5, ignores empty bounds and accepts `start` and `end`, which the newer bounds override.
+ * Like leveldown 5, ignores empty bounds and accepts `start` and `end`. Of several bounds, the tightest applies.
  * @param {import('abstract-leveldown').AbstractIteratorOptions<Buffer>} options
  */
 function rangeOf ({ gt, gte, lt, lte, start, end, reverse, limit }) {
-  const lower = [['gte', gte], ['gt', gt], ['gte', reverse ? end : start]]
-  const upper = [['lte', lte], ['lt', lt], ['lte', reverse ? start : end]]
-  const bounds = [lower, upper].flatMap(choices => choices.filter(([, key]) => key?.length > 0).slice(0, 1))
-  return { ...Object.fromEntries(bounds), reverse, limit, ...BYTES }
+  const sorted = bounds => bounds.filter(([, key]) => key?.length > 0).sort(([, a], [, b]) => a.compare(b))
+  const lower = sorted([['gte', reverse ? end : start], ['gte', gte], ['gt', gt]]).slice(-1)
+  const upper = sorted([['lt', lt], ['lte', lte], ['lte', reverse ? start : end]]).slice(0, 1)
+  return { ...Object.fromEntries([...lower, ...upper]), reverse, limit, ...BYTES }
 }
