@@ -148,6 +148,12 @@ test('damaged data stay while no majority works without them', { timeout }, asyn
   a.jumpClock(3_600_000)
   fleet.start(a)
   t.ok(await fleet.settle(), 'an hour later')
+
+  a.kill()
+  fleet.damage(a)
+  a.jumpClock(-86_400_000)
+  fleet.start(a)
+  t.ok(await fleet.settle(), 'a clock that was set back by a day does not make it wait for a day')
 })
 
 test('another cluster does not displace the last copy', { timeout }, async t => {

@@ -61,6 +61,7 @@ export class FakeSite {
 
 export class FakePage {
   readonly exports: any
+  readonly globals: Record<string, unknown>
   readonly db: BrowserLevel<string, any>
   readonly document = Object.assign(new EventTarget(), { visibilityState: 'visible' })
   suspension: Suspension | undefined
@@ -75,7 +76,7 @@ export class FakePage {
   /** `overrides` replace the page's globals. One that is undefined is absent. */
   constructor (site: FakeSite, entry = 'lib/add-ons/live/client/index.ts', overrides: object = {}) {
     this.#site = site
-    const globals = {
+    const globals = this.globals = {
       document: this.document,
       isSecureContext: true,
       addEventListener: this.document.addEventListener.bind(this.document),

@@ -273,3 +273,8 @@ test('tls beside a transport, and without a certificate', { timeout }, async (t)
   t.equal(await errorCode(start(t, { tls: { ca } }).r.listen(0, host)), 'TypeError')
   t.match(await attempt({ logger, tls: async () => { throw new Error('the vault is sealed') } }), /^LEVEL_TLS .*the vault is sealed/)
 })
+
+test("a client uses TLS even with the mode 'allow'", { timeout }, async (t) => {
+  const { attempt } = await served(t, good)
+  t.equal(await attempt({ tls: { ca, mode: 'allow' } }), 'ok')
+})

@@ -158,3 +158,12 @@ test('the reads of one token take turns, and hold up no other token', { timeout 
   proceed()
   t.deepEqual((await Promise.all(burst)).map(([status]) => status), burst.map(() => 503), 'a failed read ends its turn')
 })
+
+test('the idempotency keys of the route write belong to the sublevel of a token', { timeout }, async (t) => {
+  const { call } = await start(t)
+  const request = { operations: [{ type: 'add', queue: 'mails', payload: 'hello' }], idempotencyKey: 'same' }
+  for (const token of [all, shop]) {
+    t.equal((await call(token, 'write', request))[1].results?.length, 1, token)
+    t.deepEqual(await call(token, 'write', request), [200, { repeated: true }])
+  }
+})

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as delay } from 'node:timers/promises'
 import express from 'express'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -388,4 +389,24 @@ test("a stream is read while earlier changes are stored, and a browser's error g
   t.deepEqual([copy.error?.code, copy.error?.name], ['LEVEL_STORE_FAILED', 'QuotaExceededError'])
   t.equal(copy.error, full)
   t.match(full.message, /storage quota: free some space/)
+})
+
+test('sync() is not answered by a response that predates it', { timeout }, async (t) => {
+  const { db, streams } = createSite(t)
+  const fetch = fetchOf(streams, { user: 'ann', db })
+  await db.put('key', 'old')
+  const stale = (await eventsOf(fetch)).map(event => `data: ${JSON.stringify(event)}\n\n`).join('')
+  const held: Array<(response: Response) => void> = []
+  const copy = await open(t, new MemoryLevel(), 'ann', async (...args) => {
+    if (held.length === 0) return await new Promise(resolve => { held.push(resolve) })
+    await delay(20)
+    return await fetch(...args)
+  })
+  await poll(() => held.length > 0)
+  await db.put('key', 'new')
+  const synced = copy.sync()
+  await delay(20)
+  held[0]?.(new Response(stale, sse))
+  await synced
+  t.equal(await copy.db.get('key'), 'new')
 })

@@ -33,7 +33,7 @@ async function shownIn (registry: Pick<Registry, 'metrics'>): Promise<Record<str
 }
 
 test('the text is the same with and without a registry', { timeout }, async (t) => {
-  const replicator = await start(t, 'a "strange"\\\nname')
+  const replicator = await start(t, 'a "strange"\\\nname\n\\')
   await replicator.db.put('key', 'value')
   const stats = replicator.stats()
   const watched = { db: replicator.db, stats: () => stats, trace: () => [], digest: () => replicator.digest(), on: () => {} }
@@ -69,6 +69,9 @@ test('free disk space is shown where it is known', { timeout }, async (t) => {
   t.deepEqual(await disk({ location: '.' }, async () => blocks), ['free_bytes 4096', 'size_bytes 40960'])
   t.deepEqual(await disk({ location: '.' }, async () => ({ ...blocks, frsize: 512 })), ['free_bytes 512', 'size_bytes 5120'])
   t.equal(await disk({ location: '.' }, async () => { throw new Error('EIO') }), null)
+  const filling = { location: '.' }
+  await disk(filling, async () => blocks)
+  t.deepEqual(await disk(filling, async () => ({ ...blocks, bavail: 0 })), ['free_bytes 0', 'size_bytes 40960'], 'it is read again')
   t.equal(await disk({}, async () => blocks), null, 'a store in memory')
 })
 

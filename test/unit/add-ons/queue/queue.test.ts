@@ -186,3 +186,12 @@ test('ticks at a change of daylight saving time are those of the manual', { time
   t.deepEqual(ticks('30 * * * *', '2026-10-25T00:00Z', 3), ['25T00:30', '25T01:30', '25T02:30'])
   t.deepEqual(ticks('@hourly', '2026-01-01T00:59:59.999Z', 2), ['01T01:00', '01T02:00'])
 })
+
+test('a change of only the time zone moves the next tick', { timeout }, async (t) => {
+  const { a, until } = await simulatedClients()
+  const jobs = queue(a.replicator, 'jobs')
+  for (const [timeZone, utcHour] of [['UTC', 12], ['Asia/Tokyo', 3]] as const) {
+    await until(jobs.schedule('noon', '0 12 * * *', null, { timeZone }))
+    t.deepEqual((await until(jobs.schedules())).map(({ next }) => new Date(next as number).getUTCHours()), [utcHour])
+  }
+})

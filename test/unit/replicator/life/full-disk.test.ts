@@ -189,3 +189,13 @@ test('after that recipe has reopened a node, sublevels and workers need a new st
   work('second')
   t.equal(await workerOfNewJob(), 'second')
 })
+
+test('while the node restarts, reads and writes each keep their own timeout', { timeout }, async t => {
+  const { db, disk } = await node(t, { writeTimeoutMs: 30_000, readTimeoutMs: 50 })
+  disk.isFull = true
+  t.equal(await errorCode(db.put('refused', 'value')), 'LEVEL_STORE_FAILED')
+  const calls = [errorCode(db.put('later', 'value')), errorCode(db.get('key'))]
+  await Promise.race(calls)
+  disk.isFull = false
+  t.deepEqual(await Promise.all(calls), ['resolved', 'LEVEL_TIMEOUT'])
+})

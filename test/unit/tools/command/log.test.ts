@@ -102,6 +102,7 @@ test('no log, and a damaged one', { timeout }, async (t) => {
   t.equal(code, 2)
   t.match(stderr, /is damaged.*LEVEL_LOG_CORRUPT/)
   t.ok(stdout.includes('put a') && stdout.trimEnd().split('\n').length < end, 'what comes before is told')
+  t.equal(stdout.match(/put a/g)?.length, 1, 'and only once, although the log is read again')
 })
 
 test('a log of a newer version is not called damaged', { timeout }, async (t) => {
