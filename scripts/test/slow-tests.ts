@@ -325,6 +325,7 @@ unit/net/tls
 unit/net/tls-watcher
 unit/node/expiring-keys
 unit/node/image-interruptions
+unit/node/image-log
 unit/node/images
 unit/node/large-data
 unit/paths lib/database lib/replicator/transactions lib/add-ons/client lib/add-ons/table

@@ -155,5 +155,33 @@ export const autopilotMutants: readonly Mutant[] = [
     find: 'settings.mayFound && state() === null',
     replace: 'settings.mayFound',
     test: directed
+  },
+  {
+    name: 'autopilot: a clock that was set back delays a repair',
+    file: 'lib/replicator/autopilot/rejoin-rules.ts',
+    find: 'Math.abs(facts.wall - repairedAt)',
+    replace: 'facts.wall - repairedAt',
+    test: 'test/sim/autopilot.test.ts'
+  },
+  {
+    name: 'autopilot: a node that was expelled while it was away rejoins',
+    file: 'lib/replicator/autopilot/rejoin-rules.ts',
+    find: '[...facts.state.expulsions, ...reported]',
+    replace: 'facts.state.expulsions',
+    test: 'test/sim/autopilot.test.ts'
+  },
+  {
+    name: "autopilot: a set-aside deletes the user's files in the previous one",
+    file: 'lib/replicator/autopilot/directory-volume.ts',
+    find: '!entry.isDirectory() && isOurs(entry.name)',
+    replace: '!entry.isDirectory()',
+    test: 'test/unit/replicator/autopilot/directory-volume.test.ts'
+  },
+  {
+    name: 'autopilot: a call during a restart gets the timeout of the other kind',
+    file: 'lib/replicator/life/held-calls.ts',
+    find: 'isWrite ? writeTimeoutMs : readTimeoutMs',
+    replace: 'isWrite ? readTimeoutMs : writeTimeoutMs',
+    test: 'test/unit/replicator/life/full-disk.test.ts'
   }
 ]

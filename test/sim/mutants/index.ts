@@ -25,6 +25,18 @@ import { scrubMutants } from './scrub.ts'
 import { tableMutants } from './table.ts'
 import type { Focus } from '../harness/settings.ts'
 import { transactionMutants } from './transaction.ts'
+import { liveMutants } from './live.ts'
+import { pageMutants } from './page.ts'
+import { httpMutants } from './http.ts'
+import { monitorMutants } from './monitor.ts'
+import { siteMutants } from './site.ts'
+import { bucketMutants } from './bucket.ts'
+import { baseMutants } from './base.ts'
+import { netMutants } from './net.ts'
+import { wireMutants } from './wire.ts'
+import { storeMutants } from './store.ts'
+import { erasureMutants } from './erasure.ts'
+import { toolMutants } from './tool.ts'
 import { wearMutants } from './wear.ts'
 
 /** A bug to plant: a change of the sources that a test or the simulator must catch. */
@@ -75,6 +87,18 @@ export const mutants: readonly Mutant[] = [
   ...scrubMutants,
   ...tableMutants,
   ...transactionMutants,
+  ...liveMutants,
+  ...pageMutants,
+  ...httpMutants,
+  ...monitorMutants,
+  ...siteMutants,
+  ...bucketMutants,
+  ...baseMutants,
+  ...netMutants,
+  ...wireMutants,
+  ...storeMutants,
+  ...erasureMutants,
+  ...toolMutants,
   ...wearMutants,
   ...healthMutants,
   ...learnerMutants,

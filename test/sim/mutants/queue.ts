@@ -59,5 +59,47 @@ export const queueMutants: readonly Mutant[] = [
   {
     ...inQueue('the time when a schedule was stored is taken as exact', 'schedules', 'storedAt - SKEW_MS_MAX', 'storedAt'),
     test: 'test/unit/add-ons/queue/missed-ticks.test.ts'
+  },
+  {
+    name: 'queue: a job that times out keeps its signal unaborted',
+    file: 'lib/add-ons/queue/worker/worker.ts',
+    find: 'attempt.controller.abort(error)\n      }, timeoutMs)',
+    replace: '}, timeoutMs)',
+    test: 'test/unit/add-ons/queue/attempts.test.ts'
+  },
+  {
+    name: 'queue: a worker runs one job more than its concurrency',
+    file: 'lib/add-ons/queue/worker/worker.ts',
+    find: 'this.#endings.size < this.#settings.concurrency',
+    replace: 'this.#endings.size <= this.#settings.concurrency',
+    test: 'test/unit/add-ons/queue/workers.test.ts'
+  },
+  {
+    name: 'queue: a worker prefetches jobs that have only one attempt',
+    file: 'lib/add-ons/queue/worker/worker.ts',
+    find: 'attempts === 1 ? 0 :',
+    replace: 'attempts === 0 ? 0 :',
+    test: 'test/unit/add-ons/queue/attempts.test.ts'
+  },
+  {
+    name: 'queue: a job whose lease was lost runs on without an abort',
+    file: 'lib/add-ons/queue/worker/worker.ts',
+    find: 'areHeld[i] === false',
+    replace: 'areHeld[i] === undefined',
+    test: 'test/unit/add-ons/queue/workers.test.ts'
+  },
+  {
+    name: 'queue: a postponed job spends an attempt',
+    file: 'lib/add-ons/queue/endings.ts',
+    find: '...refunded(parseJob(key, text))',
+    replace: '...parseJob(key, text)',
+    test: 'test/unit/add-ons/queue/attempts.test.ts'
+  },
+  {
+    name: 'queue: a schedule keeps its next tick when its time zone changes',
+    file: 'lib/add-ons/queue/schedules.ts',
+    find: ' && old.timeZone === definition.timeZone',
+    replace: '',
+    test: 'test/unit/add-ons/queue/queue.test.ts'
   }
 ]

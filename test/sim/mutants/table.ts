@@ -71,5 +71,26 @@ export const tableMutants: readonly Mutant[] = [
     find: 'lostPaths(input, result.value, stamps)',
     replace: 'lostPaths(stored, result.value, stamps)',
     test: 'test/unit/add-ons/table/set-values.test.ts'
+  },
+  {
+    name: "table: a failed call on a row blocks the transaction's later calls",
+    file: 'lib/add-ons/handle/call-order.ts',
+    find: 'result.then(end, end)',
+    replace: 'result.then(end, () => {})',
+    test: 'test/unit/add-ons/handle/call-order.test.ts'
+  },
+  {
+    name: 'table: a strict table stores undefined in an array as null',
+    file: 'lib/add-ons/table/schema/strict/losses.ts',
+    find: 'inner === undefined && !isArray',
+    replace: 'inner === undefined',
+    test: 'test/unit/add-ons/table/strict.test.ts'
+  },
+  {
+    name: 'table: an update that computes NaN from a missing field gets no defaults',
+    file: 'lib/add-ons/table/schema/trial/apply-change.ts',
+    find: 'Number.isNaN(given) ? 1 : 0',
+    replace: '0',
+    test: 'test/unit/add-ons/table/schemas.test.ts'
   }
 ]

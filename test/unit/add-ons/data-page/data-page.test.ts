@@ -10,7 +10,7 @@ const timeout = 60_000
 
 test('no other site may frame the page', { timeout }, async (t) => {
   const { node } = await startTableApi(t)
-  const response = await fetch(`http://${node}/admin/`)
+  const response = await fetch(`http://${node}/admin/`, { headers: { accept: 'text/html' } })
   t.match(await response.text(), /^<!doctype html>/)
   t.match(String(response.headers.get('content-security-policy')), /frame-ancestors 'none'/)
 })
@@ -26,7 +26,7 @@ test("'Retry all' finds the latest death of each id, at any page size", { timeou
   await worker.close()
   for (let limit = 1; limit <= 6; limit++) {
     const list: ListDead = async after => {
-      const { lines, cursor } = await call('jobs', { queue: 'jobs', state: 'dead', after, limit })
+      const { jobs: lines, cursor } = await call('jobs', { queue: 'jobs', state: 'dead', after, limit })
       return { lines, end: { cursor } }
     }
     const groups = []

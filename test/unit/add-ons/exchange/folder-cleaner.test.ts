@@ -1,22 +1,25 @@
 import test from 'tape'
-import { DELTAS_MAX } from '../../../../lib/add-ons/exchange/folder/plan.ts'
+import { PIECE_BYTES } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import { SimSites, systemError } from './folder-sites.ts'
 
-test('replaced deltas stay until their replacement has been read back', { timeout: 60_000 }, async (t) => {
+test("a site keeps its delta until it has read all pieces of another site's replacement", { timeout: 60_000 }, async (t) => {
   const sites = new SimSites()
-  const { folder } = sites
-  const a = await sites.start('a')
-  // A compaction writes one more file than the writes do.
-  for (let i = 0; folder.all.length === i && i < 2 * DELTAS_MAX; i++) {
-    await a.put(`key ${i}`)
-    await a.flush()
+  const { folder, cluster } = sites
+  const [a, b] = [await sites.start('a', { direction: 'push' }), await sites.start('b')]
+  await a.put('from a')
+  await a.flush()
+  await b.flush()
+  const [own] = folder.all as [string]
+  const isPiece = (name: string): boolean => name.includes('-')
+  folder.before = (call, name) => { if (call === 'read' && isPiece(name)) throw systemError('ETIMEDOUT') }
+  // These overwrites make b compact the whole folder, into a delta of several pieces.
+  for (let i = 0; i < 20; i++) {
+    await cluster.until(b.machine.db.put(`key ${i % 3}`, String(i).padEnd(0.6 * PIECE_BYTES)))
+    await b.flush()
   }
-  const replacement = folder.all.at(-1) as string
-  folder.before = (call, name) => { if (call === 'read' && name === replacement) throw systemError('ETIMEDOUT') }
-  await sites.pass(50)
-  t.ok(folder.namesOf('read').includes(replacement), 'it has tried')
-  t.deepEqual(folder.namesOf('delete'), [])
+  await sites.pass(45)
+  t.ok(folder.namesOf('read').some(isPiece), 'it has tried to read them')
+  t.ok(folder.files.has(own), 'the delta stays')
   folder.before = () => {}
-  await sites.pass(100)
-  t.ok(folder.all.length < DELTAS_MAX / 2, `${folder.all.length} files are left`)
+  t.ok(await cluster.run(() => !folder.files.has(own), 100_000), 'until they can be read')
 })

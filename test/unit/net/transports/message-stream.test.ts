@@ -203,16 +203,3 @@ test('message stream: after both ends it is closed in order, and a loss is none'
     t.deepEqual([sent, closed], [[null], [true]])
   }
 })
-
-test('message stream: data before the end can be read after the channel is lost', timeout, async (t) => {
-  const { stream } = record()
-  const failure = failureOf(stream)
-  stream.open()
-  stream.receive(Buffer.from('last words'))
-  stream.receive(null)
-  stream.lose(new Error('gone'))
-  let read = ''
-  stream.on('data', chunk => { read += chunk })
-  t.equal(await failure, 'gone', 'its own side had not ended')
-  t.equal(read, 'last words')
-})

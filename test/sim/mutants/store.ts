@@ -1,0 +1,32 @@
+import type { Mutant } from './index.ts'
+
+export const storeMutants: readonly Mutant[] = [
+  {
+    name: "store: an old store's iterator keeps prefetched entries after a seek",
+    file: 'lib/add-ons/compat/iterator.ts',
+    find: 'this.#ahead = []\n',
+    replace: '',
+    test: 'test/unit/add-ons/compat/iterator.test.ts'
+  },
+  {
+    name: 'store: the source of an image keeps its log forever',
+    file: 'lib/node/images/source.ts',
+    find: 'this.#pin(transfer, Infinity)',
+    replace: '',
+    test: 'test/unit/node/image-log.test.ts'
+  },
+  {
+    name: "store: deleted split keys count towards an iterator's limit",
+    file: 'lib/replicator/split-keys/filtered-iterator.ts',
+    find: ', limit: -1',
+    replace: '',
+    test: 'test/unit/replicator/split-keys/guard.test.ts'
+  },
+  {
+    name: 'store: a table that LevelDB moves to another level is forgotten',
+    file: 'lib/store/leveldb/manifest.ts',
+    find: 'for (const table of added) tables.set',
+    replace: 'for (const table of added) if (!deleted.includes(table.number)) tables.set',
+    test: 'test/unit/store/manifest.test.ts'
+  }
+]
