@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { Child } from '../child.ts'
-import { VerificationError } from '../cluster.ts'
 import { hasCpuTimes } from '../compare/cpu.ts'
 import { Meter } from '../large/meter.ts'
 import { Writer } from '../large/writer.ts'
@@ -110,8 +109,8 @@ async function measureLife (bench: Bench, order: string): Promise<Row[]> {
     await restored.call('open', {})
     await step('restore', () => restored.call('restore', at('archive')))
     digests.push(await restored.call('digest'))
-    if (digests.some((digest) => digest !== writer.digest)) throw new VerificationError(`the digests are ${digests.join(', ')}, not ${writer.digest}`)
-    if (writer.failures.length > 0) throw new VerificationError(`${writer.failures.length} writes have failed: ${writer.failures[0]}`)
+    if (digests.some((digest) => digest !== writer.digest)) throw new Error(`the digests are ${digests.join(', ')}, not ${writer.digest}`)
+    if (writer.failures.length > 0) throw new Error(`${writer.failures.length} writes have failed: ${writer.failures[0]}`)
     return rows
   } finally {
     await Promise.all([writer.moveTo(null), ...[...running].map((child) => child.kill())])

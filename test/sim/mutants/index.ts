@@ -22,6 +22,7 @@ import { promiseMutants } from './promises.ts'
 import { protocolMutants } from './protocol.ts'
 import { queueMutants } from './queue.ts'
 import { scrubMutants } from './scrub.ts'
+import { sizeMutants } from './size.ts'
 import { tableMutants } from './table.ts'
 import type { Focus } from '../harness/settings.ts'
 import { transactionMutants } from './transaction.ts'
@@ -85,6 +86,7 @@ export const mutants: readonly Mutant[] = [
   ...concurrentMutants,
   ...pathMutants,
   ...scrubMutants,
+  ...sizeMutants,
   ...tableMutants,
   ...transactionMutants,
   ...liveMutants,
