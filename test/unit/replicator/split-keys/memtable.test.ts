@@ -16,7 +16,7 @@ class Small extends ClassicLevel {
 const cases: Array<[string, number, (location: string) => ClassicLevel]> = [
   ['by default', 8, location => new ClassicLevel(location)],
   ['if the program says so', 1, location => new ClassicLevel(location, { writeBufferSize: MIB })],
-  ["if that is a subclass's default", 1, location => new Small(location)]
+  ["if that is a subclass's default", 1, location => new Small(location) as unknown as ClassicLevel]
 ]
 
 for (const [when, mebibytes, open] of cases) {
