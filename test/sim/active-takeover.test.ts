@@ -101,6 +101,19 @@ for (const [name, disturb] of Object.entries(harmless)) {
   })
 }
 
+test('the role stays while a single node grows to three', { timeout }, async (t) => {
+  const scene = await activeScene({ names: ['a'], leads: true, replicator: { minConsensus: 0, consistency: 'strong' } })
+  const { cluster, holder, db, signal, terms } = scene
+  scene.keepWriting(holder, db)
+  const joiners = ['b', 'c'].map(name => cluster.addMachine(name, ['a'], { minConsensus: 1 }))
+  cluster.start()
+  await scene.queue(...joiners)
+  await scene.pass(8000)
+  t.deepEqual([holder.replicator.stats().live.length, terms.length, signal.aborted], [3, 1, false])
+  holder.kill()
+  t.ok(await scene.takeoverMs() <= 1500)
+})
+
 test('a standby whose ticket was deleted queues again', { timeout }, async (t) => {
   const { holder, others, terms, pass, until, takeoverMs } = await activeScene()
   others[0].pause()

@@ -57,6 +57,7 @@ export const active: Scenario = {
     for (const [fault, count] of Object.entries(parts.includes('takeover') ? { killed: kills, frozen: freezes } : {})) {
       const times: number[] = []
       while (times.length < count) times.push(await takeoverMs(bench, fault))
+      bench.note(`${fault}: ${times.map(Math.round).join(', ')} ms`)
       rows.push({ name: `active process ${fault}`, values: { medianMs: median(times), maxMs: Math.max(...times) } })
     }
     if (!parts.includes('fence')) return rows
@@ -66,6 +67,7 @@ export const active: Scenario = {
       for (const [concurrency, count] of [[1, Math.ceil(warmUpWrites / 10)], [64, 2 * warmUpWrites]] as const) {
         await costOf(cluster, 1, concurrency, Math.max(count, warmUpWrites))
         rows.push(await costOf(cluster, rounds, concurrency, count))
+        bench.note(`${concurrency} at a time: ${rows.at(-1)!.values.ratio!.toFixed(2)} times the CPU`)
       }
       await cluster.verify()
       return rows

@@ -91,6 +91,8 @@ for (const hasAdded of isWhole ? [false, true] : []) {
       if (hasAdded && ['member', 'fenced', 'page'].includes(path)) continue
       const lacking = differences.filter(each => each.paths.includes(path) && ['getSync', 'snapshot'].includes(each.method))
       const own = cases.filter(({ method, option }) => !lacking.some(each => [method, option].includes(each.method)))
+        // The reference ignores this option, and a fenced database refuses it.
+        .filter(({ option }) => path !== 'fenced' || !option.includes('errorIfExists'))
       const seen = await effectsOf(await open(1000), own, hasAdded)
       for (const [i, each] of own.entries()) t.deepEqual(seen[i], expected[cases.indexOf(each)], `${path}: ${each.code(each.option)}`)
     }
