@@ -10,7 +10,8 @@ function takeoverMs (bench: Bench, fault: string): Promise<number> {
     await coordinator.call('becomeActive')
     const taken = participant.call('becomeActive')
     // The standby queues meanwhile. The fault falls anywhere between two heartbeats.
-    await delay(1000 + 200 * Math.random())
+    await delay(3000 + 200 * Math.random())
+    await cluster.untilAllLive()
     const since = performance.now()
     const release = await (fault === 'killed' ? coordinator.kill() : coordinator.child.hold())
     const ms = await taken.then(() => performance.now() - since).finally(() => release?.())
