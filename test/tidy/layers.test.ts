@@ -20,7 +20,7 @@ const layers = [
 /** Imports that may point upwards, or out of the layers. */
 const exceptions: Array<[from: RegExp, to: RegExp]> = [
   [/^bin\//, /^examples\/cluster\//],
-  [/^lib\/(tools|add-ons)\//, /^index\.ts$/],
+  [/^lib\/tools\//, /^index\.ts$/],
   [/^lib\/replicator\//, /^lib\/replicator\/(events|internals|stats)\.ts$/]
 ]
 
@@ -33,6 +33,9 @@ const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
   [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search)\.ts)/, 'it is pure'],
   [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']
 ]
+
+/** These declare public types, which add-ons may import. */
+const publicTypes = /^lib\/node\/(trace|slow-members|scrub\/report)\.ts$/
 
 /** What only an impure program has: time, chance, turns of the event loop, and the outside world. */
 const impure = new Set([
@@ -55,6 +58,8 @@ test('imports follow the layers', { timeout }, async (t) => {
       const target = targetOf(source.path, name)
       const matches = ([from, to]: [RegExp, RegExp, string?]): boolean => from.test(source.path) && to.test(target)
       const isUpwards = name.startsWith('.') && layerOf(target) < layerOf(source.path) && !exceptions.some(matches)
+      const isTypeOnly = ts.findAncestor(node, ts.isImportDeclaration)?.importClause?.isTypeOnly === true
+      if (!isUpwards && isTypeOnly && source.path.startsWith('lib/add-ons/') && publicTypes.test(target)) continue
       const reason = isUpwards ? 'that is a higher layer' : forbidden.find(matches)?.[2]
       if (reason !== undefined) t.fail(`${at(source, node)} may not import ${name}: ${reason}`)
     }

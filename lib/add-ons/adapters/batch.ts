@@ -1,8 +1,8 @@
-import type { Transaction } from '../../../index.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
 import { mergeWatcher } from '../../base/merge-watcher.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { RecordDraft } from './record.ts'
 import type { StoreCall } from './store-call.ts'
 

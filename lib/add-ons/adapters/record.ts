@@ -1,5 +1,5 @@
-import type { Transaction } from '../../../index.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
 
 /** The longest TTL that a put takes. */
 const TTL_MS_MAX = 2 ** 48

@@ -2,12 +2,13 @@
  * The base of the session, Keyv and rate limit stores. `KeyOrder` orders their calls, a `Batch` shares a transaction
  * among calls on one key, and `Availability` fails calls fast in an outage.
  */
-import type { Replicator, Transaction } from '../../../index.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { checked, number, optional } from '../../base/options.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import { OF_ADAPTER } from '../../replicator/transactions/call.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { AdapterKind } from '../handle/adapter-names.ts'
 import { noteAdapter } from '../handle/adapter-names.ts'
 import type { Handle } from '../handle/index.ts'
@@ -25,7 +26,7 @@ export const ALL_KEYS: Scope = { prefix: '' }
 const orders = new WeakMap<object, KeyOrder>()
 
 /** What a store runs on: a replicator, or a client that `connect()` has returned. */
-export type Backend = Pick<Replicator<any>, 'sync' | 'timeLeft' | 'transaction'>
+export type Backend = Pick<DatabaseReplicator<any>, 'sync' | 'timeLeft' | 'transaction'>
 
 /** The options that all stores take. */
 export interface StoreOptions {

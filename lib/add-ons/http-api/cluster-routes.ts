@@ -1,6 +1,6 @@
 /** The routes that show and change the members, show the locks, and run a scrub. */
-import type { ReplicatorStats } from '../../../index.ts'
 import { hostAndPort } from '../../base/host-and-port.ts'
+import type { ReplicatorStats } from '../../replicator/stats.ts'
 import { toJson } from '../archive/dump.ts'
 import { flag, list, object, text } from './fields.ts'
 import type { Route } from './job.ts'

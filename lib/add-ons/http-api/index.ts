@@ -4,8 +4,8 @@
  * `scope.ts` confines a token to its sublevel, and `request-memory.ts` bounds its memory.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Replicator } from '../../../index.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { Caller, DataToken } from './data-tokens.ts'
 import { DataTokens } from './data-tokens.ts'
 import { readToken, TOKEN_RULE, tokenCheck } from './token.ts'
@@ -21,7 +21,7 @@ export function adminOf (
   const token = adminToken === undefined ? undefined : readToken(adminToken)
   if (token === null) throw new TypeError(`The option 'adminToken' must have ${TOKEN_RULE}`)
   const kernel = kernelOf(replicator)
-  if (kernel === null || typeof (replicator as Partial<Replicator>).removePeer !== 'function') {
+  if (kernel === null || typeof (replicator as Partial<DatabaseReplicator>).removePeer !== 'function') {
     const option = token === undefined ? 'dataTokens' : 'adminToken'
     throw new TypeError(`With the option '${option}', the first argument must be what Replicator(db) returns`)
   }
@@ -32,6 +32,6 @@ export function adminOf (
   const callerOf = (header: unknown): Caller | null => dataTokens.callerOf(header) ?? (isAdmin(header) ? admin : null)
   // Load the routes now, rather than during an incident: by then a deployment may have replaced the files.
   const loading = import('./server.ts')
-    .then(({ AdminServer }) => new AdminServer({ replicator: replicator as Replicator, kernel }, callerOf))
+    .then(({ AdminServer }) => new AdminServer({ replicator: replicator as DatabaseReplicator, kernel }, callerOf))
   return (route, request, response) => { void loading.then(server => server.serve(route, request, response)) }
 }

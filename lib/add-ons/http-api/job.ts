@@ -1,12 +1,12 @@
-import type { Replicator } from '../../../index.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { Caller } from './data-tokens.ts'
 import type { FailureDetails } from './protocol.ts'
 import type { Reads } from './read-limiter.ts'
 import type { Scope } from './scope.ts'
 
 export interface AdminNode {
-  readonly replicator: Replicator
+  readonly replicator: DatabaseReplicator
   readonly kernel: Kernel
 }
 

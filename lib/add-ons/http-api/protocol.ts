@@ -2,7 +2,8 @@
  * The protocol of the admin routes. A request is `POST admin/ROUTE` with a JSON object. The reply has one JSON object
  * per line, and is truncated unless it ends with `{ end }` or `{ error }`. See `spec/admin.md`.
  */
-import type { EraseReport, ScrubReport } from '../../../index.ts'
+import type { ScrubReport } from '../../node/scrub/report.ts'
+import type { EraseReport } from '../../replicator/erasure/report.ts'
 import type { DeadJob, FoundJob, Schedule } from '../queue/types.ts'
 import type { Description } from '../table/schema/description.ts'
 import type { CheckReport, IndexStatus, Issue } from '../table/types.ts'

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import type { Transaction } from '../../../index.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Answer, Progress, Push } from './format.ts'
 
 /** The server's record of one page outbox. */

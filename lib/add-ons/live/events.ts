@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
-import type { Changed, DatabaseReplicator, Piece } from '../../../index.ts'
+import type { Changed, Piece } from '../../replicator/feeds/changes.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import type { Bytes, Change, LiveEvent } from './format.ts'
 
 export type Source = Pick<DatabaseReplicator<any>, 'changes' | 'sync' | 'task'> & Partial<Writer> &

@@ -1,6 +1,6 @@
-import type { Transaction } from '../../../index.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { bounds, checked, optional, optionsOf, signal, unchecked } from '../../base/options.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Mutators } from './format.ts'
 import { isMutators } from './format.ts'
 

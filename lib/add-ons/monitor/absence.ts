@@ -1,5 +1,6 @@
 /** Since when a member has been missing. */
-import type { ReplicatorStats, TraceEvent } from '../../../index.ts'
+import type { TraceEvent } from '../../node/trace.ts'
+import type { ReplicatorStats } from '../../replicator/stats.ts'
 import { sinceOf } from './format.ts'
 
 export interface Absence {

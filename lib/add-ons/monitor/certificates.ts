@@ -1,4 +1,4 @@
-import type { TlsStats } from '../../../index.ts'
+import type { TlsStats } from '../../config/tls-options.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'
 import { conformTo } from './conform.ts'

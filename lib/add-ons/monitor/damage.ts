@@ -1,4 +1,4 @@
-import type { DamageReport } from '../../../index.ts'
+import type { DamageReport } from '../../node/scrub/report.ts'
 import { timeOf } from './format.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'

@@ -1,4 +1,4 @@
-import type { TraceEvent } from '../../../index.ts'
+import type { TraceEvent } from '../../node/trace.ts'
 import { duration, timeOf } from './format.ts'
 import { slowCauses } from './slow-members.ts'
 

@@ -1,4 +1,4 @@
-import type { ExchangeStats, LinkStats } from '../../../index.ts'
+import type { ExchangeStats, LinkStats } from '../../replicator/exchange-stats.ts'
 import { duration } from './format.ts'
 import { conformTo } from './conform.ts'
 

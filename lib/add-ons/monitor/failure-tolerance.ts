@@ -1,5 +1,5 @@
 /** Turns `stats().failureTolerance` into human-readable text and warnings. */
-import type { ReplicatorStats } from '../../../index.ts'
+import type { ReplicatorStats } from '../../replicator/stats.ts'
 import { counted } from './format.ts'
 import type { Remark } from './health.ts'
 

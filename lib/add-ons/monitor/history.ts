@@ -1,5 +1,6 @@
 import { unrefTimer } from '../../base/env.ts'
-import type { Latency, ReplicatorStats } from '../../../index.ts'
+import type { Latency } from '../../base/latency.ts'
+import type { ReplicatorStats } from '../../replicator/stats.ts'
 import { missingMembers } from './absence.ts'
 import type { MergedWrites } from './merged-writes.ts'
 import { mergedBetween } from './merged-writes.ts'

@@ -3,9 +3,10 @@
  * `report.ts` combines them into the `Status` that `page.ts` renders. `metrics.ts` defines the Prometheus metrics.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { ReplicaDigest, ReplicatorStats } from '../../../index.ts'
 import { checked, optional, optionsOf, unchecked, withMethod } from '../../base/options.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { ReplicatorStats } from '../../replicator/stats.ts'
+import type { ReplicaDigest } from '../../store/survey.ts'
 import { mergedWritesOf } from '../serve/stats.ts'
 import type { DataToken, DataTokens } from '../http-api/data-tokens.ts'
 import { adminOf } from '../http-api/index.ts'

@@ -1,7 +1,10 @@
 /** The metrics of a node: their names, and how each is read. */
-import type {
-  ErrorCode, ExchangeStats, Latency, PeerStats, ReplicatorStats, SecretUse, TlsStats
-} from '../../../index.ts'
+import type { ErrorCode } from '../../base/errors.ts'
+import type { Latency } from '../../base/latency.ts'
+import type { TlsStats } from '../../config/tls-options.ts'
+import type { SecretUse } from '../../net/network.ts'
+import type { ExchangeStats } from '../../replicator/exchange-stats.ts'
+import type { PeerStats, ReplicatorStats } from '../../replicator/stats.ts'
 import type { ClientStats } from '../serve/stats.ts'
 import { clientStatsOf } from '../serve/stats.ts'
 import type { Disk } from './disk.ts'

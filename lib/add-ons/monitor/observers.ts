@@ -1,4 +1,4 @@
-import type { PeerStats } from '../../../index.ts'
+import type { PeerStats } from '../../replicator/stats.ts'
 import { counted, decimal } from './format.ts'
 
 /** How far a connected observer is behind the node that was asked. */

@@ -1,6 +1,6 @@
 /** The other monitors: which addresses are asked, and what it means if one does not answer. */
-import type { PeerStats, ReplicatorStats } from '../../../index.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { PeerStats, ReplicatorStats } from '../../replicator/stats.ts'
 import type { RequestTls } from './ask.ts'
 import { fetchFromMonitor, describeInvalidUrl, NoAnswerError, readUrl, withoutLogin } from './ask.ts'
 import type { Remark } from './health.ts'

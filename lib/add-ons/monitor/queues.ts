@@ -1,9 +1,9 @@
 /** Finds the queues of a database, and counts their jobs. */
-import type { Replicator } from '../../../index.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import { GuardedQueueStorage } from '../http-api/guarded-queue.ts'
 import { countJobs, queueNames } from '../queue/inspect.ts'
 import type { Counts } from '../queue/types.ts'
@@ -43,7 +43,7 @@ const counters = new WeakMap<object, JobCounter>()
 
 /** The queues of the whole database, and of the sublevels that its clients are confined to. */
 export async function * countQueues (
-  replicator: Replicator, limit = Infinity, onFound = (_isPartial: boolean): void => {},
+  replicator: DatabaseReplicator, limit = Infinity, onFound = (_isPartial: boolean): void => {},
   onError = (error: ReplicatorError): void => { throw error }
 ): AsyncGenerator<QueueReport> {
   for (const root of new Set(['', ...clientRootsOf(replicator)])) {
@@ -60,20 +60,20 @@ export async function * countQueues (
 /** Never rejects, nor waits for long: in an incident, the rest of the monitor matters more. */
 export async function queuesOf (watched: Watched): Promise<QueueCounts> {
   if (kernelOf(watched) === null || !('transaction' in watched)) return none
-  const counter = counters.get(watched) ?? new JobCounter(watched as unknown as Replicator)
+  const counter = counters.get(watched) ?? new JobCounter(watched as unknown as DatabaseReplicator)
   counters.set(watched, counter)
   return await counter.read()
 }
 
 /** Runs one count at a time, for all scrapes and pages of a node. */
 class JobCounter {
-  readonly #replicator: Replicator
+  readonly #replicator: DatabaseReplicator
   #running: Promise<QueueCounts> | null = null
   #last = { counts: none, at: -Infinity, reuseMs: 0 }
   /** Whether a queue was ever found. Until then, even failures to count are not reported. */
   #hasQueues = false
 
-  constructor (replicator: Replicator) {
+  constructor (replicator: DatabaseReplicator) {
     this.#replicator = replicator
   }
 

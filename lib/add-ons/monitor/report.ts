@@ -1,4 +1,4 @@
-import type { PeerStats, ReplicatorStats } from '../../../index.ts'
+import type { PeerStats, ReplicatorStats } from '../../replicator/stats.ts'
 import { NOT_PRUNED } from '../handle/not-pruned.ts'
 import type { Absence } from './absence.ts'
 import { absenceOf, missingMembers } from './absence.ts'

@@ -1,4 +1,4 @@
-import type { ScrubStats } from '../../../index.ts'
+import type { ScrubStats } from '../../node/scrub/report.ts'
 import { counted, duration } from './format.ts'
 import type { Remark } from './health.ts'
 import { advisory } from './health.ts'

@@ -1,4 +1,6 @@
-import type { PeerStats, ReplicaDigest, ReplicatorStats, TraceEvent } from '../../../index.ts'
+import type { TraceEvent } from '../../node/trace.ts'
+import type { PeerStats, ReplicatorStats } from '../../replicator/stats.ts'
+import type { ReplicaDigest } from '../../store/survey.ts'
 import { clientStatsOf } from '../serve/stats.ts'
 import type { OwnTls } from './certificates.ts'
 import { describeTls } from './certificates.ts'

@@ -1,4 +1,4 @@
-import type { SlowMember } from '../../../index.ts'
+import type { SlowMember } from '../../node/slow-members.ts'
 import { counted } from './format.ts'
 import type { Remark } from './health.ts'
 

@@ -1,7 +1,8 @@
 /** A node dials each address in `peers` for ever, also one whose member has left. Such failures are listed once. */
-import type { ReplicatorStats, TraceEvent } from '../../../index.ts'
 import { codes } from '../../base/errors.ts'
 import { hostAndPort } from '../../base/host-and-port.ts'
+import type { TraceEvent } from '../../node/trace.ts'
+import type { ReplicatorStats } from '../../replicator/stats.ts'
 import { missingMembers } from './absence.ts'
 import { knowsAllMembers } from './others.ts'
 import type { Told } from './event-log.ts'

@@ -3,7 +3,6 @@
  * decodes requests for `Calls`, which checks their `Rights`. `Writes` commits each write at most once. `ReadBudget`
  * and `Handles` bound the memory. See `docs/client.md`.
  */
-import type { Replicator } from '../../../index.ts'
 import { closedError, codes, ReplicatorError } from '../../base/errors.ts'
 import { checked, flag, integer, optional, optionsOf, unchecked } from '../../base/options.ts'
 import { sublevelPrefix } from '../../base/sublevel-prefix.ts'
@@ -13,6 +12,7 @@ import { equalBytes } from '../../net/equal-bytes.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { Serving } from '../../replicator/kernel/serving.ts'
+import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import { AgeCeiling } from './age-ceiling.ts'
 import type { Host } from './host.ts'
 import { Rights } from './rights.ts'
@@ -94,12 +94,14 @@ const readAccess = optionsOf<ClientAccess>()({
  * @example
  * serve(replicator, { clients: [{ secret }, { secret: other, sublevel: 'public', readOnly: true }] })
  */
-export function serve (replicator: Replicator<any>, options: ServeOptions): ClientServer
+export function serve (replicator: DatabaseReplicator<any>, options: ServeOptions): ClientServer
 /** @internal `quorum-level serve` logs refused secrets. `Parameters<>` sees this overload. */
 export function serve (
-  replicator: Replicator<any>, options: ServeOptions, onWrongSecret?: (from: string | undefined) => void
+  replicator: DatabaseReplicator<any>, options: ServeOptions, onWrongSecret?: (from: string | undefined) => void
 ): ClientServer
-export function serve (replicator: Replicator<any>, options: ServeOptions, onWrongSecret?: unknown): ClientServer {
+export function serve (
+  replicator: DatabaseReplicator<any>, options: ServeOptions, onWrongSecret?: unknown
+): ClientServer {
   const kernel = requireKernel(replicator)
   const { clientsMax } = readOptions(options)
   const { db, settings } = kernel
