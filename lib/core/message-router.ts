@@ -110,6 +110,7 @@ export class MessageRouter {
       case 'submit':
         if (coordinator !== null) failureDetector.slowness.meter.onWrites(from)
         if (coordinator !== null && !isObserver) locality.onWrites(from, message.writes.length)
+        if (coordinator !== null && isObserver) locality.onObserverWrites(message.writes.length)
         if (coordinator === null && message.epoch < (role.coordinator?.view.epoch ?? 0)) {
           role.coordinator?.onLateSubmit(from, message)
         }

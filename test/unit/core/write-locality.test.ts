@@ -15,9 +15,10 @@ class Seconds {
   }
 
   /** So many seconds in which each member writes so much. */
-  pass (count: number, writes: Record<string, number>): this {
+  pass (count: number, writes: Record<string, number>, ofObservers = 0): this {
     for (let i = 0; i < count; i++) {
       for (const [id, number] of Object.entries(writes)) this.locality.onWrites(id, number)
+      this.locality.onObserverWrites(ofObservers)
       this.now += 1000
       this.locality.onTick(this.now)
     }
@@ -98,4 +99,6 @@ tape('a distant member needs fewer writes', { timeout }, async (t) => {
   t.equal(new Seconds().pass(5, { far: 3 }).member, null)
   t.equal(new Seconds().pass(5, { far: 4, a: 3 }).member, null, 'but still two thirds of all')
   t.equal(new Seconds().pass(5, { b: 19 }).member, null, 'unlike a near one')
+  t.equal(new Seconds().pass(5, { far: 4 }, 100).member, null, 'and not beside busy observers')
+  t.equal(new Seconds().pass(5, { far: 4 }, 2).member, 'far')
 })
