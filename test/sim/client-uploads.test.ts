@@ -2,6 +2,7 @@
 import tape from 'tape'
 import type { Transaction } from '../../index.ts'
 import type { ConnectOptions } from '../../lib/add-ons/client/index.ts'
+import { live } from '../../lib/add-ons/live/index.ts'
 import { acquire } from '../../lib/add-ons/lock/index.ts'
 import { queue } from '../../lib/add-ons/queue/index.ts'
 import { serve } from '../../lib/add-ons/serve/index.ts'
@@ -315,4 +316,28 @@ tape('a full downlink is not taken for a slow uplink', { timeout }, async t => {
     t.ok(lines.world.now - began < 2.25 * 1800, `${transport}: ${Math.round(lines.world.now - began)} ms`)
     t.deepEqual([code, await codeOf(Promise.all(readers)), server.stats().connections], ['ok', 'ok', 1], transport)
   }
+})
+
+tape('sync() waits for the write of a sublevel that is still opening', { timeout }, async t => {
+  const { db: open, lines, node } = await scene(5 * MBIT)
+  for (const depth of [1, 2, 3, 4]) {
+    const db = depth === 4 ? lines.connect({ peers: ['a:1'], secret }) : open
+    const sublevel = times(depth - 1, String).reduce((parent: any, name) => parent.sublevel(name), db.sublevel('new'))
+    const written = sublevel.put('key', text(100_000))
+    await lines.until(db.sync())
+    t.ok(await lines.until(node.db.has(`${sublevel.prefix}key`)), `depth ${depth}`)
+    await lines.until(written)
+  }
+})
+
+tape("a live stream does not wait for its client's backlog of writes", { timeout }, async t => {
+  const { db, lines } = await scene(5 * MBIT)
+  const streams = live(db, { secret })
+  let written = 0
+  const writes = times(10, i => db.put(`key ${i}`, text(200_000)).then(() => { written++ }))
+  const request = new Request('http://127.0.0.1/', { method: 'HEAD' })
+  const { status } = await lines.until(streams.response(request, { db: db.sublevel('todos'), user: 'ann' }))
+  t.equal(status, 200)
+  t.ok(written <= 2, `it is answered after ${written} writes`)
+  await lines.until(Promise.all(writes))
 })

@@ -17,6 +17,7 @@ import type { RemoteReads } from './reads.ts'
 import type { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
+import { readState } from './state.ts'
 import type { Trace } from './tracing.ts'
 
 /** The first revision with the call `isConfined`. */
@@ -133,6 +134,12 @@ export class ClientHandle implements Handle {
 
   async lookup (query: Lookup): Promise<LookupResult | undefined> {
     return await this.#parts.current()?.reads.lookup(query)
+  }
+
+  async syncNode (): Promise<void> {
+    const { session } = await this.#parts.opened()
+    await session.track(this.trace('sync', () =>
+      readState(session, null, (connection, _, deadline) => connection.call('sync', null, deadline))))
   }
 
   async assertReachesAllKeys (caller: string): Promise<void> {

@@ -87,6 +87,8 @@ export interface Handle {
    * old, or the data are too large.
    */
   lookup? (query: Lookup): Promise<LookupResult | undefined>
+  /** Only on a client: like `sync()`, but does not wait for the client's queued writes. */
+  syncNode? (): Promise<void>
   /** Only on a client: rejects if its secret is limited to a sublevel, and warns if the node is too old to tell. */
   assertReachesAllKeys? (caller: string): Promise<void>
   /**

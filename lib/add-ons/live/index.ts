@@ -243,7 +243,7 @@ class LiveStreams {
     const { signal } = stream
     const push = request.method === 'POST' && await abortable(readPush(request, user, this.#settings), signal)
     if (typeof push === 'number') return push
-    await abortable(this.#source.sync(), signal)
+    await abortable(this.#sync(), signal)
     if (!this.#hasWarned && includesSession(shape)) {
       this.#hasWarned = true
       handleOf(this.#source).warn(
@@ -259,7 +259,7 @@ class LiveStreams {
       : await abortable(this.#readProgress(user, watched), signal)
     const { progress } = answer
     // Another node may have applied the mutations, and `ready` must follow their effects.
-    if (push || progress !== undefined) await abortable(this.#source.sync(), signal)
+    if (push || progress !== undefined) await abortable(this.#sync(), signal)
     const since = this.#positions.open(request.header('last-event-id'), scope)
     const resumed = since !== undefined
     await stream.send(encodeEvent({ type: 'open', format: FORMAT, user, resumed, heartbeatMs, ...answer }))
@@ -301,7 +301,7 @@ class LiveStreams {
     if (this.#isChecking) return
     this.#isChecking = true
     try {
-      await this.#source.sync()
+      await this.#sync()
       for (const stream of this.#streams()) stream.heartbeat()
     } catch (error) {
       for (const stream of this.#streams()) stream.abort()
@@ -309,6 +309,11 @@ class LiveStreams {
     } finally {
       this.#isChecking = false
     }
+  }
+
+  /** A client's `sync()` would hold up all streams and heartbeats while the application has a backlog of writes. */
+  #sync (): Promise<unknown> {
+    return handleOf(this.#source).syncNode?.() ?? this.#source.sync()
   }
 
   #report (error: unknown): void {
