@@ -39,7 +39,7 @@ export function refusalOf (
 export function queueFullError (
   { size, bytes }: { readonly size: number, readonly bytes: number },
   more: number,
-  { queueMax, queueBytesMax }: Pick<Settings, 'queueMax' | 'queueBytesMax'>
+  { queueMax, queueBytesMax }: Settings
 ): ReplicatorError | null {
   if (size < queueMax && (size === 0 || bytes + more <= queueBytesMax)) return null
   return refusal(
