@@ -14,7 +14,8 @@ for (const seed of chosenSeeds ?? [3, 4, 5]) {
     await cp(ours, theirs, { recursive: true })
     const healed = await heal(theirs, (await releasedPackage('1.0.0')).Replicator)
     t.ok(healed > 0, `1.0.0 heals ${healed} keys`)
-    t.equal(await heal(ours, Replicator), healed)
+    // The gets of 1.0.0 start compactions, which can end a displacement before it is found.
+    t.ok(await heal(ours, Replicator) >= healed, 'this version heals at least as many')
     t.deepEqual(await inspect(ours, keys), await inspect(theirs, keys))
   })
 }

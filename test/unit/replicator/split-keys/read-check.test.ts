@@ -17,7 +17,8 @@ for (const seed of chosenSeeds ?? [1, 2]) {
   test(`the check heals each key that get() misreads, seed ${seed}`, { timeout }, async t => {
     const location = await tempDirectory(t)
     const keys = await writeDisplacedStore(location, seed)
-    const { entries, misread } = await inspect(location, keys)
+    // More gets could start a compaction, which would end a displacement.
+    const { entries, misread } = await inspect(location, keys.filter(key => key.endsWith('m')))
     t.ok(misread.length > 0, 'LevelDB is wrong')
     t.equal(await heal(location, Replicator), misread.length)
     t.deepEqual(await inspect(location, keys), { entries, misread: [] })
