@@ -48,10 +48,12 @@ function decode (bytes, asBuffer) {
 }
 
 /**
- * Like leveldown 5, ignores empty bounds and accepts `start` and `end`. Of several bounds, the tightest applies.
+ * Like leveldown 5, ignores empty bounds and accepts `start` and `end`.
+ * A newer bound on its side replaces `start`. Otherwise the tightest bound applies.
  * @param {import('abstract-leveldown').AbstractIteratorOptions<Buffer>} options
  */
 function rangeOf ({ gt, gte, lt, lte, start, end, reverse, limit }) {
+  if ((reverse ? [lt, lte] : [gt, gte]).some(key => key?.length > 0)) start = undefined
   const sorted = bounds => bounds.filter(([, key]) => key?.length > 0).sort(([, a], [, b]) => a.compare(b))
   const lower = sorted([['gte', reverse ? end : start], ['gte', gte], ['gt', gt]]).slice(-1)
   const upper = sorted([['lt', lt], ['lte', lte], ['lte', reverse ? start : end]]).slice(0, 1)
