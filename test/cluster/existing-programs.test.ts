@@ -33,9 +33,9 @@ async function underLoad (deployment: Deployment, write: (id: string, writer: nu
   return acknowledged
 }
 
-/** The body of a successful response, or null. */
+/** The body of a successful response, or null. Servers still run abandoned requests, so a short timeout overloads them. */
 async function request ({ port }: Deployment, body?: string | Uint8Array<ArrayBuffer>): Promise<Buffer | null> {
-  const options = body === undefined ? { signal: AbortSignal.timeout(60_000) } : { method: 'POST', body, signal: AbortSignal.timeout(3000) }
+  const options = body === undefined ? { signal: AbortSignal.timeout(60_000) } : { method: 'POST', body, signal: AbortSignal.timeout(15_000) }
   return await fetch(`http://${host}:${port}/notes`, options).then(async response => {
     const bytes = Buffer.from(await response.arrayBuffer())
     return response.ok ? bytes : null
