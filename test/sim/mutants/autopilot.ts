@@ -183,5 +183,12 @@ export const autopilotMutants: readonly Mutant[] = [
     find: 'isWrite ? writeTimeoutMs : readTimeoutMs',
     replace: 'isWrite ? readTimeoutMs : writeTimeoutMs',
     test: 'test/unit/replicator/life/full-disk.test.ts'
+  },
+  {
+    name: 'autopilot: a cluster of three members needs all of them',
+    file: 'lib/config/read-autopilot.ts',
+    find: 'Math.floor(members / 2)',
+    replace: 'Math.ceil(members / 2)',
+    test: 'test/sim/autopilot.test.ts'
   }
 ]

@@ -14,5 +14,12 @@ export const baseMutants: readonly Mutant[] = [
     find: 'ms += Number(count)',
     replace: 'ms = Number(count)',
     test: 'test/unit/add-ons/archive/time.test.ts'
+  },
+  {
+    name: 'base: a replicator is no instance of Replicator',
+    file: 'lib/factory.ts',
+    find: '{ value: DatabaseReplicator.prototype }',
+    replace: '{ value: EventualReplicator.prototype }',
+    test: 'test/unit/replicator/lifecycle.test.ts'
   }
 ]

@@ -28,5 +28,12 @@ export const storeMutants: readonly Mutant[] = [
     find: 'for (const table of added) tables.set',
     replace: 'for (const table of added) if (!deleted.includes(table.number)) tables.set',
     test: 'test/unit/store/manifest.test.ts'
+  },
+  {
+    name: 'schema: a value goes down several versions in the wrong order',
+    file: 'lib/add-ons/schema.ts',
+    find: 'after(version).reverse()',
+    replace: 'after(version)',
+    test: 'test/unit/add-ons/schema.test.ts'
   }
 ]

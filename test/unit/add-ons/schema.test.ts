@@ -84,3 +84,11 @@ test('two encodings for one database are told apart', { timeout }, async (t) => 
   t.deepEqual(await db.get('ada'), ada)
   await db.close()
 })
+
+test('a value passes through several versions in their order', { timeout }, async (t) => {
+  const nested = { up: (person: Person) => ({ person }), down: ({ person }: { person: Person }) => person }
+  const encoding = versioned({ schema: 1 }, { 1: {}, 2: split, 3: nested })
+  const stored = encoding.encode({ person: ada })
+  t.equal(new TextDecoder().decode(stored), '{"name":"Ada Lovelace"}')
+  t.deepEqual(encoding.decode(stored), { person: ada })
+})
