@@ -184,15 +184,29 @@ const noOptions: CallOptions = Object.freeze({})
 /** Checks a write's conditions in this view, and returns its operations with `keepTtl` resolved. */
 type Resolve = (view: TransactionView) => Promise<Operation[]>
 
-/** Adds a write to its transaction. The promise settles with the transaction. */
-function addToTransaction (step: TransactionStep, body: Uint8Array, resolve: Resolve | null): Promise<void> {
-  const write = (operations: Iterable<Operation>): Promise<void> => {
-    step.write(operations)
+/**
+ * Adds a write to its transaction. The promise settles with the transaction, which makes abstract-level emit the
+ * write's event. A delayed write needs a promise of its own, which settles one microtask later. All writes after it get
+ * such a promise too, so that their events do not overtake its event.
+ */
+function addToTransaction (step: TransactionStep, body: Uint8Array, check: Resolve | null): Promise<void> {
+  const { view } = step
+  const after = step.isBehindReads || check !== null ? step.after : null
+  if (after === null && check === null) {
+    step.write(operationsOf(body))
     step.enter()
-    return step.view.settled
+    return view.hasDelayedWrite ? view.settled.then() : view.settled
   }
-  const begin = (): Promise<void> => resolve === null ? write(operationsOf(body)) : resolve(step.view).then(write)
-  return step.after !== null && (step.isBehindReads || resolve !== null) ? step.after.then(begin) : begin()
+  view.hasDelayedWrite = true
+  return new Promise((resolve, reject) => {
+    const write = (operations: Iterable<Operation>): void => {
+      step.write(operations)
+      step.enter()
+      view.settled.then(resolve, reject)
+    }
+    const begin = (): Promise<void> | void => check === null ? write(operationsOf(body)) : check(view).then(write)
+    ;(after?.then(begin) ?? begin())?.catch(reject)
+  })
 }
 
 function hookOptionError (option: string, advice: string): ReplicatorError {

@@ -45,6 +45,8 @@ export class TransactionView {
    * decide from local data that they change nothing.
    */
   isEnsuring = false
+  /** Whether a write has had to wait for a read. */
+  hasDelayedWrite = false
   readonly #replicatedPrefix: ReplicatedPrefix | null
   /** The latest TTL passed to `tell()` for each hex-encoded key. */
   #reportedTtls: Map<string, Ttl> | null = null

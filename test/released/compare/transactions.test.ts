@@ -100,6 +100,8 @@ async function play ({ exports }: Version, seed: number): Promise<Array<Record<s
     })))
     // Concurrent calls write when their reads end, so only the events of one key have an order.
     if (isConcurrent) events.sort(([, a], [, b]) => show(a).localeCompare(show(b)))
+    // 1.0.0 emits the event of a write that reads after those of later writes.
+    if (steps.some(step => String(step).includes('keepTtl'))) events.sort((a, b) => show(a).localeCompare(show(b)))
     seen.push({ steps: steps.map(String), isConcurrent, ending, results, events: events.splice(0), stored: await cluster.until(stored()) })
   }
   return seen

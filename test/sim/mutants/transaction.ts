@@ -8,6 +8,13 @@ const trading: Focus = { ...withinALease, clientsPerNode: 1, operations: 200, ke
 /** Each breaks one of the rules of transactions. */
 export const transactionMutants: readonly Mutant[] = [
   {
+    name: 'transactions: an event overtakes that of a delayed write',
+    file: 'lib/database/submission.ts',
+    find: 'view.hasDelayedWrite = true',
+    replace: '',
+    test: 'test/unit/replicator/transactions/event-order.test.ts'
+  },
+  {
     name: 'a transaction that does not wait for what others were told',
     file: 'lib/node/reach-level.ts',
     find: 'node.requests.waitForAll()',

@@ -1,0 +1,25 @@
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import { Replicator } from '../../../../index.ts'
+import { defer } from '../../../support/toolkit.ts'
+
+test("a transaction's writes emit their events in order, whichever of them read first", { timeout: 120_000 }, async t => {
+  const db = new MemoryLevel()
+  const node = Replicator(db, { name: 'a', peers: [], minConsensus: 0, consistency: 'strong', writeTimeoutMs: 60_000 })
+  defer(t, () => db.close())
+  let emitted = ''
+  db.on('write', ([{ value }]: any) => { emitted += value })
+  const wrong: string[] = []
+  // For each of four writes, one bit decides whether it reads, and one whether it has ended well before the next begins.
+  for (let bits = 0; bits < 256; bits++) {
+    emitted = ''
+    await node.transaction(async tx => {
+      for (let i = 0; i < 4; i++) {
+        const written = tx.put('key', String(i), bits & (1 << i) ? { keepTtl: true } : {})
+        if (bits & (16 << i)) await written.then(() => tx.get('key'))
+      }
+    })
+    if (emitted !== '0123') wrong.push(`${bits}: ${emitted}`)
+  }
+  t.deepEqual(wrong, [])
+})
