@@ -97,7 +97,8 @@ async function start (settings: Settings, seed: number, versions: Pair): Promise
     // eslint-disable-next-line no-new-func
     const step = new Function(...Object.keys(scope), `return async () => (${code})`)(...Object.values(scope))
     const run = async (): Promise<Seen> => {
-      startTimes.push(scope.node.process.wall())
+      // The times of jobs are rounded down too, and a job can die in the millisecond in which its step began.
+      startTimes.push(Math.floor(scope.node.process.wall()))
       const seen = await step().then((result: unknown) => ({ result }), (error: unknown) => ({ error: describeError(error) }))
       // Events may follow the result.
       await deployment.sleep(20)
