@@ -18,6 +18,7 @@ interface ActiveNode { root: Level, term: Term }
 const spare: ActiveNode[] = []
 const used = new Map<ActiveNode, { db: Level, number: number }>()
 const roots: Level[] = []
+const emitters: Level[] = []
 let terms = 0
 
 function startNode (): Promise<ActiveNode> {
@@ -45,7 +46,10 @@ async function refill (): Promise<void> {
 
 function open (options?: object): Level {
   const node = spare.pop()!
-  const db = node.term.open(options)
+  const db: any = node.term.open(options)
+  const sublevel = db.sublevel.bind(db)
+  db.sublevel = (...args: unknown[]) => emitters[emitters.push(sublevel(...args)) - 1]
+  emitters.push(db)
   used.set(node, { db, number: runningTest().number })
   return db
 }
@@ -55,7 +59,7 @@ runSuite(open, db => db, 1470, sampler(6), refill)
 
 test('no call of the suite has ended a term', { timeout: 60_000 }, async (t) => {
   t.equal(terms, roots.length)
-  // The suite leaves databases open whose listeners would call back into its tests.
-  for (const { db } of used.values()) db.removeAllListeners()
+  // The suite leaves databases and sublevels open whose listeners would call back into its tests.
+  for (const db of emitters) db.removeAllListeners()
   await Promise.all(roots.map(root => root.close()))
 })
