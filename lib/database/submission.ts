@@ -186,8 +186,8 @@ type Resolve = (view: TransactionView) => Promise<Operation[]>
 
 /**
  * Adds a write to its transaction. The promise settles with the transaction, which makes abstract-level emit the
- * write's event. A delayed write needs a promise of its own, which settles one microtask later. All writes after it get
- * such a promise too, so that their events do not overtake its event.
+ * write's event. A delayed write needs a promise of its own, which settles after the shared one. All writes after it
+ * get such a promise too, so that their events do not overtake its event.
  */
 function addToTransaction (step: TransactionStep, body: Uint8Array, check: Resolve | null): Promise<void> {
   const { view } = step
@@ -195,14 +195,14 @@ function addToTransaction (step: TransactionStep, body: Uint8Array, check: Resol
   if (after === null && check === null) {
     step.write(operationsOf(body))
     step.enter()
-    return view.hasDelayedWrite ? view.settled.then() : view.settled
+    return view.hasDelayedWrite ? new Promise((resolve, reject) => { view.onSettle(resolve, reject) }) : view.settled
   }
   view.hasDelayedWrite = true
   return new Promise((resolve, reject) => {
     const write = (operations: Iterable<Operation>): void => {
       step.write(operations)
       step.enter()
-      view.settled.then(resolve, reject)
+      view.onSettle(resolve, reject)
     }
     const begin = (): Promise<void> | void => check === null ? write(operationsOf(body)) : check(view).then(write)
     ;(after?.then(begin) ?? begin())?.catch(reject)

@@ -36,7 +36,6 @@ export class TransactionView {
   readonly writes: Overlay
   /** Settles when the transaction commits or fails. */
   readonly settled: Promise<void>
-  settle: (ending: { readonly value: unknown } | { readonly error: unknown }) => void = () => {}
   readonly bytesMax: number
   /** Whether the attempt called a write that depends on reads, even if it wrote nothing. */
   isWrite = false
@@ -50,6 +49,8 @@ export class TransactionView {
   readonly #replicatedPrefix: ReplicatedPrefix | null
   /** The latest TTL passed to `tell()` for each hex-encoded key. */
   #reportedTtls: Map<string, Ttl> | null = null
+  /** The arguments of `onSettle()`; null once settled. */
+  #waiters: Array<[resolve: () => void, reject: (error: unknown) => void]> | null = []
   #bytes = 0
   #ended = false
 
@@ -66,13 +67,25 @@ export class TransactionView {
     this.reads = reads
     this.writes = new Overlay(below)
     this.bytesMax = bytesMax
-    this.settled = new Promise((resolve, reject) => {
-      this.settle = ending => {
-        if ('error' in ending) reject(ending.error)
-        else resolve()
-      }
-    })
+    this.settled = new Promise((resolve, reject) => { this.onSettle(resolve, reject) })
     this.settled.catch(() => {})
+  }
+
+  settle (ending: { readonly value: unknown } | { readonly error: unknown }): void {
+    for (const [resolve, reject] of this.#waiters ?? []) {
+      if ('error' in ending) reject(ending.error)
+      else resolve()
+    }
+    this.#waiters = null
+  }
+
+  /**
+   * Like `settled.then()`, but calls back within `settle()`. A microtask later, the next transaction of a shared commit
+   * would emit its events first.
+   */
+  onSettle (resolve: () => void, reject: (error: unknown) => void): void {
+    if (this.#waiters === null) this.settled.then(resolve, reject)
+    else this.#waiters.push([resolve, reject])
   }
 
   /** The size of the attempt's writes. */

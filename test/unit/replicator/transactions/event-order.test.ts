@@ -23,3 +23,21 @@ test("a transaction's writes emit their events in order, whichever of them read 
   }
   t.deepEqual(wrong, [])
 })
+
+test('transactions that share a commit emit their events in order', { timeout: 120_000 }, async t => {
+  const db = new MemoryLevel()
+  const node = Replicator(db, { name: 'a', peers: [], minConsensus: 0, consistency: 'strong', writeTimeoutMs: 60_000 })
+  defer(t, () => db.close())
+  const emitted: number[] = []
+  db.on('write', ([{ key, value }]: any) => { if (key === 'count') emitted.push(Number(value)) })
+  // For each of three transactions, one bit decides whether its first write reads, and one whether its second does.
+  for (let bits = 0; bits < 64; bits++) {
+    await Promise.all([0, 1, 2].map(i => node.transaction(async tx => {
+      const count = Number(await tx.get('count') ?? 0)
+      await tx.put(`${bits}/${i}`, '', bits & (1 << i) ? { ifAbsent: true } : {})
+      await tx.get('count')
+      await tx.put('count', String(count + 1), bits & (8 << i) ? { keepTtl: true } : {})
+    })))
+  }
+  t.deepEqual(emitted, Array.from({ length: 3 * 64 }, (_, i) => i + 1))
+})
