@@ -9,13 +9,13 @@ const places: Record<keyof typeof constants, string> = {
   LEASE_MS: 'a lease lasts **$ ms**',
   CLOCK_RATE_BOUND: 'clocks run at most **$ %** faster or slower',
   MEMBERS_MAX: '| members, ids in a list, addresses | $ |',
-  ALL_OTHERS: '*minConsensus* is $ if the sender asks for all other holders',
+  ALL_OTHERS: 'A *minConsensus* of $ means all other holders',
   ORIGINS_MAX: 'At most $ origins that are members, and $ that are observers',
   REJECTED_RUNS_MAX: 'the last $ of each origin',
   REJECTED_NUMBERS: 'all among its last $ numbers',
   KEYS_MAX: 'The table has the last $ keys',
-  LINES_MAX: 'varint count (at most $), then count times: varint first position, 8 bytes name',
-  NUMBERS_AHEAD_MAX: 'a number more than $ above the highest one taken',
+  LINES_MAX: 'list ($) of: varint first position, 8 bytes history id',
+  NUMBERS_AHEAD_MAX: 'a write number more than $ above that origin',
   EPOCHS_AHEAD_MAX: 'no epoch that is more than $ above'
 }
 
