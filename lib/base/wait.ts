@@ -1,6 +1,6 @@
 /**
- * This folder has the utilities of all layers, such as `errors.ts` and `env.ts`. This file is the one way to wait and
- * retry. Its time comes from an `Environment`, so a simulator controls it.
+ * This folder has the utilities of all layers, such as `errors.ts` and `env.ts`. This file has shared helpers for
+ * waiting and retrying. Their time comes from an `Environment`, so a simulator controls it.
  */
 import { countWhile } from './binary-search.ts'
 import { abortError } from './abort-error.ts'

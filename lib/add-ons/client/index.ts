@@ -61,7 +61,7 @@ export interface ConnectOptions<K = string, V = string>
   logger?: ReplicatorOptions['logger']
   /**
    * How long locks and ephemeral keys last without a renewal, in milliseconds: from 1 s to 1 h. Raise it for jobs that
-   * block the event loop. With a non-default value, the client uses only nodes that run 0.6.0 or later.
+   * block the event loop.
    *
    * @defaultValue 15000
    */

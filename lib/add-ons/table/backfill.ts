@@ -1,4 +1,4 @@
-/** Adds the missing index entries of a range of rows. Index builds and checks share this step. */
+/** One step of an index build or check, over a range of rows. `Backfill.mode` decides which entries it writes. */
 import type { Ttl } from '../../database/transaction-view.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { liveEntries } from './entries.ts'

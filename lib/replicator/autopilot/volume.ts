@@ -1,7 +1,7 @@
 import type { Expulsion } from '../../core/model/autopilot.ts'
 import type { DamageCause, DamageRecord } from '../../store/damage.ts'
 
-/** Why data are set aside. The newest copy of each kind is kept. */
+/** Why data are set aside. A volume keeps at most the newest copy of each kind. */
 export type AsideKind = 'damaged' | 'removed'
 
 /** What a node remembers outside its database, so that it outlives the data. See `spec/autopilot.md`, "Files". */
