@@ -299,7 +299,7 @@ unit/add-ons/serve/memory
 unit/add-ons/serve/pieces
 unit/add-ons/serve/serve
 unit/add-ons/table/call-order lib/replicator/transactions
-unit/add-ons/table/csv-imports
+unit/add-ons/table/csv-imports examples/import-csv.js
 unit/add-ons/table/erasure
 unit/add-ons/table/indexed-times
 unit/add-ons/table/large-pages

@@ -1,9 +1,9 @@
 /** Reads CSV for tests. */
-import { createReadStream } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { createHash } from 'node:crypto'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
 import type { Test } from 'tape'
+import type { ZodType } from 'zod'
 import { importFromNpm } from './from-npm.ts'
 import { tempDirectory } from './toolkit.ts'
 
@@ -25,10 +25,22 @@ export function readCsv (file: string, separator = ','): CsvCell[][] {
   return records.slice(0, -1)
 }
 
-/** What the manual's imports need to read a file with this content. */
-export async function importScope (t: Test, content: string | Uint8Array): Promise<Record<string, unknown>> {
-  const { parse } = await importFromNpm<{ parse: unknown }>(PARSER, [PARSER], "export { parse } from 'csv-parse'")
+type Logger = Record<'log' | 'warn' | 'error', (line: string) => unknown>
+type Import = (table: unknown, path: string, logger?: Logger) => Promise<void>
+
+interface Example {
+  readonly Product: ZodType<{ sku: string, name: string, price: number }>
+  readonly importCsv: Import
+  readonly importGoodRows: Import
+}
+
+/** The exports of `examples/import-csv.js`, with paths relative to a folder whose `products.csv` has this content. */
+export async function importScope (t: Test, content: string | Uint8Array, logger: Logger = { ...console, log () {} }): Promise<Example> {
+  const source = await readFile('examples/import-csv.js', 'utf8')
+  const hash = createHash('sha256').update(source).digest('hex').slice(0, 12)
+  const { Product, importCsv, importGoodRows } = await importFromNpm<Example>(`${PARSER}-${hash}`, [PARSER], source)
   const folder = await tempDirectory(t)
   await writeFile(join(folder, 'products.csv'), content)
-  return { parse, pipeline, createReadStream: (name: string, options?: object) => createReadStream(join(folder, name), options) }
+  const inFolder = (run: Import): Import => (table, path) => run(table, join(folder, path), logger)
+  return { Product, importCsv: inFolder(importCsv), importGoodRows: inFolder(importGoodRows) }
 }

@@ -1,22 +1,18 @@
-/** The two CSV imports of the manual, with the real parser and real files. */
+/** The two CSV imports of `examples/import-csv.js`, with the real parser and real files. */
 import test from 'tape'
 import type { Test } from 'tape'
-import { z } from 'zod'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { importScope } from '../../../support/csv.ts'
-import { manual } from '../../../support/toolkit.ts'
 import { caught, served, timeout } from './support.ts'
 
-const recipes = manual('docs/table-recipes.md')
-
-/** Runs one of the imports. For the second, the last statements of the first get no records. */
 async function runImport (t: Test, name: 'import' | 'skip', file: string | Uint8Array) {
   const [warnings, skipped]: [string[], string[]] = [[], []]
-  const console = { log () {}, warn: (line: string) => warnings.push(line), error: (line: string) => skipped.push(line) }
-  const scope = { db: served(t).node, z, table, console, ...await importScope(t, file) }
-  const declare = async () => name === 'skip' && await recipes.run<object>('import', { ...scope, pipeline: () => [] }, '{ products, options, readText }')
-  const error = await caught(declare().then(declared => recipes.run(name, { ...scope, ...declared })))
-  return { error, warnings, skipped, rows: await table(scope.db, 'products', { key: ['sku'] }).rows.values().all() }
+  const logger = { log () {}, warn: (line: string) => warnings.push(line), error: (line: string) => skipped.push(line) }
+  const { Product, importCsv, importGoodRows } = await importScope(t, file, logger)
+  const products = table(served(t).node, 'products', { strict: true, schema: Product, key: ['sku'], indexes: { byPrice: ['price'] } })
+  await products.ready()
+  const error = await caught((name === 'import' ? importCsv : importGoodRows)(products, 'products.csv'))
+  return { error, warnings, skipped, rows: await products.rows.values().all() }
 }
 
 const lamp = { sku: 'a', name: 'Café lamp', price: 1.5 }

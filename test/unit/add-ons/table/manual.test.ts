@@ -42,7 +42,7 @@ for (const kind of ['node', 'client']) {
     t.ok(createdAt === 1 && changedAt > 1, 'only the stamp is renewed')
     t.deepEqual(await reference.run('search', scope, '[ann.id, rows.length]'), [1, 1])
     const csv = await importScope(t, 'sku,name,price\na,Lamp,9.5\nb,Desk,0\n')
-    const products = await recipes.run<any>('import', { ...scope, ...csv, console }, 'products')
+    const products = await recipes.run<any>('import', { ...scope, ...csv }, 'products')
     t.deepEqual((await products.find('primary')).rows, [{ sku: 'a', name: 'Lamp', price: 9.5 }])
     const customers = await page.run<any>('exact', scope, 'customers')
     t.deepEqual(await customers.get('c1'), { id: 'c1', address: { street: 'New Lane 2' }, points: 20 })

@@ -3,7 +3,6 @@ import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
-import { z } from 'zod'
 import { parseExact } from '../../../../lib/add-ons/http-api/json-numbers.ts'
 import { csvOf, jsonOf } from '../../../../lib/add-ons/data-page/client/tabulate.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
@@ -167,7 +166,7 @@ test("the manual's import reads its export back unchanged", { timeout }, async (
   await products.putMany(rows)
   const words = /^npx quorum-level rows \S+ (.*) > products.csv$/m.exec(manual('docs/data.md').block('export'))![1]
   const { stdout } = await run(`rows ${source.node} ${words}`)
-  const scope = { db: target.replicator, z, table, ...await importScope(t, stdout), console: { log () {} } }
+  const scope = { db: target.replicator, table, ...await importScope(t, stdout) }
   const imported = await manual('docs/table-recipes.md').run<any>('import', scope, 'products')
   t.deepEqual(await imported.rows.values().all(), rows)
 

@@ -1,0 +1,110 @@
+// Imports a CSV file of any size into a table. See docs/table-recipes.md#import-a-csv-file.
+// For your own table, change `Product`, `required` and `cast()`.
+import { createReadStream } from 'node:fs'
+import { pipeline } from 'node:stream'
+import { parse } from 'csv-parse'
+import { z } from 'zod'
+
+export const Product = z.object({ sku: z.string(), name: z.string(), price: z.number(), inStock: z.boolean().optional() })
+
+const simplify = name => name.toLowerCase().replace(/[\s"_-]/g, '')
+const fieldOf = name => Object.keys(Product.shape).find(field => simplify(field) === simplify(name))
+const required = ['sku', 'name', 'price']
+const isHeader = names => required.every(field => names.some(name => fieldOf(name) === field))
+
+/** Adds or replaces the file's rows, and stops at the first bad one. */
+export async function importCsv (table, path, logger = console) {
+  const { readText, options } = await inspect(path, logger)
+  // An error of the file or the parser rejects putMany().
+  const records = pipeline(readText, parse(options), () => {})
+  await table.putMany(records, { onProgress: ({ rows }) => logger.log(rows) })
+}
+
+/** Inserts the file's good rows, and reports the others. Concurrent inserts share a commit, but fail independently. */
+export async function importGoodRows (table, path, logger = console) {
+  const { readText, options } = await inspect(path, logger)
+  const skip = (line, error) => logger.error(`Line ${line}: ${error.message}`)
+  const rowErrors = ['LEVEL_INVALID_ROW', 'LEVEL_CONDITION_FAILED', 'LEVEL_TOO_LARGE']
+
+  async function store ({ record, info }) {
+    try {
+      await table.insert(record)
+    } catch (error) {
+      if (!rowErrors.includes(error.code)) throw error // A timeout is not the row's fault.
+      skip(info.lines, error)
+    }
+  }
+
+  const parser = parse({ ...options, info: true, skip_records_with_error: true })
+  const lineErrors = ['CSV_RECORD_INCONSISTENT_COLUMNS', 'INVALID_OPENING_QUOTE']
+  parser.on('skip', error => lineErrors.includes(error.code) ? skip(error.lines, error) : parser.destroy(error))
+
+  const batch = []
+  for await (const line of pipeline(readText, parser, () => {})) {
+    if (batch.push(line) === 256) await Promise.all(batch.splice(0).map(store))
+  }
+  await Promise.all(batch.map(store))
+}
+
+// A cell that this does not convert stays text, which the schema refuses.
+function cast (cell, { header, column, quoting }) {
+  if (header) return cell
+  // An empty cell is a missing field. In a column of text, "" is empty text.
+  if (cell === '' && (!quoting || column === 'price' || column === 'inStock')) return undefined
+  if (column === 'price' && /^[-+]?\d*\.?\d+(e[-+]?\d+)?$/i.test(cell.trim())) return Number(cell)
+  if (column === 'inStock' && /^(true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
+  return cell
+}
+
+async function * decode (path) {
+  let decoder
+  for await (const bytes of createReadStream(path)) {
+    decoder ??= new TextDecoder({ 0xff: 'utf-16le', 0xfe: 'utf-16be' }[bytes[0]], { fatal: true })
+    yield decoder.decode(bytes, { stream: true })
+  }
+  decoder?.decode()
+}
+
+/** Finds the file's encoding, header and separator. Resolves with a reader of its text, and the parser's options. */
+async function inspect (path, logger) {
+  // A first pass checks the encoding.
+  let start
+  try {
+    for await (const text of decode(path)) start ??= text
+  } catch (error) {
+    throw error instanceof TypeError ? new Error('Wrong encoding: save the file as "CSV UTF-8"') : error
+  }
+
+  // The header is the first line that names the required columns. It shows the separator.
+  const lines = (start ?? '').split(/(?<=\n|\r(?!\n))/)
+  const title = lines.splice(0, Math.max(0, lines.findIndex(line => isHeader(line.split(/[,;\t]/)))))
+  for (const line of title) if (/[^\s,;]/.test(line)) logger.warn(`Skipped above the header: ${line.trim()}`)
+
+  // The title need not be valid CSV. Blank lines take its place, so that errors have the file's line numbers.
+  async function * readText () {
+    yield '\n'.repeat(title.length)
+    let toSkip = title.join('').length
+    for await (const chunk of decode(path)) {
+      yield chunk.slice(toSkip)
+      toSkip = Math.max(0, toSkip - chunk.length)
+    }
+  }
+
+  function columns (names) {
+    if (!isHeader(names)) throw new Error(`The file needs a header with the columns ${required.join(', ')}`)
+    for (const [i, name] of names.entries()) if (!fieldOf(name)) logger.warn(`Dropped column ${i + 1}: "${name}"`)
+    return names.map(name => fieldOf(name) ?? name)
+  }
+
+  const options = {
+    delimiter: /[,;\t]/.exec(lines.join('').replace(/"[^"]*"/g, '').trimStart())?.[0] ?? ',',
+    record_delimiter: ['\r\n', '\n', '\r'],
+    columns,
+    group_columns_by_name: true, // A repeated column becomes an array, which the schema refuses.
+    trim: true,
+    skip_empty_lines: true,
+    skip_records_with_empty_values: true,
+    cast
+  }
+  return { readText, options }
+}
