@@ -1,9 +1,12 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
-import type { ScrubHost } from '../node/scrub/host.ts'
+import type { Links } from '../net/links/links.ts'
+import type * as host from '../node/scrub-host.ts'
 import type { Scrubber as Full } from '../node/scrub/scrubber.ts'
 
+export const createScrubber: typeof host.createScrubber = (_node, { links }) => new Scrubber(links)
+
 /** Takes the place of the scrubber: a page checks nothing, and declines the requests of other members. */
-export class Scrubber implements Pick<Full, keyof Full> {
+class Scrubber implements Pick<Full, keyof Full> {
   readonly stats = {
     last: null,
     checkedAt: null,
@@ -18,10 +21,10 @@ export class Scrubber implements Pick<Full, keyof Full> {
 
   readonly onMessage: Full['onMessage']
 
-  constructor (host: ScrubHost) {
+  constructor (links: Links) {
     this.onMessage = (peer, message) => {
-      if (message.type === 'compare') host.send(peer, { type: 'compared', id: message.id, digest: null })
-      if (message.type === 'check') host.send(peer, { type: 'checked', id: message.id, result: null })
+      if (message.type === 'compare') links.sendScrub(peer, { type: 'compared', id: message.id, digest: null })
+      if (message.type === 'check') links.sendScrub(peer, { type: 'checked', id: message.id, result: null })
     }
   }
 

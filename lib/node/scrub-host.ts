@@ -1,7 +1,9 @@
+// In a browser, `lib/browser/scrubber.ts` takes the place of this file.
 import type { ReplicatorError } from '../base/errors.ts'
 import type { Input } from '../core/model/effects.ts'
 import type { Links } from '../net/links/links.ts'
 import type { ScrubHost } from './scrub/host.ts'
+import { Scrubber } from './scrub/scrubber.ts'
 import type { Disk } from './disk.ts'
 import type { IntegrityChecker } from './integrity.ts'
 import type { NodeEvents } from './node-events.ts'
@@ -17,7 +19,11 @@ interface ScrubbedNode {
 type Parts =
   Pick<ScrubHost, 'env' | 'store' | 'room' | 'settings'> & { readonly links: Links, readonly events: NodeEvents }
 
-export function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Parts): ScrubHost {
+export function createScrubber (node: ScrubbedNode, parts: Parts): Pick<Scrubber, keyof Scrubber> {
+  return new Scrubber(scrubHostOf(node, parts))
+}
+
+function scrubHostOf (node: ScrubbedNode, { links, events, ...parts }: Parts): ScrubHost {
   const { info } = node
   const isDamaged = (): boolean => info.core?.isDamaged === true
   return {

@@ -16,6 +16,8 @@ const modules = {
   './lib/function_call.js': '',
   './lib/strategy/fibonacci': '',
   'text-decoder': '',
+  // rpc-stream runs only in its raw mode, which needs no serializer.
+  'stream-serializer': 'module.exports = () => {}',
   // Checks what backoff is given, which is always the same.
   precond: 'exports.checkArgument = exports.checkState = () => {}',
   stream: "module.exports = class Stream extends require('events').EventEmitter {}",
