@@ -1,5 +1,7 @@
 import { readFileSync } from 'node:fs'
+import { dirname } from 'node:path/posix'
 import test from 'tape'
+import { readCatches } from '../sim/mutants/catches.ts'
 import { mutants } from '../sim/mutants/index.ts'
 import { listFiles } from './source.ts'
 
@@ -15,6 +17,16 @@ test('each planted bug still has a place in the source', { timeout }, async (t) 
       if (places !== 1) t.fail(`${name}: ${places} places in ${file} for ${find}`)
     }
   }
+})
+
+test('each folder of lib has a planted bug', { timeout }, async (t) => {
+  const folders = [...new Set(listFiles('lib').map(dirname))]
+  t.same(folders.filter(folder => !mutants.some(({ file }) => file.startsWith(`${folder}/`))), [])
+})
+
+test('each planted bug has a recorded catch', { timeout }, async (t) => {
+  const catches = readCatches()
+  t.same(mutants.map(({ name }) => name).filter(name => !(name in catches)), [], 'npm run mutants -- --save NAME records one')
 })
 
 const stripComments = (text: string) => text.replace(/\/\*[^]*?\*\/|\/\/ .*/g, '')

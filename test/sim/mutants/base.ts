@@ -21,5 +21,12 @@ export const baseMutants: readonly Mutant[] = [
     find: '{ value: DatabaseReplicator.prototype }',
     replace: '{ value: EventualReplicator.prototype }',
     test: 'test/unit/replicator/lifecycle.test.ts'
+  },
+  {
+    name: 'config: a port that is given as text has no upper limit',
+    file: 'lib/config/option-values.ts',
+    find: ' && Number(port) <= 65535',
+    replace: '',
+    test: 'test/unit/replicator/typed-options.test.ts'
   }
 ]
