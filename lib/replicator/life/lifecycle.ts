@@ -163,7 +163,7 @@ export class Lifecycle implements DatabaseEvents {
     if (!run.node.stopping) await this.#host.onStarted()
   }
 
-  /** `db.close()` waits for the opening, which waits for the node's start. So a slow start must be stopped from here. */
+  /** `db.close()` waits for the opening, which waits for the node's start. So a slow start is stopped here. */
   onSlowStart (): void {
     if (this.#isCloseCalled && this.#host.db.status === 'opening') void this.#run.stop('database')
   }
