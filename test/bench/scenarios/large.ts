@@ -85,6 +85,9 @@ async function measureLife (bench: Bench, order: string): Promise<Row[]> {
       await writer.add(plain.call('fill', order === 'random'))
       await writer.add(plain.call('scatter', SCATTERED))
     })
+    // A database whose MANIFEST reaches back to its creation would need no first check.
+    await plain.call('close')
+    await plain.call('open', {})
     await end(plain, 'close')
 
     await step('first start', () => startNode(0, true))
