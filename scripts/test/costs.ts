@@ -371,7 +371,7 @@ export const costs: Readonly<Record<'quick' | 'all', Readonly<Record<string, num
     'sim/read-bursts': 1,
     'sim/readiness': 3,
     'sim/readme': 4,
-    'sim/recorded-seeds': 500,
+    'sim/recorded-seeds': 300,
     'sim/round-trips': 2,
     'sim/scrub': 12,
     'sim/scrub-restarts': 26,

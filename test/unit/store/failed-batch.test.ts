@@ -83,7 +83,10 @@ tape('after a batch that failed, none is tried, until the database is closed and
   const failed = reports.write(store, 'a')
   calls[1]?.fail(full)
   await failed
-  await reports.write(store, 'b')
+  const refused = reports.write(store, 'b')
+  await turn()
+  t.deepEqual(keysOf(calls), ['sound', 'a'], 'the next batch does not reach the storage')
+  await refused
   await reports.write(store, 'c')
   t.deepEqual(reports.all, [`a: ${full.message}`, `b: ${full.message}`, `c: ${full.message}`])
   t.deepEqual(keysOf(calls), ['sound', 'a'])
