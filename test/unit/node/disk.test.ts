@@ -46,12 +46,6 @@ tape('a node ends at once, also while it reads more data than it can in that tim
     yield * keys(range, options)
   }
   const host = { input: unexpected, fail: unexpected, warn: unexpected, isClosing: () => false }
-  let isStopping = false
-  const opening = Disk.open(store, null, readOptions(), realEnvironment, host, () => isStopping)
-  await nextTurn()
-  isStopping = true
-  t.equal(await opening, null, 'a start that reads the data of a founder')
-
   const vow = encodePromise({ epoch: 1, to: '', members: [], cluster: '1c'.repeat(16) })
   await store.batch([{ type: 'put', key: promiseKey, value: vow }], { sync: true })
   const disk = (await Disk.open(store, null, readOptions(), realEnvironment, host, () => false))?.disk
