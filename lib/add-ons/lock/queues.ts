@@ -2,6 +2,8 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { hiddenKey, hiddenRange } from '../../replicator/kernel/hidden.ts'
 import type { OwnSublevel } from '../../base/own-sublevel.ts'
 import { ownSublevel } from '../../base/own-sublevel.ts'
+import { transactedKeysOf } from '../../database/transacted-keys.ts'
+import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Handle, Owner } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 
@@ -72,7 +74,12 @@ export class HiddenLockQueues implements LockQueues {
     return new TextDecoder().decode(last?.subarray(ALL[0].length))
   }
 
-  async has (tx: any, key: string): Promise<boolean> { return await this.last(tx, key, `${key}\0`) !== '' }
+  /** Each fenced write calls this, so a node tries a point read first. A client can only read tickets by range. */
+  async has (tx: any, key: string): Promise<boolean> {
+    const { isClient, db } = this.#handle
+    const [value] = isClient ? [] : await transactedKeysOf(db).values(Transaction.viewOf(tx), [keyOf(key)])
+    return value !== undefined || await this.last(tx, key, `${key}\0`) !== ''
+  }
 
   put (tx: any, key: string): void {
     this.#handle.hidden.writeIn(tx, { type: 'put', key: keyOf(key), value: EMPTY, lasts: 'owned' })
