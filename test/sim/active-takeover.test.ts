@@ -114,6 +114,19 @@ test('the role stays while a single node grows to three', { timeout }, async (t)
   t.ok(await scene.takeoverMs() <= 1500)
 })
 
+test('a standby that queues during the failover takes over in time', { timeout }, async (t) => {
+  // With these seeds, its first RENEW reaches a coordinator that has no lease yet.
+  for (const seed of [2, 4, 8, 12]) {
+    const { holder, others: [standby], call, pass, takeoverMs } = await emptyScene({ seed, leads: true })
+    void call(holder.name, holder.replicator)
+    await pass(1020)
+    holder.kill()
+    void call(standby.name, standby.replicator)
+    const ms = await takeoverMs()
+    t.ok(ms <= 1500, `seed ${seed}: ${ms} ms`)
+  }
+})
+
 test('a standby whose ticket was deleted queues again', { timeout }, async (t) => {
   const { holder, others, terms, pass, until, takeoverMs } = await activeScene()
   others[0].pause()

@@ -7,6 +7,8 @@ import type { View } from '../model/view.ts'
 const RENEWALS_PER_TIMEOUT = 10
 /** Enough to cover all renewals that can still be answered in time. */
 const SENT_RENEWALS_MAX = 32
+/** Locks wait for a session's first answer, and a coordinator without a lease gives none. So ask again this soon. */
+const REPEAT_MS = 200
 
 interface Instant {
   readonly now: number
@@ -24,6 +26,7 @@ export class Ownership {
   #sessionMs = 0
   #origin = 0
   #sent: Instant[] = []
+  #repeatAt = 0
   #answered: Instant | null = null
   #resigns = false
   #coordinator: MemberId | null = null
@@ -85,6 +88,7 @@ export class Ownership {
   onTick (): void {
     // Repeat a resignation at each tick: a caller may be waiting, and the view may have only just opened.
     if (this.#isDue || this.#resigns) this.#sendRenew()
+    else if (this.#answered === null && this.#host.now >= this.#repeatAt) this.#sendRenew(this.#sent.at(-1))
   }
 
   /** Renews on any input, because background tabs tick only once a minute but still receive messages. */
@@ -118,10 +122,11 @@ export class Ownership {
     this.#sendRenew()
   }
 
-  #sendRenew (): void {
+  /** A repeated renewal keeps its time, so that it displaces none whose answer is still on a slow link. */
+  #sendRenew ({ now, wall }: Instant = this.#host): void {
     if (!this.isActive || this.#origin === 0 || this.#coordinator === null) return
     if (!this.#resigns && this.#isStuck()) return
-    const { now, wall } = this.#host
+    this.#repeatAt = this.#host.now + REPEAT_MS
     const sent = Math.floor(now)
     if (this.#sent[this.#sent.length - 1]?.now !== sent) {
       this.#sent = [...this.#sent.slice(1 - SENT_RENEWALS_MAX), { now: sent, wall }]
