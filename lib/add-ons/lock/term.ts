@@ -1,6 +1,6 @@
 import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
-import { onAbort, withSignal } from '../../base/wait.ts'
+import { backgroundTimers, onAbort, withSignal } from '../../base/wait.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
 import { handleOf } from '../handle/index.ts'
 import type { Fence } from './fence.ts'
@@ -19,6 +19,9 @@ export interface Term {
 }
 
 export type ActiveJob<Result> = (signal: AbortSignal, term: Term) => Promise<Result>
+
+/** A function that outlasts its term by this long causes a warning. */
+const OVERDUE_MS = 10_000
 
 interface TermLock {
   readonly name: string
@@ -41,13 +44,19 @@ export async function runTerm<Result> (
     return db.on('opening', () => opened.add(db)).on('closed', () => opened.delete(db))
   }
   let unlisten = (): void => {}
+  let overdue: { cancel (): void } | undefined
   try {
     return await withSignal([fence.ended, stop], async signal => {
       // This listener follows that of `signal`, which so gets the fence's reason.
       unlisten = onAbort(fence.ended, () => {
         // A failed release is retried in the background.
         void Promise.allSettled([lock.release()])
-        logEnd(replicator, lock.name, fence.ended.reason as Error)
+        const { message, cause } = fence.ended.reason as Error
+        warn(replicator, lock.name, cause instanceof Error ? `${message}: ${cause.message}` : message)
+        overdue = backgroundTimers(handleOf(replicator).env).setTimer(() => {
+          warn(replicator, lock.name, `The term ended ${OVERDUE_MS / 1000} s ago, but its function has not returned, ` +
+            'or its databases have not closed. Until then, this process cannot become active again')
+        }, OVERDUE_MS)
       })
       onAbort(lock.signal, () => { fence.end('its lock may be lost') })
       // A node with local reads may not have applied the last writes of the previous term yet.
@@ -58,13 +67,14 @@ export async function runTerm<Result> (
   } finally {
     await Promise.allSettled([...opened].map(db => db.close()))
     unlisten()
+    overdue?.cancel()
     fence.end('its function has ended')
   }
 }
 
-function logEnd (replicator: Lockable, name: string, { message, cause }: Error): void {
+function warn (replicator: Lockable, name: string, message: string): void {
   const handle = handleOf(replicator)
-  const line = `runActive(${JSON.stringify(name)}): ${message}${cause instanceof Error ? `: ${cause.message}` : ''}`
+  const line = `runActive(${JSON.stringify(name)}): ${message}`
   // A node's `warn()` would log each text only once.
   if (handle.isClient) handle.warn(line)
   else requireKernel(replicator).log(line)
