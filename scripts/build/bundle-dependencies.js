@@ -42,6 +42,8 @@ const { metafile } = await build({
   mainFields: ['main'],
   target: 'es2022',
   minifySyntax: true,
+  // Otherwise the path of each CommonJS module stays as a string, which a user's minifier cannot remove.
+  minifyIdentifiers: true,
   metafile: true,
   plugins: [{
     name: 'modules of Node.js',
