@@ -31,8 +31,7 @@ export const archiveMutants: readonly Mutant[] = [
     file: 'lib/add-ons/archive/inventory.ts',
     find: 'await this.#assertReadable(expected.filter(({ name }) => !names.has(name)), end)',
     replace: '',
-    focus: archiving,
-    from: 24
+    test: 'test/unit/add-ons/archive/safe.test.ts'
   },
   {
     name: 'a node that does not write takes the archive for complete',
