@@ -82,7 +82,7 @@ export const transactionMutants: readonly Mutant[] = [
     file: 'lib/replicator/transactions/commit.ts',
     find: 'readsAt(runs.slice(free.length)',
     replace: "readsAt(runs.slice(free.length).filter(({ result }, i) => i === 0 || 'value' in result)",
-    focus: { ...trading, transactions: 8, repeats: 0, thinkMs: 1, faults: {} }
+    test: 'test/sim/thrown-reads.test.ts'
   },
   {
     name: 'a transaction that reads what was read before it was called',
