@@ -12,7 +12,6 @@ import type { ClusterNode } from '../support/cluster/cluster-node.ts'
 import { Load } from '../support/cluster/load.ts'
 import { releasedEntry } from '../support/released.ts'
 import { mixedReleases } from '../support/left-out.ts'
-import { releases } from '../support/releases.ts'
 import { oneSeed } from '../support/seeds.ts'
 import { partOf } from '../support/tier.ts'
 
