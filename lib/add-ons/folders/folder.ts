@@ -32,7 +32,10 @@ export interface Folder {
   listFrom? (first: string): Promise<string[]>
   /** May reject with LEVEL_TOO_LARGE, rather than load a file of more than `bytesMax`. */
   read (name: string, bytesMax?: number): Promise<Uint8Array>
-  /** Resolves when the file is stored. If that is not certain, it is called again with the same name and bytes. */
+  /**
+   * Stores the file atomically, and then resolves. If that is not certain, it is called again with the same name and
+   * bytes. It must never truncate a file that is already complete, since other nodes may have built on that file.
+   */
   create (name: string, bytes: Uint8Array): Promise<void>
   /** A missing file is no error. */
   delete (name: string): Promise<void>

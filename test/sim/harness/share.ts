@@ -54,7 +54,11 @@ export class SharedFolder {
         if (machine === this.refused) throw new Error('access denied')
         // From here on, a killed process leaves a half behind. If whole files were lost, too, nobody could tell which half
         // was never gone on from.
-        if (this.isBad && random.chance(0.2) && !this.#loses) files.set(name, bytes.subarray(0, random.below(bytes.length)))
+        if (this.isBad && random.chance(0.2) && !this.#loses) {
+          const half = bytes.subarray(0, random.below(bytes.length))
+          // A folder must store files atomically. This one keeps only the part of that rule on which a retry depends.
+          if (files.get(name)?.length !== bytes.length) files.set(name, half)
+        }
         await pass()
         files.set(name, bytes)
         await pass()

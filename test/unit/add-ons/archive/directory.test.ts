@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
-import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, open, readdir, rm } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -111,4 +111,21 @@ test('unfinished files are aged by the clock of the file system', { timeout }, a
   t.teardown(() => { Date.now = now })
   await new DirectoryFolder(path).create('a.qlx', new Uint8Array(1))
   t.deepEqual((await readdir(path)).sort(), [running, 'a.qlx'])
+})
+
+test('a repeated upload that fails halfway leaves the stored file whole', { timeout }, async (t) => {
+  const directory = await scratch(t)
+  const [folder, bytes] = [new DirectoryFolder(directory), Buffer.from('the whole file')]
+  await folder.create('a.qla', bytes)
+  const handle = await open(join(directory, 'a.qla'))
+  await handle.close()
+  const stored = (): string => fs.readFileSync(join(directory, 'a.qla'), 'utf8')
+  let halfway = ''
+  t.capture(Object.getPrototypeOf(handle), 'writeFile', async function (this: typeof handle) {
+    await this.write(bytes.subarray(0, 5))
+    halfway = stored()
+    throw new Error('the share is gone')
+  })
+  t.match(await folder.create('a.qla', bytes).then(() => 'stored', String), /the share is gone/)
+  t.deepEqual([halfway, stored()], ['the whole file', 'the whole file'])
 })
