@@ -41,23 +41,30 @@ export const counts: Scenario = {
     { key: 'cpuRatio', title: 'CPU: tree / this', digits: 2, range: true }
   ],
   async measure (bench) {
-    const builds: Build[] = []
-    try {
-      for (const commit of [null, ...bench.lineup.against]) {
-        const library = commit === null ? pathToFileURL(join(scratch, 'build/index.js')).href : await buildCommit(resolveCommit(commit))
-        const config: MeterConfig = { library, folder: join(bench.folder, String(builds.length)), products: productCount }
-        builds.push({ suffix: commit === null ? '' : ` at ${commit}`, meter: await Child.start('lockstep/main', config, steadyFlags) })
-      }
-      return await measureAll(bench, builds)
-    } finally {
-      await Promise.all(builds.map(({ meter }) => meter.kill()))
-    }
+    // Each place gets its own nodes: a client's receipts expire, which makes embedded updates read their TTLs.
+    return [...await measurePlace(bench, 'embedded'), ...await measurePlace(bench, 'client')]
   }
 }
 
-async function measureAll ({ settings, parts, note }: Bench, builds: readonly Build[]): Promise<Row[]> {
+async function measurePlace (bench: Bench, place: MeteredLoad['place']): Promise<Row[]> {
+  const chosen = loads.filter(load => load.place === place && bench.parts.includes(partOf(load)))
+  if (chosen.length === 0) return []
+  const builds: Build[] = []
+  try {
+    for (const commit of [null, ...bench.lineup.against]) {
+      const library = commit === null ? pathToFileURL(join(scratch, 'build/index.js')).href : await buildCommit(resolveCommit(commit))
+      const config: MeterConfig = { library, folder: join(bench.folder, `${place}-${builds.length}`), products: productCount }
+      builds.push({ suffix: commit === null ? '' : ` at ${commit}`, meter: await Child.start('lockstep/main', config, steadyFlags) })
+    }
+    return await measureAll(bench, builds, chosen)
+  } finally {
+    await Promise.all(builds.map(({ meter }) => meter.kill()))
+  }
+}
+
+async function measureAll ({ settings, note }: Bench, builds: readonly Build[], chosen: readonly MeteredLoad[]): Promise<Row[]> {
   const measured: Array<Row & Build & { load: MeteredLoad }> = []
-  for (const load of loads.filter(load => parts.includes(partOf(load)))) {
+  for (const load of chosen) {
     const name = `${load.request}, ${load.place}, c=${load.callers}`
     note(name)
     const series = builds.map(build => ({ ...build, times: [] as number[], bytes: [] as number[] }))
