@@ -47,7 +47,9 @@ try {
   if (!selection.files.every(isInQuickTier)) {
     execFileSync(process.execPath, ['scripts/install.js', 'full'], { stdio: 'inherit' })
   }
-  await runPool(planJobs(selection), availableParallelism(), run).finally(closeCompiler)
+  const jobs = planJobs(selection)
+  const planned = new Set(jobs.flatMap(({ files }) => files))
+  await runPool(jobs, availableParallelism(), run).finally(closeCompiler)
 
   const recordPath = writeRecord({
     tier: selection.tier,
@@ -64,7 +66,7 @@ try {
   console.log(`\nThe time by group (${recordPath} has each file):\n${timeByGroup(times)}`)
   if (leftOut.length > 0) console.log(`\nLeft out: ${leftOut.join(' ')}`)
   const hint = selection.tier === 'quick' ? ' This was the quick tier; `npm test -- --all` runs every file.' : ''
-  console.log(`\nRan ${new Set(times.map(({ file }) => file)).size} of ${selection.files.length} files in ${process.uptime().toFixed(0)} s.${hint}`)
+  console.log(`\nRan ${new Set(times.map(({ file }) => file)).size} of ${planned.size} files in ${process.uptime().toFixed(0)} s.${hint}`)
 } catch (err) {
   if (!(err instanceof UsageError)) throw err
   console.log(err.message)
