@@ -101,6 +101,27 @@ for (const [name, disturb] of Object.entries(harmless)) {
   })
 }
 
+test('a long pause ends a term only with timeouts that have caused a warning', { timeout }, async (t) => {
+  for (const [timeouts, short] of [
+    [{}, ['writeTimeoutMs', 'readTimeoutMs']],
+    [{ writeTimeoutMs: 30_000 }, ['readTimeoutMs']],
+    [{ writeTimeoutMs: 30_000, readTimeoutMs: 30_000 }, []]
+  ] as const) {
+    const { holder, db, signal, warnings, pass } = await activeScene({ replicator: { failureTimeoutMs: 30_000, ...timeouts } })
+    const advice = warnings.filter(line => line.includes('a call that times out')).map(line => line.match(/(write|read)TimeoutMs/g))
+    t.deepEqual(advice, short.length === 0 ? [] : [short, short, short], 'each member names the options to raise')
+    // The write has begun, but is not submitted yet.
+    void errorCode(db.put('k', 'v'))
+    await Promise.resolve()
+    holder.pause()
+    await pass(25_000)
+    holder.resume()
+    await pass(6000)
+    if (short.length === 0) t.notOk(signal.aborted, 'the advice keeps the term')
+    if (short.length === 2) t.ok(signal.aborted, 'the default timeouts end it')
+  }
+})
+
 test('the role stays while a single node grows to three', { timeout }, async (t) => {
   const scene = await activeScene({ names: ['a'], leads: true, replicator: { minConsensus: 0, consistency: 'strong' } })
   const { cluster, holder, db, signal, terms } = scene

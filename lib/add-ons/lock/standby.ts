@@ -43,6 +43,7 @@ export class Standby {
     this.#member = handle.isClient || handle.isObserver ? null : replicator as Lockable & Member
     this.#timers = backgroundTimers(handle.env)
     this.#timeoutPolls = Math.max(TIMEOUT_MIN_MS, this.#kernel?.settings.failureTimeoutMs ?? 0) / POLL_MS
+    if (this.#kernel !== null && this.#member !== null) warnOfShortTimeouts(this.#kernel)
   }
 
   /**
@@ -101,4 +102,13 @@ export class Standby {
     }
     poll()
   }
+}
+
+/** A call that times out ends its term, so raising only `failureTimeoutMs` does not allow a longer pause. */
+function warnOfShortTimeouts (kernel: Kernel): void {
+  const { failureTimeoutMs } = kernel.settings
+  const short = (['writeTimeoutMs', 'readTimeoutMs'] as const).filter(name => kernel.settings[name] < failureTimeoutMs)
+  if (short.length === 0) return
+  kernel.warn('runActive(): a call that times out ends the term, even in a pause shorter than failureTimeoutMs. ' +
+    `Raise ${short.join(' and ')} to at least ${failureTimeoutMs}`)
 }
