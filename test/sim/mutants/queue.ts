@@ -57,6 +57,13 @@ export const queueMutants: readonly Mutant[] = [
   inResults('claims do not see the results', 'worker/claims', 'if (runs.length > 0) draft.forgetWritten()', ''),
   inResults('a job that has left the batch loses its slot', 'worker/claims', ' && hasSlots', ''),
   {
+    name: 'queue: concurrent adds trust remembered tails, and fetch the jobs of other producers',
+    file: 'lib/add-ons/queue/group-sequences.ts',
+    find: 'storage.guesses >= GUESSES_MAX &&',
+    replace: 'storage.guesses >= GUESSES_MAX && !storage.lastTails.has(group) &&',
+    test: 'test/unit/add-ons/queue/group-sequences.test.ts'
+  },
+  {
     ...inQueue('the time when a schedule was stored is taken as exact', 'schedules', 'storedAt - SKEW_MS_MAX', 'storedAt'),
     test: 'test/unit/add-ons/queue/missed-ticks.test.ts'
   },
