@@ -149,13 +149,19 @@ export class WriteSubmitter {
     }
     if (options.sync === true) this.#gate.onSync?.()
     const isPlain = writer.conditional === null && writer.keepTtlAt === null
-    const resolve = isPlain ? null : this.#resolver(writer, body, options)
-    if (step !== null) return addToTransaction(step, body, resolve)
+    const check = isPlain ? null : this.#resolver(writer, body, options)
+    if (step !== null) return addToTransaction(step, body, check)
     const key = idempotencyKeyOf(options)
     assertSize(0, body.length, this.limits)
-    if (resolve === null) return this.#gate.write(body, key, level, owns)
-    const fn = async (view: TransactionView): Promise<void> => { view.write(await resolve(view), 0, false) }
-    return this.#gate.transact(fn, options.idempotencyKey).then(() => {})
+    if (check === null) return this.#gate.write(body, key, level, owns)
+    return new Promise((resolve, reject) => {
+      const fn = async (view: TransactionView): Promise<void> => {
+        view.write(await check(view), 0, false)
+        // Resolving only with the transaction would emit the event after those of later writes in the same commit.
+        view.onSettle(resolve, () => {})
+      }
+      this.#gate.transact(fn, options.idempotencyKey).then(() => { resolve() }, reject)
+    })
   }
 
   /** The function that evaluates the write's conditions; null if the write does not depend on stored data. */

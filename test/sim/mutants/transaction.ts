@@ -8,6 +8,13 @@ const trading: Focus = { ...withinALease, clientsPerNode: 1, operations: 200, ke
 /** Each breaks one of the rules of transactions. */
 export const transactionMutants: readonly Mutant[] = [
   {
+    name: 'transactions: an event overtakes that of a conditional write outside a transaction',
+    file: 'lib/database/submission.ts',
+    find: 'view.onSettle(resolve, () => {})',
+    replace: '',
+    test: 'test/unit/replicator/transactions/event-order.test.ts'
+  },
+  {
     name: 'transactions: an event overtakes that of a delayed write',
     file: 'lib/database/submission.ts',
     find: 'view.hasDelayedWrite = true',

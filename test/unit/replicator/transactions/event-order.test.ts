@@ -41,3 +41,21 @@ test('transactions that share a commit emit their events in order', { timeout: 1
   }
   t.deepEqual(emitted, Array.from({ length: 3 * 64 }, (_, i) => i + 1))
 })
+
+test('writes that read outside a transaction emit their events in commit order', { timeout: 120_000 }, async t => {
+  const db = new MemoryLevel()
+  const node = Replicator(db, { name: 'a', peers: [], minConsensus: 0, consistency: 'strong', writeTimeoutMs: 60_000 })
+  defer(t, () => db.close())
+  await db.put('key', '0')
+  let emitted = ''
+  db.on('write', ([{ value }]: any) => { emitted = value })
+  const wrong: string[] = []
+  // For each of four concurrent calls, one bit decides whether it is a put or a transaction.
+  for (let bits = 0; bits < 16; bits++) {
+    await Promise.all([0, 1, 2, 3].map(i =>
+      bits & (1 << i) ? db.put('key', String(1000 * bits + 100 * i), { keepTtl: true } as object) : node.increment('key')))
+    const stored = await db.get('key')
+    if (emitted !== stored) wrong.push(`${bits}: ${emitted}, but ${stored} is stored`)
+  }
+  t.deepEqual(wrong, [])
+})
