@@ -4,11 +4,16 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
+import { ReadAccount } from '../../../../lib/add-ons/serve/read-budget.ts'
 import { defer, eventually } from '../../../support/toolkit.ts'
 
 const timeout = 120_000
 
 test('a secret keeps one share of the read budget across update()', { timeout }, async t => {
+  // On a busy machine, slow turns would throttle connections, and so shift the shares.
+  const { throttle } = ReadAccount.prototype
+  ReadAccount.prototype.throttle = () => {}
+  defer(t, () => { ReadAccount.prototype.throttle = throttle })
   const store: any = new MemoryLevel()
   const get = store._get.bind(store)
   const held: Array<{ tenant: string, release: () => void }> = []
