@@ -57,7 +57,7 @@ function hoursOf (ms: number | null | undefined): number | null {
 }
 
 /** Returns a function that runs one step on this database. */
-function runnerOn (db: any, r: any, isWatched: boolean): (step: string) => Promise<unknown> {
+async function runnerOn (db: any, r: any, isWatched: boolean): Promise<(step: string) => Promise<unknown>> {
   const sub = db.sublevel('sub', { valueEncoding: 'json' })
   const held: Record<string, any> = {}
   const events: unknown[] = []
@@ -105,6 +105,8 @@ function runnerOn (db: any, r: any, isWatched: boolean): (step: string) => Promi
       return seen
     }
   }
+  // On any database, a chained batch() throws until its sublevel has opened.
+  await Promise.all([sub, scope.nested, scope.binary].map(level => level.open({ passive: true })))
   return async step => {
     // eslint-disable-next-line no-new-func
     const result = await attempt(() => new Function(...Object.keys(scope), `return ${step}`)(...Object.values(scope)))
@@ -132,7 +134,7 @@ async function compare (seed: number, directory: string, codes: Set<string>): Pr
   const client = connect(options, { env: slowEnvironment })
   try {
     await Promise.all([node.ready(), server.ready()])
-    const [onNode, onClient] = [runnerOn(node.db, node, isWatched), runnerOn(client, client, isWatched)]
+    const [onNode, onClient] = [await runnerOn(node.db, node, isWatched), await runnerOn(client, client, isWatched)]
     const programs = new Programs(random)
     const keysOfTransactions = new Set<string | undefined>()
     for (let i = 0; i < STEPS; i++) {
