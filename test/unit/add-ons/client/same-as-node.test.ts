@@ -144,7 +144,7 @@ async function compare (seed: number, directory: string, codes: Set<string>): Pr
       const [expected, actual] = [await onNode(step), await onClient(step)]
       codes.add((expected as { error?: string }).error ?? 'none')
       // Row "a plain write with the idempotencyKey of a transaction". If the node has applied it, later reads differ.
-      const isTransaction = /^r\.(transaction|increment)/.test(step)
+      const isTransaction = /^r\.(transaction|increment)|(ifAbsent|keepTtl): (true|1)|ifValue: (?!undefined)/.test(step)
       if (!isTransaction && keysOfTransactions.has(key) && 'value' in (expected as object) && (actual as any).error === 'LEVEL_KEY_REUSED') continue
       if (key !== undefined && isTransaction && 'value' in (expected as object)) keysOfTransactions.add(key)
       if (isDeepStrictEqual(actual, expected)) continue
