@@ -85,7 +85,10 @@ export class RangeReads {
     this.#toData = options.toData
   }
 
-  /** Creates an iterator of the root database: the store's own, unless it must wait for or merge pending writes. */
+  /**
+   * Creates an iterator of the root database: the store's own, unless it must wait for or merge pending writes, or
+   * yield empty entries.
+   */
   iterateRoot (
     view: KeyScope, kind: IteratorKind, original: PrivateLevel[IteratorKind], options: PrivateRangeOptions
   ): PrivateIterator {
@@ -94,7 +97,7 @@ export class RangeReads {
     if (merged !== null) return merged
     const wait = this.#wait(view, options)
 
-    if (wait === null) {
+    if (wait === null && !wantsEmptyEntries(kind, options)) {
       // The default `_keys` and `_values` call `_iterator`, and so re-enter this method.
       if (!this.#native[kind]) return original.call(view.db, options)
       const { lte, lt, reverse } = options
@@ -311,7 +314,8 @@ export class RangeReads {
     const inner = withRange(options, rootRange(this.#rootPrefix, range))
     const native = this.#native[kind]
     const how: IteratorKind = native ? kind : '_iterator'
-    const what = native || kind === '_iterator' ? null : { keys: kind === '_keys', values: kind === '_values' }
+    const derived = native || kind === '_iterator' ? null : { keys: kind === '_keys', values: kind === '_values' }
+    const what = wantsEmptyEntries(kind, options) ? { keys: true } : derived
 
     const gated: GatedOptions = {
       // To throw here would keep abstract-level from running the other calls that it has deferred.
@@ -358,6 +362,14 @@ export class RangeReads {
     }
     return this.#last
   }
+}
+
+/**
+ * Whether an iterator asks for neither keys nor values. classic-level 3.0 then yields nothing, so the store is asked
+ * for keys, which the outer iterator drops.
+ */
+function wantsEmptyEntries (kind: IteratorKind, options: PrivateRangeOptions): boolean {
+  return kind === '_iterator' && options.keys === false && options.values === false
 }
 
 /** Returns a converter from the inner iterator's items to those of `kind`; null if none is needed. */

@@ -86,8 +86,7 @@ export class Programs {
   }
 
   #iterator (on: string, more: Options): string {
-    // Row "an iterator with `keys: false` and `values: false`": it gets at most one of them.
-    const options = { ...this.#range(), ...this.#encodings(), [this.#pick('keys', 'values')]: [0.1, () => 'false'] } satisfies Options
+    const options = { ...this.#range(), ...this.#encodings(), keys: [0.05, () => 'false'], values: [0.05, () => 'false'] } satisfies Options
     return `${on}.${this.#pick('iterator', 'iterator', 'keys', 'values')}(${this.#options({ ...options, ...more })})`
   }
 
