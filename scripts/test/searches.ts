@@ -153,6 +153,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/check/random-histories': ['random histories: what an atomic store did'],
   'unit/core/hash-table': ALL,
   'unit/database/differential': ['random calls give the same results on a'],
+  'unit/database/empty-entries': ALL,
   'unit/database/key-index': ['short reads of a transaction see its snapshot', 'an index has the keys of the store, however its'],
   'unit/net/links/flow': ['flow control: all data arrive, once and in'],
   'unit/node/expiry-sweeper': ['a key expires also if a slow disk stores it'],
