@@ -106,8 +106,9 @@ test('docs/eventual.md: a page writes offline, is reloaded, and converges; a sec
   })
   let areTabsClosing = false
   r.on('error', (error) => {
-    // Firefox aborts the reads of a tab that it closes, which may still tell the server so.
-    if (!areTabsClosing || !error.message.includes('cannot send here (LEVEL_STORE_FAILED)')) t.fail(error.stack)
+    // Firefox aborts or refuses the reads of a tab that it closes, which may still tell the server so.
+    const isFailedRead = /cannot send here( \(LEVEL_STORE_FAILED\)|: .* on a closed database)/.test(error.message)
+    if (!areTabsClosing || !isFailedRead) t.fail(error.stack)
   })
   const entries = await inTab(page, async ({ db, exchange }) => {
     // IndexedDB has no snapshots, so these race with the export.
