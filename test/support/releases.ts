@@ -27,7 +27,8 @@ export const releases: readonly Release[] = [
   { name: '1.0.0-rc.1', commit: 'aba77218b67ddc26eddbbb05ba5b91563d257f8c', version: '1.0.0-rc.1', level: 4 },
   { name: '1.0.0-rc.2', commit: 'cc90761e4e92297024c735ec7ed33e20f5477046', version: '1.0.0-rc.2', level: 4 },
   { name: '1.0.0-rc.3', commit: '0c45b1a38bec767b12426c8b80c6b0730e95d59c', version: '1.0.0-rc.3', level: 4 },
-  { name: '1.0.0', commit: 'b73cda44ddae354029b7339765df5fd1fe96ad62', version: '1.0.0', level: 4 }
+  { name: '1.0.0', commit: 'b73cda44ddae354029b7339765df5fd1fe96ad62', version: '1.0.0', level: 4 },
+  { name: '1.1.0', commit: 'ce3c6396423598842ab17e749f7ae0b4c7b37829', version: '1.1.0', level: 4 }
 ]
 
 export function releaseNamed (name: string): Release {
