@@ -7,7 +7,7 @@ import type { RawStore } from './raw-store.ts'
 import type { KeyScope } from './ranges.ts'
 import type { WriteSubmitter } from './submission.ts'
 import { concat, toBytes } from './formats.ts'
-import { canonicalRange, clamp, isReservedAt, rootRange, stripPrefix, withRange } from './ranges.ts'
+import { canonicalRange, clamp, fillUnsetBounds, isReservedAt, rootRange, stripPrefix, withRange } from './ranges.ts'
 import { rangeFilter, RESERVED } from '../store/keys.ts'
 import { MergedIterator } from './merged-iterator.ts'
 import type { MergedOptions } from './merged-iterator.ts'
@@ -121,6 +121,8 @@ export class RangeReads {
     for (const option of writeOptionsWhere(({ clear }) => clear === 'warn')) {
       if (isSet(options, option)) this.#gate.onUnknownOption(option)
     }
+    // A sublevel of abstract-level ignores such bounds.
+    if (view.db.parent == null) fillUnsetBounds(options)
     const step = stepOf(options)
     if ((options as { sync?: unknown }).sync === true) this.#gate.onSync?.()
     if (step !== null) return await this.#clearInTransaction(step, view, options)

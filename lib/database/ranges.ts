@@ -43,6 +43,16 @@ export function clamp (options: PrivateRangeOptions): boolean {
   return true
 }
 
+/**
+ * Replaces bounds of `clear()` that were encoded as `undefined` by the empty key, as classic-level does. So such an
+ * upper bound deletes nothing. `gte` stays unset, since it would override `gt` and widen the range.
+ */
+export function fillUnsetBounds (options: Record<string, any>): void {
+  if ('gt' in options) options['gt'] ??= ''
+  const upper = 'lte' in options ? 'lte' : 'lt'
+  if (upper in options && options[upper] == null) Object.assign(options, { lt: '', lte: undefined })
+}
+
 /** The range in the key space of the wrapped database. The reserved space is never part of it. */
 export function canonicalRange (view: KeyScope, options: PrivateRangeOptions): ByteRange {
   const { prefix } = view

@@ -316,6 +316,7 @@ unit/check/random-histories
 unit/concurrent/search lib/add-ons/client lib/add-ons/serve lib/add-ons/table lib/database lib/replicator/transactions
 unit/database/differential
 unit/database/key-index
+unit/database/unencoded-bounds lib/add-ons/lock
 unit/examples examples
 unit/install
 unit/net/exit
