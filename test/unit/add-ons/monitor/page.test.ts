@@ -65,3 +65,14 @@ test('the title of a page in the background says how the cluster is', { timeout 
   t.equal(await pass(60_000), '■ No answer from db1:9000')
   t.equal(lost.hidden, false)
 })
+
+test('a name cannot reverse the text of the page', { timeout }, async (t) => {
+  const status = await describe(t)
+  for (const code of ['061c', '200e', '200f', '202a', '202b', '202c', '202d', '202e', '2066', '2067', '2068', '2069']) {
+    const control = String.fromCharCode(parseInt(code, 16))
+    const name = `db${control}1`
+    const markup = page({ ...status, name, nodes: status.nodes.map(node => ({ ...node, name })), events: [{ at: 0, text: `${name} left` }] })
+    t.deepEqual([markup.includes(control), markup.includes(`db\\u${code}1 left`)], [false, true], code)
+  }
+  t.ok(page({ ...status, name: 'می\u200cرود' }).includes('می\u200cرود'), 'other scripts, and their joiners, stay as they are')
+})
