@@ -12,3 +12,9 @@ export function parseMark (key: string): { unmarked: string, isActive: boolean, 
   const mark = /\+([\da-f]{32})?$/.exec(key)
   return { unmarked: key.slice(0, mark?.index), isActive: mark !== null, memberId: mark?.[1] }
 }
+
+/** Returns the encoded name of a ticket's lock. That ends at the last slash, since a sublevel's name may have some. */
+export function lockNameOf (key: string): string {
+  const end = key.lastIndexOf('/')
+  return end === -1 ? key : key.slice(0, end)
+}

@@ -2,10 +2,12 @@ import { once } from 'node:events'
 import { mock } from 'node:test'
 import test from 'tape'
 import type { Test } from 'tape'
+import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { acquire, runActive } from '../../../../lib/add-ons/lock/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
+import { serve as serveClients } from '../../../../lib/add-ons/serve/index.ts'
 import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
-import { deskOf, serve, startNode, TOKEN } from '../../../support/admin.ts'
+import { deskOf, serve, startNode, TOKEN, valuesOf } from '../../../support/admin.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { cluster as threeNodes, defer, eventually } from '../../../support/toolkit.ts'
 
@@ -43,6 +45,23 @@ test('the status page shows the active processes, and no name of a lock or clien
   t.match((await (await deskOf(t)).run(`locks ${node}`)).stdout, /^client \(pid \d+ on [^+]+\) +0 +private-broker-2$/m)
   first.stop()
   await shows(`Active processes ${b.stats().name} active no standby`)
+})
+
+test('the locks of sublevels whose names have a slash are listed apart', { timeout }, async (t) => {
+  const { a, board } = await threeNodes(t, { secret: 'the secret of the members' })
+  const clients = ['apps/blog', 'apps/shop', 'apps/shop/eu'].map(sublevel => ({ sublevel, secret: `the secret of ${sublevel}` }))
+  serveClients(a.replicator, { clients })
+  const node = await serve(t, monitor(a.replicator, { adminToken: TOKEN }))
+  for (const { secret } of clients) {
+    const db = connect({ peers: [`127.0.0.1:${a.port}`], secret, transport: board.transport(0) })
+    defer(t, () => db.close())
+    await acquire(db, 'mail/out')
+    await compete(t, db, 'broker').active
+  }
+  const listed = valuesOf(await (await deskOf(t)).run(`locks ${node} --json`))
+  t.deepEqual(listed.map(({ name, waiting }) => [name, waiting]),
+    clients.flatMap(({ sublevel }) => [[`!${sublevel}!broker`, 0], [`!${sublevel}!mail/out`, 0]]))
+  t.deepEqual((await textAt(node)).match(/\S+ standbys?/g), Array(3).fill('no standby'))
 })
 
 test('the status page says when its list of locks is incomplete', { timeout }, async (t) => {
