@@ -13,19 +13,16 @@ import levelPersistence from 'aedes-persistence-level'
  * @returns {Promise<void>}
  */
 export async function serveMqtt (signal, term, address) {
-  const persistence = levelPersistence(term.open())
+  const db = term.open()
+  const id = await nextBrokerId(db)
+  const persistence = levelPersistence(db)
   // Calls reject once the term is over, which must not end the process.
   const throwIfActive = error => { if (!signal.aborted) throw error }
   // Aedes does not handle a rejection of this call while a client connects.
   const delWill = persistence.delWill.bind(persistence)
   persistence.delWill = client => delWill(client).catch(throwIfActive)
 
-  const broker = await Aedes.createBroker({
-    // Queued messages are sorted by the broker's id, which is random by default.
-    id: `term-${String(term.token).padStart(16, '0')}`,
-    persistence,
-    published: recordAfterPublishing(persistence)
-  })
+  const broker = await Aedes.createBroker({ id, persistence, published: recordAfterPublishing(persistence) })
   broker.on('error', throwIfActive)
 
   const sockets = new Set()
@@ -41,6 +38,19 @@ export async function serveMqtt (signal, term, address) {
     for (const socket of sockets) socket.destroy()
     await new Promise(resolve => broker.close(resolve))
   }
+}
+
+/**
+ * Queued messages are stored and sorted by the broker's id, which is random by default. The last id is stored beside
+ * them, so ids also rise after a restore, unlike `term.token`. The clock covers data that lack the last id.
+ *
+ * @param {import('abstract-level').AbstractLevel<any, string, string>} db
+ * @returns {Promise<string>}
+ */
+async function nextBrokerId (db) {
+  const number = Math.max(Number(await db.get('broker-id') ?? 0) + 1, Date.now())
+  await db.put('broker-id', String(number))
+  return `term-${String(number).padStart(16, '0')}`
 }
 
 /**

@@ -30,3 +30,17 @@ export function pouchOf (term, rootName) {
   // PouchDB's migration looks for files of early versions in the working directory.
   return PouchDB.defaults({ db, migrate: false })
 }
+
+/**
+ * Ends the process if the term has failed, because an interrupted update blocks PouchDB's global queue for that view.
+ * A read rejects after a failed term, but not during a graceful shutdown.
+ *
+ * @param {import('quorum-level/lock').Term} term
+ * @returns {Promise<void>}
+ */
+export async function exitIfFailed (term) {
+  await term.open().get('any').catch(error => {
+    console.error(`Exiting, so that PouchDB starts afresh: ${error.message}`)
+    process.exit(1)
+  })
+}

@@ -65,6 +65,7 @@ cluster/service examples/service
 cluster/small-heap lib/database lib/replicator/transactions
 cluster/stale-reads lib/core
 cluster/standby-example lib/add-ons/lock examples/standby scripts/standby.ts
+cluster/standby-hosts lib/add-ons/monitor examples/standby docs/existing-programs.md
 cluster/tls lib/net
 cluster/tour examples/cluster docs/command.md
 cluster/typescript index.ts README.md docs/install.md docs/guarantees.md

@@ -1,4 +1,4 @@
-/** Real libraries, set up as docs/existing-programs.md says, keep each acknowledged write. */
+/** Real libraries, set up on three hosts as docs/existing-programs.md says, keep each acknowledged write. */
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
@@ -66,6 +66,11 @@ test("y-leveldb, in the guide's server", { timeout }, async t => {
     Y.applyUpdate(document, await eventually(() => request(deployment)))
     assertAll(t, ids, id => document.getMap().get(id) === `text of ${id}`, `in the ${read} read`)
   }
+
+  const after = new LeveldbPersistence(await deployment.goBack())
+  const document = await after.getYDoc('/notes')
+  await after.destroy()
+  assertAll(t, ids, id => document.getMap().get(id) === `text of ${id}`, 'in the plain directory')
 })
 
 test("Aedes with QoS 2, in the example's broker", { timeout }, async t => {
@@ -73,7 +78,7 @@ test("Aedes with QoS 2, in the example's broker", { timeout }, async t => {
     import { runActive } from 'quorum-level/lock'
     import { serveMqtt } from './broker.js'
     import { replicator } from './node.mjs'
-    await runActive(replicator, 'broker', (signal, term) => serveMqtt(signal, term, (8080)), { onClose: 'resolve' })
+    await runActive(replicator, 'broker', (signal, term) => serveMqtt(signal, term, { port: 8080 }), { onClose: 'resolve' })
   `)
   function connect (clientId: string, port: number, keepalive = 60): any {
     const client = library('mqtt').connect({ host, port, clientId, clean: false, keepalive, connectTimeout: 3000, reconnectPeriod: 100 })
@@ -82,32 +87,51 @@ test("Aedes with QoS 2, in the example's broker", { timeout }, async t => {
     return client.on('error', () => {})
   }
 
-  const db = new (library('classic-level').ClassicLevel)(deployment.directory)
-  const before = await library('aedes').Aedes.createBroker({ persistence: library('aedes-persistence-level')(db) })
-  const server = createServer(before.handle).listen(0, host)
-  await once(server, 'listening')
-  const [subscriber, publisher] = ['subscriber', 'publisher'].map(id => connect(id, (server.address() as AddressInfo).port))
-  await subscriber.subscribeAsync('readings', { qos: 2 })
-  await subscriber.endAsync()
-  await publisher.publishAsync('readings', 'old', { qos: 2 })
-  await publisher.endAsync()
-  await new Promise(resolve => before.close(resolve))
-  server.close()
-  await db.close()
+  async function withPlainBroker (directory: string, use: (port: number) => Promise<void>): Promise<void> {
+    const db = new (library('classic-level').ClassicLevel)(directory)
+    const broker = await library('aedes').Aedes.createBroker({ persistence: library('aedes-persistence-level')(db) })
+    const server = createServer(broker.handle).listen(0, host)
+    await once(server, 'listening')
+    await use((server.address() as AddressInfo).port).finally(async () => {
+      await new Promise(resolve => broker.close(resolve))
+      server.close()
+      await db.close()
+    })
+  }
+
+  async function receiveAll (clientId: string, port: number): Promise<Set<string>> {
+    const received = new Set<string>()
+    connect(clientId, port).on('message', (_: string, payload: Buffer) => received.add(String(payload)))
+    while (!received.has('last')) {
+      const { size } = received
+      await eventually(() => received.size > size)
+    }
+    return received
+  }
+
+  await withPlainBroker(deployment.directory, async port => {
+    for (const subscriber of ['subscriber', 'late-subscriber'].map(id => connect(id, port))) {
+      await subscriber.subscribeAsync('readings', { qos: 2 })
+      await subscriber.endAsync()
+    }
+    const publisher = connect('publisher', port)
+    await publisher.publishAsync('readings', 'old', { qos: 2 })
+    await publisher.endAsync()
+  })
 
   const publishers = WRITERS.map(writer => connect(`publisher-${writer}`, deployment.port, 3))
   const ids = await underLoad(deployment, (id, writer) => publishers[writer].publishAsync('readings', id, { qos: 2 }).then(() => true))
   await publishers[0].publishAsync('readings', 'last', { qos: 2 })
 
-  const received = new Set<string>()
-  connect('subscriber', deployment.port).on('message', (_: string, payload: Buffer) => received.add(String(payload)))
-  while (!received.has('last')) {
-    const { size } = received
-    await eventually(() => received.size > size)
-  }
+  const received = await receiveAll('subscriber', deployment.port)
   assertAll(t, ids, id => received.has(id), 'delivered')
   const byWriter = (all: string[]): string[][] => WRITERS.map(writer => all.filter(id => id.startsWith(`${writer}-`)))
   t.ok(isDeepStrictEqual(byWriter([...received]), byWriter(ids)), "each publisher's messages arrive in order")
+
+  await withPlainBroker(await deployment.goBack(), async port => {
+    const late = await receiveAll('late-subscriber', port)
+    assertAll(t, ids, id => late.has(id), 'delivered from the plain directory')
+  })
 })
 
 test("PouchDB, on the example's adapter", { timeout }, async t => {
@@ -133,7 +157,7 @@ test("PouchDB, on the example's adapter", { timeout }, async t => {
       server.close()
       server.closeAllConnections()
     }
-  `)
+  `, { exitsAfterFailedTerm: true })
   const dataOf = (id: string): string => Buffer.from([0, 255, 254, ...Buffer.from(id)]).toString('base64')
   const documentOf = (id: string): object =>
     ({ _id: id, text: `text of ${id}`, _attachments: { file: { content_type: 'application/octet-stream', data: dataOf(id) } } })
@@ -149,4 +173,9 @@ test("PouchDB, on the example's adapter", { timeout }, async t => {
   assertAll(t, ids, id => documents.get(id)?.doc._attachments.file.data === dataOf(id), 'in the attachments')
   assertAll(t, ids, id => changes.has(id), 'in the changes')
   assertAll(t, ids, id => view.get(id)?.key === `text of ${id}`, 'in the view')
+
+  const after = new (library('pouchdb'))(await deployment.goBack())
+  const plain = new Set((await after.query('byText')).rows.map(({ key }: { key: string }) => key))
+  await after.close()
+  assertAll(t, ids, id => plain.has(`text of ${id}`), 'in a view of the plain directory')
 })

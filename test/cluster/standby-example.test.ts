@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { mock } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { ClassicLevel } from 'classic-level'
@@ -35,8 +36,9 @@ test('the broker delivers a QoS 2 message, whichever of its writes ends the term
       if (`${type} ${key}`.startsWith(fatal)) first.abort()
       first.signal.throwIfAborted()
     })
-    const serving = serveMqtt(first.signal, { token: 1, open: () => failing }, address)
-      .then(() => serveMqtt(second.signal, { token: 2, open: () => db.sublevel('broker') }, address))
+    // The token falls, as it can after a restore.
+    const serving = serveMqtt(first.signal, { token: 2, open: () => failing }, address)
+      .then(() => serveMqtt(second.signal, { token: 1, open: () => db.sublevel('broker') }, address))
     defer(t, () => { first.abort(); second.abort(); return serving })
     function connect (clientId: string): any {
       const client = library('mqtt').connect({ ...address, clientId, clean: false, reconnectPeriod: 20 })
@@ -55,6 +57,36 @@ test('the broker delivers a QoS 2 message, whichever of its writes ends the term
     await eventually(() => received.has('last'))
     t.same([first.signal.aborted, ...received], [true, 'interrupted', 'last'], fatal)
   }
+})
+
+test('the broker keeps its queue in order after a restore lowers the token, and with a clock that is behind', { timeout }, async t => {
+  const { serveMqtt } = await example('broker.js')
+  const [db, address] = [new MemoryLevel(), { host: '127.0.0.1', port: (await freePorts(1))[0] }]
+  const received: string[] = []
+  const steps: Array<[token: number, clientId: string, use: (client: any) => Promise<unknown>]> = [
+    [8, 'subscriber', client => client.subscribeAsync('readings', { qos: 2 })],
+    [9, 'publisher', client => client.publishAsync('readings', 'first', { qos: 2 })],
+    [9, 'publisher', client => client.publishAsync('readings', 'second', { qos: 2 })],
+    [3, 'publisher', client => client.publishAsync('readings', 'last', { qos: 2 })],
+    [4, 'subscriber', () => eventually(() => received.length === 3)]
+  ]
+  for (const [i, [token, clientId, use]] of steps.entries()) {
+    const stop = new AbortController()
+    const now = Date.now
+    const clock = mock.method(Date, 'now', () => now() - i * 3_600_000)
+    const serving = serveMqtt(stop.signal, { token, open: () => db }, address)
+    // The client reconnects until the broker listens.
+    const client = library('mqtt').connect({ ...address, clientId, clean: false, reconnectPeriod: 20 }).on('error', () => {})
+    client.on('message', (_: string, payload: Buffer) => received.push(String(payload)))
+    await new Promise(resolve => client.once('connect', resolve))
+    clock.mock.restore()
+    await use(client).finally(async () => {
+      await client.endAsync()
+      stop.abort()
+      await serving
+    })
+  }
+  t.same(received, ['first', 'second', 'last'])
 })
 
 test('levelup gives the same results on the adapter as level 6 gave on that directory', { timeout }, async t => {

@@ -21,7 +21,7 @@ export function standbyProject (morePackages: readonly string[] = []): string {
   const project = join(parent, 'project')
   cpSync('examples/standby', project, { recursive: true })
   const sources = entryPoints('.')
-  const files = ['', '/lock', '/monitor'].map(name => sources.get(`quorum-level${name}`) as string)
+  const files = ['', '/archive', '/lock', '/monitor'].map(name => sources.get(`quorum-level${name}`) as string)
   const compiled = bundle(Object.fromEntries(files.map(file => [file.replace(/\.ts$/, ''), file])))
   cpSync(compiled, join(project, 'node_modules/quorum-level/dist'), { recursive: true })
   copyFileSync('package.json', join(project, 'node_modules/quorum-level/package.json'))
