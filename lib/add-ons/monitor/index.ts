@@ -10,7 +10,7 @@ import type { ReplicaDigest } from '../../store/survey.ts'
 import { mergedWritesOf } from '../serve/stats.ts'
 import type { DataToken, DataTokens } from '../http-api/data-tokens.ts'
 import { adminOf } from '../http-api/index.ts'
-import { ActiveLockReader } from './active-locks.ts'
+import { activeLocksOf, activeProcessesOf } from './active-locks.ts'
 import { contentType, exposition } from './exposition.ts'
 import { History } from './history.ts'
 import { OtherMonitors, readOthers } from './others.ts'
@@ -25,6 +25,7 @@ import { describeSelf, statsOf } from './self.ts'
 
 export { monitorServer } from './server.ts'
 export type { Absence } from './absence.ts'
+export type { ActiveLock } from './active-locks.ts'
 export type { DataToken } from '../http-api/data-tokens.ts'
 export type { OwnTls } from './certificates.ts'
 export type { ExchangeReport } from './exchange-report.ts'
@@ -135,15 +136,15 @@ export function monitor (
   const others = new OtherMonitors(urls, kernelOf(replicator)?.settings)
   const status = async (): Promise<Status> => {
     const asked = others.ask(statsOf(replicator), found?.others?.() ?? [])
-    const [own, answers, queues] =
-      await Promise.all([describeSelf(replicator, history, archive), asked, queuesOf(replicator)])
-    return report(replicator, own, history, answers, queues)
+    const [own, answers, queues, activeProcesses] = await Promise.all([
+      describeSelf(replicator, history, archive), asked, queuesOf(replicator), activeProcessesOf(replicator)
+    ])
+    return { ...report(replicator, own, history, answers, queues), activeProcesses }
   }
-  const activeLocks = new ActiveLockReader(replicator)
   let digest: Promise<ReplicaDigest> | null = null
   const replies = new Map<string, (query: URLSearchParams) => Reply | Promise<Reply>>(Object.entries({
     '/': async () => {
-      const [cluster, active] = await Promise.all([status(), activeLocks.read()])
+      const [cluster, active] = await Promise.all([status(), activeLocksOf(replicator)])
       return { type: 'text/html; charset=utf-8', body: page(cluster, admin !== null, active) }
     },
     '/status.json': async () => json(await status()),

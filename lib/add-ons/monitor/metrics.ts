@@ -7,6 +7,7 @@ import type { ExchangeStats } from '../../replicator/exchange-stats.ts'
 import type { PeerStats, ReplicatorStats } from '../../replicator/stats.ts'
 import type { ClientStats } from '../serve/stats.ts'
 import { clientStatsOf } from '../serve/stats.ts'
+import { activeProcessesOf } from './active-locks.ts'
 import type { Disk } from './disk.ts'
 import { diskOf } from './disk.ts'
 import { lastContactOf } from './exchanges.ts'
@@ -33,6 +34,8 @@ export interface Reading {
   readonly clients: ClientStats | null
   readonly disk: Disk
   readonly queues: readonly QueueReport[]
+  /** The number of active processes; null if this node cannot tell. */
+  readonly active: number | null
   readonly database: string
 }
 
@@ -56,9 +59,10 @@ type Value = readonly [labels: Labels, value: number]
 type Values = number | readonly Value[]
 
 export async function read ({ replicator, archive, database }: Source): Promise<Reading> {
-  const [disk, { queues }] = await Promise.all([diskOf(replicator.db), queuesOf(replicator)])
-  const clients = clientStatsOf(replicator)
-  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, clients, disk, queues, database }
+  const [disk, { queues }, processes] =
+    await Promise.all([diskOf(replicator.db), queuesOf(replicator), activeProcessesOf(replicator)])
+  const [clients, active] = [clientStatsOf(replicator), processes?.length ?? null]
+  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, clients, disk, queues, active, database }
 }
 
 export function metricsOf ({ archive }: Source): Metric[] {
@@ -372,6 +376,9 @@ ofClients('counter', 'client_refusals_total', 'Total refused client connections 
 ofQueues('queue_jobs', 'Number of jobs in the queue, by state; an estimate above 10,000.', queue =>
   (['waiting', 'running', 'dead'] as const).map(state => [{ state }, queue[state]]))
 ofQueues('queue_oldest_due_seconds', 'Wait time of the oldest due job.', queue => queue.oldestDueMs / 1000)
+
+define('gauge', 'active_processes', 'Active processes of runActive() in the cluster; absent if the node cannot tell.',
+  ({ active }) => toSamples(active ?? []))
 
 ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
 ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)

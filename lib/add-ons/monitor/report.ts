@@ -2,6 +2,7 @@ import type { PeerStats, ReplicatorStats } from '../../replicator/stats.ts'
 import { NOT_PRUNED } from '../handle/not-pruned.ts'
 import type { Absence } from './absence.ts'
 import { absenceOf, missingMembers } from './absence.ts'
+import type { ActiveLock } from './active-locks.ts'
 import { remarksOnTls } from './certificates.ts'
 import { remarksOnDamage } from './damage.ts'
 import type { ExchangeReport } from './exchange-report.ts'
@@ -71,6 +72,8 @@ export interface Status {
   exchanges: ExchangeReport[]
   /** Missing if there are no queues, or this node cannot count their jobs now. */
   queues?: readonly QueueReport[]
+  /** One for each lock of `runActive()` that is held; null if this node cannot tell. Versions before 1.2.0 omit it. */
+  activeProcesses?: readonly ActiveLock[] | null
   /** Observers that are connected with this node. */
   observers: string[]
   /** The connected observers, by descending lag. Versions before 0.5.0 omit it. */

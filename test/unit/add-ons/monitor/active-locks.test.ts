@@ -1,9 +1,11 @@
 import { once } from 'node:events'
 import { mock } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import type { Test } from 'tape'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { acquire, runActive } from '../../../../lib/add-ons/lock/index.ts'
+import type { Status } from '../../../../lib/add-ons/monitor/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { serve as serveClients } from '../../../../lib/add-ons/serve/index.ts'
 import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
@@ -86,4 +88,43 @@ test('a node without a majority warns that its holder may be stale', { timeout }
   t.equal((await textAt(node)).match(/No details/g)?.length, 2, 'without the option others, two cards say why they are empty')
   await Promise.all([b.replicator.close(), c.replicator.close()])
   await eventually(async () => /writes are blocked.*This node may be out of date/.test(await textAt(node)), 20_000)
+})
+
+/** The gauge and the field of `/status.json`; the gauge is undefined if it is missing. */
+async function activeAt (address: string): Promise<[number | undefined, unknown]> {
+  const gauge = /^quorum_level_active_processes (\d+)$/m.exec(await (await fetch(`http://${address}/metrics`)).text())?.[1]
+  const { activeProcesses } = await (await fetch(`http://${address}/status.json`)).json() as Status
+  return [gauge === undefined ? undefined : Number(gauge), activeProcesses]
+}
+
+test('the gauge and /status.json follow the active process, and do not count a dead one', { timeout }, async (t) => {
+  const { a, b, c, board } = await threeNodes(t, { minConsensus: 1, failureTimeoutMs: 1000 })
+  const [onB, onC] = [await serve(t, monitor(b.replicator)), await serve(t, monitor(c.replicator))]
+  async function shows (address: string, expected: unknown, message: string): Promise<void> {
+    await eventually(async () => isDeepStrictEqual(await activeAt(address), expected), 20_000)
+    t.pass(message)
+  }
+  await acquire(a.replicator, 'ordinary')
+  await shows(onB, [0, []], 'an ordinary lock does not count')
+
+  const first = compete(t, a.replicator, 'broker')
+  await first.active
+  const second = compete(t, c.replicator, 'broker')
+  await shows(onB, [1, [{ holder: a.replicator.stats().id, standbys: 1 }]], 'one is active, and one waits')
+  first.stop()
+  await second.active
+  await shows(onB, [1, [{ holder: c.replicator.stats().id, standbys: 0 }]], 'the standby has taken over')
+
+  board.unplug(c.port)
+  await shows(onB, [0, []], 'the last process is cut off')
+  t.match(await textAt(onB), /last known holder/, 'although its ticket has not expired')
+  await shows(onC, [undefined, null], 'its own node cannot tell')
+})
+
+test('a failed read of the locks is not reported as no active process', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  t.same(await activeAt(node), [0, []])
+  const { mock: reads } = mock.method(Object.getPrototypeOf(requireKernel(replicator).hidden), 'keys', () => { throw new Error('failed') })
+  t.teardown(() => { reads.restore() })
+  t.same(await activeAt(node), [undefined, null])
 })
