@@ -123,7 +123,7 @@ test('the gauge and /status.json follow the active process, and do not count a d
 
 test('a failed read of the locks is not reported as no active process', { timeout }, async (t) => {
   const { replicator, node } = await startNode(t)
-  t.same(await activeAt(node), [0, []])
+  await eventually(async () => isDeepStrictEqual(await activeAt(node), [0, []]))
   const { mock: reads } = mock.method(Object.getPrototypeOf(requireKernel(replicator).hidden), 'keys', () => { throw new Error('failed') })
   t.teardown(() => { reads.restore() })
   t.same(await activeAt(node), [undefined, null])
