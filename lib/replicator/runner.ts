@@ -161,7 +161,8 @@ export class Runner {
     this.directory = this.#restarter?.directory ?? internals.directory?.(
       this.interception.directory,
       error => { this.reporter.emitError(error) },
-      message => { this.notices.warn(message, { event: 'storage' }) }
+      message => { this.notices.warn(message, { event: 'storage' }) },
+      this.interception.store.hasForeignFiles
     ) ?? null
     this.interception.store.fence = this.directory?.fence?.bind(this.directory)
     this.lifecycle.begin(this.#makeRun(network))
@@ -282,7 +283,7 @@ export class Runner {
     const restarter = run.stopping ? null : this.#restarter
     const open = (): Promise<boolean> => restarter?.openStore(attempt) ?? attempt().then(() => true)
     return this.#busy.open(open, () => this.lifecycle.isCloseCalled || run.stopping).catch((error: unknown) => {
-      fitRemedy(error, this.#settings)
+      fitRemedy(error, this.#settings, this.directory?.guard)
       throw error
     })
   }
@@ -297,7 +298,10 @@ export class Runner {
       onStarted: () => warnOfUnfinishedRestore(this.lifecycle.run, this.interception.store, this.directory, text => {
         this.notices.warn(text, { event: 'unfinished-restore' })
       }),
-      onFailed: error => { this.reporter.onFailed(error) }
+      onFailed: error => {
+        fitRemedy(error, this.#settings, this.directory?.guard)
+        this.reporter.onFailed(error)
+      }
     })
   }
 
@@ -309,7 +313,7 @@ export class Runner {
       addedPeers: this.#addedPeers,
       trust: this.trust,
       interception: () => this.interception,
-      directorySettled: () => this.directory?.guard?.settled(),
+      guard: () => this.directory?.guard,
       onAction: event => {
         const isRoutine = event.action === 'join' || event.action === 'leave'
         this.notices.log(`autopilot: ${event.message}`, isRoutine ? 'info' : 'warn', { event: 'autopilot' })

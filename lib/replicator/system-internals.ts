@@ -34,7 +34,7 @@ export interface ImageSupport {
 export interface SystemInternals {
   /** Creates the node's directory for log files. Without one, the log is in the database. */
   readonly directory?: (
-    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void
+    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void, hasForeignFiles: boolean
   ) => Directory | null
   /** Enables snapshot transfers by table files instead of entries. Called before anything wraps `db`. */
   readonly images?: (
@@ -72,7 +72,7 @@ function linkExtensions (
 }
 
 export const systemInternals: SystemInternals = {
-  directory: (path, onError, onWarning) => path === null ? null : new NodeDirectory(path, onError, onWarning),
+  directory: (path, ...rest) => path === null ? null : new NodeDirectory(path, ...rest),
   images (db, settings, runner, warn) {
     const database = LevelDbImageStore.of(db, runner)
     if (database === null) return undefined

@@ -37,13 +37,16 @@ export class NodeDirectory implements Directory {
   #crashedEarly = false
 
   /** `onError` receives non-fatal errors. */
-  constructor (directory: string, onError: (error: Error) => void, onWarning: (message: string) => void) {
+  constructor (
+    directory: string, onError: (error: Error) => void, onWarning: (message: string) => void, hasForeignFiles: boolean
+  ) {
     this.#directory = path.resolve(directory)
     this.#onError = onError
     this.room = new SystemDiskRoom(this.#directory)
     this.restored = new RestoredSeeds(this.#directory + RESTORED_SUFFIX, onError, onWarning)
     this.restoreMarker = new RestoreMarker(this.#directory + RESTORING_SUFFIX)
-    this.guard = new DamageDetector(this.#directory, { crashedEarly: () => this.#crashedEarly, onError, onWarning })
+    const crashedEarly = (): boolean => this.#crashedEarly
+    this.guard = new DamageDetector(this.#directory, { crashedEarly, hasForeignFiles, onError, onWarning })
   }
 
   async take (): Promise<void> {

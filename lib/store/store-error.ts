@@ -23,6 +23,12 @@ export const replaceAdvice =
 /** The advice for a node whose log or state is damaged. */
 export const damageRemedy = `${replaceAdvice}: then it gets a copy from the others`
 
+/** The advice for a node whose store is damaged. */
+export const corruptionRemedy = `${damageRemedy}. If there are none, restore a backup`
+
+/** Takes the place of `corruptionRemedy` for data that no cluster is known to have. */
+export const keepAdvice = 'Keep this directory: it may be the only copy of its data'
+
 /** A record of the log turned out to be damaged while the node was running. */
 export function damageError (cause: Error): ReplicatorError {
   return new ReplicatorError(
@@ -33,11 +39,10 @@ export function damageError (cause: Error): ReplicatorError {
 }
 
 /** The store's own files are damaged. `cause` says how. */
-export function corruptionError (cause: Error): ReplicatorError {
+export function corruptionError (cause: Error, isOnlyCopy = false): ReplicatorError {
   return new ReplicatorError(
     codes.corruption,
-    `The store is damaged: ${reasonOf(cause)}. This node has stopped. ${damageRemedy}. ` +
-      'If there are none, restore a backup',
+    `The store is damaged: ${reasonOf(cause)}. This node has stopped. ${isOnlyCopy ? keepAdvice : corruptionRemedy}`,
     { cause }
   )
 }

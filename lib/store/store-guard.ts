@@ -30,10 +30,15 @@ export interface StoreGuard {
   inspect (isOpen: boolean): Promise<void>
   /** Throws LEVEL_LOG_CORRUPT if the store has lost a record that this node had made durable. */
   assertKept (identity: { id: string, start: number } | null, records: KeptRecords): void
+  /**
+   * Whether the directory has data that no cluster is known to have, as before a first start. Nothing may set them
+   * aside, or advise to delete them.
+   */
+  readonly isOnlyCopy: boolean
   /** Whether the last node in this directory may have had other members. Works while another process has the store. */
   mayHavePeers (): Promise<boolean>
-  /** Called once this incarnation's identity is durable. */
-  onStarted (identity: { id: string, start: number }, records: KeptRecords): void
+  /** Called once this incarnation's identity is durable. `data` is empty unless the node has data and no view. */
+  onStarted (identity: { id: string, start: number }, records: KeptRecords & { readonly data: string }): void
   /** Called once the non-null `records` are durable. */
   onDurable (records: KeptRecords): void
   /**

@@ -24,6 +24,7 @@ import type { AutopilotStats } from '../stats.ts'
 import type { DamageRecord } from '../../store/damage.ts'
 import { damageIn, unexpired } from '../../store/damage.ts'
 import { nonFatalError, snapshotRemedy, storeError } from '../../store/store-error.ts'
+import type { StoreGuard } from '../../store/store-guard.ts'
 import { DirectoryVolume } from './directory-volume.ts'
 import { MemoryVolume } from './memory-volume.ts'
 import { Probe } from './probe.ts'
@@ -45,8 +46,7 @@ export interface AutopilotHost {
   readonly addedPeers: readonly Address[]
   readonly trust: Trust
   interception (): Interception
-  /** Resolves when no file of the node's directory is being written. */
-  directorySettled (): Promise<void> | undefined
+  guard (): StoreGuard | undefined
   onAction (event: AutopilotEvent): void
   warn (message: string): void
   onError (error: Error): void
@@ -276,6 +276,8 @@ export class Autopilot implements Restarter {
 
   /** Returns why autopilot should restart the node after this error; null if the failure needs an operator. */
   #reasonFor (error: unknown): RestartReason | null {
+    // The next set-aside deletes this one, so only data that a cluster has may be set aside.
+    if (damageIn(error)?.code === codes.corruption && this.#host.guard()?.isOnlyCopy === true) return null
     // An observer with a stale identity may share its database with a process that still runs.
     if (this.#options === null) return damageIn(error) !== null && !isStale(error) ? 'damaged' : null
     const state = this.#state
@@ -447,7 +449,7 @@ export class Autopilot implements Restarter {
     const { isDetached } = this.#host.interception()
     const close = (): Promise<void> => this.reopener.close()
     if (!isDetached) await this.#retryOnShortage(() => this.#volume.closeStore?.(close) ?? close())
-    await this.#host.directorySettled()
+    await this.#host.guard()?.settled()
   }
 
   #setAside (kind: AsideKind): Promise<string | null> {

@@ -10,15 +10,17 @@ import type { DataChunk } from '../copy.ts'
 import { readStoredState } from '../recovery.ts'
 import { parseName } from '../segment.ts'
 import type { Store } from '../store.ts'
-import { corruptionError, damageRemedy, nonFatalError } from '../store-error.ts'
+import { corruptionError, damageRemedy, keepAdvice, nonFatalError } from '../store-error.ts'
 import type { KeptRecords, Throttle, StoreGuard, TableCheck } from '../store-guard.ts'
-import { nodeFiles } from '../system-files.ts'
+import { nodeFiles, retryIfBusy } from '../system-files.ts'
 import { TableChecker } from './checker.ts'
 import { DamageMarker, FIRST_MANIFEST } from './damage-marker.ts'
+import { diagnoseDirectory, isOfOtherFormat } from './diagnosis.ts'
 import { Damage } from './format.ts'
 import type { Opening } from './info-log.ts'
 import { readOpening } from './info-log.ts'
 import type { Table } from './manifest.ts'
+import { isOnlyCopy } from './only-copy.ts'
 import { CheckedTransfers, overlaps, rootKey } from './transfers.ts'
 import { Watermark } from './watermark.ts'
 
@@ -30,9 +32,14 @@ const AFTER_CRASH_MS = 5000
 /** The files in the node's directory that record checks of LevelDB. */
 export const GUARD_FILES: readonly string[] = ['checked', 'damaged', 'watermark']
 
+/** LevelDB cannot read the files, although they are not known to be damaged. */
+class OtherFormatError extends ReplicatorError {}
+
 export interface GuardHost {
   /** Whether the last node on this database died soon after its start. */
   crashedEarly (): boolean
+  /** Whether the store is not classic-level, and may thus read files that LevelDB cannot. */
+  readonly hasForeignFiles?: boolean
   /** Receives non-fatal errors. */
   onError (error: Error): void
   onWarning (message: string): void
@@ -48,6 +55,10 @@ export class DamageDetector implements StoreGuard {
   #checker: TableChecker
   #transfers: CheckedTransfers
   #isInspected = false
+  /** Null until the first inspection. */
+  #isOnlyCopy: boolean | null = null
+  /** The warning about a hole that was found in LevelDB's log, before the opening deleted that log. */
+  #logHole: string | undefined
   #writing: Promise<void> = Promise.resolve()
 
   /** `directory` is the node's subdirectory of the database. */
@@ -67,6 +78,7 @@ export class DamageDetector implements StoreGuard {
     this.#transfers = new CheckedTransfers(this.#checker)
     const wasInspected = isOpen && this.#isInspected
     this.#isInspected = false
+    if (!wasInspected) await this.#diagnose()
     await this.#asCorruption(async () => {
       await this.#assertNotMarked(isOpen)
       const tables = await this.#checker.survey()
@@ -110,17 +122,28 @@ export class DamageDetector implements StoreGuard {
     )
   }
 
+  get isOnlyCopy (): boolean {
+    try {
+      return this.#isOnlyCopy ?? isOnlyCopy(this.#directory)
+    } catch {
+      // An unreadable directory gives no reason to delete it.
+      return true
+    }
+  }
+
   mayHavePeers (): Promise<boolean> {
     return this.#watermark.mayHavePeers()
   }
 
-  onStarted (identity: { id: string, start: number }, records: KeptRecords): void {
-    this.#watermark.begin(identity)
+  onStarted (identity: { id: string, start: number }, records: KeptRecords & { readonly data: string }): void {
+    this.#isOnlyCopy &&= records.data !== ''
+    this.#watermark.begin(identity, this.#isOnlyCopy === true)
     this.#watermark.raise(records)
     this.#saveWatermark()
   }
 
   onDurable (records: KeptRecords): void {
+    if (records.view !== null) this.#isOnlyCopy = false
     if (this.#watermark.raise(records)) this.#saveWatermark()
   }
 
@@ -147,10 +170,11 @@ export class DamageDetector implements StoreGuard {
 
   get markedError (): ReplicatorError | null {
     const reason = this.#marker.peek()
-    return reason === null ? null : corruptionError(this.#markedDamage(reason))
+    return reason === null ? null : corruptionError(this.#markedDamage(reason), this.isOnlyCopy)
   }
 
   markDamaged (error: Error): void {
+    if (error instanceof OtherFormatError) return
     const reason = error.cause instanceof Error ? error.cause.message : error.message
     this.#write('The damage of the store could not be noted', () => this.#marker.write(reason))
   }
@@ -162,6 +186,16 @@ export class DamageDetector implements StoreGuard {
 
   settled (): Promise<void> {
     return this.#writing
+  }
+
+  /** Refuses the directory of another program, if LevelDB cannot read it. */
+  async #diagnose (): Promise<void> {
+    this.#isOnlyCopy = await retryIfBusy(async () => isOnlyCopy(this.#directory))
+    const isWanted = this.#isOnlyCopy && this.#host.hasForeignFiles !== true
+    const findings = isWanted ? await diagnoseDirectory(this.#location, { sample: true }) : []
+    this.#logHole = findings.find(({ kind }) => kind === 'log-hole')?.message
+    const refusal = findings.find(isOfOtherFormat)
+    if (refusal !== undefined) throw new OtherFormatError(codes.corruption, `${refusal.message}. ${keepAdvice}`)
   }
 
   async #hasLog (): Promise<boolean> {
@@ -197,10 +231,13 @@ export class DamageDetector implements StoreGuard {
         : 'the MANIFEST was truncated, so LevelDB has deleted tables that it no longer listed'
       throw new Damage(`${what}. A replicator prevents that only if it wraps the root database before that opens`)
     }
+    if (this.#logHole !== undefined) return this.#host.onWarning(this.#logHole)
     if (droppedBytes === 0) return
+    const outcome = this.isOnlyCopy
+      ? 'The entries in that hole are lost for good, unless a backup has them'
+      : 'This node repeats the writes that its own log has. In a cluster, a scrub finds any others'
     this.#host.onWarning(
-      `LevelDB skipped ${droppedBytes} damaged bytes of its write-ahead log in ${this.#location}. ` +
-        'This node repeats the writes that its own log has. In a cluster, a scrub finds any others'
+      `LevelDB skipped ${droppedBytes} damaged bytes of its write-ahead log in ${this.#location}. ${outcome}`
     )
   }
 
@@ -231,7 +268,7 @@ export class DamageDetector implements StoreGuard {
     try {
       return await check()
     } catch (error) {
-      throw error instanceof Damage ? corruptionError(error) : error
+      throw error instanceof Damage ? corruptionError(error, this.isOnlyCopy) : error
     }
   }
 

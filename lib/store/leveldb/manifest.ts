@@ -1,3 +1,4 @@
+import type { FileHandle } from 'node:fs/promises'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
@@ -78,20 +79,14 @@ export class Manifest {
       throw new Damage(`${name} is missing`)
     }
     try {
-      for (let size = READ_BYTES, isLast = false; !isLast;) {
-        const start = this.#end
-        const bytes = await readAt(file, new Uint8Array(size), start)
-        for (const { record, end } of recordsIn(bytes, start)) {
-          const edit = readEdit(record)
-          this.isKnown = edit !== null
-          if (edit === null) return
-          applyEdit(this.tables, edit)
-          this.log = edit.log ?? this.log
-          this.sequence = edit.sequence ?? this.sequence
-          this.#end = end
-        }
-        isLast = bytes.length < size
-        if (this.#end === start) size *= 2
+      for await (const { record, end } of recordsFrom(file, this.#end)) {
+        const edit = readEdit(record)
+        this.isKnown = edit !== null
+        if (edit === null) return
+        applyEdit(this.tables, edit)
+        this.log = edit.log ?? this.log
+        this.sequence = edit.sequence ?? this.sequence
+        this.#end = end
       }
       if (this.#end === 0) throw new Damage('it has no complete record')
     } catch (error) {
@@ -152,6 +147,22 @@ export function readEdit (record: Uint8Array): Edit | null {
 export function applyEdit (tables: Map<number, Table>, { added, deleted }: Edit): void {
   for (const number of deleted) tables.delete(number)
   for (const table of added) tables.set(table.number, table)
+}
+
+/** The complete records of a MANIFEST or a write-ahead log, from the position `end`, where a record ends. */
+export async function * recordsFrom (
+  file: FileHandle, end: number
+): AsyncGenerator<{ record: Uint8Array, end: number }> {
+  for (let size = READ_BYTES, isLast = false; !isLast;) {
+    const start = end
+    const bytes = await readAt(file, new Uint8Array(size), start)
+    for (const found of recordsIn(bytes, start)) {
+      yield found
+      end = found.end
+    }
+    isLast = bytes.length < size
+    if (end === start) size *= 2
+  }
 }
 
 /**

@@ -41,6 +41,24 @@ export async function checkTable (file: FileHandle, size: number, pace: Throttle
 }
 
 /**
+ * The first compression type in a table that LevelDB 1.20 does not know; null if there is none. Checks the blocks up to
+ * that one as `checkTable()` does, so a damaged type does not count.
+ */
+export async function foreignCompression (file: FileHandle, size: number): Promise<number | null> {
+  const reader = new TableReader(file, size, () => {})
+  const { metaIndex, index } = await readFooter(reader, size)
+  for (const list of [index, metaIndex]) {
+    const contents = await reader.contents(list)
+    for (const block of contents === null ? [list] : blocksIn(contents)) {
+      await reader.check(block)
+      const [type = UNCOMPRESSED] = await reader.read(block.offset + block.size, 1)
+      if (type !== UNCOMPRESSED && type !== SNAPPY) return type
+    }
+  }
+  return null
+}
+
+/**
  * The decompressed data blocks of a table, in the order of their keys. Each is valid until the next is read. The table
  * must have passed `checkTable()`: the checksums of these blocks are not computed again.
  */

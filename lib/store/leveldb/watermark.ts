@@ -1,3 +1,4 @@
+import { existsSync, readFileSync } from 'node:fs'
 import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { crc32c } from '../../wire/crc32c.ts'
@@ -24,8 +25,13 @@ interface Origin {
   readonly lock: string
 }
 
-/** Release 0.4.0 wrote neither `origin` nor `hasPeers`. */
-type Mark = Identity & Partial<Record<keyof KeptRecords, Epoch>> & { origin?: Origin | undefined, hasPeers?: boolean }
+interface Mark extends Identity, Partial<Record<keyof KeptRecords, Epoch>> {
+  /** Release 0.4.0 wrote neither `origin` nor `hasPeers`. */
+  readonly origin?: Origin | undefined
+  hasPeers?: boolean
+  /** Present while the node has only the data that it found in the directory, and no view. */
+  isOnlyCopy?: true
+}
 
 /**
  * A file beside the store that records which metadata records the store has held, because LevelDB can lose one
@@ -83,8 +89,13 @@ export class Watermark {
     return records.find(name => isOlder(stored[name], mark[name])) ?? null
   }
 
-  begin ({ id, start }: Identity): void {
-    this.#mark = { id, start, origin: this.#origin, hasPeers: false }
+  /** Reads `isOnlyCopy` synchronously. Returns null if there is no watermark. */
+  peekOnlyCopy (): boolean | null {
+    return existsSync(this.#path) ? parseMark(readFileSync(this.#path, 'utf8'))?.isOnlyCopy === true : null
+  }
+
+  begin ({ id, start }: Identity, isOnlyCopy: boolean): void {
+    this.#mark = { id, start, origin: this.#origin, hasPeers: false, ...isOnlyCopy && { isOnlyCopy } }
   }
 
   /** Notes the epochs of these durable records, and returns whether there is something to save. */
@@ -95,7 +106,10 @@ export class Watermark {
       const record = durable[name]
       if (record !== null) mark[name] = { cluster: record.cluster, epoch: record.epoch }
     }
-    if (durable.view !== null) mark.hasPeers = durable.view.members.length > 1
+    if (durable.view !== null) {
+      mark.hasPeers = durable.view.members.length > 1
+      delete mark.isOnlyCopy
+    }
     return records.some(name => durable[name] !== null)
   }
 
@@ -111,9 +125,13 @@ export class Watermark {
 
   /** Returns null if the file is missing or fails its checksum. */
   async #read (): Promise<Mark | null> {
-    const [json = '', checksum] = (await unless(['ENOENT'], readFile(this.#path, 'utf8')) ?? '').split('\n')
-    return checksum === checksumOf(json) ? JSON.parse(json) as Mark : null
+    return parseMark(await unless(['ENOENT'], readFile(this.#path, 'utf8')) ?? '')
   }
+}
+
+function parseMark (text: string): Mark | null {
+  const [json = '', checksum] = text.split('\n')
+  return checksum === checksumOf(json) ? JSON.parse(json) as Mark : null
 }
 
 /** Epochs rise within a cluster. A node can move on to another cluster, but never back to none. */

@@ -7,7 +7,9 @@ import { open, readdir, readFile, rmdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { pathOf } from '../../add-ons/folders/location.ts'
 import { readName } from '../../add-ons/archive/names.ts'
+import { diagnoseDirectory, isOfOtherFormat } from '../../store/leveldb/diagnosis.ts'
 import { RESTORE_MARKER } from '../../store/restore-marker.ts'
+import { keepAdvice } from '../../store/store-error.ts'
 import { UsageError } from './command.ts'
 
 /** System files that an "empty" directory may contain. LevelDB never touches them. */
@@ -56,7 +58,7 @@ export async function checkDatabaseDirectory (directory: string, forMember = fal
       : INITIAL_FILES.test(name) && names.includes('LOCK')
     if (isOwn || name === RESTORE_MARKER) own.add(name)
   }
-  refuseForeign(directory, names.filter(name => !own.has(name)))
+  await refuseForeign(directory, names.filter(name => !own.has(name)))
 }
 
 /**
@@ -90,9 +92,12 @@ async function isOfAutopilot (directory: string): Promise<boolean> {
   return names.length === 0 || names.includes('lock')
 }
 
-function refuseForeign (directory: string, names: readonly string[]): void {
+async function refuseForeign (directory: string, names: readonly string[]): Promise<void> {
   const foreign = names.filter(name => !HARMLESS.test(name)).sort()
   if (foreign.length === 0) return
+  // The directory is refused in any case, so a file that cannot be read only makes the message less exact.
+  const cause = (await diagnoseDirectory(directory, { sample: true }).catch(() => [])).find(isOfOtherFormat)
+  if (cause !== undefined) throw new UsageError(`${cause.message}. Nothing was changed. ${keepAdvice}`)
   const more = foreign.length > NAMES_SHOWN ? ` and ${foreign.length - NAMES_SHOWN} more` : ''
   throw new UsageError(
     `${directory} holds other files (${foreign.slice(0, NAMES_SHOWN).join(', ')}${more}), and a database deletes ` +

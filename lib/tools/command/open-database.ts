@@ -2,7 +2,9 @@ import { resolve, sep } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
 import type { Folder } from '../../add-ons/archive/index.ts'
 import { assertNotOutdated } from '../../base/outdated-store.ts'
+import { diagnoseDirectory, isOfOtherFormat } from '../../store/leveldb/diagnosis.ts'
 import { assertReadableLogs } from '../../store/leveldb/readable-logs.ts'
+import { keepAdvice } from '../../store/store-error.ts'
 import { UsageError } from './command.ts'
 import { checkDatabaseDirectory, directoryOf } from './database-directory.ts'
 import { loadClassicLevel } from './load-classic-level.ts'
@@ -32,6 +34,8 @@ export async function openDatabase (
   const directory = directoryOf(text)
   const create = await prepareDatabase(directory, folder)
   await assertReadableLogs(directory)
+  const cause = (await diagnoseDirectory(directory, { sample: true })).find(isOfOtherFormat)
+  if (cause !== undefined) throw new Error(`${cause.message}. Nothing was changed. ${keepAdvice}`)
   await beforeOpening?.()
   const db = create()
   await db.open().catch(({ message, cause }: Error) => {
