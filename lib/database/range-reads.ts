@@ -8,6 +8,7 @@ import type { KeyScope } from './ranges.ts'
 import type { WriteSubmitter } from './submission.ts'
 import { concat, toBytes } from './formats.ts'
 import { canonicalRange, clamp, fillUnsetBounds, isReservedAt, rootRange, stripPrefix, withRange } from './ranges.ts'
+import type { ByteRange } from '../store/keys.ts'
 import { rangeFilter, RESERVED } from '../store/keys.ts'
 import { MergedIterator } from './merged-iterator.ts'
 import type { MergedOptions } from './merged-iterator.ts'
@@ -62,6 +63,7 @@ export interface RangeReadsOptions {
   /** Which iterator kinds the root implements natively. The others derive from `_iterator`. */
   native: Readonly<Record<IteratorKind, boolean>>
   toData: ToData
+  isRemote: boolean
 }
 
 /** Iterators and clear(), of the wrapped database and of the sublevels below it. */
@@ -73,6 +75,7 @@ export class RangeReads {
   readonly #rootPrefix: Uint8Array
   readonly #native: Readonly<Record<IteratorKind, boolean>>
   readonly #toData: ToData
+  readonly #isRemote: boolean
   #last: Uint8Array | null = null
 
   constructor (options: RangeReadsOptions) {
@@ -83,6 +86,7 @@ export class RangeReads {
     this.#rootPrefix = options.rootPrefix
     this.#native = options.native
     this.#toData = options.toData
+    this.#isRemote = options.isRemote
   }
 
   /**
@@ -101,7 +105,7 @@ export class RangeReads {
       // The default `_keys` and `_values` call `_iterator`, and so re-enter this method.
       if (!this.#native[kind]) return original.call(view.db, options)
       const { lte, lt, reverse } = options
-      const clamped = clamp(options)
+      const clamped = clamp(this.#isRemote ? { ...options } : options)
       const iterator = original.call(view.db, options)
       return clamped && reverse ? this.#guardSeek(iterator, lte, lt) : iterator
     }
@@ -155,7 +159,7 @@ export class RangeReads {
 
     const step = this.#unapplied.stepOf(options)
     const chunks = step === null
-      ? this.#store.keys(range, { reverse, limit, snapshot: snapshot ?? null }, clearKeysMax)
+      ? this.#store.keys(this.#stored(range, options), { reverse, limit, snapshot: snapshot ?? null }, clearKeysMax)
       : this.#mergedKeys(view, step, options)
     for await (const keys of chunks) {
       for (const key of keys) {
@@ -279,7 +283,7 @@ export class RangeReads {
     const written = writes.between(...keys)
     // Reading text is much cheaper than decoding buffers, but exact sizes and comparisons need bytes.
     const isUnsized = items.bytesMax === Infinity || items.bytesMax === options.pieceSize
-    const stored = this.#store.iterate(range, {
+    const stored = this.#store.iterate(this.#stored(range, options), {
       reverse,
       snapshot,
       isShort,
@@ -302,6 +306,16 @@ export class RangeReads {
     })
   }
 
+  /**
+   * The range to read from the store. A node gets the caller's own upper bound: the top of a confined client is a
+   * sublevel, in which no key is reserved.
+   */
+  #stored (range: ByteRange, { lte, lt }: PrivateRangeOptions): ByteRange {
+    if (!this.#isRemote || range.lt !== RESERVED) return range
+    const { lt: _, ...rest } = range
+    return { ...rest, ...lte !== undefined ? { lte: toBytes(lte) } : lt !== undefined && { lt: toBytes(lt) } }
+  }
+
   #wait (view: KeyScope, options: PrivateRangeOptions): Promise<void> | null {
     if (this.#gate.passes || options.snapshot != null) return null
     return this.#gate.waitForRange(canonicalRange(view, options))
@@ -313,7 +327,7 @@ export class RangeReads {
     const range = canonicalRange(view, options)
     // Without an upper bound of its own, the range of the wrapped database ends at the reserved space.
     const guarded = options.reverse && range.lt === RESERVED
-    const inner = withRange(options, rootRange(this.#rootPrefix, range))
+    const inner = withRange(options, rootRange(this.#rootPrefix, this.#stored(range, options)))
     const native = this.#native[kind]
     const how: IteratorKind = native ? kind : '_iterator'
     const derived = native || kind === '_iterator' ? null : { keys: kind === '_keys', values: kind === '_values' }

@@ -113,7 +113,7 @@ export class WriteSubmitter {
     if (typeof key !== 'string' && isReserved(key)) {
       throw new ReplicatorError(
         codes.reservedKey,
-        'Keys that begin with eight 0xff bytes are reserved for the replicator: use another key',
+        'Keys that begin with eight 0xff bytes are reserved for the replicator: use another key, or a sublevel',
         { outcome: 'aborted' }
       )
     }

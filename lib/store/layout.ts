@@ -438,6 +438,11 @@ export function encodeState (write: (writer: ByteWriter) => void, format = 1): U
   return record
 }
 
+/** Whether these bytes are a record of `encodeState()`, in any format, with a valid checksum. */
+export function isStateRecord (record: Uint8Array): boolean {
+  return record.length >= 5 && record[0] !== 0 && new ByteReader(record.subarray(1)).u32() === crc32c(record, 0, 5)
+}
+
 /** Decodes a checksummed record. Throws a FormatError if its format is above `newest`. */
 export function decodeState<T> (record: Uint8Array, read: (reader: ByteReader, format: number) => T, newest = 1): T {
   const reader = new ByteReader(record)

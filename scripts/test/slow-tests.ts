@@ -353,6 +353,7 @@ unit/replicator/split-keys
 unit/replicator/transactions/contention
 unit/replicator/transactions/options
 unit/replicator/transactions/ttl
+unit/store/damage/foreign lib/tools/command
 unit/store/damage/leaving
 unit/store/damage/matrix
 unit/store/damage/node
@@ -361,6 +362,7 @@ unit/store/expiry-tracker
 unit/store/file-log
 unit/store/file-medium
 unit/store/log-writer
+unit/store/reserved-keys lib/add-ons/archive lib/add-ons/serve lib/tools/command
 unit/store/system-files
 unit/tools/command/admin
 unit/tools/command/admin-faults

@@ -7,7 +7,7 @@ import { halfOpen } from '../../database/read-tracker.ts'
 import type { ToData } from '../../database/transaction-view.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
-import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, OPEN_END } from '../../wire/client-messages.ts'
 import type { RangeQuery } from './read-cache.ts'
 import { AttemptSnapshot } from './attempt-snapshot.ts'
 import type { Session } from './session.ts'
@@ -57,7 +57,7 @@ export class RemoteIterator extends AbstractIterator<AnyLevel, any, any> {
     for (const name of ['gte', 'gt', 'lte', 'lt'] as const) {
       if (options[name] !== undefined) bounds[name] = new Uint8Array(toBytes(options[name]))
     }
-    const [gte, lt] = halfOpen(bounds)
+    const [gte, lt] = halfOpen({ lt: OPEN_END, ...bounds })
     this.#query = { range: { gte, lt }, reverse: options.reverse, values: options.values ?? true }
     this.#piece = this.#run?.pieceOf(this.#query) ?? this.#piece
     // With a limit of 0 nothing is ever read, so nothing would release the node's iterator.

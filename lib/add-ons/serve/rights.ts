@@ -7,6 +7,7 @@ import { tooLarge } from '../../database/too-large.ts'
 import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { isOwnedBy, isReserved, RESERVED } from '../../store/keys.ts'
 import { compareBytes } from '../../wire/bytes.ts'
+import { OPEN_END } from '../../wire/client-messages.ts'
 import { KEY_BYTES_MAX } from '../../wire/group.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Operation } from '../../wire/operations.ts'
@@ -50,14 +51,18 @@ export class Rights {
   }
 
   range ({ gte, lt }: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
-    return [this.bound(isReserved(gte) ? RESERVED : gte), this.bound(isReserved(lt) ? RESERVED : lt)]
+    if (this.root === '') return [isReserved(gte) ? RESERVED : gte, isReserved(lt) ? RESERVED : lt]
+    // No key of a sublevel is reserved.
+    return [this.bound(gte), compareBytes(lt, OPEN_END) === 0 ? this.#end : this.bound(lt)]
   }
 
   /** Like `range()`, but with the sublevel's own upper bound, so feed positions match those on a node. */
-  feedRange (range: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
-    const [gte, lt] = this.range(range)
-    return this.root === '' || !isReserved(range.lt) ? [gte, lt] : [gte, toBytes(`${this.root.slice(0, -1)}"`)]
+  feedRange ({ gte, lt }: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
+    return this.range({ gte: isReserved(gte) ? RESERVED : gte, lt: isReserved(lt) ? OPEN_END : lt })
   }
+
+  /** The upper bound of the client's sublevel. */
+  get #end (): Uint8Array { return toBytes(`${this.root.slice(0, -1)}"`) }
 
   lockRange ({ gte, lt }: { readonly gte: Uint8Array, readonly lt: Uint8Array }): KeyRange {
     return [this.#lockKey(gte), this.#lockKey(lt)]

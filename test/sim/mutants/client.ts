@@ -266,7 +266,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client rights: a range may end outside the sublevel',
     file: rights,
-    find: 'this.bound(isReserved(lt) ? RESERVED : lt)]',
+    find: 'compareBytes(lt, OPEN_END) === 0 ? this.#end : this.bound(lt)]',
     replace: 'isReserved(lt) ? RESERVED : this.bound(lt)]',
     test: fuzz
   },
