@@ -15,7 +15,8 @@ export const DEFAULT_JOBS: readonly string[] = [
   'xfs:restore-store:6', 'ext4:restore-node:6',
   'ext4:single:20', 'xfs:single:20',
   'ext4:autopilot:50', 'xfs:autopilot:10',
-  'ext4:archive:20', 'xfs:archive:10'
+  'ext4:archive:20', 'xfs:archive:10',
+  'ext4:adopt:8'
 ]
 
 export function parseJob (text: string): Job {

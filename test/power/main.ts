@@ -52,16 +52,18 @@ async function prepare (jobs: readonly Job[], source: string): Promise<Context> 
   const scratch = mkdtempSync(join(tmpdir(), 'quorum-level-power-'))
   process.once('exit', () => { rmSync(scratch, { recursive: true, force: true, maxRetries: 3 }) })
   const payload = join(scratch, 'payload')
-  const { judge, makeBackup } = await buildPayload(source, payload)
-  const backups = new Map<string, Heads>()
+  const { judge, makeBackup, makeExisting } = await buildPayload(source, payload)
+  const prepared = new Map<string, Heads>()
   for (const job of jobs) {
-    if (job.scenario.restore === undefined || backups.has(job.name)) continue
-    backups.set(job.name, await makeBackup(job.scenario, backupOf(job, payload)))
+    const { name, scenario } = job
+    if (prepared.has(name)) continue
+    if (scenario.restore !== undefined) prepared.set(name, await makeBackup(scenario, backupOf(job, payload)))
+    if (scenario.existingBatches !== undefined) prepared.set(name, await makeExisting(scenario, join(payload, `existing-${name}`)))
   }
   const logs = mkdtempSync(join(root, '.tmp', 'power-run-'))
   console.log(`Starting the guest, with Node.js ${process.versions.node} and SEEDS=${random.seed}.`)
   const machine = await boot(system, imageOf(payload), scratch, logs)
-  return { machine, random, judge, backups, payload, scratch, logs }
+  return { machine, random, judge, prepared, payload, scratch, logs }
 }
 
 async function passes (job: Job, context: Context): Promise<boolean> {
