@@ -6,10 +6,11 @@ export class UsageError extends Error {}
 
 /** How long and how much, in a full run and with --quick. Each is an option, too: `windowMs` is --window-ms. */
 const presets = {
-  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenario stores' },
+  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores and existing' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
   costMs: { full: 600, quick: 200, about: 'for which one round of the scenarios costs and adapters is measured' },
   countedRequests: { full: 300, quick: 150, about: 'in one round of the scenario counts' },
+  libraryCalls: { full: 256, quick: 128, about: 'in one round of the scenario existing' },
   checkoutRounds: { full: 5, quick: 3, about: 'of each contender in each row of the scenarios checkout and embedded' },
   checkoutMs: { full: 500, quick: 300, about: 'for which one of them is measured' },
   warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two; the warm-up of each row is in proportion' },
@@ -89,7 +90,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 

@@ -15,6 +15,7 @@ import { costs } from './scenarios/costs.ts'
 import { counts } from './scenarios/counts.ts'
 import { embedded } from './scenarios/embedded.ts'
 import { exchange, exchangeMemory } from './scenarios/exchange.ts'
+import { existing } from './scenarios/existing.ts'
 import { expiry } from './scenarios/expiry.ts'
 import { failover } from './scenarios/failover.ts'
 import { fairness } from './scenarios/fairness.ts'
@@ -39,4 +40,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, existing, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

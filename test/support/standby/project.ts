@@ -10,10 +10,14 @@ import { installFromNpm } from '../from-npm.ts'
 /** The libraries that the tests need in addition, in the versions that docs/existing-programs.md names. */
 export const testedLibraries: readonly string[] = ['pouchdb@9.0.0', 'abstract-leveldown@6.3.0', 'y-leveldb@0.2.0', 'yjs@13']
 
+export function exampleLibraries (): string[] {
+  const { dependencies } = JSON.parse(readFileSync('examples/standby/package.json', 'utf8'))
+  return Object.entries(dependencies).map(entry => entry.join('@'))
+}
+
 /** Returns the project's folder, which exists as long as this process. */
 export function standbyProject (morePackages: readonly string[] = []): string {
-  const { dependencies } = JSON.parse(readFileSync('examples/standby/package.json', 'utf8'))
-  const packages = [...Object.entries(dependencies).map(entry => entry.join('@')), ...morePackages]
+  const packages = [...exampleLibraries(), ...morePackages]
   const libraries = installFromNpm(`standby-${createHash('sha256').update(packages.join()).digest('hex').slice(0, 8)}`, packages)
   const parent = temporaryFolder('standby-project-')
   symlinkSync(join(libraries, 'node_modules'), join(parent, 'node_modules'), 'junction')
