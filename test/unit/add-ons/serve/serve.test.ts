@@ -132,6 +132,28 @@ test('limits refuse quickly, and a client that does not read holds up its own re
   t.equal((await Promise.all(reads)).length, 60)
 })
 
+test("the condition of a process's first write does not apply to the keys that a hook adds", { timeout }, async (t) => {
+  const node = new MemoryLevel()
+  const replicator = Replicator(node, { secret: secrets.members })
+  defer(t, () => node.close())
+  serve(replicator, { clients })
+  const { address } = await replicator.listen(0, '127.0.0.1')
+  await node.batch(['!meta!changed', '!users!bob', '!users!eve'].map(key => ({ type: 'put', key, value: key })))
+  const script = `
+    import { connect } from './lib/add-ons/client/index.ts'
+    const db = connect({ peers: ['127.0.0.1:${address.port}'], secret: '${secrets.all}', timeoutMs: 600000, failureTimeoutMs: 60000 })
+    const [users, meta] = [db.sublevel('users'), db.sublevel('meta')]
+    users.hooks.prewrite.add((_, batch) => { batch.add({ type: 'put', sublevel: meta, key: 'changed', value: 'today' }) })
+    const outcomes = await Promise.allSettled([
+      users.put('ann', 'new', { ifAbsent: true }), users.put('bob', 'new', { ifValue: '!users!bob' }),
+      users.del('eve', { ifValue: '!users!eve' }), users.put('nobody', 'new', { ifValue: 'old' })
+    ])
+    console.log(outcomes.map(({ reason }) => reason?.code ?? 'done').join())`
+  const { stdout } = await promisify(execFile)(process.execPath, [compileText(script)], { timeout })
+  t.equal(stdout, 'done,done,done,LEVEL_CONDITION_FAILED\n')
+  t.deepEqual(await node.iterator().all(), [['!meta!changed', 'today'], ['!users!ann', 'new'], ['!users!bob', 'new']])
+})
+
 test('a script uses TCP, and exits without close()', { timeout }, async (t) => {
   const node = new MemoryLevel()
   const replicator = Replicator(node, { secret: secrets.members })
