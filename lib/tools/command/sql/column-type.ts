@@ -2,7 +2,7 @@ import type { Description } from '../../../add-ons/table/schema/description.ts'
 import { ExactNumber } from '../../../base/exact-number.ts'
 import { identifier } from './duckdb.ts'
 import type { Kind } from './value-kinds.ts'
-import { branchesOf, describedKind, kindNames, kindOf } from './value-kinds.ts'
+import { branchesOf, describedChild, describedKind, kindNames, kindOf } from './value-kinds.ts'
 
 /** Wider or deeper objects get the type JSON, since their keys are probably data. */
 export const FIELDS_MAX = 200
@@ -53,9 +53,7 @@ export class ColumnType {
     if (this.#declared === undefined) return
     if (this.#depth === DEPTH_MAX) this.#fallBackToJson(`over ${DEPTH_MAX} levels`, undefined)
     else if (this.#declared === 'array') {
-      const items = descriptions.flatMap(branchesOf)
-        .flatMap(({ items, prefixItems = [] }) => prefixItems.concat(items ?? []))
-      this.#childOf('', undefined)?.declare(items)
+      this.#childOf('', undefined)?.declare(describedChild(descriptions, itemsOf))
     } else if (this.#declared === 'object') {
       for (const [name, each] of describedFields(descriptions)) this.#fieldOf(name, undefined)?.declare(each)
     }
@@ -179,11 +177,14 @@ export class ColumnType {
 
 /** The fields that these descriptions of an object name, each with its own descriptions. */
 export function describedFields (descriptions: Description[]): Map<string, Description[]> {
-  const fields = new Map<string, Description[]>()
-  for (const { properties = {} } of descriptions.flatMap(branchesOf)) {
-    for (const [name, field] of Object.entries(properties)) fields.set(name, [...fields.get(name) ?? [], field])
-  }
-  return fields
+  const names = new Set(descriptions.flatMap(branchesOf).flatMap(({ properties = {} }) => Object.keys(properties)))
+  return new Map([...names].map(name => [name, describedChild(descriptions, ({ properties = {} }) =>
+    Object.hasOwn(properties, name) ? [properties[name] as Description] : [])]))
+}
+
+function itemsOf ({ items, prefixItems = [] }: Description): Description[] {
+  const anyOf = prefixItems.concat(items ?? [])
+  return anyOf.length > 1 ? [{ anyOf }] : anyOf
 }
 
 function isNumber (kind: Kind): boolean {
