@@ -57,10 +57,10 @@ export const queueMutants: readonly Mutant[] = [
   inResults('claims do not see the results', 'worker/claims', 'if (runs.length > 0) draft.forgetWritten()', ''),
   inResults('a job that has left the batch loses its slot', 'worker/claims', ' && hasSlots', ''),
   {
-    name: 'queue: concurrent adds trust remembered tails, and fetch the jobs of other producers',
+    name: "queue: a client's add downloads the jobs of its group",
     file: 'lib/add-ons/queue/group-sequences.ts',
-    find: 'storage.guesses >= GUESSES_MAX &&',
-    replace: 'storage.guesses >= GUESSES_MAX && !storage.lastTails.has(group) &&',
+    find: 'isClient || keys.length > FEW_JOBS',
+    replace: 'keys.length > FEW_JOBS',
     test: 'test/unit/add-ons/queue/group-sequences.test.ts'
   },
   {
