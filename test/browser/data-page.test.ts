@@ -499,6 +499,40 @@ inChromium('plain keys and locks: pages, bytes, large values, and the rights of 
   await shows('This key does not exist')
 })
 
+inChromium('keys do not wait for the list of tables; long keys wrap, and JSON is indented', async (t) => {
+  const { db, replicator } = await startNode(t)
+  await table(replicator, 'notes', {}).ready()
+  const key = `page/https://example.com/${'a-long-path/'.repeat(12)}end`
+  await db.put(key, `{"id":${BIG},"tags":["a"]}`)
+  const handler = monitor(replicator, { adminToken: TOKEN })
+  const held: Array<() => void> = []
+  const host = await serve(t, (request, response) => {
+    if (request.url === '/admin/tables') held.push(() => { handler(request, response) })
+    else handler(request, response)
+  })
+  const { page, shows, follow, enter } = await newPage(t)
+  await page.goto(`http://${host}/admin/`)
+  await enter('Token', TOKEN)
+  await shows('Listing tables and queues')
+  await follow('Locks')
+  await shows('No lock is held')
+  await follow('Keys')
+  await shows(key)
+  t.ok(await page.getByText(key).evaluate(link => link.scrollWidth <= link.clientWidth), 'all of the key is visible')
+  await fitsScreens(t, page, 'long-key')
+  await follow(key)
+  await page.locator('pre').waitFor()
+  t.equal(await page.locator('pre').textContent(), `{\n  "id": ${BIG},\n  "tags": [\n    "a"\n  ]\n}`)
+  await fitsScreens(t, page, 'json')
+  await follow('Text')
+  await shows(`{"id":${BIG},`)
+
+  t.equal(held.length, 1, 'all views share one listing')
+  held[0]!()
+  await page.locator('nav').getByText('notes').waitFor()
+  t.equal(await page.getByText('Listing tables and queues').count(), 0)
+})
+
 inChromium('plain keys of an eventual node, which has no tables or queues', async (t) => {
   const { db, node } = await startNode(t, { consistency: 'eventual', minConsensus: 0 })
   await db.put('color', 'red')

@@ -5,6 +5,7 @@ import { call } from './api.ts'
 import { byteLength, escapeBytes, hexDump, parseBytes, startOf } from './byte-text.ts'
 import type { Content } from './dom.ts'
 import { box, button, element, form, grid, heading, labelled, note, submit, textInput } from './dom.ts'
+import { indentJson } from './indent-json.ts'
 import type { View } from './view.ts'
 import { CELL_CHARS, cellOf, PAGE_SIZE, pager } from './view.ts'
 
@@ -60,18 +61,19 @@ export async function valueView ({ params, signal, show }: View): Promise<Conten
   const shown = startOf(value, VALUE_LENGTH)
   const [total, shownBytes] = [byteLength(value), byteLength(shown)]
   const isText = typeof shown === 'string' && !/(?![\t\n\r])\p{Cc}/u.test(shown)
-  const format = params.get('as') ?? (isText ? 'text' : 'bytes')
+  const text = isText ? shown : escapeBytes(shown)
+  const json = isText && shownBytes === total ? indentJson(shown) : null
+  const format = params.get('as') ?? (json !== null ? 'json' : isText ? 'text' : 'bytes')
   const tab = (as: string, label: string): Content =>
     element('a', { href: keysAddress(prefix, { key, as }), ariaCurrent: as === format ? 'page' : null }, label)
   return [
-    heading([element('a', { href: keysAddress(prefix) }, 'Keys'), ' › ', element('span', cellOf(key))],
-      button('Refresh', show)),
+    heading([element('a', { href: keysAddress(prefix) }, 'Keys'), ' › ', key], button('Refresh', show)),
     note(counted(total, 'byte') + (end.ttlMs === undefined ? '' : ` · expires in ${duration(end.ttlMs)}`)),
-    box('tabs', tab('text', 'Text'), tab('bytes', 'Bytes')),
+    box('tabs', json !== null && tab('json', 'JSON'), tab('text', 'Text'), tab('bytes', 'Bytes')),
     shownBytes < total &&
       note(`Showing the first ${counted(shownBytes, 'byte')}. For the whole value, use quorum-level get.`, 'fair'),
-    format === 'text'
-      ? element('pre', { className: 'card value' }, isText ? shown : escapeBytes(shown))
-      : element('pre', { className: 'card value dump' }, hexDump(shown))
+    format === 'bytes'
+      ? element('pre', { className: 'card value dump' }, hexDump(shown))
+      : element('pre', { className: 'card value' }, format === 'json' ? json ?? text : text)
   ]
 }

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import test from 'tape'
 import { escapeBytes, parseBytes } from '../../../../lib/add-ons/data-page/client/byte-text.ts'
+import { indentJson } from '../../../../lib/add-ons/data-page/client/indent-json.ts'
 import { readLines } from '../../../../lib/add-ons/data-page/client/read-lines.ts'
 
 const timeout = 20_000
@@ -31,4 +32,15 @@ test('a reply is cancelled after a whole line, and a broken one is never taken f
   t.equal(cancelled, 2)
   t.deepEqual(await read('{"error":{}}\n', 1), [{ error: {} }])
   t.equal(await read(entries, 100).catch((error: Error) => error.message), 'the reply was cut')
+})
+
+test('JSON is indented, and only its whitespace changes', { timeout }, async (t) => {
+  const leaves = [null, -1.5e30, '', ' a,b: {["\\', '\\', '\n', [], {}]
+  const values = leaves.flatMap(a => leaves.flatMap(b => [[a, b], { ' :': a, b: [b, { a }] }]))
+  for (const spaces of [0, '\t']) {
+    t.deepEqual(values.map(value => indentJson(JSON.stringify(value, null, spaces))), values.map(value => JSON.stringify(value, null, 2)))
+  }
+  t.equal(indentJson(' {"b":12345678901234567890,"1":1.0,"b":[ ]}\n'), '{\n  "b": 12345678901234567890,\n  "1": 1.0,\n  "b": []\n}')
+  t.deepEqual(['', '1', '"a"', 'null', '{"a":', '[a]'].map(indentJson), Array(6).fill(null))
+  t.ok((indentJson('['.repeat(30_000) + ']'.repeat(30_000))?.length ?? 0) < 2 ** 22, 'deep nesting stays small')
 })
