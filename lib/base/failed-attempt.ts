@@ -21,3 +21,10 @@ export function attemptError (code: ErrorCode, what: string, attempt: FailedAtte
 export function dialError (code: ErrorCode, target: string, reason: string, cause: unknown): ReplicatorError {
   return attemptError(code, `Cannot connect to ${target}`, { target, reason }, cause)
 }
+
+/** An error of an inbound connection, which anybody can cause. `from` is empty, or begins with " from". */
+export function acceptError (code: ErrorCode, from: string, reason: string): ReplicatorError {
+  const error = new ReplicatorError(code, `Cannot accept a connection${from}: ${reason}`)
+  failedAttempts.set(error, { target: '', reason, isInbound: true })
+  return error
+}

@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream'
 import type { Timer } from '../base/env.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
-import { attemptError } from '../base/failed-attempt.ts'
+import { acceptError, attemptError } from '../base/failed-attempt.ts'
 import { hostAndPort } from '../base/host-and-port.ts'
 import { challengeBytes, decodeAuth, decodeProof, encodeChallenge, encodeProof } from '../wire/auth.ts'
 import { WireError } from '../wire/bytes.ts'
@@ -185,7 +185,7 @@ export class Inbound implements LinkHandler {
     const mismatch = mismatchOf(own, peer)
     if (mismatch !== null) {
       // Either side may be the one whose options are wrong.
-      this.#context.report(new ReplicatorError(mismatch.code, `Cannot accept a connection: ${mismatch.message}`), null)
+      this.#context.report(acceptError(mismatch.code, '', mismatch.message), null)
       return codes.clusterMismatch
     }
 
@@ -237,8 +237,7 @@ export class Inbound implements LinkHandler {
     this.#refuse(code, undefined)
     if (this.#clients !== null) return this.#clients.onWrongSecret(this.#stream)
     if (code !== codes.unauthorized) return
-    const message = `Cannot accept a connection: the other side ${why}. ${secretAdvice}`
-    this.#context.report(new ReplicatorError(code, message), null)
+    this.#context.report(acceptError(code, '', `the other side ${why}. ${secretAdvice}`), null)
   }
 
   // The refused side reports the error. This side only writes a debug log.

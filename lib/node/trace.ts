@@ -11,6 +11,8 @@ const debug = createDebug('quorum-level:trace')
 
 /** An event that recurs within this time only increments a counter. */
 const REPEAT_MS = 60_000
+/** Errors of inbound connections, which anybody can cause, take at most this share of the events. */
+const INBOUND_SHARE = 1 / 8
 
 /** Counts the occurrences of a repeated event, whose `at` is the first one's time. */
 interface Repeated {
@@ -121,16 +123,17 @@ export type TraceEvent = { [E in TraceName]: { at: number, event: E } & TraceSha
 
 type RepeatedName = { [E in TraceName]: TraceShapes[E] extends Repeated ? E : never }[TraceName]
 
-/** A ring buffer of a node's recent diagnostic events. They are formatted only when read. */
+/** A node's recent diagnostic events. They are formatted only when read. */
 export class Trace {
   /** Names the node, if several share a process. */
   label = ''
   readonly #env: Pick<Environment, 'wall'>
   readonly #max: number
   readonly #onEvent: (event: TraceEvent) => void
-  #events: TraceEvent[] = []
-  /** The index for the next event, which overwrites the oldest once the ring is full. */
-  #next = 0
+  /** The events, oldest first. */
+  readonly #events = new Set<TraceEvent>()
+  /** The events that are errors of inbound connections. */
+  readonly #inbound = new Set<TraceEvent>()
   /** The buffered events whose repeats are counted, by deduplication key. */
   readonly #repeated = new Map<string, TraceEvent & Repeated>()
 
@@ -148,7 +151,9 @@ export class Trace {
   /**
    * Records an event, or only counts it if `key` occurred recently, so that repeated failures do not evict their cause.
    */
-  repeat<E extends RepeatedName> (key: string, event: E, details: Omit<TraceShapes[E], keyof Repeated>): void {
+  repeat<E extends RepeatedName> (
+    key: string, event: E, details: Omit<TraceShapes[E], keyof Repeated>, isInbound = false
+  ): void {
     if (this.#max === 0) return
     const now = this.#env.wall()
     const last = this.#repeated.get(key)
@@ -159,6 +164,7 @@ export class Trace {
       return
     }
     const first = { at: now, event, ...details, count: 1, last: now } as unknown as TraceEvent & Repeated
+    if (isInbound) this.#inbound.add(first)
     this.#add(first)
     this.#repeated.set(key, first)
   }
@@ -166,8 +172,9 @@ export class Trace {
   error (error: Error): void {
     const code = 'code' in error && typeof error.code === 'string' ? error.code : ''
     const attempt = failedAttempts.get(error)
-    const where = attempt === undefined || attempt.isInbound === true ? {} : { target: attempt.target }
-    this.repeat(`error ${code} ${error.message}`, 'error', { code, message: error.message, ...where })
+    const isInbound = attempt?.isInbound === true
+    const where = attempt === undefined || isInbound ? {} : { target: attempt.target }
+    this.repeat(`error ${code} ${error.message}`, 'error', { code, message: error.message, ...where }, isInbound)
   }
 
   /** Records a fatal error, and attaches the trace to it. */
@@ -178,21 +185,23 @@ export class Trace {
 
   /** Returns copies of the events, oldest first. */
   list (): TraceEvent[] {
-    const oldest = this.#events.length < this.#max ? 0 : this.#next
-    return [...this.#events.slice(oldest), ...this.#events.slice(0, oldest)].map(event => structuredClone(event))
+    return [...this.#events].map(event => structuredClone(event))
   }
 
   #add (event: TraceEvent): void {
     if (debug.enabled) debug('%s %s %o', this.label, event.event, event)
     this.#onEvent(event)
     if (this.#max === 0) return
-    const gone = this.#events[this.#next]
-    if (gone !== undefined && 'last' in gone) this.#forget(gone)
-    this.#events[this.#next] = event
-    this.#next = (this.#next + 1) % this.#max
+    this.#events.add(event)
+    if (this.#inbound.size > Math.ceil(INBOUND_SHARE * this.#max)) this.#forgetOldest(this.#inbound)
+    if (this.#events.size > this.#max) this.#forgetOldest(this.#events)
   }
 
-  #forget (event: TraceEvent): void {
+  #forgetOldest (events: Set<TraceEvent>): void {
+    const event = events.values().next().value as TraceEvent
+    this.#events.delete(event)
+    this.#inbound.delete(event)
+    if (!('last' in event)) return
     for (const [key, repeated] of this.#repeated) if (repeated === event) this.#repeated.delete(key)
   }
 }

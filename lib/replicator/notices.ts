@@ -9,7 +9,7 @@ import { quoted } from '../base/quoted.ts'
 import type { Logger } from '../config/options.ts'
 import type { TraceEvent, TraceName } from '../node/trace.ts'
 
-/** The most distinct warnings, and errors, that are logged. Unknown peers could otherwise cause any number. */
+/** The most distinct warnings, and errors of one kind, that are logged. Strangers could cause any number. */
 const TEXTS_MAX = 50
 /** Connection errors are logged only after this long, since a restarting peer is briefly unreachable. */
 const GRACE_PERIOD_MS = 5000
@@ -46,7 +46,8 @@ export class Notices {
   readonly #env: Pick<Environment, 'nextTurn' | 'now'>
   readonly #context: Context
   readonly #warnings = new Set<string>()
-  readonly #errors = new Set<string>()
+  /** The logged errors by kind: their code, or 'inbound'. So a flood of one kind cannot silence another. */
+  readonly #errors = new Map<string, Set<string>>()
   /** The first and last time, and the address, of each transient error, by message. */
   readonly #transient = new Map<string, { readonly first: number, readonly last: number, readonly target?: string }>()
 
@@ -75,11 +76,10 @@ export class Notices {
     const isKnown = error instanceof ReplicatorError
     if (isKnown && transientCodes.includes(error.code) && !this.#hasPersisted(error)) return
     const code = isKnown ? ` (${error.code})` : ''
-    this.#once(
-      'error',
-      this.#errors,
-      `${error.message}${code}. Logged once. Listen for 'error' to see every occurrence.`
-    )
+    const kind = failedAttempts.get(error)?.isInbound === true ? 'inbound' : code
+    const logged = this.#errors.get(kind) ?? new Set()
+    this.#errors.set(kind, logged)
+    this.#once('error', logged, `${error.message}${code}. Logged once. Listen for 'error' to see every occurrence.`)
   }
 
   /** Logs a trace event, except errors, which are reported separately. */

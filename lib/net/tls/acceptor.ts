@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net'
 import type { Server, TLSSocket } from 'node:tls'
 import type { Environment, Timer } from '../../base/env.ts'
-import { codes, ReplicatorError, secondsOf } from '../../base/errors.ts'
-import type { ErrorCode } from '../../base/errors.ts'
+import { codes, secondsOf } from '../../base/errors.ts'
+import type { ErrorCode, ReplicatorError } from '../../base/errors.ts'
+import { acceptError } from '../../base/failed-attempt.ts'
 import type { TlsConfig, TlsSource } from '../../config/tls-source.ts'
 import { explainFailure } from '../diagnosis.ts'
 import type { NetLimits } from '../net-limits.ts'
@@ -69,7 +70,7 @@ export class TlsAcceptor {
         .then(config => { if (this.#pending.has(socket)) this.#begin(socket, first, config) })
         .catch((error: Error) => {
           this.#drop(socket)
-          this.#host.onError(new ReplicatorError(codes.tls, `Cannot accept a connection: ${error.message}`))
+          this.#host.onError(acceptError(codes.tls, '', error.message))
         })
     })
   }
@@ -125,7 +126,7 @@ export class TlsAcceptor {
     const pending = this.#pending.get(socket)
     this.#drop(socket)
     if (pending?.isShaking !== true) return
-    this.#host.onError(new ReplicatorError(code, `Cannot accept a connection${pending.from}: ${why}`))
+    this.#host.onError(acceptError(code, pending.from, why))
   }
 
   #drop (socket: Socket): void {
@@ -136,7 +137,7 @@ export class TlsAcceptor {
 }
 
 export function refusalError (socket: Socket, { message }: Refusal): ReplicatorError {
-  return new ReplicatorError(codes.tls, `Cannot accept a connection${fromOf(socket)}: ${message}`)
+  return acceptError(codes.tls, fromOf(socket), message)
 }
 
 /** Omits the port, so repeated errors have identical messages. */

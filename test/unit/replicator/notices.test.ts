@@ -1,3 +1,6 @@
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -5,8 +8,12 @@ import { Replicator } from '../../../index.ts'
 import type { Address, ReplicatorOptions } from '../../../index.ts'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import { ReplicatorError } from '../../../lib/base/errors.ts'
-import { dialError } from '../../../lib/base/failed-attempt.ts'
+import { acceptError, dialError } from '../../../lib/base/failed-attempt.ts'
 import { Notices } from '../../../lib/replicator/notices.ts'
+import { queue } from '../../../lib/add-ons/queue/index.ts'
+import { serve } from '../../../lib/add-ons/serve/index.ts'
+import { Trace } from '../../../lib/node/trace.ts'
+import { Random } from '../../../lib/tools/sim/random.ts'
 import { allReady, createMember, next, Switchboard } from './trio.ts'
 
 const timeout = 30_000
@@ -154,4 +161,67 @@ test('tells why a node has failed that nobody listens to', { timeout }, async (t
   t.equal(replicator.status, 'failed')
   t.equal(lines.length, 1)
   t.match(lines[0] ?? '', /disk full.*LEVEL_STORE_FAILED/)
+})
+
+test('junk connections neither silence a fatal error nor flush the trace', { timeout }, async (t) => {
+  const lines = capture(t)
+  const db = new MemoryLevel()
+  let isBroken = false
+  const batch = Reflect.get(db, '_batch')
+  Reflect.set(db, '_batch', (...args: unknown[]) => isBroken ? Promise.reject(new Error('the disk has failed')) : batch.apply(db, args))
+  const replicator = Replicator(db, { secret: 'the secret of the members', traceMax: 32 })
+  t.teardown(() => db.close())
+  const { address: { port } } = await replicator.listen({ host: '127.0.0.1', port: 0 })
+  await replicator.ready()
+  const before = replicator.trace()
+  const random = new Random(1)
+  for (let i = 0; i < 200; i++) {
+    // Every other junk has a valid length, so that its content is read.
+    const junk = Buffer.from(Array.from({ length: 40 }, () => random.below(256)))
+    if (i % 2 === 0) junk.writeUInt32BE(36)
+    await once(connect(port, '127.0.0.1').end(junk).resume(), 'close')
+  }
+  const after = replicator.trace()
+  t.ok(after.some(({ event }) => event === 'error') && lines.length > 0, 'the junk is reported')
+  t.deepEqual(after.slice(0, before.length), before)
+  isBroken = true
+  await Promise.allSettled([db.put('key', 'value')])
+  while (replicator.status !== 'failed') await setImmediate()
+  t.match(lines.at(-1) ?? '', /the disk has failed/)
+})
+
+test('distinct errors of one kind leave room for the others, in the log and in the trace', { timeout }, async (t) => {
+  const lines = capture(t)
+  const notices = new Notices('', null, realEnvironment)
+  let now = 0
+  const trace = new Trace({ wall: () => now }, 16)
+  trace.record('copied', {})
+  for (let i = 0; i < 1000; i++, now += 100_000) {
+    const error = acceptError('LEVEL_TLS', ` from 10.0.0.${i % 100}`, 'no certificate')
+    notices.error(error)
+    trace.error(error)
+  }
+  t.deepEqual(trace.list().map(({ event, at }) => [event, at]), [['copied', 0], ['error', 99_800_000], ['error', 99_900_000]])
+  t.equal(lines.splice(0).length, 50)
+  for (let i = 0; i < 100; i++) notices.error(dialError('LEVEL_TLS', `10.0.0.${i}:1`, 'expired', undefined))
+  t.equal(lines.splice(0).length, 50, 'outbound connections have their own limit')
+  notices.error(new ReplicatorError('LEVEL_STORE_FAILED', 'the disk has failed'))
+  t.equal(lines.length, 1)
+})
+
+test('a node with clients or a worker logs nothing if it is closed while it opens', { timeout }, async (t) => {
+  const lines = capture(t)
+  for (const order of [['db'], ['db', 'replicator'], ['replicator', 'db']] as const) {
+    for (let microtasks = 0; microtasks < 6; microtasks++) {
+      const db = new MemoryLevel()
+      const replicator = Replicator(db, { secret: 'the secret of the members' })
+      serve(replicator, { clients: [{ secret: 'the secret of the clients' }] })
+      queue(replicator, 'jobs').work(() => {})
+      for (let i = 0; i < microtasks; i++) await Promise.resolve()
+      await Promise.all(order.map(name => ({ db, replicator })[name].close()))
+      await setImmediate()
+      await replicator.close()
+    }
+  }
+  t.deepEqual(lines, [])
 })
