@@ -14,7 +14,10 @@ export function indentJson (text: string): string | null {
     return null
   }
   let depth = 0
-  const newLine = (step: number): string => `\n${'  '.repeat(Math.min(depth += step, DEPTH_MAX))}`
+  const newLine = (step: number): string => {
+    depth += step
+    return `\n${'  '.repeat(Math.min(depth, DEPTH_MAX))}`
+  }
   return text.replace(TOKEN, token => {
     switch (token) {
       case '{': case '[': return token + newLine(1)
