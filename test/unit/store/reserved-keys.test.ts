@@ -145,6 +145,7 @@ for (const seed of searchSeeds(3, 3)) {
     const deletions: Record<string, () => Promise<unknown>> = {
       'clear()': () => a.db.sublevel('app').clear(),
       "a client's clear()": () => whole.sublevel('app').clear(),
+      "a transaction's clear()": () => a.replicator.transaction((tx: any) => tx.clear({ db: a.db.sublevel('app') })),
       'the command del': () => run(`del ${address} --sublevel app --all --yes`)
     }
     for (const [what, remove] of Object.entries(deletions)) {
