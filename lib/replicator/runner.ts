@@ -185,6 +185,9 @@ export class Runner {
     return this.#busy.waitingFor || this.#restarter?.waitingFor(node) || node.waitingFor
   }
 
+  /** Whether a failed node is going to be replaced, as on a full disk. */
+  get willRestart (): boolean { return Boolean(this.#restarter?.waitingFor(this.node)) }
+
   async ready (): Promise<void> {
     await this.lifecycle.until('node')
     const run = this.lifecycle.run

@@ -4,7 +4,7 @@ import { acquire } from '../../lib/add-ons/lock/index.ts'
 import type { SimCluster, SimMachine } from '../../lib/tools/sim/index.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { errorCode } from '../support/toolkit.ts'
-import { activeScene, emptyScene, isolate } from './harness/active-scene.ts'
+import { activeScene, emptyScene, flap, isolate } from './harness/active-scene.ts'
 
 const timeout = 3_600_000
 const seeds = searchSeeds(2, 2)
@@ -48,6 +48,53 @@ for (const [fault, strike] of Object.entries(faults)) {
   })
 }
 
+test('an active member whose link flaps is replaced in time', { timeout }, async (t) => {
+  for (const seed of seeds) {
+    // With a period of whole heartbeats, the node can miss every chance to renew its lease.
+    const periodMs = [3100, 3000, 1800, 4050][seed % 4]!
+    for (const leads of [false, true]) {
+      for (const writes of [false, true]) {
+        const scene = await activeScene({ seed, leads })
+        if (writes) scene.keepWriting(scene.holder, scene.db)
+        flap(scene.cluster, scene.holder, 100, periodMs)
+        const ms = await scene.takeoverMs()
+        const name = `seed ${seed}, coordinator: ${leads}, writes: ${writes}`
+        t.ok(ms <= 25_000, `${name}: ${ms} ms`)
+        await scene.pass(20_000)
+        t.deepEqual(scene.terms.map(({ signal }) => signal.aborted), [true, false], 'the next term lasts')
+      }
+    }
+  }
+})
+
+test('an active member that ends its term while its link flaps is replaced in time', { timeout }, async (t) => {
+  for (const seed of seeds) {
+    for (const leads of [false, true]) {
+      const { cluster, holder, others, call, queue, pass, takeoverMs } = await emptyScene({ seed, leads })
+      const controller = new AbortController()
+      void errorCode(call(holder.name, holder.replicator, { signal: controller.signal }))
+      await pass(200)
+      await queue(...others)
+      flap(cluster, holder, 20, 3000)
+      // Without a read lease, the node submits no write, not even the deletion of its ticket.
+      await pass(2500)
+      controller.abort()
+      const ms = await takeoverMs()
+      t.ok(ms <= 10_000, `the next one takes over: seed ${seed}, coordinator: ${leads}: ${ms} ms`)
+    }
+  }
+})
+
+test('the role stays through the flapping link of an idle coordinator that does not wait for it', { timeout }, async (t) => {
+  for (const seed of seeds) {
+    const { cluster, holder, others, terms, queue, pass } = await emptyScene({ seed })
+    await queue(holder)
+    flap(cluster, others.find(({ replicator }) => replicator.stats().isCoordinator)!, 20, 3000)
+    await pass(40_000)
+    t.deepEqual(terms.map(({ signal }) => signal.reason?.message), [undefined], `seed ${seed}: the term lasts`)
+  }
+})
+
 type Scene = Awaited<ReturnType<typeof activeScene>>
 
 const harmless: Record<string, (scene: Scene) => Promise<void>> = {
@@ -67,6 +114,12 @@ const harmless: Record<string, (scene: Scene) => Promise<void>> = {
     for (const { name } of [...others, ...others]) {
       await pass(3000)
       cluster.reset(holder.name, name)
+    }
+  },
+  async 'steps of its wall clock' ({ holder, pass }) {
+    for (const ms of [-3000, 20_000, -3_600_000, 12_500, 86_400_000]) {
+      holder.jumpClock(ms)
+      await pass(2300)
     }
   },
   async 'a reset of all connections' ({ cluster, holder, others, pass }) {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import tape from 'tape'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
 import { codes, ReplicatorError } from '../../lib/base/errors.ts'
 import { kernelOf } from '../../lib/replicator/kernel/kernel.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
@@ -411,4 +412,44 @@ tape('a short range that is closed while it waits leaves no iterator of the stor
   t.equal(open.size, 2, 'it has one')
   await cluster.until(Promise.all([iterator.close(), put]))
   t.equal(open.size, 0)
+})
+
+tape('an owner of ephemeral keys defers its applies, and has released its keys when it has closed', { timeout }, async (t) => {
+  for (const leads of [false, true]) {
+    const cluster = await started(1)
+    const owner = cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator === leads)!
+    const other = cluster.machines.find(machine => machine !== owner)!
+    const core = nodeOf(owner.replicator).core!
+    await cluster.until(owner.db.put('k', 'owned', { ephemeral: true }))
+    t.ok(core.visible > core.applied, 'the first ephemeral put is deferred')
+    await cluster.until(owner.replicator.close())
+    t.equal(await cluster.until(other.db.get('k')), undefined, 'the key is gone')
+  }
+})
+
+tape('an owner that defers its applies sees the end of its session at once', { timeout }, async (t) => {
+  const cluster = await started(1)
+  const { db, replicator } = cluster.machines.find(({ replicator }) => !replicator.stats().isCoordinator)!
+  const core = nodeOf(replicator).core!
+  await cluster.until(db.put('k', 'owned', { ephemeral: true }).then(() => replicator.owning()))
+  await cluster.run(() => false, 3000)
+  await cluster.until(db.put('plain', ''))
+  const end = core.end + 1
+  nodeOf(replicator).input({ type: 'resign' })
+  await cluster.run(() => core.visible >= end)
+  t.deepEqual([core.applied >= end, core.owns, core.ownership.isActive], [true, false, false], 'the entry that ends it is applied')
+})
+
+tape('fencing tokens rise while the holders defer their applies', { timeout }, async (t) => {
+  const cluster = await started(1)
+  const tokens: Array<[token: number, releasedAt: number]> = []
+  let releasedAt = 0
+  for (let i = 0; i < 12; i++) {
+    const { replicator } = cluster.machines[(i >> 1) % 3]!
+    const lock = await cluster.until(acquire(replicator, 'x'))
+    tokens.push([lock.token, releasedAt])
+    await cluster.until(lock.release())
+    releasedAt = nodeOf(replicator).core!.visible
+  }
+  t.deepEqual(tokens.filter(([token, releasedAt]) => token <= releasedAt), [], 'each token lies after the previous release')
 })

@@ -1,31 +1,23 @@
 /** Disks fill up at random moments and get room again. Nobody restarts anything. */
 import test from 'tape'
-import { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
-import { systemInternals } from '../../lib/replicator/system-internals.ts'
 import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
+import { restarting } from './harness/restarting.ts'
 
 const timeout = 240_000
 const silent = { debug () {}, info () {}, warn () {}, error () {} }
 
-/** The simulator's own nodes stay failed, like those that cannot reopen their store. */
-class RestartingReplicator extends DatabaseReplicator {
-  constructor (...[db, options, internals]: ConstructorParameters<typeof DatabaseReplicator>) {
-    super(db, { ...options, logger: silent }, { ...internals!, restarter: systemInternals.restarter! })
-  }
-}
-
 /** Returns what went wrong, and whether a node has waited long enough to report a failure. */
 async function run (seed: number): Promise<{ problems: string[], hasFailed: boolean }> {
   const random = new Random(seed)
-  const replicator = { minConsensus: 1, writeTimeoutMs: 2000, logBytesMax: 512 * 1024, log: random.pick(['files', 'store'] as const) }
+  const replicator = { minConsensus: 1, logger: silent, writeTimeoutMs: 2000, logBytesMax: 512 * 1024, log: random.pick(['files', 'store'] as const) }
   const cluster = new SimCluster({ seed, names: ['a', 'b', 'c'], replicator })
   const { machines } = cluster
   let hasFailed = false
   for (const machine of machines) {
-    machine.program = RestartingReplicator as typeof DatabaseReplicator
+    machine.program = restarting
     machine.onError = () => { hasFailed ||= machine.replicator.status === 'failed' }
     machine.start()
   }

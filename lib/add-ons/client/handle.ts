@@ -106,6 +106,10 @@ export class ClientHandle implements Handle {
   }
 
   /** A closing node counts as an outage, but a closed client does not. */
+  info (message: string): void {
+    this.#parts.current()?.session.connector.settings.logger?.info(`quorum-level: ${message}`)
+  }
+
   isAway (error: unknown): boolean { return !this.isClosed && isNodeFailure(error) }
 
   /** The node checks the client's rights. */

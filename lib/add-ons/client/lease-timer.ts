@@ -31,6 +31,9 @@ export class LeaseTimer {
     return Math.max(0, Math.min(this.#end.at - this.#env.now(), this.#end.wall - this.#env.wall()))
   }
 
+  /** The time left by the monotonic clock alone. */
+  get monotonicMs (): number { return Math.max(0, this.#end.at - this.#env.now()) }
+
   /** Replaced after each `lapse()`. */
   get signal (): AbortSignal { return (this.#controller ??= new AbortController()).signal }
 

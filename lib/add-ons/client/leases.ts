@@ -10,6 +10,7 @@ import type { WriteResult } from '../../wire/client-messages.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
 import { operationsOf } from '../../wire/operations.ts'
+import type { Owner } from '../handle/index.ts'
 import type { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
 import type { Instant } from './lease-timer.ts'
@@ -95,11 +96,15 @@ export class ClientLeases {
 
   owning (): Promise<AbortSignal> { return this.#owning(() => this.#validity) }
 
-  /** Returns `ownedMs` and `owning()` for a single lock ticket. */
-  leaseOf (key: Uint8Array): Pick<ClientLeases, 'ownedMs' | 'owning'> {
+  /** Returns the lease of a single lock ticket. */
+  leaseOf (key: Uint8Array): Owner {
     const name = toHex(key)
     const validityOf = (): LeaseTimer | undefined => this.#lockTimers.get(name)
-    return { get ownedMs () { return validityOf()?.leftMs ?? 0 }, owning: () => this.#owning(validityOf) }
+    return {
+      get ownedMs () { return validityOf()?.leftMs ?? 0 },
+      get graceMs () { return validityOf()?.monotonicMs ?? 0 },
+      owning: () => this.#owning(validityOf)
+    }
   }
 
   begin (): SendTime { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }

@@ -18,6 +18,8 @@ export interface Outage {
 /** A lease on ephemeral keys. `ownedMs` is how much longer they are guaranteed to exist. */
 export interface Owner {
   readonly ownedMs: number
+  /** How long to wait for a renewal after a step of the wall clock; 0 if the monotonic clock has ended the lease. */
+  readonly graceMs?: number
   owning (): Promise<AbortSignal>
 }
 
@@ -98,6 +100,8 @@ export interface Handle {
   trace?<Result> (operation: 'transaction', call: () => Promise<Result>): Promise<Result>
   /** Writes a warning to the logger or console. The caller must avoid repeats. */
   warn (message: string): void
+  /** Only on a client: writes a line to the logger, if there is one. */
+  info? (message: string): void
   /** The present outage, if it has lasted at least `minMs`. */
   outage (minMs: number): Outage | null
   /** Whether the error indicates a cluster outage, rather than a faulty call. */

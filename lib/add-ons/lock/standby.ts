@@ -1,10 +1,15 @@
 import type { Environment } from '../../base/env.ts'
+import { isFullDisk } from '../../base/shortage.ts'
 import { abortable, backgroundTimers, sleep, withSignal } from '../../base/wait.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { LocalNode } from '../../replicator/kernel/local-node.ts'
 import type { ReplicatorStats } from '../../replicator/stats.ts'
+import type { Owner } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
+import { watchLease } from './clock-steps.ts'
 import type { Fence } from './fence.ts'
+import { BUSY_ADVICE } from './fence.ts'
 import { activeMark, parseMark } from './mark.ts'
 import type { Lockable, TicketRef } from './ticket.ts'
 import { untilDeleted } from './ticket.ts'
@@ -17,6 +22,8 @@ const RENEW_POLLS = 3
 const DISCONNECTED_POLLS = 7
 /** A holder waits this much longer than the timeout, which the exclusion of another member may take. */
 const GRACE_POLLS = 10
+/** A holder gives up once it has been isolated this many timeouts longer than it has been in contact. */
+const ISOLATION_TIMEOUTS = 2
 /** The minimum of the timeout, which must leave time for several rewrites. */
 const TIMEOUT_MIN_MS = 1000
 
@@ -31,7 +38,7 @@ interface Member { stats (): ReplicatorStats }
  */
 export class Standby {
   /** Null on a client. */
-  readonly #kernel: Kernel | null
+  readonly node: LocalNode | null
   /** Null on a client or an observer, whose tickets expire as usual. */
   readonly #member: Member | null
   readonly #timers: Pick<Environment, 'setTimer'>
@@ -39,11 +46,11 @@ export class Standby {
 
   constructor (replicator: Lockable) {
     const handle = handleOf(replicator)
-    this.#kernel = handle.isClient ? null : requireKernel(replicator)
+    this.node = handle.isClient ? null : new LocalNode(requireKernel(replicator))
     this.#member = handle.isClient || handle.isObserver ? null : replicator as Lockable & Member
     this.#timers = backgroundTimers(handle.env)
-    this.#timeoutPolls = Math.max(TIMEOUT_MIN_MS, this.#kernel?.settings.failureTimeoutMs ?? 0) / POLL_MS
-    if (this.#kernel !== null && this.#member !== null) warnOfShortTimeouts(this.#kernel)
+    this.#timeoutPolls = Math.max(TIMEOUT_MIN_MS, this.node?.kernel.settings.failureTimeoutMs ?? 0) / POLL_MS
+    if (this.node !== null && this.#member !== null) warnOfShortTimeouts(this.node.kernel)
   }
 
   /**
@@ -51,8 +58,24 @@ export class Standby {
    * see nor delete. By then, the node also knows its id.
    */
   async prepare (signal: AbortSignal | undefined): Promise<string> {
-    if (this.#kernel !== null) await abortable(this.#kernel.hidden.create('Calls of runActive()'), signal)
+    if (this.node !== null) await abortable(this.node.kernel.hidden.create('Calls of runActive()'), signal)
     return activeMark(this.#member?.stats().id)
+  }
+
+  /** Whether the caller queues again after this error, because its node restarts when the disk has room. */
+  outlasts (error: unknown): boolean { return isFullDisk(error) && this.node?.hasFailedForGood === false }
+
+  /** Returns the lock that `make` creates, with a signal that aborts like `owning`, but not at a clock step. */
+  lock<Lock extends { signal: AbortSignal }> (
+    owner: Owner, owning: AbortSignal, make: (lost: AbortSignal) => Lock
+  ): Lock {
+    const [{ node }, lost] = [this, new AbortController()]
+    const lease = node === null
+      ? owner
+      : { get ownedMs () { return owner.ownedMs }, get graceMs () { return node.graceMs }, owning: () => owner.owning() }
+    const lock = make(lost.signal)
+    watchLease(this.#timers, lease, owning, lock.signal, () => { lost.abort() })
+    return lock
   }
 
   /** Resolves when the ticket `before`, or this caller's `own`, is deleted. May delete `before` itself. */
@@ -62,9 +85,11 @@ export class Standby {
     const { memberId } = parseMark(before.key)
     let [notLive, disconnected] = [0, 0]
     const evict = async (id: string, done: AbortSignal): Promise<never> => {
+      const checkLink = this.#watchLink(own)
       for (;;) {
         await sleep(this.#timers, POLL_MS, done)
         const { status, live, peers, id: self } = member.stats()
+        if (live.includes(id)) checkLink(id)
         notLive = status === 'ready' && id !== self && !live.includes(id) ? notLive + 1 : 0
         disconnected = peers.some(peer => peer.id === id && peer.connected) ? 0 : disconnected + 1
         // A demoted member may be too far behind to have seen the rewrites.
@@ -82,26 +107,55 @@ export class Standby {
   }
 
   /** Rewrites the holder's ticket while its health is in doubt, and ends the term about when they take over. */
-  hold (fence: Fence, { line, key }: TicketRef): void {
+  hold (fence: Fence, ticket: TicketRef): void {
     const member = this.#member
     if (member === null) return
     let [polls, isRenewing, isStalled] = [0, false, fence.watchProgress()]
+    /** The polls in which the node had no contact with other members, less those in which it had. */
+    let isolation = 0
+    const checkLink = this.#watchLink(ticket)
     const poll = (): void => {
       if (fence.ended.aborted) return
-      const { status, pause, live, id } = member.stats()
+      const stats = member.stats()
+      const { status, pause, live, id, coordinator } = stats
+      isolation = Math.max(0, isolation + (this.#isIsolated(stats) ? 1 : -1))
+      if (isolation > ISOLATION_TIMEOUTS * this.#timeoutPolls) return fence.end('its node is cut off most of the time')
+      // Only the coordinator can renew this node's session.
+      if (coordinator !== null) checkLink(coordinator.id)
       polls = status === 'ready' && pause === null && live.includes(id) && !isStalled() ? 0 : polls + 1
       isStalled = fence.watchProgress()
-      if (polls > this.#timeoutPolls + GRACE_POLLS) return fence.end('its node cannot write')
+      if (polls > this.#timeoutPolls + GRACE_POLLS) return fence.end(`its node cannot write. ${BUSY_ADVICE}`)
       this.#timers.setTimer(poll, POLL_MS)
-      // The cluster notices a hung disk only at a write, and a transaction hangs earlier, in its read. So delete a key
-      // that does not exist.
-      if (polls === 2 * RENEW_POLLS) void Promise.allSettled([line.del(`${key}.`)])
+      // The cluster notices a hung disk only at a write, and a transaction hangs earlier, in its read.
+      if (polls === 2 * RENEW_POLLS) forceWrite(ticket)
       if (isRenewing || polls < RENEW_POLLS) return
       isRenewing = true
       fence.renew(() => { [polls, isRenewing] = [0, false] })
     }
     poll()
   }
+
+  #isIsolated ({ id: self, members, peers }: ReplicatorStats): boolean {
+    const isReached = (id: string): boolean =>
+      peers.some(peer => peer.id === id && peer.connected) && this.node?.isCutOff(id) === false
+    return members.length > 1 && !members.some(id => id !== self && isReached(id))
+  }
+
+  /**
+   * Returns a check for each poll, which forces a write whenever a member's silences add up to the timeout. A member
+   * whose link flaps is never silent for long enough to fail, and the cluster demotes it only while a write waits.
+   */
+  #watchLink (ticket: TicketRef): (member: string) => void {
+    let polls = 0
+    return member => {
+      if (this.node?.isCutOff(member) === true && ++polls % Math.ceil(this.#timeoutPolls) === 0) forceWrite(ticket)
+    }
+  }
+}
+
+/** Deletes a key that does not exist. Only the cluster's reaction matters, and not whether the write commits. */
+function forceWrite ({ line, key }: TicketRef): void {
+  void Promise.allSettled([line.del(`${key}.`)])
 }
 
 /** A call that times out ends its term, so raising only `failureTimeoutMs` does not allow a longer pause. */

@@ -1,9 +1,10 @@
 import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { backgroundTimers, onAbort, withSignal } from '../../base/wait.ts'
-import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import type { LocalNode } from '../../replicator/kernel/local-node.ts'
 import { handleOf } from '../handle/index.ts'
 import type { Fence } from './fence.ts'
+import { BUSY_ADVICE } from './fence.ts'
 import { FencedDatabase } from './fenced-database.ts'
 import type { Lockable } from './ticket.ts'
 
@@ -35,11 +36,18 @@ interface TermLock {
  * both in place until `fn` has returned and its writes have settled.
  */
 export async function runTerm<Result> (
-  replicator: Lockable, lock: TermLock, fence: Fence, stop: AbortSignal, fn: ActiveJob<Result>
+  replicator: Lockable, node: LocalNode | null, lock: TermLock, fence: Fence, stop: AbortSignal, fn: ActiveJob<Result>
 ): Promise<Result> {
+  const handle = handleOf(replicator)
+  const subject = `runActive(${JSON.stringify(lock.name)})`
+  const warn = (message: string): void => {
+    // A node's `warn()` would log each text only once.
+    if (node === null) handle.warn(`${subject}: ${message}`)
+    else node.kernel.log(`${subject}: ${message}`)
+  }
   const opened = new Set<{ close (): Promise<void> }>()
   const open: Term['open'] = options => {
-    const db: AnyLevel = new FencedDatabase<any, any>(handleOf(replicator).db, fence, options)
+    const db: AnyLevel = new FencedDatabase<any, any>(handle.db, fence, options)
     opened.add(db)
     return db.on('opening', () => opened.add(db)).on('closed', () => opened.delete(db))
   }
@@ -52,16 +60,17 @@ export async function runTerm<Result> (
         // A failed release is retried in the background.
         void Promise.allSettled([lock.release()])
         const { message, cause } = fence.ended.reason as Error
-        warn(replicator, lock.name, cause instanceof Error ? `${message}: ${cause.message}` : message)
-        overdue = backgroundTimers(handleOf(replicator).env).setTimer(() => {
-          warn(replicator, lock.name, `The term ended ${OVERDUE_MS / 1000} s ago, but its function has not returned, ` +
+        warn(cause instanceof Error ? `${message}: ${cause.message}` : message)
+        overdue = backgroundTimers(handle.env).setTimer(() => {
+          warn(`The term ended ${OVERDUE_MS / 1000} s ago, but its function has not returned, ` +
             'or its databases have not closed. Until then, this process cannot become active again')
         }, OVERDUE_MS)
       })
-      onAbort(lock.signal, () => { fence.end('its lock may be lost') })
+      onAbort(lock.signal, () => { fence.end(`its lock may be lost. ${BUSY_ADVICE}`) })
       // A node with local reads may not have applied the last writes of the previous term yet.
       await fence.read(() => (replicator as Lockable & { sync (): Promise<void> }).sync())
       signal.throwIfAborted()
+      ;(node ?? handle).info?.(`${subject}: This process is now active, with the token ${lock.token}`)
       return await fn(signal, { token: lock.token, open })
     })
   } finally {
@@ -70,12 +79,4 @@ export async function runTerm<Result> (
     overdue?.cancel()
     fence.end('its function has ended')
   }
-}
-
-function warn (replicator: Lockable, name: string, message: string): void {
-  const handle = handleOf(replicator)
-  const line = `runActive(${JSON.stringify(name)}): ${message}`
-  // A node's `warn()` would log each text only once.
-  if (handle.isClient) handle.warn(line)
-  else requireKernel(replicator).log(line)
 }

@@ -63,6 +63,11 @@ export class Ownership {
     return wall < this.#answered.wall - slack ? 0 : Math.max(0, this.#sessionMs - 2 * slack - passed)
   }
 
+  /** The time for two renewals, or less if the session ends sooner by the monotonic clock alone. */
+  graceMs (now: number): number {
+    return Math.min(2 * this.#sessionMs / RENEWALS_PER_TIMEOUT, this.remainingMs(now, this.#answered?.wall ?? 0))
+  }
+
   /** Sets the origin id (0 for none). Keys owned under the previous id are lost. */
   onOrigin (origin: number): void {
     if (origin === this.#origin) return

@@ -27,10 +27,27 @@ export function isolate (cluster: SimCluster, { name }: SimMachine): void {
   }
 }
 
+/** Lets the machine's links work for only `upMs` in every `periodMs`. Returns a function that ends this. */
+export function flap (cluster: SimCluster, machine: SimMachine, upMs: number, periodMs: number): () => void {
+  let isOver = false
+  const cycle = (): void => {
+    if (isOver) return
+    isolate(cluster, machine)
+    cluster.world.schedule(periodMs - upMs, 'the link is up', () => { if (!isOver) cluster.heal() })
+    cluster.world.schedule(periodMs, 'the link is down', cycle)
+  }
+  cycle()
+  return () => {
+    isOver = true
+    cluster.heal()
+  }
+}
+
 /** The cluster before any call of `runActive()`. */
 export async function emptyScene ({ leads = false, onAbort, ...options }: ActiveSceneOptions = {}) {
   const warnings: string[] = []
-  const logger = { debug () {}, info () {}, error () {}, warn (...args: unknown[]) { warnings.push(args.join(' ')) } }
+  const infos: string[] = []
+  const logger = { debug () {}, info (line: string) { infos.push(line) }, error () {}, warn (...args: unknown[]) { warnings.push(args.join(' ')) } }
   const replicator = { minConsensus: 1, logger, ...options.replicator } as const
   const { cluster, sockets } = await readyCluster({ seed: 1, ...options, replicator })
   const pass = async (ms: number): Promise<void> => { await cluster.run(() => false, ms) }
@@ -52,6 +69,7 @@ export async function emptyScene ({ leads = false, onAbort, ...options }: Active
     others,
     terms,
     warnings,
+    infos,
     pass,
     call,
     until: <T>(promise: Promise<T>): Promise<T> => cluster.until(promise),

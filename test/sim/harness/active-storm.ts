@@ -6,13 +6,20 @@ import type { Lockable } from '../../../lib/add-ons/lock/index.ts'
 import { runActive } from '../../../lib/add-ons/lock/index.ts'
 import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
-import { isolate } from './active-scene.ts'
+import { flap, isolate } from './active-scene.ts'
 import { ClientSockets } from './client-sockets.ts'
+import { restarting } from './restarting.ts'
 
 const ROUNDS = 8
 
-/** With `released`, the first member runs that code, and no library. */
-export async function activeStorm (seed: number, released?: SimMachine['program']) {
+/** The code of a release. One without `runActive()` runs no library. */
+export interface Released {
+  readonly DatabaseReplicator: NonNullable<SimMachine['program']>
+  readonly runActive?: typeof runActive
+}
+
+/** With `released`, the first member runs that code. */
+export async function activeStorm (seed: number, released?: Released) {
   const names = seed % 4 === 0 ? ['a', 'b', 'c', 'd', 'e'] : ['a', 'b', 'c']
   const cluster = new SimCluster({
     seed,
@@ -23,6 +30,7 @@ export async function activeStorm (seed: number, released?: SimMachine['program'
       minConsensus: (names.length - 1) / 2,
       failureTimeoutMs: seed % 3 === 0 ? 5000 : 1000,
       ...seed % 2 === 1 && { readTimeoutMs: 500 },
+      ...seed % 3 === 1 && { writeTimeoutMs: 2000 },
       ...seed % 5 === 0 && { reads: 'local' },
       logger: { debug () {}, info () {}, warn () {}, error () {} }
     }
@@ -34,8 +42,8 @@ export async function activeStorm (seed: number, released?: SimMachine['program'
   const [acknowledged, refused, problems] = [new Map<string, string>(), new Map<string, string>(), [] as string[]]
   let [terms, calls, active, acknowledgedAt] = [0, 0, 'a', 0]
 
-  function runLibrary (name: string, host: Lockable, process: NonNullable<SimMachine['process']>): void {
-    runActive(host, 'counter', async (signal, term) => {
+  function runLibrary (name: string, host: Lockable, process: NonNullable<SimMachine['process']>, run = runActive): void {
+    run(host, 'counter', async (signal, term) => {
       terms++
       const db = term.open()
       const readLast = async (): Promise<number> => Number((await db.keys({ reverse: true, limit: 1 }).all().catch(() => []))[0] ?? 0)
@@ -60,17 +68,20 @@ export async function activeStorm (seed: number, released?: SimMachine['program'
     }, { onClose: 'resolve' }).catch((error: Error) => { problems.push(`the call on ${name} rejects: ${error.message}`) })
   }
 
+  const isOld = ({ name }: SimMachine): boolean => released !== undefined && name === 'a'
+
   function boot (machine: SimMachine): void {
-    const isOld = released !== undefined && machine.name === 'a'
-    if (isOld) machine.program = released
+    const code = isOld(machine) ? released! : { DatabaseReplicator: restarting, runActive }
+    machine.program = code.DatabaseReplicator
     machine.start()
-    if (!isOld) runLibrary(machine.name, machine.replicator, machine.process!)
+    if (code.runActive !== undefined) runLibrary(machine.name, machine.replicator, machine.process!, code.runActive)
   }
 
   /** Starts a fault, and returns its repair. */
   function strike (machine: SimMachine): () => void {
     const peers = names.filter(name => name !== machine.name)
     const [restart, resume, heal] = [() => { boot(machine) }, () => { machine.resume() }, () => { cluster.heal() }]
+    let endFlapping = (): void => {}
     const [fault, repair] = pick<[() => void, () => void]>([
       [() => { machine.kill() }, restart],
       [() => { machine.cutPower() }, restart],
@@ -80,7 +91,11 @@ export async function activeStorm (seed: number, released?: SimMachine['program'
       [() => { for (const name of peers) cluster.cut(name, machine.name) }, heal],
       [() => { for (const name of peers) cluster.cut(machine.name, name) }, heal],
       [() => { for (const name of peers) cluster.reset(name, machine.name) }, heal],
-      [() => { machine.behaviour.hangs = true }, () => { machine.behaviour.hangs = false }]
+      [() => { machine.behaviour.hangs = true }, () => { machine.behaviour.hangs = false }],
+      [() => { machine.jumpClock(pick([-3_600_000, -3000, 12_500, 20_000])) }, () => {}],
+      [() => { endFlapping = flap(cluster, machine, pick([20, 100, 400]), pick([900, 1300, 3000])) }, () => { endFlapping() }],
+      // In a release, runActive() rejects on a full disk.
+      [() => { machine.behaviour.full = !isOld(machine) }, () => { machine.behaviour.full = false }]
     ])
     fault()
     return repair

@@ -121,5 +121,37 @@ export const deferralMutants: readonly Mutant[] = [
     find: 'core?.visible ?? -1',
     replace: 'core?.applied ?? -1',
     test
+  },
+  {
+    name: 'deferral: the end of a session is deferred',
+    file: 'lib/core/log/deferral.ts',
+    find: "kind === 'write' || kind === 'skip'",
+    replace: "kind === 'write' || kind === 'skip' || kind === 'end'",
+    test,
+    failure: 'the entry that ends it is applied'
+  },
+  {
+    name: 'deferral: a closing owner overlooks its deferred ephemeral put',
+    file: 'lib/node/node.ts',
+    find: '    this.#loop.flush(false)\n    await this.settle()\n',
+    replace: '    this.#loop.flush(false)\n',
+    test,
+    failure: 'the key is gone'
+  },
+  {
+    name: 'deferral: a fencing token is the applied position',
+    file: 'lib/add-ons/handle/replicator-handle.ts',
+    find: 'return this.#replicator.stats().applied',
+    replace: 'return requireKernel(this.#replicator).currentPosition ?? 0',
+    test,
+    failure: 'each token lies after the previous release'
+  },
+  {
+    name: 'deferral: an owner of ephemeral keys applies each write at once',
+    file: 'lib/core/core.ts',
+    find: '!this.observes && !source.hasWaitingRequests',
+    replace: '!this.observes && !source.hasWaitingRequests && !this.ownership.isActive',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'the applies are deferred'
   }
 ]

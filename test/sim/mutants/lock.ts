@@ -159,5 +159,85 @@ export const lockMutants: readonly Mutant[] = [
     replace: 'false',
     test: 'test/unit/add-ons/lock/active.test.ts',
     failure: 'the signal has aborted'
+  },
+  {
+    name: 'a direct commit without the ticket in its read set',
+    file: 'lib/add-ons/lock/direct-commit.ts',
+    find: 'this.#reads.onKey(hiddenKey(\'locks\', ticket))',
+    replace: '',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'the late write is not stored'
+  },
+  {
+    name: 'a direct commit that counts from after the previous commit',
+    file: 'lib/add-ons/lock/direct-commit.ts',
+    find: 'this.#since = before',
+    replace: 'this.#since = this.#node.mark()',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'the late write is not stored'
+  },
+  {
+    name: 'a direct commit that counts from its own call',
+    file: 'lib/add-ons/lock/direct-commit.ts',
+    find: 'this.#submit(operations, since)',
+    replace: 'this.#submit(operations, before)',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'the late write is not stored'
+  },
+  {
+    name: 'a direct commit that relies on a failed write',
+    file: 'lib/add-ons/lock/direct-commit.ts',
+    find: '    this.#since = null\n',
+    replace: '    this.#since = before\n',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'the late write is not stored'
+  },
+  {
+    name: 'a direct commit that takes a conflict for success',
+    file: 'lib/add-ons/lock/direct-commit.ts',
+    find: 'codes.conflict) return false',
+    replace: 'codes.conflict) return true',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'the late write is refused'
+  },
+  {
+    name: 'a fenced write that always reads its ticket',
+    file: 'lib/add-ons/lock/direct-commit.ts',
+    find: 'if (isActive) this.#since = before',
+    replace: '',
+    test: 'test/unit/add-ons/lock/direct-commit.test.ts',
+    failure: 'one entry for each put'
+  },
+  {
+    name: 'a term that a clock step ends',
+    file: 'lib/add-ons/lock/clock-steps.ts',
+    find: 'if (ms === 0) return lose()',
+    replace: 'if (ms >= 0) return lose()',
+    test: 'test/unit/add-ons/lock/active-faults.test.ts',
+    failure: 'the term lasts'
+  },
+  {
+    name: 'a term that outlasts its session by the monotonic clock',
+    file: 'lib/core/origin/ownership.ts',
+    find: ', this.remainingMs(now, this.#answered?.wall ?? 0))',
+    replace: ')',
+    test: 'test/unit/add-ons/lock/active-faults.test.ts',
+    failure: 'the signal aborts in time'
+  },
+  {
+    name: 'a standby that waits for a node that cannot restart',
+    file: 'lib/add-ons/lock/standby.ts',
+    find: ' && this.node?.hasFailedForGood === false',
+    replace: '',
+    test: 'test/unit/add-ons/lock/active-faults.test.ts',
+    failure: 'it waits only for a restart'
+  },
+  {
+    name: 'a standby that leaves a flapping member live',
+    file: 'lib/add-ons/lock/standby.ts',
+    find: 'if (live.includes(id)) checkLink(id)',
+    replace: '',
+    test: 'test/sim/active-takeover.test.ts',
+    failure: 'the next one takes over'
   }
 ]
