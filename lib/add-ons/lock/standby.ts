@@ -70,9 +70,11 @@ export class Standby {
     owner: Owner, owning: AbortSignal, make: (lost: AbortSignal) => Lock
   ): Lock {
     const [{ node }, lost] = [this, new AbortController()]
-    const lease = node === null
-      ? owner
-      : { get ownedMs () { return owner.ownedMs }, get graceMs () { return node.graceMs }, owning: () => owner.owning() }
+    const lease: Owner = {
+      get ownedMs () { return owner.ownedMs },
+      get graceMs () { return (node ?? owner).graceMs ?? 0 },
+      owning: () => owner.owning()
+    }
     const lock = make(lost.signal)
     watchLease(this.#timers, lease, owning, lock.signal, () => { lost.abort() })
     return lock
