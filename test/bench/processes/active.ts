@@ -10,6 +10,8 @@ import { Load } from './load.ts'
 export interface ActiveMethods {
   /** Calls `runActive()`. Resolves when this process is active, and has written one entry. */
   becomeActive (): Promise<void>
+  /** Calls `runActive()` behind an active process. This process fails if it takes over. */
+  standBy (): Promise<void>
   /** Like `runLoad()`, on the fenced database. */
   runFencedLoad (spec: LoadSpec, count: number): Promise<number>
 }
@@ -25,6 +27,9 @@ export function activeMethods (replicator: DatabaseReplicator<Level>): ActiveMet
         await once(signal, 'abort')
       }).catch(reject)
     }),
+    async standBy () {
+      void runActive(replicator, 'bench', () => Promise.reject(new Error('The standby has taken over')))
+    },
     runFencedLoad: (spec, count) => load.run(spec, count)
   }
 }

@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { Cluster } from '../cluster.ts'
+import { orderOf } from '../compare/rounds.ts'
 import { sum } from '../measure-load.ts'
-import { median } from '../report/statistics.ts'
+import { median, medianRatio } from '../report/statistics.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 
 function takeoverMs (bench: Bench, fault: string): Promise<number> {
@@ -22,38 +23,71 @@ function takeoverMs (bench: Bench, fault: string): Promise<number> {
   })
 }
 
-async function costOf (cluster: Cluster, rounds: number, concurrency: number, count: number): Promise<Row> {
-  const cpuMicros = async (method: 'runLoad' | 'runFencedLoad'): Promise<number> => {
-    await cluster.untilAllLive()
-    await Promise.all(cluster.nodes.map((node) => node.call('markLoad')))
-    cluster.wrote(await cluster.coordinator.call(method, { concurrency, valueBytes: 100 }, count))
-    const windows = await Promise.all(cluster.nodes.map((node) => node.call('takeLoad')))
-    return sum(windows.map((window) => window.cpuMicros)) / count
+/** The first is the baseline. Each has its own cluster, since a lock might affect all writes of its nodes. */
+const contenders = [
+  { name: 'plain puts, no lock', isLocked: false, method: 'runLoad' },
+  { name: 'plain puts beside a lock', isLocked: true, method: 'runLoad' },
+  { name: 'fenced puts', isLocked: true, method: 'runFencedLoad' }
+] as const
+
+type Contender = typeof contenders[number] & { cluster: Cluster }
+
+/** Starts the clusters of the remaining contenders. In those with a lock, one node is active, and two wait. */
+function withContenders (bench: Bench, use: (started: Contender[]) => Promise<Row[]>, started: Contender[] = []): Promise<Row[]> {
+  const next = contenders[started.length]
+  if (next === undefined) return use(started)
+  return Cluster.use(bench, {}, async (cluster) => {
+    if (next.isLocked) {
+      await cluster.coordinator.call('becomeActive')
+      cluster.wrote(1)
+      for (const node of cluster.nodes.slice(1)) await node.call('standBy')
+    }
+    const rows = await withContenders(bench, use, [...started, { ...next, cluster }])
+    await cluster.verify()
+    return rows
+  })
+}
+
+async function cpuMicros ({ cluster, method }: Contender, concurrency: number, count: number): Promise<number> {
+  await cluster.untilAllLive()
+  await Promise.all(cluster.nodes.map((node) => node.call('markLoad')))
+  cluster.wrote(await cluster.coordinator.call(method, { concurrency, valueBytes: 100 }, count))
+  const windows = await Promise.all(cluster.nodes.map((node) => node.call('takeLoad')))
+  return sum(windows.map((window) => window.cpuMicros)) / count
+}
+
+async function costsOf ({ settings: { rounds, warmUpWrites }, note }: Bench, started: readonly Contender[]): Promise<Row[]> {
+  const rows: Row[] = []
+  for (const [concurrency, count] of [[1, Math.ceil(warmUpWrites / 10)], [64, 2 * warmUpWrites]] as const) {
+    for (const contender of started) await cpuMicros(contender, concurrency, Math.max(count, warmUpWrites))
+    const series = started.map((contender) => ({ contender, micros: [] as number[] }))
+    for (let round = 0; round < rounds; round++) {
+      for (const { contender, micros } of orderOf(series, round)) micros.push(await cpuMicros(contender, concurrency, count))
+    }
+    for (const { contender, micros } of series) {
+      const [name, ratio] = [`${contender.name}, ${concurrency} at a time`, medianRatio(micros, series[0]!.micros)]
+      rows.push({ name, values: { cpuMicros: median(micros), ratio } })
+      note(`${name}: ${ratio.toFixed(2)} times the CPU`)
+    }
   }
-  const [plain, fenced]: [number[], number[]] = [[], []]
-  for (let round = 0; round < rounds; round++) {
-    plain.push(await cpuMicros('runLoad'))
-    fenced.push(await cpuMicros('runFencedLoad'))
-  }
-  const ratio = median(fenced.map((micros, i) => micros / plain[i]!))
-  return { name: `puts, ${concurrency} at a time`, values: { plainMicros: median(plain), fencedMicros: median(fenced), ratio } }
+  return rows
 }
 
 export const active: Scenario = {
   name: 'active',
   title: 'One active process',
   about: 'Three nodes with default timeouts; the coordinator runs runActive(). A takeover lasts from SIGKILL or SIGSTOP until the standby has ' +
-    'committed a write, each on a new, idle cluster. The CPU time of a put is that of all nodes; plain and fenced puts take turns.',
+    'committed a write, each on a new, idle cluster. The CPU time of a put is that of all nodes. Three clusters take turns, and ' +
+    'each ratio is to the one where nobody holds a lock.',
   parts: ['takeover', 'fence'],
   columns: [
     { key: 'medianMs', title: 'median ms', digits: 0, range: true },
     { key: 'maxMs', title: 'max ms', digits: 0 },
-    { key: 'plainMicros', title: 'plain CPU µs', digits: 0 },
-    { key: 'fencedMicros', title: 'fenced CPU µs', digits: 0 },
+    { key: 'cpuMicros', title: 'CPU µs', digits: 0 },
     { key: 'ratio', title: 'ratio', digits: 2, range: true }
   ],
   async measure (bench) {
-    const { parts, settings: { kills, freezes, rounds, warmUpWrites } } = bench
+    const { parts, settings: { kills, freezes } } = bench
     const rows: Row[] = []
     for (const [fault, count] of Object.entries(parts.includes('takeover') ? { killed: kills, frozen: freezes } : {})) {
       const times: number[] = []
@@ -61,17 +95,6 @@ export const active: Scenario = {
       bench.note(`${fault}: ${times.map(Math.round).join(', ')} ms`)
       rows.push({ name: `active process ${fault}`, values: { medianMs: median(times), maxMs: Math.max(...times) } })
     }
-    if (!parts.includes('fence')) return rows
-    return await Cluster.use(bench, {}, async (cluster) => {
-      await cluster.coordinator.call('becomeActive')
-      cluster.wrote(1)
-      for (const [concurrency, count] of [[1, Math.ceil(warmUpWrites / 10)], [64, 2 * warmUpWrites]] as const) {
-        await costOf(cluster, 1, concurrency, Math.max(count, warmUpWrites))
-        rows.push(await costOf(cluster, rounds, concurrency, count))
-        bench.note(`${concurrency} at a time: ${rows.at(-1)!.values.ratio!.toFixed(2)} times the CPU`)
-      }
-      await cluster.verify()
-      return rows
-    })
+    return parts.includes('fence') ? [...rows, ...await withContenders(bench, (started) => costsOf(bench, started))] : rows
   }
 }
