@@ -39,8 +39,8 @@ export function pouchOf (term, rootName) {
  * @returns {Promise<void>}
  */
 export async function exitIfFailed (term) {
-  await term.open().get('any').catch(error => {
-    console.error(`Exiting, so that PouchDB starts afresh: ${error.message}`)
+  await term.open().get('any').catch(() => {
+    console.error('The term has failed. Exiting, so that PouchDB is loaded again')
     process.exit(1)
   })
 }
