@@ -2,6 +2,7 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
+import type { TransactionOptions } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { declareWrite } from '../handle/declare-write.ts'
 import { deleteDead, listLatest } from '../queue/dead-letters.ts'
@@ -45,16 +46,17 @@ class LimitedStorage extends GuardedQueueStorage {
     this.#reads = reads
   }
 
-  override read<Result>(fn: (tx: Transaction) => Promise<Result>): Promise<Result> {
-    return super.read(tx => readOne(this.#reads, () => fn(tx)))
+  override transaction<Result>(fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions): Promise<Result> {
+    return super.transaction(tx => readOne(this.#reads, () => fn(tx)), options)
   }
 }
 
 export const queues: Route = ({ replicator }, request) => {
   object({})(request, 'request')
   return {
-    async * run () {
-      for await (const report of countQueues(replicator)) yield [report]
+    async * run (_signal, reads) {
+      const storageOf = (name: string, root: string): Storage => new LimitedStorage(replicator, name, root, reads)
+      for await (const report of countQueues(replicator, { storageOf })) yield [report]
       return {}
     }
   }
@@ -154,8 +156,8 @@ export function unknownQueue (name: string): ReplicatorError {
 export const dead: Route = ({ replicator }, request) => {
   const { queue, sublevel, limit } = object({ ...queueFields, limit: optional(count) })(request, 'request')
   return {
-    async * run () {
-      for await (const page of latestDeadJobs(new GuardedQueueStorage(replicator, queue, sublevel), limit)) {
+    async * run (_signal, reads) {
+      for await (const page of latestDeadJobs(new LimitedStorage(replicator, queue, sublevel, reads), limit)) {
         yield page.map(job => ({ job }))
       }
       return {}
@@ -182,8 +184,8 @@ function deadJobRoute (change: typeof deleteDead, selectAll: (storage: Storage) 
     }
     return {
       change: { queue, jobs: ids?.length ?? 'all' },
-      async * run () {
-        const storage = new GuardedQueueStorage(replicator, queue, sublevel)
+      async * run (_signal, reads) {
+        const storage = new LimitedStorage(replicator, queue, sublevel, reads)
         let changed = 0
         for await (const chunk of chunks(storage)) {
           // Yielding first gives later errors the outcome 'unknown', since some batches may commit.

@@ -3,12 +3,15 @@ import { optionLimits } from '../../config/limits.ts'
 import type { Pacer } from '../../replicator/feeds/follow.ts'
 import type { ReadBudget } from '../serve/read-budget.ts'
 import { ReadAccount } from '../serve/read-budget.ts'
-import { SMALL_BYTES } from '../serve/value-sizes.ts'
+import type { ValueSizes } from '../serve/value-sizes.ts'
+import { SizeEstimator, SMALL_BYTES } from '../serve/value-sizes.ts'
+import { STEP_BYTES } from '../serve/values.ts'
 import type { Caller } from './data-tokens.ts'
 import { PIECE_SIZE, sizeOf } from './json-pieces.ts'
 import { adminLimits } from './protocol.ts'
 import type { IdleReaders, RangeReader } from './range-reader.ts'
 import type { RequestMemory } from './request-memory.ts'
+import { STEP_KEYS } from './value-steps.ts'
 
 /** The bytes to reserve for a read of unknown size. */
 const UNKNOWN_BYTES: number = optionLimits.writeBytesMax.value
@@ -17,6 +20,8 @@ const LOG_EXPANSION = 32
 
 /** The reads of one request. */
 export interface Reads {
+  /** Sizes the steps in which a read loads several values. */
+  readonly sizes: SizeEstimator
   /** Runs `read`, which may await only the store. Its `reader` may be suspended afterwards. */
   run (read: () => Promise<object[]>, reader?: RangeReader<unknown>): Promise<object[]>
   /** Creates a change feed's pacer. Call `onWait()` after each `next()` to release its memory reservation. */
@@ -54,16 +59,20 @@ export async function * readPieces<Item extends object> (
 
 /**
  * Runs one token's reads within the node's read budget. Sizes are known only afterwards, so each read reserves an
- * estimate from recent ones, and few run concurrently.
+ * estimate from recent ones, or a step of the node's largest values if that is more. Few run concurrently.
  */
 export class ReadLimiter {
   readonly #slots: Semaphore
   readonly #storeAccount: ReadAccount
   readonly #logAccount: ReadAccount
   readonly #idle: IdleReaders
+  readonly #known: ValueSizes
+  readonly #sizes: SizeEstimator
   #expectedBytes = UNKNOWN_BYTES
 
-  constructor (budget: ReadBudget, idle: IdleReaders, caller: Caller) {
+  constructor (budget: ReadBudget, known: ValueSizes, idle: IdleReaders, caller: Caller) {
+    this.#known = known
+    this.#sizes = new SizeEstimator(known)
     this.#idle = idle
     this.#slots = new Semaphore(caller.rights === 'admin' ? adminLimits.requests : adminLimits.dataTokenReads)
     this.#storeAccount = new ReadAccount(budget, budget.groupOf(caller))
@@ -73,6 +82,7 @@ export class ReadLimiter {
   /** `signal` aborts waits for memory, and with `isAbortable` all further reads. */
   readsOf (memory: RequestMemory, signal: AbortSignal, isAbortable = true): Reads {
     return {
+      sizes: this.#sizes,
       run: (read, reader) => this.#run(memory, signal, () => {
         if (isAbortable) signal.throwIfAborted()
         return reader === undefined ? read() : this.#idle.use(reader, read)
@@ -86,7 +96,7 @@ export class ReadLimiter {
     for (;;) {
       let release = (): void => {}
       await new Promise<void>(resolve => { release = this.#slots.acquire(resolve) })
-      const lines = await this.#storeAccount.run(() => this.#expectedBytes, async () => {
+      const lines = await this.#storeAccount.run(() => this.#estimate(), async () => {
         if (memory.mustWait) return null
         const result = await read()
         this.#expectedBytes = Math.max(SMALL_BYTES, this.#expectedBytes >> 2, sizeOf(result))
@@ -95,6 +105,11 @@ export class ReadLimiter {
       if (lines !== null) return lines
       await memory.waitForRoom(signal)
     }
+  }
+
+  #estimate (): number {
+    const { largest } = this.#known
+    return Math.max(this.#expectedBytes, largest, Math.min(STEP_KEYS * largest, STEP_BYTES))
   }
 
   #pacer (memory: RequestMemory, signal: AbortSignal): Pacer {

@@ -7,9 +7,11 @@ import { decodeKey } from '../table/keys.ts'
 import type { BackupRow, Refusal } from '../table/restore-rows.ts'
 import { restoreRows } from '../table/restore-rows.ts'
 import { TableSteps } from '../table/steps.ts'
-import { storedTable, TemporaryStorage } from '../table/stored-table.ts'
+import { storedTable } from '../table/stored-table.ts'
 import { definitionsKeyOf } from '../table/table-prefixes.ts'
 import { bytes, count, flag, list, object, optional, fieldError } from './fields.ts'
+import { assertDefinitionsParsable } from './guarded-snapshot.ts'
+import { GuardedStorage } from './guarded-table.ts'
 import type { Route } from './job.ts'
 import type { RefusedRow } from './protocol.ts'
 import { tableFields } from './scope.ts'
@@ -31,16 +33,18 @@ export const restore: Route = ({ replicator }, request, root) => {
   }
   return {
     ...!dryRun && { change: { table: sublevelNames(prefix).join(' > '), rows: entries.length, overwrite } },
-    async * run (signal) {
+    async * run (signal, reads) {
       const text = { keyEncoding: 'utf8', valueEncoding: 'utf8' }
-      const table = storedTable(prefix, await replicator.db.get(definitionsKeyOf(prefix), text), undefined)
+      const definitions = await replicator.db.get<string, string>(definitionsKeyOf(prefix), text)
+      assertDefinitionsParsable(definitions)
+      const table = storedTable(prefix, definitions, undefined)
       const report = ([{ key }, { owner, ...refusal }]: readonly [BackupRow, Refusal]): RefusedRow => {
         const other = owner === undefined ? undefined : decodeKey(table.key, owner)
         return { storedKey: key, key: decodeKey(table.key, key), other, ...refusal }
       }
       // After the first yield, an error has the outcome 'unknown', as some steps may commit.
       yield [{ written: 0, refused: binary }]
-      const storage = new TemporaryStorage(replicator, table)
+      const storage = new GuardedStorage(replicator, table, reads)
       // The steps have no pauses, because the application lacks these rows until they are back.
       const steps = new TableSteps(storage, signal, 0)
       try {

@@ -2,6 +2,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { onAbort } from '../../base/wait.ts'
 import { readBudgetOf } from '../serve/read-budget.ts'
+import type { ValueSizes } from '../serve/value-sizes.ts'
+import { valueSizesOf } from '../serve/value-sizes.ts'
 import { readBody } from './body.ts'
 import type { Caller } from './data-tokens.ts'
 import type { AdminNode, Job, Lines } from './job.ts'
@@ -33,10 +35,12 @@ export class AdminServer {
   readonly #limiters = new WeakMap<Caller, ReadLimiter>()
   readonly #idle = new IdleReaders()
   readonly #pool = new MemoryPool()
+  readonly #sizes: ValueSizes
 
   constructor (node: AdminNode, callerOf: (token: unknown) => Caller | null) {
     this.#node = node
     this.#callerOf = callerOf
+    this.#sizes = valueSizesOf(node.kernel)
   }
 
   /** Never rejects. Without a token that allows the route, the body is not looked at. */
@@ -133,7 +137,8 @@ export class AdminServer {
   }
 
   #limiterOf (caller: Caller): ReadLimiter {
-    const limiter = this.#limiters.get(caller) ?? new ReadLimiter(readBudgetOf(this.#node.kernel), this.#idle, caller)
+    const limiter = this.#limiters.get(caller) ??
+      new ReadLimiter(readBudgetOf(this.#node.kernel), this.#sizes, this.#idle, caller)
     this.#limiters.set(caller, limiter)
     return limiter
   }

@@ -12,7 +12,8 @@ import { assertIndex, assertWholeKey, rowKeyOf } from '../table/stored-table.ts'
 import { withSnapshot } from './data-routes.ts'
 import { topLevelFields } from './described-fields.ts'
 import { anyJson, count, cursor, flag, list, object, optional, text, values, fieldError } from './fields.ts'
-import { GuardedSnapshot, GuardedStorage } from './guarded-snapshot.ts'
+import { GuardedSnapshot } from './guarded-snapshot.ts'
+import { GuardedStorage } from './guarded-table.ts'
 import type { AdminNode, Route } from './job.ts'
 import { assertKeysFit } from './json-memory.ts'
 import { inexactNumberOf } from './json-numbers.ts'
@@ -135,12 +136,12 @@ export const check: Route = (node, request, root) => {
   return {
     ...repair && { change: { table: sublevelNames(prefix).join(' > ') } },
     collection: { field: null },
-    async * run (signal) {
-      const table = await readSnapshot(node, snapshot => snapshot.table(prefix))
+    async * run (signal, reads) {
+      const table = await readSnapshot(node, snapshot => readOne(reads, () => snapshot.table(prefix)))
       const progress = { rows: 0, entries: 0 }
       // After the first yield, an error has the outcome 'unknown', as some steps may commit.
       yield [{ ...progress }]
-      const storage = new GuardedStorage(node.replicator, table)
+      const storage = new GuardedStorage(node.replicator, table, reads)
       let wake = (): void => {}
       let isOver = false
       const checking = storage.open().then(() => checkTable(storage, repair, signal, (what, count) => {

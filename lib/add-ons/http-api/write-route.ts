@@ -63,7 +63,7 @@ export const write: Route = (node, request, root) => {
       try {
         const results = await node.replicator.transaction(tx => {
           if (!dryRun) declareWrite(tx)
-          const context = new WriteContext(node, tx, dryRun)
+          const context = new WriteContext(node, tx, dryRun, reads)
           contexts.push(context)
           return applyAll(context, reads)
         }, { idempotencyKey, signal })

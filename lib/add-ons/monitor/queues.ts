@@ -6,6 +6,7 @@ import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import { GuardedQueueStorage } from '../http-api/guarded-queue.ts'
 import { countJobs, queueNames } from '../queue/inspect.ts'
+import type { Storage } from '../queue/storage.ts'
 import type { Counts } from '../queue/types.ts'
 import { clientRootsOf } from '../serve/stats.ts'
 import { counted, duration } from './format.ts'
@@ -41,17 +42,25 @@ const REUSE_MS_MAX = 60_000
 const none: QueueCounts = { queues: [], error: '' }
 const counters = new WeakMap<object, JobCounter>()
 
+interface CountOptions {
+  readonly limit?: number
+  readonly onFound?: (isPartial: boolean) => void
+  /** Without it, the first error ends the count. */
+  readonly onError?: (error: ReplicatorError) => void
+  readonly storageOf?: (name: string, root: string) => Storage
+}
+
 /** The queues of the whole database, and of the sublevels that its clients are confined to. */
 export async function * countQueues (
-  replicator: DatabaseReplicator, limit = Infinity, onFound = (_isPartial: boolean): void => {},
-  onError = (error: ReplicatorError): void => { throw error }
+  replicator: DatabaseReplicator, { limit = Infinity, onFound, onError, storageOf }: CountOptions
 ): AsyncGenerator<QueueReport> {
   for (const root of new Set(['', ...clientRootsOf(replicator)])) {
     const sublevel = root.split('!').filter(name => name !== '')
     const names = await queueNames(replicator.db, root, limit + 1)
-    if (names.length > 0) onFound(names.length > limit)
+    if (names.length > 0) onFound?.(names.length > limit)
     for (const name of names.slice(0, limit)) {
-      const counts = await countJobs(new GuardedQueueStorage(replicator, name, root), false).catch(onError)
+      const storage = storageOf?.(name, root) ?? new GuardedQueueStorage(replicator, name, root)
+      const counts = await countJobs(storage, false).catch(onError)
       if (counts !== undefined) yield { name, sublevel, ...counts }
     }
   }
@@ -98,7 +107,8 @@ class JobCounter {
       if (error.code !== codes.tooLarge) throw error
       counts.error = error.message
     }
-    for await (const report of countQueues(this.#replicator, QUEUES_MAX, onFound, onError)) counts.queues.push(report)
+    const options = { limit: QUEUES_MAX, onFound, onError }
+    for await (const report of countQueues(this.#replicator, options)) counts.queues.push(report)
     return counts
   }
 

@@ -101,10 +101,16 @@ export class ReadAccount {
   #isPaused = false
   #throttleTimer: Timer | null = null
   #error: Error | null = null
+  #urgent: ReadAccount | null = null
 
   constructor (budget: ReadBudget, group: Group) {
     this.#budget = budget
     this.#group = group
+  }
+
+  /** A second account, whose reads wait neither behind this client's other reads, nor behind those of its secret. */
+  get urgent (): ReadAccount {
+    return (this.#urgent ??= new ReadAccount(this.#budget, this.#budget.groupOf(this.#group)))
   }
 
   /** Runs `read` once there is room for the bytes that `estimate` then returns. */
@@ -131,11 +137,15 @@ export class ReadAccount {
 
   release (bytes: number): void {
     this.#reads--
-    this.#reserved -= bytes
-    this.#group.reserved -= bytes
-    this.#budget.reserved -= bytes
     if (this.#waiters.length > 0) this.#budget.answered.add(this)
+    this.resize(bytes, 0)
+  }
+
+  /** Replaces a reservation's estimate with its true size, even beyond the budget. Returns the bytes to release. */
+  resize (reserved: number, bytes: number): number {
+    this.#add(bytes - reserved)
     this.#enqueue()
+    return bytes
   }
 
   /** Starts no read for `ms`. */
@@ -155,6 +165,7 @@ export class ReadAccount {
 
   end (error: Error): void {
     this.#error = error
+    this.#urgent?.end(error)
     for (const { reject } of this.#waiters.splice(0)) reject(error)
     this.#budget.schedule()
   }
@@ -177,10 +188,14 @@ export class ReadAccount {
 
   #take (bytes: number): number {
     this.#reads++
+    this.#add(bytes)
+    return bytes
+  }
+
+  #add (bytes: number): void {
     this.#reserved += bytes
     this.#group.reserved += bytes
     this.#budget.reserved += bytes
-    return bytes
   }
 
   #enqueue (): void {

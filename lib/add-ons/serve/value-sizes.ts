@@ -1,6 +1,8 @@
 import { readHash } from '../../core/model/read-set.ts'
 import { toBytes } from '../../database/formats.ts'
 import type { Data } from '../../database/private-api.ts'
+import type { Kernel } from '../../replicator/kernel/kernel.ts'
+import { kernelParts } from '../../replicator/kernel/kernel-parts.ts'
 
 /** Only the sizes of larger values are tracked. A read reserves at least this much per value. */
 export const SMALL_BYTES = 128 * 1024
@@ -9,7 +11,7 @@ const UNKNOWN_BYTES = 16 * 2 ** 20
 const BUCKETS = 2 ** 18
 
 /**
- * Upper bounds for the large values that this node has stored or read since `serve()`, by the hash of the key. A store
+ * Upper bounds for the large values that this node has stored or read, by the hash of the key. A store
  * tells the size of a value only by reading it. Bounds never fall, so they hold for snapshots, too.
  */
 export class ValueSizes {
@@ -32,8 +34,20 @@ export class ValueSizes {
   }
 }
 
+const all = new WeakMap<object, ValueSizes>()
+
+/** The sizes of a replicator's values, which are recorded from the first call on. Its settings identify it. */
+export function valueSizesOf ({ settings, db }: Pick<Kernel, 'settings' | 'db'>): ValueSizes {
+  const sizes = all.get(settings) ?? new ValueSizes()
+  all.set(settings, sizes)
+  // A released database has no parts.
+  const store = kernelParts.get(db)?.runner.interception.store
+  if (store !== undefined) store.onPut = (key, bytes) => { sizes.note(key, bytes) }
+  return sizes
+}
+
 /**
- * Estimates the value sizes of one client's reads. Values from before `serve()` are unknown, so it uses a slow start:
+ * Estimates the value sizes of one caller's reads. Values from before the start are unknown, so it uses a slow start:
  * the estimate begins at the maximum, shrinks with each read, and grows after an unexpectedly large value.
  */
 export class SizeEstimator {

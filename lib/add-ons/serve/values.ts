@@ -6,13 +6,20 @@ import { tooLarge } from '../../database/too-large.ts'
 import { equalBytes } from '../../net/equal-bytes.ts'
 import { decode, STEP_KEYS } from '../../wire/client-messages.ts'
 import { bytes, encode, list } from '../../wire/codec.ts'
+import type { ReadAccount } from './read-budget.ts'
 import type { SizeEstimator } from './value-sizes.ts'
 
 export type Value = Data | undefined
 export type GetMany<Item extends Value> = (keys: Uint8Array[]) => Promise<Item[]>
 
+/** What a connection needs to load values within the read budget. */
+export interface Loader {
+  readonly account: ReadAccount
+  readonly sizes: SizeEstimator
+}
+
 /** Limits the estimated size of one store read, unless it has a single key. */
-const STEP_BYTES = 16 * 2 ** 20
+export const STEP_BYTES = 16 * 2 ** 20
 
 const keyList = list(bytes)
 

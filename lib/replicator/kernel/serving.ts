@@ -33,11 +33,6 @@ export class Serving {
     this.feeds = () => parts.feeds()
   }
 
-  /** Sets the one listener that is called for each value that this node stores. */
-  watchPuts (listener?: (key: Uint8Array, bytes: number) => void): void {
-    this.#runner.interception.store.onPut = listener
-  }
-
   /** Accepts the clients that connect to the members' port. */
   get acceptor (): ClientAcceptor | null { return this.#runner.clients }
   set acceptor (acceptor: ClientAcceptor | null) {

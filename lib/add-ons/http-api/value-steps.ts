@@ -1,0 +1,29 @@
+/** Loads the values that a request needs beside its reply. A caller chooses their keys, and may have stored anything. */
+import { codes, ReplicatorError } from '../../base/errors.ts'
+import { fixedLimits } from '../../config/limits.ts'
+import { toBytes } from '../../database/formats.ts'
+import type { Data } from '../../database/private-api.ts'
+import type { SizeEstimator } from '../serve/value-sizes.ts'
+import { stepEnd } from '../serve/values.ts'
+
+/**
+ * The most keys of a read's first steps, which bounds large values whose size the node has not learned yet. The steps
+ * of a long read grow to the limit of `stepEnd()`.
+ */
+export const STEP_KEYS = 16
+
+/** Returns how many of the keys, from `start` on, one store read may load; at least one. */
+export function stepLength<Key> (
+  keys: readonly Key[], start: number, sizes: SizeEstimator, storedKeyOf: (key: Key) => Data = key => key as Data
+): number {
+  const count = Math.max(STEP_KEYS, Math.min(4 * STEP_KEYS, start >> 6))
+  return stepEnd(keys.slice(start, start + count).map(key => toBytes(storedKeyOf(key))), 0, sizes)
+}
+
+/** Throws LEVEL_TOO_LARGE if one read holds more than the node's whole read budget. `what` names its values. */
+export function assertWithinBudget (bytes: number, what: () => string): void {
+  const { value: bytesMax } = fixedLimits.clientsReadBytes
+  if (bytes <= bytesMax) return
+  const message = `${what()} exceed ${bytesMax} bytes in one read: delete the large values, or read fewer`
+  throw new ReplicatorError(codes.tooLarge, message, { outcome: 'aborted' })
+}

@@ -1,0 +1,22 @@
+import { textOf } from '../../base/bounded-reads.ts'
+import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { asBytes } from './host.ts'
+import type { Loader } from './values.ts'
+
+/** Reads the value that a client increments. Its key may have a value of any size, so this needs read budget. */
+export function readCounter (
+  tx: Transaction, key: Uint8Array, isJson: boolean, { account, sizes }: Loader
+): Promise<unknown> {
+  return account.run(() => sizes.of(key), async () => {
+    const value = await tx.get<Uint8Array, Uint8Array>(key, asBytes)
+    sizes.onRead([key], [value])
+    const text = textOf(value)
+    return isJson && text !== undefined ? numberIn(text) : text
+  })
+}
+
+/** Returns null unless the JSON is a number. Other values are not parsed: an array can take 30 times its size. */
+function numberIn (json: string): number | null {
+  const [, number] = /^[ \t\r\n]*(-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?)[ \t\r\n]*$/i.exec(json) ?? []
+  return number === undefined ? null : Number(number)
+}
