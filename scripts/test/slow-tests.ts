@@ -296,6 +296,7 @@ unit/add-ons/queue/pairs
 unit/add-ons/queue/repeats
 unit/add-ons/queue/revival-order
 unit/add-ons/queue/workers
+unit/add-ons/serve/loads lib/add-ons/http-api
 unit/add-ons/serve/memory
 unit/add-ons/serve/pieces
 unit/add-ons/serve/serve

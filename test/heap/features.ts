@@ -6,11 +6,12 @@ import { exchanges } from './parts/exchanges.ts'
 import { feeds } from './parts/feeds.ts'
 import { keys } from './parts/keys.ts'
 import { deadJobs, queues, schedules } from './parts/queues.ts'
+import { requests } from './parts/requests.ts'
 import { sql, tables } from './parts/tables.ts'
 import { transfers } from './parts/transfers.ts'
 
 export const features: Readonly<Record<string, Feature>> = {
-  keys, tables, sql, queues, schedules, 'dead-jobs': deadJobs, adapters, archives, exchanges, feeds, transfers, dumps
+  keys, tables, sql, queues, schedules, 'dead-jobs': deadJobs, adapters, archives, exchanges, feeds, transfers, dumps, requests
 }
 
 export function featureNamed (name: string): Feature {

@@ -34,7 +34,7 @@ async function main (): Promise<number> {
   if (!/^[1-9]\d*$/.test(percent)) throw new Error(`--percent takes a whole number above 0\n${USAGE}`)
   const programs = compile(release === undefined ? root : releasedSource(releaseNamed(release)))
   const { features } = await import(pathToFileURL(join(programs, 'features.js')).href) as typeof Features
-  const known = Object.entries(features).flatMap(([featureName, feature]) => SHAPES.map((shape): Part =>
+  const known = Object.entries(features).flatMap(([featureName, feature]) => SHAPES.filter(({ name }) => name === (feature.shape ?? name)).map((shape): Part =>
     ({ name: `${featureName}:${shape.name}`, featureName, feature, shape: { ...shape, count: shape.count * Number(percent) / 100 } })))
   if (help === true) {
     console.log(`${USAGE}\nThe parts: ${known.map(({ name }) => name).join(' ')}`)

@@ -47,5 +47,11 @@ export interface Feature {
   readonly logBytesMax?: number
   /** The entry with this number that the nodes have before their first start, which is far cheaper than writing it. */
   readonly seed?: (shape: Shape, i: number) => { key: string, value: string }
+  /** In place of `seed`: all entries that the nodes have before their first start. */
+  readonly entries?: (shape: Shape) => AsyncIterable<{ key: string, value: string }>
+  /** The only shape for which the feature has a part. */
+  readonly shape?: Shape['name']
+  /** A step fails if a node has more resident memory. This catches values that are loaded outside the heap. */
+  readonly residentMbMax?: number
   steps (shape: Shape): Step[]
 }

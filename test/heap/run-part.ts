@@ -15,8 +15,9 @@ const LAST = NODES - 1
 const seeded = new Map<string, string>()
 
 /** Runs the steps, and after each one kills all nodes, starts them again, and compares the data. Rejects at the first fault. */
-export async function runPart (programs: string, setup: Setup, { seed, steps }: Feature): Promise<void> {
+export async function runPart (programs: string, setup: Setup, { seed, entries, residentMbMax = Infinity, steps }: Feature): Promise<void> {
   if (seed !== undefined) await seedNodes(setup, seed)
+  if (entries !== undefined) await fillNodes(setup, entries(setup.shape))
   const processes = new Processes(programs, setup)
   const timer = setTimeout(() => { processes.fail(new Error(`no end after ${STEP_MS / 60_000} minutes`)) }, STEP_MS)
   try {
@@ -24,6 +25,7 @@ export async function runPart (programs: string, setup: Setup, { seed, steps }: 
     for (const [index, step] of steps(setup.shape).entries()) {
       timer.refresh()
       await runStep(processes, setup, step, index)
+      if (processes.residentMb > residentMbMax) throw new Error(`${step.name}: a node had more than ${residentMbMax} MB`)
     }
   } finally {
     clearTimeout(timer)
@@ -41,6 +43,13 @@ async function seedNodes ({ folder, shape }: Setup, seed: NonNullable<Feature['s
     seeded.set(name, db.location)
   }
   for (const index of NODE_INDEXES) cpSync(seeded.get(name)!, join(folder, `node${index}`), { recursive: true })
+}
+
+async function fillNodes ({ folder }: Setup, entries: AsyncIterable<{ key: string, value: string }>): Promise<void> {
+  const db = new ClassicLevel(join(folder, 'node0'))
+  for await (const { key, value } of entries) await db.put(key, value)
+  await db.close()
+  for (const index of NODE_INDEXES.slice(1)) cpSync(db.location, join(folder, `node${index}`), { recursive: true })
 }
 
 async function runStep (processes: Processes, { folder }: Setup, { name, lastNode }: Step, index: number): Promise<void> {

@@ -30,6 +30,13 @@ export const httpMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/http-api/http-limits.test.ts'
   },
   {
+    name: 'http: conditions load their values outside the read budget',
+    file: 'lib/add-ons/http-api/conditions.ts',
+    find: 'await readOne(reads, async () => {',
+    replace: 'await Promise.resolve().then(async () => {',
+    test: 'test/unit/add-ons/serve/loads.test.ts'
+  },
+  {
     name: 'http: other sites may frame the data page',
     file: 'lib/add-ons/data-page/document.ts',
     find: " frame-ancestors 'none';",
