@@ -34,6 +34,14 @@ export class GuardedQueueStorage extends Storage {
     return texts
   }
 
+  override async areTaken (tx: Transaction, keys: string[]): Promise<boolean[]> {
+    const taken: boolean[] = []
+    for (let start; (start = taken.length) < keys.length;) {
+      taken.push(...await super.areTaken(tx, keys.slice(start, start + stepLength(keys, start, this.#sizes))))
+    }
+    return taken
+  }
+
   override async entries (tx: Transaction, range: Range): Promise<Array<[string, string]>> {
     const all: Array<[string, string]> = []
     for (let [rest, length] = [range, 0]; ;) {

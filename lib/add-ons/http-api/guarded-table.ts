@@ -29,7 +29,9 @@ export class GuardedStorage extends TemporaryStorage {
   }
 
   /** Charges each attempt to the read budget, except while it waits for the cluster. */
-  override transaction<Result>(fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions): Promise<Result> {
+  override transaction<Result>(
+    fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions
+  ): Promise<Result> {
     return super.transaction(tx => readOne(this.#reads, () => fn(tx)), options)
   }
 
@@ -41,7 +43,7 @@ export class GuardedStorage extends TemporaryStorage {
     return values
   }
 
-  override async read (tx: SnapshotReads | undefined, addresses: readonly Address[]): Promise<Array<string | undefined>> {
+  override async read (...[tx, addresses]: Parameters<TemporaryStorage['read']>): Promise<Array<string | undefined>> {
     const texts: Array<string | undefined> = []
     for (let length = 0; texts.length < addresses.length;) {
       // A step arrives as bytes, outside the heap, in case its values are larger than expected.

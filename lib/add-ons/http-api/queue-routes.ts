@@ -46,7 +46,9 @@ class LimitedStorage extends GuardedQueueStorage {
     this.#reads = reads
   }
 
-  override transaction<Result>(fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions): Promise<Result> {
+  override transaction<Result>(
+    fn: (tx: Transaction) => Promise<Result>, options?: TransactionOptions
+  ): Promise<Result> {
     return super.transaction(tx => readOne(this.#reads, () => fn(tx)), options)
   }
 }

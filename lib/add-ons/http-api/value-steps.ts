@@ -1,4 +1,4 @@
-/** Loads the values that a request needs beside its reply. A caller chooses their keys, and may have stored anything. */
+/** Bounds the values that a request loads beside its reply. A caller chooses the keys, and may have stored anything. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { toBytes } from '../../database/formats.ts'

@@ -2,7 +2,7 @@ import { readHash } from '../../core/model/read-set.ts'
 import { toBytes } from '../../database/formats.ts'
 import type { Data } from '../../database/private-api.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
-import { kernelParts } from '../../replicator/kernel/kernel-parts.ts'
+import { watchPuts } from '../../replicator/kernel/serving.ts'
 
 /** Only the sizes of larger values are tracked. A read reserves at least this much per value. */
 export const SMALL_BYTES = 128 * 1024
@@ -40,9 +40,7 @@ const all = new WeakMap<object, ValueSizes>()
 export function valueSizesOf ({ settings, db }: Pick<Kernel, 'settings' | 'db'>): ValueSizes {
   const sizes = all.get(settings) ?? new ValueSizes()
   all.set(settings, sizes)
-  // A released database has no parts.
-  const store = kernelParts.get(db)?.runner.interception.store
-  if (store !== undefined) store.onPut = (key, bytes) => { sizes.note(key, bytes) }
+  watchPuts(db, (key, bytes) => { sizes.note(key, bytes) })
   return sizes
 }
 

@@ -20,6 +20,12 @@ export interface Mark {
   readonly position: number
 }
 
+/** Sets the one listener that is called for each value that the node of `db` stores. A released one stores none. */
+export function watchPuts (db: object, listener: (key: Uint8Array, bytes: number) => void): void {
+  const parts = kernelParts.get(db)
+  if (parts !== undefined) parts.runner.interception.store.onPut = listener
+}
+
 /** The part of the kernel that only `serve()` needs. It stands apart, so that other add-ons do not load it. */
 export class Serving {
   readonly #runner: KernelParts['runner']
