@@ -65,7 +65,7 @@ const metaLevels = new WeakMap<object, OwnSublevel<any>>()
  * the stored ones and never recreate a dropped one.
  */
 export class TemporaryStorage extends TableStorage {
-  /** The total length of `read()`'s values and `put()`'s keys. */
+  /** The total length of `put()`'s keys, to which a subclass adds the values that it reads. */
   size = 0
 
   constructor (owner: TableOwner, table: StoredTable) {
@@ -79,12 +79,6 @@ export class TemporaryStorage extends TableStorage {
   override level (space: Space): OwnSublevel<any> {
     const rows = super.level('rows')
     return space === 'rows' ? rows : metaLevels.get(rows) as OwnSublevel<any>
-  }
-
-  override async read (...args: Parameters<TableStorage['read']>): Promise<Array<string | undefined>> {
-    const texts = await super.read(...args)
-    for (const text of texts) this.size += text?.length ?? 0
-    return texts
   }
 
   override put (...args: Parameters<TableStorage['put']>): Promise<void> {
