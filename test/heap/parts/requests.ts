@@ -21,7 +21,7 @@ async function compare ({ db, shape }: Scene): Promise<void> {
 
 export const requests: Feature = {
   shape: 'large',
-  residentMbMax: 1024,
+  residentMbMax: 1280,
   entries: shape => storedEntries(bytesOf(shape)),
   steps: shape => [{
     name: 'every call of a client',

@@ -134,7 +134,7 @@ export const callCases: Readonly<Record<CallName, CallCase>> = {
     const renew = (keys: ArgsOf<'renew'>['keys'], slot = 0, isRelease = false): Promise<unknown> =>
       caller.call('renew', { ticket: caller.ticket(slot), timeoutMs, isRelease, keys })
     const lost = keys.map(key => ({ key, deadline: 0, checksum: 0 }))
-    await renew([...lost, ...lost, ...lost])
+    await renew(Array(6).fill(lost).flat())
     await all(i => renew([lost[i]!], i))
     const [key, value] = [bytesOf('leased'), new Uint8Array(caller.bytes)]
     const { deadline } = await caller.write({ type: 'put', key, value, lasts: 'owned' })

@@ -24,7 +24,7 @@ export const routeCases: Readonly<Record<RouteName, readonly RouteCase[]>> = {
   watch: [{ body: each(values) }],
   snapshot: [{ body: { sublevels: ['notes'] } }],
   put: [
-    { body: { entries: [...keys, ...keys, ...keys].map(key => ({ key, value: '', ifValue: null })) }, outcomes: [FAILED] },
+    { body: { entries: Array(6).fill(keys).flat().map(key => ({ key, value: '', ifValue: null })) }, outcomes: [FAILED] },
     { body: i => ({ entries: [{ key: keyOf(i), value: '', ifValue: 'other' }] }), outcomes: [FAILED] },
     { body: { ifAbsent: true, entries: keys.map(key => ({ key, value: '' })) } }
   ],
