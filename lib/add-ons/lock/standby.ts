@@ -87,11 +87,15 @@ export class Standby {
     const { memberId } = parseMark(before.key)
     let [notLive, disconnected] = [0, 0]
     const evict = async (id: string, done: AbortSignal): Promise<never> => {
-      const checkLink = this.#watchLink(own)
+      let silent = 0
       for (;;) {
         await sleep(this.#timers, POLL_MS, done)
         const { status, live, peers, id: self } = member.stats()
-        if (live.includes(id)) checkLink(id)
+        // A member whose link flaps is never silent for long enough to fail, and is demoted only while a write waits.
+        if (live.includes(id) && this.node?.isCutOff(id) === true && ++silent >= this.#timeoutPolls) {
+          silent = 0
+          forceWrite(own)
+        }
         notLive = status === 'ready' && id !== self && !live.includes(id) ? notLive + 1 : 0
         disconnected = peers.some(peer => peer.id === id && peer.connected) ? 0 : disconnected + 1
         // A demoted member may be too far behind to have seen the rewrites.
@@ -108,22 +112,19 @@ export class Standby {
     ]))
   }
 
-  /** Rewrites the holder's ticket while its health is in doubt, and ends the term about when they take over. */
+  /** Rewrites the holder's ticket while its health is in doubt, and ends the term about when others take over. */
   hold (fence: Fence, ticket: TicketRef): void {
     const member = this.#member
     if (member === null) return
     let [polls, isRenewing, isStalled] = [0, false, fence.watchProgress()]
     /** The polls in which the node had no contact with other members, less those in which it had. */
     let isolation = 0
-    const checkLink = this.#watchLink(ticket)
     const poll = (): void => {
       if (fence.ended.aborted) return
       const stats = member.stats()
-      const { status, pause, live, id, coordinator } = stats
+      const { status, pause, live, id } = stats
       isolation = Math.max(0, isolation + (this.#isIsolated(stats) ? 1 : -1))
       if (isolation > ISOLATION_TIMEOUTS * this.#timeoutPolls) return fence.end('its node is cut off most of the time')
-      // Only the coordinator can renew this node's session.
-      if (coordinator !== null) checkLink(coordinator.id)
       polls = status === 'ready' && pause === null && live.includes(id) && !isStalled() ? 0 : polls + 1
       isStalled = fence.watchProgress()
       if (polls > this.#timeoutPolls + GRACE_POLLS) return fence.end(`its node cannot write. ${BUSY_ADVICE}`)
@@ -141,17 +142,6 @@ export class Standby {
     const isReached = (id: string): boolean =>
       peers.some(peer => peer.id === id && peer.connected) && this.node?.isCutOff(id) === false
     return members.length > 1 && !members.some(id => id !== self && isReached(id))
-  }
-
-  /**
-   * Returns a check for each poll, which forces a write whenever a member's silences add up to the timeout. A member
-   * whose link flaps is never silent for long enough to fail, and the cluster demotes it only while a write waits.
-   */
-  #watchLink (ticket: TicketRef): (member: string) => void {
-    let polls = 0
-    return member => {
-      if (this.node?.isCutOff(member) === true && ++polls % Math.ceil(this.#timeoutPolls) === 0) forceWrite(ticket)
-    }
   }
 }
 

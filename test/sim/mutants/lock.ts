@@ -235,9 +235,16 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: 'a standby that leaves a flapping member live',
     file: 'lib/add-ons/lock/standby.ts',
-    find: 'if (live.includes(id)) checkLink(id)',
+    find: 'forceWrite(own)',
     replace: '',
     test: 'test/sim/active-takeover.test.ts',
     failure: 'the next one takes over'
+  },
+  {
+    name: 'a holder that keeps the lock while its link flaps',
+    file: 'lib/add-ons/lock/standby.ts',
+    find: 'this.#isIsolated(stats) ? 1 : -1',
+    replace: '-1',
+    test: 'test/sim/active-takeover.test.ts'
   }
 ]
