@@ -34,9 +34,13 @@ export interface Command<O extends Options = any> {
   readonly options: O
   /** Whether `-1` is accepted as an argument without a preceding `--`. */
   readonly takesNegativeNumbers?: boolean
+  /** Whether all that follows `--` is another program's command line, which `run` gets as `program`. */
+  readonly takesProgram?: boolean
   readonly examples: ReadonlyArray<readonly [command: string, what: string]>
   /** Resolves with true for exit code 0, or false for 1. A rejection is printed, and gives exit code 2. */
-  readonly run: (words: readonly string[], options: ParsedOptions<O>, output: Output) => Promise<boolean>
+  readonly run: (
+    words: readonly string[], options: ParsedOptions<O>, output: Output, program: readonly string[]
+  ) => Promise<boolean>
   /** Prints a fatal error under `--json`, replacing the plain message. */
   readonly report?: (message: string, code: string | undefined, output: Output) => void
 }

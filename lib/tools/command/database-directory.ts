@@ -12,6 +12,9 @@ import { RESTORE_MARKER } from '../../store/restore-marker.ts'
 import { keepAdvice } from '../../store/store-error.ts'
 import { UsageError } from './command.ts'
 
+/** This file holds the id of an adoption from its start until its data is complete. */
+export const ADOPTION_MARKER = 'quorum-level-adopting'
+
 /** System files that an "empty" directory may contain. LevelDB never touches them. */
 const HARMLESS = /^(lost\+found|\.DS_Store|\._.*|\.nfs\w+|\.snapshot|Thumbs\.db|desktop\.ini|\.(git)?keep|\.gitignore)$/
 const NUMBER = '(\\d{6}|[1-9]\\d{6,})'

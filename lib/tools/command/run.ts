@@ -1,7 +1,7 @@
 /**
  * The command line. `run()` parses the arguments, loads a `Command` listed in `bin/commands.ts`, and turns its result
- * into an exit code. Commands print through `Output`. `admin/` calls running nodes, `serve/` runs one, and `sql/`
- * queries tables.
+ * into an exit code. Commands print through `Output`. `admin/` calls running nodes, `serve/` runs one, `program/`
+ * runs a Level program on one, and `sql/` queries tables.
  */
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
@@ -54,6 +54,7 @@ export async function run (commands: Commands, typed: readonly string[], streams
       throw new UsageError(`There is no command '${name}'${hint} Commands: ${names.join(', ')}`)
     }
     const command = await load()
+    const program = command.takesProgram === true && rest.includes('--') ? rest.splice(rest.indexOf('--')).slice(1) : []
     // Detect `--json` before parsing, which may fail.
     if (rest.includes('--json')) report = command.report
     const { words, options: { json, help, ...options } } = parseArguments(name, command, rest)
@@ -63,7 +64,7 @@ export async function run (commands: Commands, typed: readonly string[], streams
     }
     checkWords(name, command, words)
     output = new Output(json === true, streams)
-    return await command.run(words, options, output) ? 0 : 1
+    return await command.run(words, options, output, program) ? 0 : 1
   } catch (error) {
     if (report !== undefined) {
       const { code } = error as { code?: unknown }
@@ -161,11 +162,12 @@ Run 'quorum-level COMMAND --help' for arguments, options and examples. Every com
 The exit code is 0 for success, 1 for a negative result, and 2 for an error or an unknown result.`
 }
 
-function describe (name: string, { summary, notes, words, options, examples }: Command): string {
+function describe (name: string, command: Command): string {
+  const { summary, notes, words, options, examples, takesProgram } = command
   const listed = Object.entries<Option>({ ...options, ...common }).map(([option, { value, what }]) => {
     return [`--${option}${value === undefined ? '' : ` ${value}`}`, what] as const
   })
-  return `quorum-level ${name} ${words === '' ? '' : `${words} `}[OPTIONS]
+  return `quorum-level ${name} ${words === '' ? '' : `${words} `}[OPTIONS]${takesProgram === true ? ' -- COMMAND…' : ''}
 
 ${paragraphs(notes === undefined ? summary : `${summary}\n\n${notes}`)}
 

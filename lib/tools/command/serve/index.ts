@@ -1,7 +1,7 @@
 /**
  * `quorum-level serve`: a member that serves clients, with autopilot, the monitor and an optional archive. `planOf()`
  * validates the settings from `options.ts`, `secrets.ts` and `access-list.ts`; `runNode()` runs the node until
- * shutdown.
+ * shutdown. `quorum-level run` uses both.
  */
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
@@ -33,12 +33,12 @@ import { listenForHttp, monitorsOfPeers } from './monitor-server.ts'
 import type { Flags, NodeSettings } from './options.ts'
 import { options, readSettings } from './options.ts'
 import { adminToken, memberSecrets } from './secrets.ts'
-import { refuseUnfinishedRestore } from './unfinished-restore.ts'
+import { refuseUnfinishedAdoption, refuseUnfinishedRestore } from './unfinished-restore.ts'
 import { logProcessEvents, warnIfReadable, warnOfOtherCluster } from './warnings.ts'
 
 const LOG_TICK_MS = 1000
 
-interface Plan extends NodeSettings {
+export interface Plan extends NodeSettings {
   readonly directory: string
   readonly secret: readonly Buffer[]
   readonly token: string | undefined
@@ -47,13 +47,16 @@ interface Plan extends NodeSettings {
   /** Null if no data tokens were given. */
   readonly tokens: { readonly list: AccessList, readonly entries: readonly Access[] } | null
   readonly list: AccessList
-  /** The client secrets; null if the node has yet to generate one. */
+  /** The client secrets; null if the node has yet to generate one, or serves no clients. */
   readonly clients: readonly Access[] | null
   /** The generated client secret's path; null if secrets were given. */
   readonly secretFile: string | null
   readonly backup: { readonly folder: Folder, readonly options: ArchiveOptions } | null
   readonly createDatabase: Awaited<ReturnType<typeof prepareDatabase>>
 }
+
+/** Runs beside the node, which closes only after this has settled. A rejection ends the node. */
+export type Companion = (replicator: Replicator<any>, log: NodeLog, ended: AbortSignal) => Promise<void>
 
 export const serve = command({
   summary: 'Runs a node that holds the data and serves clients, until it is stopped.',
@@ -72,21 +75,28 @@ ${environmentHelp}`,
   ],
   async run ([directory = '', ...peers], flags, output) {
     // Listen before the first await: as process 1 of a container, Node.js ignores a signal that has no listener.
-    const stop = shutdownSignal()
-    // Ignore SIGHUP without a terminal: nohup does that too, but Node.js undoes it.
-    if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
-    const plan = await planOf(directory, peers, flags)
-    await mkdir(plan.directory, { recursive: true, mode: 0o700 })
-    if (!stop.aborted) await runNode(plan, output, stop)
+    const stop = daemonSignal()
+    await runNode(await planOf(directory, peers, flags, true), output, stop)
     return true
   },
-  report (message, code, output) {
-    new NodeLog(output).write('error', message, { event: 'exit', code })
-  }
+  report: reportExit
 })
 
-/** Reads and checks everything, and changes nothing. */
-async function planOf (text: string, peers: readonly string[], flags: Flags): Promise<Plan> {
+/** Aborts when the node has to shut down. */
+export function daemonSignal (): AbortSignal {
+  // Ignore SIGHUP without a terminal: nohup does that too, but Node.js undoes it.
+  if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
+  return shutdownSignal()
+}
+
+export function reportExit (message: string, code: string | undefined, output: Output): void {
+  new NodeLog(output).write('error', message, { event: 'exit', code })
+}
+
+/** Reads and checks everything, and changes nothing. Without `needsClients`, only given secrets admit clients. */
+export async function planOf (
+  text: string, peers: readonly string[], flags: Flags, needsClients: boolean
+): Promise<Plan> {
   if (/^((dns|srv):[^/\\]+|[^/\\]+:\d+)$/.test(text)) {
     throw new UsageError(`The directory comes first, then the peers. If '${text}' is a directory, call it ./${text}`)
   }
@@ -98,12 +108,12 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   readOptions({ ...settings.replicator, secret })
   const reserved = token === undefined ? secret : [...secret, Buffer.from(token)]
   const given = new AccessList(clientSecrets, flags['clients-file'], reserved)
-  if (!given.isGiven && !settings.isAlone) {
+  if (needsClients && !given.isGiven && !settings.isAlone) {
     throw new UsageError("Give the clients' secrets with --clients-file FILE, or one in QUORUM_LEVEL_CLIENT_SECRET")
   }
-  const secretFile = given.isGiven ? null : join(directory, SECRET_FILE)
+  const secretFile = given.isGiven || !needsClients ? null : join(directory, SECRET_FILE)
   const list = secretFile === null ? given : new AccessList(clientSecrets, secretFile, reserved)
-  const clients = secretFile === null || existsSync(secretFile) ? await list.read() : null
+  const clients = given.isGiven || (secretFile !== null && existsSync(secretFile)) ? await list.read() : null
   const tokenList = new AccessList(dataTokens, flags['data-tokens-file'], reserved)
   const tokens = tokenList.isGiven ? { list: tokenList, entries: await tokenList.read() } : null
   if (flags.keep !== undefined && flags.archive === undefined) throw new UsageError('--keep needs --archive')
@@ -111,13 +121,16 @@ async function planOf (text: string, peers: readonly string[], flags: Flags): Pr
   const backup = flags.archive === undefined
     ? null
     : { options: { key: keyOf(), keepMs }, folder: await checkedFolderOf(flags.archive) }
+  refuseUnfinishedAdoption(directory)
   await refuseUnfinishedRestore(directory)
   const createDatabase = await prepareDatabase(directory, backup?.folder, true)
   return { ...settings, directory, secret, token, warnings, tokens, list, clients, secretFile, backup, createDatabase }
 }
 
 /** Resolves after a graceful shutdown. Rejects if the node fails for good, so that its supervisor starts it again. */
-async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<void> {
+export async function runNode (plan: Plan, output: Output, stop: AbortSignal, companion?: Companion): Promise<void> {
+  await mkdir(plan.directory, { recursive: true, mode: 0o700 })
+  if (stop.aborted) return
   const logger = new NodeLog(output, plan.replicator.name)
   if (output.isJson) logProcessEvents(logger)
   for (const doubt of plan.warnings) logger.warn(doubt, { event: 'secret-doubtful' })
@@ -134,6 +147,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     })
   const ended = new AbortController()
   let http: Server | undefined
+  let accompanied: Promise<void> | undefined
 
   /** Keeps waiting on a full disk, since the node restarts itself. */
   async function ready (): Promise<void> {
@@ -160,7 +174,7 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     return tokens
   }
 
-  async function start (): Promise<void> {
+  async function start (onFailure: (error: Error) => void): Promise<void> {
     const { endpoint, monitor: at, list, clients, secretFile } = plan
     // Serve before the port opens, so that early clients are not refused.
     const early = clients === null ? null : serveClients(replicator, { clients: clientsOf(clients) }, onWrongSecret)
@@ -176,9 +190,12 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
       http = await listenForHttp(() => monitorServer(replicator, listener), at)
       http.on('error', error => { logger.failure(error, 'The monitor') })
     }
+    if (!ended.signal.aborted) accompanied = companion?.(replicator, logger, ended.signal).catch(onFailure)
     if (early === null && secretFile !== null) await ready().then(() => createSecretFile(secretFile))
-    const server = early ?? serveClients(replicator, { clients: clientsOf(await list.read()) }, onWrongSecret)
-    void list.follow(entries => { server.update(clientsOf(entries)) }, logger, ended.signal)
+    if (early !== null || secretFile !== null) {
+      const server = early ?? serveClients(replicator, { clients: clientsOf(await list.read()) }, onWrongSecret)
+      void list.follow(entries => { server.update(clientsOf(entries)) }, logger, ended.signal)
+    }
     await ready()
     const { name, cluster, tls } = replicator.stats()
     const address = hostAndPort({ host: plan.replicator.host ?? 'localhost', port: endpoint.port })
@@ -186,12 +203,16 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
     const page = at && `${scheme}://${hostAndPort({ ...at, host: at.host ?? plan.replicator.host ?? 'localhost' })}`
     // PM2 waits for this with `wait_ready`.
     if (process.connected) process.send?.('ready')
-    // Keep running even if the output is closed.
-    await output.print({ name, cluster, address, monitor: page, secretFile }, [
+    const facts = { name, cluster, address, monitor: page, secretFile }
+    const lines = [
       `${name} serves ${plan.directory} at ${address}, in the cluster ${cluster}`,
       ...page === null ? [] : [`Its status is at ${page}`],
       ...secretFile === null ? [] : [`The clients' secret is in ${secretFile}`]
-    ].join('\n')).catch(() => {})
+    ]
+    // Standard output belongs to the companion's program.
+    if (companion !== undefined) return logger.write('info', lines.join('. '), { event: 'serving', ...facts })
+    // Keep running even if the output is closed.
+    await output.print(facts, lines.join('\n')).catch(() => {})
   }
 
   const failure = await new Promise<Error | null>(resolve => {
@@ -201,10 +222,11 @@ async function runNode (plan: Plan, output: Output, stop: AbortSignal): Promise<
       else logger.failure(error)
     })
     replicator.on('closed', () => { resolve(replicator.stats().failure ?? closedError('replicator')) })
-    start().catch(resolve)
+    start(resolve).catch(resolve)
   })
   ended.abort()
   if (failure === null) logger.write('info', 'Stopping', { event: 'stopping' })
+  await accompanied
   // Clients fail over, writes settle, and the archive stores them. Probes are answered until the end.
   const outcomes = [...await Promise.allSettled([db.close()]), ...await Promise.allSettled([backup?.close()])]
   http?.close().closeAllConnections()

@@ -84,7 +84,7 @@ export function readSettings (words: readonly string[], flags: Flags, env = proc
   const own = addresses.find(peer => peer.port === port && (peer.host === name || peer.host.startsWith(`${name}.`)))
   const cluster = (flags.cluster ?? env.QUORUM_LEVEL_CLUSTER ?? '').trim()
   if (isAlone && (flags.members !== undefined || cluster !== '')) {
-    throw new UsageError('--members and the id of a cluster need peers: quorum-level serve DIR PEER…')
+    throw new UsageError('--members and the id of a cluster need peers, which follow the directory: DIR PEER…')
   }
   const at = bind === undefined ? {} : { host: bind }
   const tls = serverTlsOf(flags, env)

@@ -6,6 +6,13 @@ import { RESTORING } from '../../../store/own-keys.ts'
 import { RESTORE_MARKER, RestoreMarker } from '../../../store/restore-marker.ts'
 import type { Database } from '../admin/shadow.ts'
 import { withShadow } from '../admin/shadow.ts'
+import { ADOPTION_MARKER } from '../database-directory.ts'
+
+export function refuseUnfinishedAdoption (directory: string): void {
+  if (!existsSync(join(directory, ADOPTION_MARKER))) return
+  const message = `The adoption into ${directory} has not finished. Let it end, or repeat 'quorum-level adopt'`
+  throw new ReplicatorError(codes.incomplete, message)
+}
 
 /** Rejects if the command `restore` has begun in `directory`, and nobody has finished it. Changes nothing. */
 export async function refuseUnfinishedRestore (directory: string): Promise<void> {
