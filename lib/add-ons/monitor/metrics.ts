@@ -11,6 +11,7 @@ import { activeProcessesOf } from './active-locks.ts'
 import type { Disk } from './disk.ts'
 import { diskOf } from './disk.ts'
 import { lastContactOf } from './exchanges.ts'
+import { programExits } from './program-exits.ts'
 import type { QueueReport } from './queues.ts'
 import { queuesOf } from './queues.ts'
 import type { Archive, ArchiveStats, Watched } from './self.ts'
@@ -36,6 +37,8 @@ export interface Reading {
   readonly queues: readonly QueueReport[]
   /** The number of active processes; null if this node cannot tell. */
   readonly active: number | null
+  /** Null without `quorum-level run`. */
+  readonly exits: number | null
   readonly database: string
 }
 
@@ -62,7 +65,8 @@ export async function read ({ replicator, archive, database }: Source): Promise<
   const [disk, { queues }, processes] =
     await Promise.all([diskOf(replicator.db), queuesOf(replicator), activeProcessesOf(replicator)])
   const [clients, active] = [clientStatsOf(replicator), processes?.length ?? null]
-  return { stats: statsOf(replicator), archive: archive?.stats() ?? null, clients, disk, queues, active, database }
+  const [stats, exits] = [statsOf(replicator), programExits.get(replicator.db as object) ?? null]
+  return { stats, archive: archive?.stats() ?? null, clients, disk, queues, active, exits, database }
 }
 
 export function metricsOf ({ archive }: Source): Metric[] {
@@ -379,6 +383,8 @@ ofQueues('queue_oldest_due_seconds', 'Wait time of the oldest due job.', queue =
 
 define('gauge', 'active_processes', 'Active processes of runActive() in the cluster; absent if the node cannot tell.',
   ({ active }) => toSamples(active ?? []))
+define('counter', 'program_exits_total', "Exits and failed starts of the program of 'quorum-level run' on this node.",
+  ({ exits }) => toSamples(exits ?? []))
 
 ofArchive('archive_running', 'Whether this node writes the archive.', ({ running }) => Number(running))
 ofArchive('archive_shared', 'Whether another cluster writes to the same folder.', ({ conflict }) => conflict ? 1 : 0)
