@@ -11,6 +11,11 @@ export const commands: Commands = {
     serve: async () => (await import('../lib/tools/command/serve/index.ts')).serve,
     status: async () => (await import('../lib/tools/command/status.ts')).status
   }),
+  ...inGroup('Replicate an unmodified Level program', {
+    adopt: async () => (await import('../lib/tools/command/program/adopt.ts')).adopt,
+    run: async () => (await import('../lib/tools/command/program/run.ts')).run,
+    export: async () => (await import('../lib/tools/command/program/export.ts')).exportDirectories
+  }),
   ...inGroup('Tables, queues and locks', {
     tables: async () => (await import('../lib/tools/command/admin/tables.ts')).tables,
     rows: async () => (await import('../lib/tools/command/admin/rows.ts')).rows,

@@ -11,7 +11,7 @@ const listings = ['log', 'sql', 'get', 'scan', 'watch', 'dump']
 const BROKEN_PIPE = 141
 
 // These commands keep running even if their output is closed.
-const isDaemon = name === 'archive' || name === 'serve'
+const isDaemon = ['archive', 'serve', 'run'].includes(name)
 process.stdout.on('error', ({ code, message }: NodeJS.ErrnoException) => {
   if (isDaemon) return
   // Erase any progress bar before the prompt returns.

@@ -98,7 +98,12 @@ const whileRunning: readonly Line[] = [
   ['archive DIR/second PEER --data DIR/observer --secret-file DIR/members --keep 30d --json', { process: 'until it prints', shape }],
   'archive DIR/second PEER --keep soon --json',
   ['serve DIR/served --name s --bind 127.0.0.1 --port FREE --monitor off --json', { process: 'until it prints', shape }],
-  ['serve DIR/served --port none --json', { process: 'to its end' }]
+  ['serve DIR/served --port none --json', { process: 'to its end' }],
+
+  ['adopt DIR/adopted --level DIR/program --json', { since: '1.2.0' }],
+  ['adopt DIR/adopted --level DIR/program --allow-empty --json', { since: '1.2.0', shape }],
+  ['run DIR/adopted --level DIR/program --json', { since: '1.2.0', process: 'to its end' }],
+  ['export NODE DIR/exported --json', { since: '1.2.0' }]
 ]
 
 const whenStopped: readonly Line[] = [

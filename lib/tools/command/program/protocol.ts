@@ -1,0 +1,141 @@
+/**
+ * The frames between a program's preload and its supervisor. A frame is its length, a type, a call id, and a flat list
+ * of items. This file is bundled into the preload, so it imports nothing. See `spec/run.md`.
+ */
+
+/** The environment variable that gives the preload the version of this protocol, a colon, and the socket's path. */
+export const CHANNEL_VARIABLE = 'QUORUM_LEVEL_CHANNEL'
+export const PROTOCOL_VERSION = 1
+
+/** The types of calls, each with its items. A handle is a number that the preload has chosen. */
+export const calls = {
+  /** process id, whether this is the main thread */
+  hello: 0,
+  pong: 1,
+  /** message. The supervisor ends the program, and never replies. */
+  refuse: 2,
+  /** absolute path, location as given, new handle, createIfMissing, errorIfExists, multithreading → whether local */
+  open: 3,
+  /** absolute path, location as given → whether local */
+  destroy: 4,
+  /** absolute path → whether local */
+  repair: 5,
+  /** the handle of a database, snapshot or iterator */
+  close: 6,
+  /** database, then a key and a value for each operation. A deletion has no value. */
+  write: 7,
+  /** database, snapshot, range */
+  clear: 8,
+  /** database, snapshot, keys → values */
+  get: 9,
+  /** database, snapshot, keys → whether each exists */
+  has: 10,
+  /** database, new handle */
+  snapshot: 11,
+  /** database, snapshot, range, new handle, whether to read keys, whether to read values, high-water mark */
+  iterator: 12,
+  /** iterator, target. Without a target, the iterator ends. */
+  seek: 13,
+  /** iterator, count → whether the iterator has ended, then a key and a value for each entry */
+  next: 14,
+  /** database, start, end → bytes */
+  size: 15,
+  /** database, start, end */
+  compact: 16,
+  /** database, name → text */
+  property: 17
+} as const
+
+/** The supervisor's frames. A `part` has the first items of a result, and an `error` has a message and a code. */
+export const replies = { result: 0, part: 1, error: 2, ping: 3 } as const
+
+/** The preload waits while its unanswered calls exceed either limit, so the supervisor can always read its socket. */
+export const WINDOW = { calls: 2048, bytes: 4 * 2 ** 20 } as const
+/** The preload refuses a larger call, so that the supervisor never has to hold it. */
+export const CALL_BYTES_MAX = 64 * 2 ** 20
+
+export type Data = string | Uint8Array
+/** A string arrives as its UTF-8 bytes, and a boolean as 0 or 1. */
+export type Item = Data | number | boolean | undefined
+export type DecodedItem = Buffer | number | undefined
+
+/** `limit` is negative if there is none. The range is empty if its first key in this order is not beyond `guard`. */
+export type RangeItems<Key = Data, Flag = boolean> = [
+  lower: Key | undefined, includesLower: Flag, upper: Key | undefined, includesUpper: Flag, reverse: Flag,
+  limit: number, guard: Key | undefined
+]
+export const RANGE_ITEMS = 7
+
+export interface Frame {
+  readonly type: number
+  /** 0 for a call that gets no reply, and for a ping. */
+  readonly id: number
+  readonly items: DecodedItem[]
+}
+
+const HEADER_BYTES = 9
+/** An item begins with its length, or with one of these. */
+const [UNDEFINED, NUMBER] = [-1, -2]
+
+export function frameLength (items: readonly Item[]): number {
+  let length = HEADER_BYTES + 4 * items.length
+  for (const item of items) {
+    if (typeof item === 'string') length += Buffer.byteLength(item)
+    else if (typeof item === 'object') length += item.length
+    else if (item !== undefined) length += 8
+  }
+  return length
+}
+
+/** Copies the items, so the caller may reuse its buffers. */
+export function encodeFrame (type: number, id: number, items: readonly Item[], length = frameLength(items)): Buffer {
+  const frame = Buffer.allocUnsafe(length)
+  frame.writeUInt32LE(length, 0)
+  frame.writeUInt8(type, 4)
+  let at = frame.writeUInt32LE(id, 5)
+  for (const item of items) {
+    if (item === undefined) {
+      at = frame.writeInt32LE(UNDEFINED, at)
+    } else if (typeof item === 'number' || typeof item === 'boolean') {
+      at = frame.writeDoubleLE(Number(item), frame.writeInt32LE(NUMBER, at))
+    } else {
+      const size = typeof item === 'string' ? frame.write(item, at + 4) : item.length
+      if (typeof item !== 'string') frame.set(item, at + 4)
+      at = frame.writeInt32LE(size, at) + size
+    }
+  }
+  return frame
+}
+
+/** The bytes among the items are views of `frame`. */
+export function decodeFrame (frame: Buffer): Frame {
+  const items: DecodedItem[] = []
+  for (let at = HEADER_BYTES; at < frame.length;) {
+    const size = frame.readInt32LE(at)
+    at += 4
+    if (size === UNDEFINED) items.push(undefined)
+    else items.push(size === NUMBER ? frame.readDoubleLE(at) : frame.subarray(at, at + size))
+    at += size === NUMBER ? 8 : Math.max(0, size)
+  }
+  return { type: frame.readUInt8(4), id: frame.readUInt32LE(5), items }
+}
+
+/** Returns a function that takes the chunks of a stream, which must not change later, and passes on whole frames. */
+export function frameSplitter (onFrame: (frame: Buffer) => void): (chunk: Buffer) => void {
+  let [chunks, length, needed] = [[] as Buffer[], 0, HEADER_BYTES]
+  return chunk => {
+    chunks.push(chunk)
+    length += chunk.length
+    if (length < needed) return
+    const bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks)
+    for (let at = 0; ; at += needed) {
+      length = bytes.length - at
+      needed = length < HEADER_BYTES ? HEADER_BYTES : Math.max(HEADER_BYTES, bytes.readUInt32LE(at))
+      if (length < needed) {
+        chunks = length === 0 ? [] : [bytes.subarray(at)]
+        return
+      }
+      onFrame(bytes.subarray(at, at + needed))
+    }
+  }
+}

@@ -1,0 +1,219 @@
+/**
+ * The supervisor's end of one thread's connection. A write to a local LevelDB takes microseconds, so programs get away
+ * with not awaiting it. Here, calls therefore take effect in the order in which they were made: they start in that
+ * order, and a call waits for the earlier ones that it could notice. The fence commits writes in the order of their
+ * start. See `spec/run.md`.
+ */
+import type { Duplex } from 'node:stream'
+import { realEnvironment } from '../../../base/env.ts'
+import { Conditions } from '../../../base/wait.ts'
+import { LevelError } from './directories.ts'
+import type { Frame, Item } from './protocol.ts'
+import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from './protocol.ts'
+import type { Backend, Step } from './steps.ts'
+import { Steps } from './steps.ts'
+
+/** Concurrent steps that load values, on one connection. */
+const LOADS_MAX = 8
+/** No step loads values while the program has this many bytes of replies to read. */
+const UNREAD_BYTES_MAX = 2 ** 20
+/** No write starts while those of all connections exceed either, because the node would refuse it, unlike LevelDB. */
+const WRITES_MAX = { count: 20_000, bytes: 16 * 2 ** 20 }
+
+/** The state that the sessions of a term share. */
+export class SharedState {
+  /** Checked whenever a step has settled, or a socket has drained. */
+  readonly progress = new Conditions(realEnvironment)
+  readonly writes = { count: 0, bytes: 0 }
+  /** Once a call has failed, no other starts. */
+  failure: Error | null = null
+  readonly #onFailure: (error: Error) => void
+
+  constructor (onFailure: (error: Error) => void) { this.#onFailure = onFailure }
+
+  /** Also resolves at a failure. */
+  until (condition: () => boolean): Promise<unknown> {
+    return this.progress.until(() => this.failure !== null || condition())
+  }
+
+  fail (error: Error): void {
+    if (this.failure !== null) return
+    this.#onFailure(this.failure = error)
+    this.progress.check()
+  }
+}
+
+export class ProgramSession {
+  /** Resolves when the connection has ended, its calls have settled, and its directories are released. */
+  readonly ended: Promise<void>
+  isConnected = true
+  readonly #socket: Duplex
+  readonly #shared: SharedState
+  readonly #steps: Steps
+  readonly #queue: Buffer[] = []
+  #isStarting = false
+  /** The numbers of running steps: all, those that read or write, and those that load values. */
+  readonly #running = { all: 0, ordered: 0, writes: 0, loads: 0 }
+  /** The keys of the running reads and writes, in Latin-1. */
+  readonly #keys = { read: new KeyCounts(), written: new KeyCounts() }
+  /** Only a main thread is watched: a pool's idle workers block on purpose. */
+  #isWatched = false
+  #isPinged = false
+  #silentTicks = 0
+
+  constructor (socket: Duplex, backend: Backend, shared: SharedState) {
+    this.#socket = socket
+    this.#shared = shared
+    this.#steps = new Steps({ ...backend, released: async () => this.isConnected && await backend.released() })
+    socket.on('data', frameSplitter(frame => { this.#onFrame(frame) })).on('drain', () => { shared.progress.check() })
+    // A process that is killed resets its connection.
+    this.ended = new Promise(resolve => socket.on('end', resolve).on('error', resolve).on('close', resolve))
+      .then(() => this.#end())
+  }
+
+  /** Call it once a second. Returns for how many seconds the thread's event loop has not turned. */
+  tick (): number {
+    if (!this.#isWatched || !this.isConnected) return 0
+    if (!this.#isPinged) this.#send(replies.ping, 0, [])
+    // A thread that waits for the node is not to blame.
+    else if (this.#running.all === 0 || !this.#hasRoom()) this.#silentTicks++
+    this.#isPinged = true
+    return this.#silentTicks
+  }
+
+  disconnect (): void { this.#socket.destroy() }
+
+  #onFrame (frame: Buffer): void {
+    const type = frame[4]
+    if (type === calls.pong) {
+      this.#isPinged = false
+      this.#silentTicks = 0
+    } else if (this.#queue.push(frame) === 1 && !this.#isStarting) {
+      this.#startAll().catch((error: Error) => { this.#shared.fail(error) })
+    }
+  }
+
+  async #startAll (): Promise<void> {
+    const shared = this.#shared
+    this.#isStarting = true
+    for (let frame; shared.failure === null && (frame = this.#queue.shift()) !== undefined;) {
+      const call = decodeFrame(frame)
+      const step = this.#stepOf(call)
+      const [read, written] = [Array.isArray(step.reads) ? step.reads.map(textOf) : [], step.writes?.map(textOf) ?? []]
+      const mayStart = this.#conditionOf(step, read, written)
+      // Another session may take the room between the check and this task's turn.
+      while (shared.failure === null && !mayStart()) await shared.until(mayStart)
+      if (shared.failure !== null) break
+      const running = this.#run(call.id, step, read, written, frame.length)
+      if (step.isBarrier === true) await running
+    }
+    this.#isStarting = false
+    shared.progress.check()
+  }
+
+  #stepOf ({ type, items }: Frame): Step {
+    if (type === calls.hello) {
+      this.#steps.pid = items[0] as number
+      this.#isWatched = items[1] === 1
+      return { run () {} }
+    }
+    // The writes before a refusal are stored.
+    if (type === calls.refuse) return { isBarrier: true, run: () => { throw new Error(String(items[0])) } }
+    try {
+      return this.#steps.stepOf(type, items)
+    } catch (error) {
+      return { run: () => { throw error } }
+    }
+  }
+
+  /** No later step starts while this one waits, so each of these conditions stays true once it is. */
+  #conditionOf ({ reads, writes, isBarrier, loads }: Step, read: string[], written: string[]): () => boolean {
+    const [running, keys, all] = [this.#running, this.#keys, this.#shared.writes]
+    const followsReads = isBarrier === true || written.some(key => keys.read.has(key))
+    const followsWrites = running.writes > 0 && reads !== undefined &&
+      (Array.isArray(reads) ? read.some(key => keys.written.has(key)) : keys.written.hasAnyIn(reads as KeyRange))
+    return () => !(followsReads && running.ordered > 0) && !(followsWrites && running.writes > 0) &&
+      (loads !== true || (running.loads < LOADS_MAX && this.#hasRoom())) &&
+      (writes === undefined || (all.count < WRITES_MAX.count && all.bytes < WRITES_MAX.bytes))
+  }
+
+  async #run (id: number, step: Step, read: string[], written: string[], bytes: number): Promise<void> {
+    const count = (change: 1 | -1): void => {
+      const [running, all, isWrite] = [this.#running, this.#shared.writes, step.writes !== undefined]
+      running.all += change
+      if (isWrite || step.loads === true) running.ordered += change
+      if (step.loads === true) running.loads += change
+      if (isWrite) {
+        running.writes += change
+        all.count += change
+        all.bytes += change * bytes
+      }
+      this.#keys.read.add(read, change)
+      this.#keys.written.add(written, change)
+    }
+    const sendPart = async (items: Item[]): Promise<void> => {
+      this.#send(replies.part, id, items)
+      await this.#shared.until(() => this.#hasRoom())
+    }
+    count(1)
+    try {
+      const result = await step.run(sendPart)
+      if (id !== 0) this.#send(replies.result, id, result ?? [])
+    } catch (error) {
+      // Programs do not expect LevelDB to fail, and many would ignore it.
+      if (!(error instanceof LevelError)) this.#shared.fail(error as Error)
+      else if (id !== 0) this.#send(replies.error, id, [error.message, error.code])
+    }
+    count(-1)
+    this.#shared.progress.check()
+  }
+
+  #hasRoom (): boolean { return !this.isConnected || this.#socket.writableLength < UNREAD_BYTES_MAX }
+
+  /** The replies of one tick share a system call. */
+  #send (type: number, id: number, items: readonly Item[]): void {
+    const socket = this.#socket
+    if (!socket.writable || this.#shared.failure !== null) return
+    if (socket.writableCorked === 0) {
+      socket.cork()
+      process.nextTick(() => { socket.uncork() })
+    }
+    socket.write(encodeFrame(type, id, items))
+  }
+
+  /** The calls that have arrived still run, like the writes that a killed process has handed to the kernel. */
+  async #end (): Promise<void> {
+    const shared = this.#shared
+    this.isConnected = false
+    this.#socket.destroy()
+    shared.progress.check()
+    await shared.until(() => !this.#isStarting && this.#running.all === 0)
+    if (shared.failure === null) await this.#steps.closeAll().catch((error: Error) => { shared.fail(error) })
+  }
+}
+
+type KeyRange = Partial<Record<'gt' | 'gte' | 'lt' | 'lte', Buffer>>
+
+/** Latin-1 strings sort as their bytes do. */
+function textOf (key: Buffer): string { return key.toString('latin1') }
+
+class KeyCounts {
+  readonly #counts = new Map<string, number>()
+
+  has (key: string): boolean { return this.#counts.has(key) }
+
+  /** Takes both bounds as inclusive. */
+  hasAnyIn ({ gt, gte, lt, lte }: KeyRange): boolean {
+    const [lower, upper] = [textOf((gt ?? gte) as Buffer), textOf((lt ?? lte) as Buffer)]
+    for (const key of this.#counts.keys()) if (key >= lower && key <= upper) return true
+    return false
+  }
+
+  add (keys: readonly string[], change: number): void {
+    for (const key of keys) {
+      const count = (this.#counts.get(key) ?? 0) + change
+      if (count === 0) this.#counts.delete(key)
+      else this.#counts.set(key, count)
+    }
+  }
+}
