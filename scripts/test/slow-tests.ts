@@ -59,6 +59,7 @@ cluster/repairs lib/node/scrub docs/alerts.yml
 cluster/restart-heap lib/store lib/database lib/node/disk.ts
 cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
+cluster/run lib/tools/command/program lib/tools/command/serve
 cluster/serve-command lib/tools/command/serve docs/backup.md
 cluster/serve-tls lib/net/tls lib/tools/command/serve
 cluster/service examples/service

@@ -37,6 +37,7 @@ import { netMutants } from './net.ts'
 import { wireMutants } from './wire.ts'
 import { storeMutants } from './store.ts'
 import { erasureMutants } from './erasure.ts'
+import { programMutants } from './program.ts'
 import { toolMutants } from './tool.ts'
 import { wearMutants } from './wear.ts'
 
@@ -100,6 +101,7 @@ export const mutants: readonly Mutant[] = [
   ...wireMutants,
   ...storeMutants,
   ...erasureMutants,
+  ...programMutants,
   ...toolMutants,
   ...wearMutants,
   ...healthMutants,

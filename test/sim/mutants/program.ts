@@ -1,0 +1,50 @@
+import type { Mutant } from './index.ts'
+
+const folder = 'lib/tools/command/program'
+const test = 'test/unit/tools/command/program.test.ts'
+
+/** Bugs of `quorum-level run`. */
+export const programMutants: readonly Mutant[] = [
+  {
+    name: 'program: a read overtakes an earlier write',
+    file: `${folder}/session.ts`,
+    find: 'const followsWrites = running.writes > 0 &&',
+    replace: 'const followsWrites = running.writes < 0 &&',
+    test
+  },
+  {
+    name: 'program: clear() deletes a later write',
+    file: `${folder}/steps.ts`,
+    find: 'writes: [],\n      isBarrier: true,',
+    replace: 'writes: [],',
+    test
+  },
+  {
+    name: 'program: a write commits after one that was refused',
+    file: `${folder}/steps.ts`,
+    find: 'const isBarrier = hasLongKey || ',
+    replace: 'const isBarrier = ',
+    test
+  },
+  {
+    name: 'program: a term does not finish an interrupted destroy()',
+    file: `${folder}/directories.ts`,
+    find: "if (state === 'destroyed') await directories.#deleteEntries(name)",
+    replace: "if (state === 'destroyed') catalog.directories.delete(name)",
+    test
+  },
+  {
+    name: 'program: an adopted directory loses its CURRENT',
+    file: `${folder}/placeholder.ts`,
+    find: 'name === ORIGINAL_CURRENT || DATA_FILE.test(name))) return',
+    replace: 'DATA_FILE.test(name))) return',
+    test
+  },
+  {
+    name: 'program: gt takes precedence over gte',
+    file: `${folder}/preload/ranges.ts`,
+    find: "bound('gte') ?? bound('gt')",
+    replace: "bound('gt') ?? bound('gte')",
+    test
+  }
+]

@@ -1,0 +1,179 @@
+// `random-calls.cjs MODULE SEEDS OUTPUT [eager]` makes seeded calls on three directories, and writes each call with its
+// result to OUTPUT. With `eager`, most writes are not awaited, which must not change a result.
+const { writeFileSync } = require('node:fs')
+const { createRequire } = require('node:module')
+const { inspect } = require('node:util')
+
+const [name, seeds, outputFile, eager] = process.argv.slice(2)
+const loaded = createRequire(`${process.cwd()}/`)(name)
+const isDown = name.startsWith('leveldown')
+const STEPS = 150
+const ones = count => Buffer.alloc(count, 0xff)
+// The neighbours of a sublevel's separator, invalid UTF-8, and the neighbours of a node's reserved prefix.
+const KEYS = [
+  ...['\0', '!', '!a!', '"', 'a', 'a\0', 'ab', 'b', 'c', 'd', '€', '\ufeffa'].map(text => Buffer.from(text)),
+  Buffer.of(0xc3), Buffer.of(0xed, 0xa0, 0x80), ones(1), ones(7), ones(8), Buffer.concat([ones(8), Buffer.of(1)]), ones(11)
+]
+
+function randomOf (seed) {
+  let state = seed
+  const below = count => {
+    state = (state + 0x6d2b79f5) | 0
+    const mixed = Math.imul(state ^ (state >>> 15), state | 1)
+    return ((mixed ^ (mixed >>> 14)) >>> 4) % count
+  }
+  return { below, chance: count => below(count) === 0, pick: list => list[below(list.length)] }
+}
+
+function show (value) {
+  if (value instanceof Error) return `${value.name}(${value.code}, ${value.message}${value.cause ? `, ${show(value.cause)}` : ''})`
+  if (value instanceof Uint8Array) return `${value.constructor.name}(${Buffer.from(value).toString('hex', 0, 16)}, ${value.length})`
+  if (Array.isArray(value)) return `[${value.map(show).join(', ')}]`
+  if (typeof value !== 'object' || value === null) return inspect(value, { maxStringLength: 16 })
+  return `{${Object.entries(value).map(([key, item]) => `${key}: ${key === 'snapshot' ? 'yes' : show(item)}`).join(', ')}}`
+}
+
+/** Resolves with the result or the error. */
+function invoke (target, method, ...args) {
+  return new Promise(resolve => {
+    if (!isDown) return resolve(target[method](...args))
+    target[method](...args, (error, ...results) => resolve(error ?? (results.length > 1 ? results : results[0])))
+  }).catch(error => error)
+}
+
+async function runSeed (seed, dbs) {
+  const { below, chance, pick } = randomOf(seed)
+  const lines = []
+  const unsettled = []
+  let [iterators, snapshots] = [[], []]
+
+  const key = () => chance(8) ? pick(['a', 'b', '\ud800', '', Buffer.alloc(0)]) : pick(KEYS)
+  const value = () => pick(['', Buffer.alloc(0), pick(KEYS), `v${below(100)}`, 'x\udc00', String(below(100)).padEnd(7000)])
+  const formats = () => isDown
+    ? { asBuffer: chance(2), keyAsBuffer: !chance(4), valueAsBuffer: chance(2) }
+    : { valueEncoding: pick(['utf8', 'buffer', 'view']) }
+  const snapshotOf = db => chance(2) ? snapshots.find(one => one.db === db)?.options : undefined
+
+  function range () {
+    const options = chance(3) ? { reverse: pick([true, true, 1, 0]) } : {}
+    const names = name === 'leveldown-5' ? ['gt', 'gte', 'lt', 'lte', 'start', 'end'] : ['gt', 'gte', 'lt', 'lte']
+    for (const bound of names) if (chance(3)) options[bound] = chance(15) ? pick([undefined, null]) : key()
+    // With both kinds of bound at its start, leveldown 5 yields entries or none, depending on their neighbours.
+    const [open, closed] = options.reverse ? ['lt', 'lte'] : ['gt', 'gte']
+    if (name === 'leveldown-5' && open in options) delete options[closed]
+    if (chance(3)) options.limit = pick([0, 1, 2, 5, -1, -3, Infinity, 1.5, NaN, 2 ** 32 + 1, 2 ** 31])
+    return options
+  }
+
+  function record (label, target, method, ...args) {
+    const at = lines.push(`${label}.${method}(${show(args).slice(1, -1)})`) - 1
+    return invoke(target, method, ...args).then(result => {
+      lines[at] += ` → ${show(result)}`
+      return result
+    })
+  }
+
+  /** Draws from the generator either way, so that both kinds of run make the same calls. */
+  async function maybeAwait (promise, mustWait = false) {
+    unsettled.push(promise)
+    if (chance(4) || mustWait || eager === undefined) await promise
+  }
+
+  const closeIterator = ({ iterator }) => invoke(iterator, isDown ? 'end' : 'close')
+  const actions = {
+    put: (db, on) => maybeAwait(on('put', key(), value())),
+    del: (db, on) => maybeAwait(on('del', key())),
+    batch: (db, on) => maybeAwait(on('batch', Array.from({ length: below(10) }, () =>
+      chance(4) ? { type: 'del', key: pick(KEYS) } : { type: 'put', key: pick(KEYS), value: value() }))),
+    chained (db) {
+      const [batch, reusedKey, reusedValue] = [db.batch(), Buffer.from(pick(KEYS)), Buffer.from('reused')]
+      batch.put(reusedKey, reusedValue).del(pick(KEYS))
+      if (chance(5)) batch.clear()
+      for (const buffer of [reusedKey, reusedValue]) buffer.fill(7)
+      return maybeAwait(record('batch', batch, 'write'))
+    },
+    async clear (db, on) {
+      // The addons' clear() skips the empty key if that is the only one.
+      if (!isDown) await maybeAwait(on('del', ''))
+      // leveldown 5 clears in JavaScript, by many calls.
+      await maybeAwait(on('clear', { ...range(), ...snapshotOf(db) }), name === 'leveldown-5')
+      if (!isDown) await maybeAwait(on('del', ''))
+    },
+    get: (db, on) => maybeAwait(on('get', key(), { ...formats(), ...snapshotOf(db) })),
+    getMany: (db, on) => db.supports.getMany === false || db.getMany === undefined ||
+      maybeAwait(on('getMany', Array.from({ length: pick([0, 3, 40]) }, () => pick(KEYS)), { ...formats(), ...snapshotOf(db) })),
+    async newer (db, on) {
+      if (db.getSync === undefined) return
+      await maybeAwait(pick([
+        () => on('getSync', key(), { ...formats(), keyEncoding: pick(['utf8', 'buffer']), ...snapshotOf(db) }),
+        () => on('has', key(), snapshotOf(db)),
+        () => on('hasMany', Array.from({ length: below(70) }, key), snapshotOf(db))
+      ])())
+      if (!chance(3)) return
+      await maybeAwait(on('put', pick(KEYS), value()))
+      snapshots.unshift({ db, options: { snapshot: db.snapshot() } })
+    },
+    async iterator (db, on) {
+      // The addons abort the process on some seeks in an empty database.
+      await maybeAwait(on('put', pick(KEYS), value()))
+      const options = { ...range(), ...formats(), ...snapshotOf(db) }
+      if (chance(3)) options[isDown ? 'highWaterMark' : 'highWaterMarkBytes'] = pick([0, 1, 10, 1e6, -1, Infinity])
+      for (const part of ['keys', 'values']) if (chance(8)) options[part] = false
+      const label = `iterator ${lines.push(`${db.location}.iterator(${show(options)})`)}`
+      // classic-level 1 skips entries if next() and nextv() are mixed.
+      iterators.unshift({ label, db, iterator: db.iterator(options), isBulk: name === 'classic-level-1' ? chance(2) : undefined })
+    },
+    async read () {
+      const { label, iterator, isBulk = chance(3) } = iterators[below(2)] ?? {}
+      if (iterator === undefined) return
+      if (chance(5)) {
+        const target = pick(KEYS)
+        lines.push(`${label}.seek(${show(target)})`)
+        iterator.seek(target)
+      }
+      if (isBulk && !isDown) await record(label, iterator, 'nextv', 1 + below(6))
+      else for (let count = below(4); count >= 0; count--) await record(label, iterator, 'next')
+    },
+    async reopen (db, on) {
+      if (!chance(6)) return
+      await closeResources()
+      await maybeAwait(on('put', key(), value()))
+      await on('close')
+      await on('open')
+    }
+  }
+
+  async function closeResources () {
+    for (const one of iterators) await closeIterator(one)
+    for (const { options } of snapshots) await options.snapshot.close()
+    ;[iterators, snapshots] = [[], []]
+  }
+
+  const weighted = [...Object.keys(actions), 'put', 'batch', 'get', 'iterator', ...Array(6).fill('read')]
+  for (let step = 0; step < STEPS; step++) {
+    const db = pick([...dbs, dbs[1], dbs[1]])
+    await actions[pick(weighted)](db, (...call) => record(db.location, db, ...call))
+  }
+  await Promise.all(unsettled)
+  await closeResources()
+  for (const db of dbs) {
+    const [iterator, keys] = [db.iterator(), []]
+    for (let entry; Array.isArray(entry = await record(db.location, iterator, 'next')) && entry[0] !== undefined;) keys.push(entry[0])
+    await closeIterator({ iterator })
+    await invoke(db, 'batch', keys.map(key => ({ type: 'del', key })))
+  }
+  return lines
+}
+
+async function main () {
+  const Level = isDown ? loaded : loaded.ClassicLevel
+  // The names are prefixes of each other, so their sublevels are neighbours.
+  const dbs = ['a', 'a#', 'a.b'].map(directory => new Level(`dbs/${directory}`, { keyEncoding: 'buffer', valueEncoding: 'buffer' }))
+  for (const db of dbs) await invoke(db, 'open')
+  const results = []
+  for (const seed of seeds.split(',')) results.push(await runSeed(Number(seed), dbs))
+  for (const db of dbs) await invoke(db, 'close')
+  writeFileSync(outputFile, JSON.stringify(results))
+}
+
+main()

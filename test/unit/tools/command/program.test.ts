@@ -1,0 +1,182 @@
+/** The parts of `quorum-level run` that need no process. `cluster/run` has the tests with real programs. */
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { Duplex } from 'node:stream'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import type { Test } from 'tape'
+import { runActive } from '../../../../lib/add-ons/lock/index.ts'
+import type { AnyLevel } from '../../../../lib/base/any-level.ts'
+import { BYTES, catalogKeys, componentsOf, nameIn } from '../../../../lib/tools/command/program/catalog.ts'
+import { Layout, readDeclarations } from '../../../../lib/tools/command/program/declarations.ts'
+import { Directories } from '../../../../lib/tools/command/program/directories.ts'
+import { contentsOf, retireDatabase } from '../../../../lib/tools/command/program/placeholder.ts'
+import { classicRange } from '../../../../lib/tools/command/program/preload/ranges.ts'
+import type { DecodedItem, Item } from '../../../../lib/tools/command/program/protocol.ts'
+import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from '../../../../lib/tools/command/program/protocol.ts'
+import { ProgramSession, SharedState } from '../../../../lib/tools/command/program/session.ts'
+import { Random } from '../../../support/check/random.ts'
+import { runCommand } from '../../../support/run-command.ts'
+import { searchSeeds } from '../../../support/tier.ts'
+import { cluster, defer, eventually, tempDirectory } from '../../../support/toolkit.ts'
+
+const timeout = 60_000
+const ID = '0123456789abcdef'
+const DB = 1
+
+/** Makes `db` a cluster that has adopted the empty folder `dbs`. */
+async function adopted (t: Test, db: AnyLevel): Promise<{ folder: string, prepare: (db: AnyLevel) => Promise<Directories> }> {
+  const home = await tempDirectory(t)
+  const folder = join(home, 'dbs')
+  const layout = await Layout.resolve(readDeclarations({ level: [], 'level-folder': [folder], local: [] }), join(home, 'node'))
+  await db.batch([{ type: 'put', key: catalogKeys.id, value: ID }, { type: 'put', key: catalogKeys.declared('dbs'), value: 'folder' }])
+  return { folder, prepare: db => Directories.prepare(db, layout, () => {}) }
+}
+
+/** A session on a term of three nodes, with the directory `dbs/a` open. */
+async function openSession (t: Test): Promise<{ call: (type: number, ...items: Item[]) => Promise<string[]>, shared: SharedState, root: AnyLevel }> {
+  const { a } = await cluster(t, { minConsensus: 1 })
+  const stop = new AbortController()
+  const db = await new Promise<AnyLevel>(resolve => {
+    const active = runActive(a.replicator, 'program', async (signal, term) => {
+      resolve(term.open(BYTES))
+      await eventually(() => signal.aborted)
+    }, { signal: stop.signal })
+    defer(t, () => Promise.allSettled([active, stop.abort()]))
+  })
+  const { folder, prepare } = await adopted(t, db)
+  const waiting = new Map<number, { items: DecodedItem[], resolve: (items: string[]) => void }>()
+  const receive = frameSplitter(frame => {
+    const { type, id, items } = decodeFrame(frame)
+    const pending = waiting.get(id)
+    pending?.items.push(...items)
+    if (type !== replies.part) pending?.resolve(pending.items.map(String))
+  })
+  const socket = new Duplex({ read () {}, write (chunk, _, done) { receive(chunk); done() } })
+  const shared = new SharedState(() => {})
+  const session = new ProgramSession(socket, { db, store: a.db as never, directories: await prepare(db), released: async () => {} }, shared)
+  defer(t, () => { session.disconnect() })
+  const call = (type: number, ...items: Item[]): Promise<string[]> => new Promise(resolve => {
+    socket.push(encodeFrame(type, waiting.set(waiting.size + 1, { items: [], resolve }).size, items))
+  })
+  await call(calls.open, join(folder, 'a'), 'a', DB, true, false, false)
+  return { call, shared, root: a.db }
+}
+
+test('frames survive any cuts of the stream', { timeout }, async t => {
+  const sent: Item[][] = [[], [undefined, 1.5, true, '€', new Uint8Array(0)], [Buffer.alloc(300, 1), -1]]
+  const stream = Buffer.concat(sent.map((items, id) => encodeFrame(calls.get, id, items)))
+  for (const size of [1, 2, 8, 9, 10, 100, stream.length]) {
+    const received: unknown[] = []
+    const receive = frameSplitter(frame => received.push(decodeFrame(frame).items))
+    for (let at = 0; at < stream.length; at += size) receive(stream.subarray(at, at + size))
+    t.same(received, [[], [undefined, 1.5, 1, Buffer.from('€'), Buffer.alloc(0)], [Buffer.alloc(300, 1), -1]])
+  }
+})
+
+test('calls that nobody awaits give the results of calls in turn', { timeout }, async t => {
+  const { call, shared } = await openSession(t)
+  const [model, keys] = [new Map<string, string>(), [...'abcdef']]
+  let handle = DB
+  for (const seed of searchSeeds(30, 3)) {
+    const random = new Random(seed)
+    const [results, expected] = [[] as Array<Promise<unknown>>, [] as unknown[]]
+    for (let step = 0; step < 60; step++) {
+      const [key, kind] = [random.pick(keys), random.pick(['put', 'put', 'put', 'del', 'get', 'getMany', 'clear', 'iterate', 'turn'])]
+      const { items } = classicRange({ gte: key })
+      if (kind === 'put' || kind === 'del') {
+        const value = kind === 'put' ? `${seed}.${step}` : undefined
+        void call(calls.write, DB, key, value)
+        if (value === undefined) model.delete(key)
+        else model.set(key, value)
+      } else if (kind === 'get' || kind === 'getMany') {
+        const wanted = kind === 'get' ? [key] : Array.from({ length: 40 }, () => random.pick(keys))
+        results.push(call(calls.get, DB, undefined, ...wanted))
+        expected.push(wanted.map(one => String(model.get(one))))
+      } else if (kind === 'clear') {
+        void call(calls.clear, DB, undefined, ...items)
+        for (const one of keys) if (one >= key) model.delete(one)
+      } else if (kind === 'iterate') {
+        const iterator = ++handle
+        results.push(call(calls.iterator, DB, undefined, ...items, iterator, true, true, 1e6).then(() => call(calls.next, iterator, 10)))
+        expected.push(['1', ...[...model].filter(([one]) => one >= key).sort().flat()])
+      } else {
+        await nextTurn()
+      }
+    }
+    t.same(await Promise.all(results), expected, `seed ${seed}`)
+  }
+  t.equal(shared.failure, null)
+})
+
+test('no write commits after one that the node refuses', { timeout }, async t => {
+  const { call, shared, root } = await openSession(t)
+  for (const key of ['before', 'k'.repeat(70_000), 'after']) void call(calls.write, DB, key, '')
+  await eventually(() => shared.failure)
+  await root.put('a later write', '')
+  t.equal((shared.failure as { code?: string } | null)?.code, 'LEVEL_TOO_LARGE')
+  t.same(await root.sublevel('dbs/a').keys().all(), ['before'])
+})
+
+test('in classic-level, gte takes precedence over gt', { timeout }, async t => {
+  const db = new ClassicLevel(await tempDirectory(t))
+  defer(t, () => db.close())
+  await db.batch([...'abc'].map(key => ({ type: 'put', key, value: '' })))
+  for (const options of [{ gt: 'b', gte: 'a' }, { gt: 'a', gte: 'c' }, { lt: 'b', lte: 'c' }, { lt: '' }]) {
+    t.same([...'abc'].filter(classicRange(options).admits), await db.keys(options).all())
+  }
+})
+
+test('if the process dies in destroy(), the directory is whole or gone, and adopted tables stay', { timeout }, async t => {
+  const opening = { location: 'a', pid: 1, createIfMissing: true, errorIfExists: false, multithreading: false }
+  for (const [diesIn, entries] of [['put', ['k']], ['clear', []], ['del', []]] as const) {
+    const db: AnyLevel = new MemoryLevel(BYTES)
+    const { folder, prepare } = await adopted(t, db)
+    mkdirSync(folder)
+    const original = new ClassicLevel(join(folder, 'a'))
+    await original.put('k', 'v').then(() => original.close())
+    await retireDatabase(join(folder, 'a'), { id: ID, name: 'dbs/a' })
+    await db.put(catalogKeys.directory('dbs/a'), 'present')
+    await db.sublevel('dbs/a').put('k', 'v')
+    const files = readdirSync(join(folder, 'a'))
+    const dying = new Proxy(db, {
+      get: (target: any, name) => name === diesIn ? () => Promise.reject(new Error('dies')) : target[name].bind(target)
+    })
+    t.equal(await (await prepare(dying)).destroy('dbs/a', 'a', 1).catch(({ message }) => message), 'dies')
+    const next = await prepare(db)
+    t.same(readdirSync(join(folder, 'a')), files)
+    await next.open('dbs/a', opening)
+    t.same(await db.sublevel('dbs/a').keys().all(), entries, `it dies in ${diesIn}()`)
+    t.same(await contentsOf(join(folder, 'a')), { id: ID, name: 'dbs/a' })
+  }
+})
+
+test('any path in a folder has a name that a sublevel can have, and no name leaves the folder', { timeout }, async t => {
+  for (const path of ['a', 'a b/"c"!', '100%/%41', 'größe/😀']) {
+    t.match(nameIn('dbs', path), /^[#-~]+$/)
+    t.same(componentsOf(nameIn('dbs', path)), ['dbs', ...path.split('/')])
+  }
+  for (const name of ['dbs/..', 'dbs/%2E%2E/a', 'dbs//a', 'dbs/..%2Fa']) t.throws(() => componentsOf(name), /no directory's name/)
+})
+
+test('mistakes on the command line are refused, and change nothing', { timeout }, async t => {
+  const home = await tempDirectory(t)
+  for (const [line, message] of [
+    ['adopt @node', /Declare the program's directories/],
+    ['adopt @node --level @a/db --level @b/db', /Two paths have the name 'db'/],
+    ['adopt @node --level x=@db --local @db', /declared twice/],
+    ['adopt @node --level @größe', /cannot be the name of a directory.*NAME=PATH/],
+    ['adopt @node --level quorum-level.run=@db', /cannot be the name/],
+    ['adopt @node --level db=', /is a variable not set/],
+    ['adopt @dbs/node --level-folder @dbs', /needs a directory of its own/],
+    ['export @node @plain', /address of a running node/]
+  ] as const) {
+    const { code, stderr } = await runCommand(line.split(' ').map(word => word.replace('@', `${home}/`)))
+    t.equal(code, 2, line)
+    t.match(stderr, message)
+  }
+  t.notOk(existsSync(join(home, 'node')))
+  t.same(readdirSync(home), [])
+})
