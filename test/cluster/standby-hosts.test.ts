@@ -72,7 +72,8 @@ for (const hasTls of [false, true]) {
       }
       site.launch(host, [process.execPath, 'server.mjs'], variablesOf(host))
     }
-    await site.active(8080)
+    const active = await site.active(8080)
+    await site.until(() => site.output().includes('This process is now active'))
 
     for (const { name } of site.hosts) {
       const status = await site.until(async () => {
@@ -80,9 +81,10 @@ for (const hasTls of [false, true]) {
         const socket = await site.connect(name, 9000)
         const reply = await get(hasTls ? connectTls({ socket, servername: name, ca: readFileSync(join(secrets, 'ca.crt')) }) : socket, '/status.json')
         const status = JSON.parse(reply.slice(reply.indexOf('\r\n\r\n'))) as Status
-        return status.health === 'good' && status.nodes.length === 3 && status
+        return status.health === 'good' && status.nodes.length === 3 && status.activeProcesses?.[0]?.standbys === 2 && status
       })
       t.same(status.nodes.map(({ name, self }) => [name, self?.status]), [['db1', 'ready'], ['db2', 'ready'], ['db3', 'ready']], name)
+      t.equal(status.nodes.find(({ id }) => id === status.activeProcesses?.[0]?.holder)?.name, active.name, 'and names the active one')
       t.match(await get(await site.connect(name, 9000), '/status.json'), hasTls ? /^HTTP\S+ 400 / : /^HTTP\S+ 200 /, 'in plain text')
     }
   })

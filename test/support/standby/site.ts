@@ -21,6 +21,8 @@ export interface Site extends Network {
   stop (child: ChildProcess | undefined, signal: NodeJS.Signals): Promise<number | null>
   /** Like `eventually()`, but a timeout shows the processes' output. */
   until: typeof eventually
+  /** The end of the processes' output. */
+  output (): string
   /** Waits until exactly one of the candidates accepts connections on the port. */
   active (port: number, candidates?: readonly Host[]): Promise<Host>
   /** Starts nginx on the callers' host. */
@@ -79,5 +81,5 @@ export async function startSite (t: Test, project: string): Promise<Site> {
     await until(() => network.accepts('127.0.0.1', 80))
   }
 
-  return { ...network, launch, stop, until, active, startNginx }
+  return { ...network, launch, stop, until, output: () => log, active, startNginx }
 }
