@@ -1,7 +1,8 @@
-/** The tests that a plain `.ci/run` adds to the quick tier. Most follow from the planted bugs, so that it catches them all. */
+/** The tests that a plain `.ci/run` adds to the quick tier. Most follow from the planted bugs, and from what tests reach. */
 import { readCatches, testOf } from '../../test/sim/mutants/catches.ts'
 import { mutants } from '../../test/sim/mutants/index.ts'
 import { parseSeeds } from '../../test/support/seeds.ts'
+import { chosenForReach } from './reach/chosen.ts'
 import { exceedsQuickTier, nameOf } from './tiers.ts'
 
 /** The tests that run whether or not they catch a planted bug. Real kills are in the quick tier. */
@@ -13,11 +14,18 @@ export const alwaysSelected: readonly string[] = [
   // The stored data of every release
   ...['adapters', 'archives', 'autopilot', 'databases', 'exchanges', 'feeds', 'live', 'queues', 'tables', 'transfers']
     .map(name => `released/${name}`),
+  // The takeover of `runActive()`
+  'sim/active-takeover',
   // The checks themselves
   'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
 ]
 
 export function isInCiSelection (file: string): boolean {
+  return isRequiredInCi(file) || chosenForReach.includes(nameOf(file))
+}
+
+/** Whether the selection has the file, whatever it reaches. */
+export function isRequiredInCi (file: string): boolean {
   return alwaysSelected.includes(nameOf(file)) || (mutants.some(mutant => testOf(mutant) === file) && exceedsQuickTier(file))
 }
 

@@ -90,7 +90,7 @@ export function isComputeOnly (file: string): boolean {
 }
 
 /** The estimate decides only the order of the files, and which share a process, so a default will do for a new file. */
-function secondsOf (file: string, tier: Tier): number {
+export function secondsOf (file: string, tier: Tier): number {
   const name = nameOf(file)
   if (tier === 'quick' || !exceedsQuickTier(file)) return costs.quick[name] ?? 0.5
   return costs.all[name] ?? (isolated.includes(groupOf(file)) ? 30 : 6)

@@ -55,6 +55,11 @@ results.push = function (test) {
   push.call(this, test)
 }
 
+// For `npm run reach`. A test that starts the runner must not pass the variable on.
+const { TEST_REACH } = process.env
+delete process.env.TEST_REACH
+const recordReach = TEST_REACH === undefined ? undefined : await (await import('./reach/recorder.ts')).startRecorder(TEST_REACH)
+
 function enqueue ([first, ...others]: readonly string[]): void {
   if (first === undefined) return
   const [file = '', module = file] = first.split('=')
@@ -69,6 +74,7 @@ function enqueue ([first, ...others]: readonly string[]): void {
       // Tape runs tests in the order in which they were declared, so these follow the tests of the file.
       tape('end of file', async (t) => {
         t.comment(`file took ${Math.round(performance.now() - started)} ms, ${Math.round(cpuMs() - cpuBefore)} ms of CPU`)
+        await recordReach?.(file)
       })
       enqueue(others)
     }

@@ -1,0 +1,53 @@
+/** Runs test files under V8's coverage, and keeps one record for each, so that a measurement can be resumed. */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import type { Job } from '../jobs.ts'
+import { runJob } from '../run-job.ts'
+import { nameOf } from '../tiers.ts'
+import type { Library } from './functions.ts'
+import type { Position } from './recorder.ts'
+import { positionsPath } from './recorder.ts'
+
+/** What one run of one file has reached. */
+export interface Reach {
+  passed: boolean
+  cpuSeconds: number
+  functions: string[]
+}
+
+type Scale = Pick<Job, 'tier' | 'seeds'>
+
+export function folderOf (library: Library): string {
+  return `.tmp/reach/${library.hash}`
+}
+
+function recordPath (library: Library, file: string, { tier, seeds }: Scale): string {
+  return `${folderOf(library)}/${seeds === undefined ? tier : 'seeds'}/${nameOf(file).replaceAll('/', '+')}.json`
+}
+
+export function readReach (library: Library, file: string, scale: Scale): Reach | undefined {
+  const path = recordPath(library, file, scale)
+  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) as Reach : undefined
+}
+
+/** Records each file of the job that runs to its end, and resolves with the failures. One job at a time. */
+export async function measure (library: Library, job: Job): Promise<string[]> {
+  mkdirSync(folderOf(library), { recursive: true })
+  const scratch = resolve(mkdtempSync(join(folderOf(library), 'job-')))
+  process.env.TEST_REACH = scratch
+  try {
+    const { times, failures } = await runJob(job)
+    for (const { file, cpuSeconds } of times.filter(({ file }) => existsSync(positionsPath(scratch, file)))) {
+      const positions = JSON.parse(readFileSync(positionsPath(scratch, file), 'utf8')) as Position[]
+      const functions = [...new Set(positions.flatMap(position => library.functionAt(position) ?? []))]
+      const reach: Reach = { passed: !failures.some(failure => failure.includes(file)), cpuSeconds, functions }
+      const path = recordPath(library, file, job)
+      mkdirSync(join(path, '..'), { recursive: true })
+      writeFileSync(join(scratch, 'record'), JSON.stringify(reach))
+      renameSync(join(scratch, 'record'), path)
+    }
+    return failures
+  } finally {
+    rmSync(scratch, { recursive: true })
+  }
+}
