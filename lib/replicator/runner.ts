@@ -341,13 +341,13 @@ export class Runner {
       drainTimeoutMs: this.#settings.drainTimeoutMs,
       restarter: this.#restarter,
       makeNetwork: () => this.#internals.network(this.#settings, env),
-      makeNode: (life, network) => {
+      makeNode: (lifecycle, network) => {
         network.clients = () => this.clients
-        const events = this.reporter.nodeEvents()
-        const node = new Node(
-          store, directory, network, this.#settings, env, context, trace, events, life, resolver, this.#images?.forNode
-        )
-        node.links.extend(host => systemInternals.links?.({ ...host, settings: this.#settings }, this.#internals))
+        const [settings, events, makeImages] = [this.#settings, this.reporter.nodeEvents(), this.#images?.forNode]
+        const node = new Node({
+          store, directory, network, settings, env, context, trace, events, lifecycle, resolver, makeImages
+        })
+        node.links.extend(host => systemInternals.links?.({ ...host, settings }, this.#internals))
         node.onScrub = (from, message) => { this.eraser?.onMessage(node, from, message) }
         for (const address of this.#addedPeers) node.addPeer(address)
         this.trust.handOver(node)
