@@ -1,4 +1,4 @@
-import type { Transfer } from '../core/catch-up/catch-up.ts'
+import type { Transfer } from '../core/catch-up/snapshot-transfer.ts'
 import type { Core } from '../core/core.ts'
 import type { PeerStatusSource } from './describe.ts'
 

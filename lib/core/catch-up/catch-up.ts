@@ -1,7 +1,10 @@
 import type { ApplyScheduler } from '../log/apply-scheduler.ts'
 import type { CoreConfig } from '../model/config.ts'
 import { CopyCheck } from './copy-check.ts'
+import { ResponseTimeout } from './response-timeout.ts'
 import type { SnapshotInstaller } from './snapshot-installer.ts'
+import type { Transfer, Verification } from './snapshot-transfer.ts'
+import { SnapshotTransfer } from './snapshot-transfer.ts'
 import type { Input } from '../model/effects.ts'
 import type { MemberId } from '../model/entry.ts'
 import { DECODED_ENTRIES_MAX, lastPosition } from '../model/entry.ts'
@@ -29,11 +32,8 @@ export interface Progress {
   readonly source: MemberId
 }
 
-/** The source and cause of a snapshot transfer. */
-export interface Transfer {
-  readonly source: MemberId
-  readonly cause: 'joins' | 'behind' | 'differs'
-}
+type Fetched = Message & { type: 'fetched' }
+type Request = 'fetch' | 'copy' | 'verify'
 
 type CatchUpParts = Readonly<{
   viewState: ViewState
@@ -48,31 +48,19 @@ type CatchUpParts = Readonly<{
 /** The timeout for a peer's digest of all data. Raised to `DIGEST_FACTOR` times our own digest's duration. */
 const DIGEST_TIMEOUT_MS = 600_000
 const DIGEST_FACTOR = 4
-const TIMEOUT_FACTOR_MAX = 64
-
-interface Verification {
-  /** The member to compare with. Its data at `position` stay valid even if its role changes. */
-  readonly peer: MemberId
-  readonly position: number
-  /** Whether our digest has been started. */
-  begun: boolean
-  readonly at: number
-  /** Our digest; empty if the store cannot compute one. */
-  ours: string | null
-  theirs: string | null
-}
 
 /**
  * Brings a node that is not live up to date. It fetches the committed log from a live member's `CatchUpSource`. If that
  * log is truncated, it fetches a snapshot in chunks, interleaved with the log: `SnapshotInstaller` writes it, and
  * `CopyCheck` chooses who verifies it. One request is in flight at a time, which provides flow control.
  *
+ * `#waiting` is the state. In null, `advance()` chooses the next step. A request leads to the state of its name, until
+ * its response or its timeout. A response with something to store leads to 'disk', which has no timeout.
+ *
  * `Learner` and `Observer` follow the log this way continuously. `Eligibility` decides when the node may serve reads.
  * See `spec/protocol.md`, "Catching up".
  */
 export class CatchUp {
-  /** The latest snapshot transfer of this run. Each gets a new object. */
-  transfer: Transfer | null = null
   readonly #host: Host
   readonly #viewState: ViewState
   readonly #peers: Peers
@@ -82,9 +70,8 @@ export class CatchUp {
   readonly #applyScheduler: ApplyScheduler
   readonly #installer: SnapshotInstaller
   readonly #announce: () => void
-  /** The minimum wait for a response before trying another source. */
-  readonly #timeoutMinMs: number
-  #timeoutMs: number
+  /** When it expires, another source is tried. */
+  readonly #timeout: ResponseTimeout
   /** No more is fetched while this many bytes wait to be applied. */
   readonly #tailBytesMax: number
   readonly #isObserver: boolean
@@ -92,26 +79,18 @@ export class CatchUp {
   readonly #copiedPrefixes: readonly ReplicatedPrefix[] | null
   readonly #compares: boolean
   readonly #takesImages: boolean
-  /** The last source that failed to provide an image in this transfer. */
-  #imageless: MemberId | null = null
-  #isImage = false
-  #cause: Transfer['cause'] = 'behind'
+  readonly #check = new CopyCheck()
   #source: MemberId | null = null
-  #waiting: 'fetch' | 'copy' | 'verify' | 'digest' | 'disk' | null = null
-  #askedAt = 0
-  /** When the request was sent, or part of its response last arrived. */
-  #heardAt = 0
+  #waiting: Request | 'disk' | null = null
   /** Whether to fetch log entries before the next snapshot chunk. */
   #fetchNext = true
   #caughtUp = false
   /** The source's commit point, from its last response. */
   #total = 0
-  /** The snapshot bytes received so far. */
-  #copied = 0
-  /** 0 if the snapshot's size is unknown. */
-  #bytesLeft = 0
-  #verifying: Verification | null = null
-  readonly #check = new CopyCheck()
+  /** Why a snapshot was last requested. */
+  #cause: Transfer['cause'] = 'behind'
+  /** The latest transfer. The first object stands for one that a restart may have interrupted. */
+  #transfer = new SnapshotTransfer(null, 0)
   #peerDigestTimeoutMs = DIGEST_TIMEOUT_MS
 
   /** `announce` broadcasts this node's STATUS. */
@@ -136,7 +115,7 @@ export class CatchUp {
     this.#copiedPrefixes = copiedParts
     this.#compares = compares
     this.#takesImages = takesImages === true
-    this.#timeoutMinMs = this.#timeoutMs = timeoutMs
+    this.#timeout = new ResponseTimeout(timeoutMs)
     this.#tailBytesMax = tailBytesMax
   }
 
@@ -149,26 +128,28 @@ export class CatchUp {
     return this.#source === null
   }
 
+  /** The latest snapshot transfer of this run. Each gets a new object. */
+  get transfer (): Transfer | null {
+    return this.#transfer.reason
+  }
+
   /** The position at which applies pause until our digest starts; null if none. */
   get applyLimit (): number | null {
-    return this.#verifying?.begun === false ? this.#verifying.position : null
+    const { verifying } = this.#transfer
+    return verifying?.begun === false ? verifying.position : null
   }
 
   get progress (): Progress | null {
     const { state: copy } = this.#installer
-    if (this.#verifying !== null) {
-      const { peer, position } = this.#verifying
-      return { phase: 'verify', done: this.#applyScheduler.applied, total: position, source: peer }
+    const { verifying, copied, bytesLeft, isImage } = this.#transfer
+    if (verifying !== null) {
+      return { phase: 'verify', done: this.#applyScheduler.applied, total: verifying.position, source: verifying.peer }
     }
     const source = this.#source
     if (source === null) return null
     if (copy !== null) {
-      return {
-        phase: 'copy',
-        done: this.#copied,
-        total: copy.after !== null && this.#bytesLeft === 0 && !this.#isImage ? 0 : this.#copied + this.#bytesLeft,
-        source
-      }
+      const isSizeUnknown = copy.after !== null && bytesLeft === 0 && !isImage
+      return { phase: 'copy', done: copied, total: isSizeUnknown ? 0 : copied + bytesLeft, source }
     }
     if (this.#total === 0) return null
     return { phase: 'log', done: Math.min(this.#log.end, this.#total), total: this.#total, source }
@@ -177,7 +158,7 @@ export class CatchUp {
   /** Stops catching up, because this node is live or in no cluster. */
   stop (): void {
     // A verification can go on without a source.
-    this.#verifying = null
+    this.#transfer.verifying = null
     if (this.#source === null) return
     this.#check.forgetNotices()
     this.#source = null
@@ -187,27 +168,26 @@ export class CatchUp {
   }
 
   onDown (peer: MemberId): void {
-    if (this.#verifying?.peer === peer) this.#verifying = null
+    if (this.#transfer.verifying?.peer === peer) this.#transfer.verifying = null
     if (this.#source === peer) this.#switchSource()
   }
 
   /** Restarts the timeout while a response is still arriving, however slow the connection. */
   onReceiving (peers: readonly MemberId[]): void {
-    if (this.#source !== null && peers.includes(this.#source)) this.#heardAt = this.#host.now
+    if (this.#source !== null && peers.includes(this.#source)) this.#timeout.onReceiving(this.#host.now)
   }
 
   /** Handles timeouts, and sends the next request if none is in flight. */
   advance (): void {
-    const { now } = this.#host
     const sources = this.#sources
-    if (this.#waiting !== null && this.#waiting !== 'disk' && now - this.#heardAt > this.#timeoutMs) {
-      // Back off: if all sources are slow, a fixed timeout would always expire.
-      this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_FACTOR_MAX * this.#timeoutMinMs)
+    if (this.#waiting !== null && this.#waiting !== 'disk' && this.#timeout.hasExpired(this.#host.now)) {
+      this.#timeout.backOff()
       this.#switchSource()
     }
-    if (this.#verifying !== null && this.#isLate(this.#verifying)) {
-      if (this.#verifying.begun) this.#check.onDigestTimeout(this.#verifying.peer)
-      this.#verifying = null
+    const { verifying } = this.#transfer
+    if (verifying !== null && this.#isLate(verifying)) {
+      if (verifying.begun) this.#check.onDigestTimeout(verifying.peer)
+      this.#transfer.verifying = null
       this.#switchSource()
     }
     if (this.#waiting === 'fetch' && this.#paceReports.isLearner) this.#leaveSilentSource(sources)
@@ -219,72 +199,83 @@ export class CatchUp {
     if (this.#source !== null) this.#next(this.#source)
   }
 
-  onFetched (
-    from: MemberId,
-    { common, commonEpoch, committed, truncated, groups }: Message & { type: 'fetched' }
-  ): void {
+  onFetched (from: MemberId, fetched: Fetched): void {
     if (!this.#acceptResponse(from, 'fetch')) return
-    const { tail } = this.#log
-    const differs =
-      !truncated &&
-      common >= this.#log.base.position &&
-      common <= tail.end.position &&
-      !tail.has({ position: common, epoch: commonEpoch })
-    // A stale response may describe entries that either side has since cut.
-    if (differs && common > Math.min(committed, this.#log.committed)) return
-    if (differs && this.#installer.complete) {
-      this.#waiting = 'disk'
-      this.#host.emit({ type: 'diverged', position: common, peer: from })
-      return
-    }
-    if (truncated || differs) {
-      // Keep the log: a proposer may rely on what our promise reported.
-      if (this.#viewState.isCountedOn) return
-      if (this.#avoidUnconfirmed(from)) return
-      this.#cause = truncated ? 'behind' : 'differs'
-      // Any running transfer is too far behind, or from another history: restart it.
-      this.#verifying = null
-      this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#applyScheduler.applied })
-      return
-    }
+    if (fetched.truncated) return this.#requestSnapshot(from, 'behind')
+    if (this.#differs(fetched)) return this.#onDifferentLog(from, fetched)
     // A source that is itself behind has nothing for us yet.
-    if (common < this.#log.committed) return
-    const end = tail.end.position
-    const last = groups[groups.length - 1]
-    const first = groups[0]
-    const isInOrder =
-      common <= end &&
+    if (fetched.common < this.#log.committed) return
+    if (!this.#isInOrder(fetched)) {
+      return this.#host.emit({ type: 'disconnect', peer: from, reason: 'sends a log out of order' })
+    }
+    this.#append(from, fetched)
+    this.#continueAfterFetch(from, fetched.groups.length > 0)
+  }
+
+  /** Whether our log has another entry than the source's at the position after which the response begins. */
+  #differs ({ common, commonEpoch }: Fetched): boolean {
+    const { base, tail } = this.#log
+    return common >= base.position && common <= tail.end.position && !tail.has({ position: common, epoch: commonEpoch })
+  }
+
+  #onDifferentLog (from: MemberId, { common, committed }: Fetched): void {
+    // A stale response may describe entries that either side has since cut.
+    if (common > Math.min(committed, this.#log.committed)) return
+    if (!this.#installer.complete) return this.#requestSnapshot(from, 'differs')
+    this.#waiting = 'disk'
+    this.#host.emit({ type: 'diverged', position: common, peer: from })
+  }
+
+  #requestSnapshot (from: MemberId, cause: Transfer['cause']): void {
+    // Keep the log: a proposer may rely on what our promise reported.
+    if (this.#viewState.isCountedOn) return
+    if (this.#avoidUnconfirmed(from)) return
+    this.#cause = cause
+    // Any running transfer is too far behind, or from another history: restart it.
+    this.#transfer.verifying = null
+    this.#ask(from, 'copy', { type: 'copy', after: null, applied: this.#applyScheduler.applied })
+  }
+
+  /** Whether the groups continue our log at the end of a group, and are all committed. */
+  #isInOrder ({ common, committed, groups }: Fetched): boolean {
+    const { tail } = this.#log
+    const [first, last] = [groups[0], groups.at(-1)]
+    return (
+      common <= tail.end.position &&
       tail.isBoundary(common) &&
       (first === undefined || (first.first === common + 1 && first.epoch >= tail.nameAt(common).epoch)) &&
       (last === undefined || lastPosition(last) <= committed)
-    if (!isInOrder) {
-      this.#host.emit({ type: 'disconnect', peer: from, reason: 'sends a log out of order' })
-      return
-    }
+    )
+  }
 
+  /** Replaces our log after `common` by any fetched groups, and commits the part that the source shares. */
+  #append (from: MemberId, { common, committed, groups }: Fetched): void {
+    const { tail } = this.#log
     this.#total = committed
-    if (common < end && groups.length > 0) this.#log.cut(common)
+    if (common < tail.end.position && groups.length > 0) this.#log.cut(common)
     let left = groups.length
     if (left > 0) this.#waiting = 'disk'
     for (const group of groups) {
       this.#log.append(group, () => {
-        if (--left > 0) return
-        if (this.#waiting === 'disk') this.#waiting = null
-        this.advance()
+        if (--left === 0) this.onRestored()
       })
     }
+    const last = groups.at(-1)
     const through = Math.min(committed, last === undefined ? common : lastPosition(last))
     this.#log.commit(through, this.#viewThatCommitted(through, from))
     this.#setCaughtUp(tail.end.position >= committed && this.#installer.complete)
     this.#fetchNext = groups.length > 0 && tail.end.position < committed
-    // During verification, or if the source has nothing new, wait for the next tick.
+  }
+
+  /** During verification, or if the source has nothing new, the next request waits for the next tick. */
+  #continueAfterFetch (from: MemberId, hasGroups: boolean): void {
     const { state: copy } = this.#installer
     // Observers and learners long-poll: the source responds once it has more.
     const isHeld = this.#isObserver || (this.#paceReports.isLearner && this.#peers.level(from) >= LEARNER_VERSION)
-    if (isHeld && copy === null && groups.length === 0) this.advance()
-    if (copy !== null && this.#verifying === null && (groups.length > 0 || this.#log.committed >= copy.high)) {
-      this.advance()
-    }
+    const isDue = copy === null
+      ? isHeld && !hasGroups
+      : this.#transfer.verifying === null && (hasGroups || this.#log.committed >= copy.high)
+    if (isDue) this.advance()
   }
 
   onSnapshot (from: MemberId, { type, ...snapshot }: Message & { type: 'snapshot' }): void {
@@ -292,12 +283,9 @@ export class CatchUp {
     const { applied } = this.#applyScheduler
     // Applied entries are never undone.
     if (snapshot.base.position < applied || !this.#installer.atRest || this.#viewState.isCountedOn) return
-    this.transfer = { source: from, cause: this.#viewState.mustCopy ? 'joins' : this.#cause }
-    this.#copied = 0
-    this.#imageless = null
-    this.#isImage = false
+    const cause = this.#viewState.mustCopy ? 'joins' : this.#cause
+    this.#transfer = new SnapshotTransfer({ source: from, cause }, this.#transfer.bytesLeft)
     this.#check.forgetNotices()
-    this.#verifying = null
     this.#waiting = 'disk'
     this.#installer.begin(snapshot, () => { this.onRestored() })
   }
@@ -314,9 +302,9 @@ export class CatchUp {
       !atRest
     ) return
     this.#waiting = 'disk'
-    this.#bytesLeft = left
+    this.#transfer.bytesLeft = left
     this.#check.onChunk(from, copy.after.length === 0)
-    for (const [key, value] of entries) this.#copied += key.length + value.length
+    for (const [key, value] of entries) this.#transfer.copied += key.length + value.length
     const parts = this.#prefixes
     const end = through === null || parts?.every(part => isBeyondPrefix(part, through)) === true ? null : through
     this.#installer.restore({
@@ -329,18 +317,18 @@ export class CatchUp {
   }
 
   onImaging ({ done, total }: Input & { type: 'imaging' }): void {
-    this.#isImage = true
-    this.#copied = done
-    this.#bytesLeft = total - done
+    this.#transfer.isImage = true
+    this.#transfer.copied = done
+    this.#transfer.bytesLeft = total - done
   }
 
   /** Treats an installed image as a single chunk with all keys. */
   onImaged ({ from, image }: Input & { type: 'imaged' }): void {
     this.#installer.onImaged(image?.high ?? null)
-    this.#isImage = image !== null
+    this.#transfer.isImage = image !== null
     if (image === null) {
-      this.#imageless = from
-      this.#copied = this.#bytesLeft = 0
+      this.#transfer.imageless = from
+      this.#transfer.copied = this.#transfer.bytesLeft = 0
     } else {
       if (image.isUnconfirmed) this.#check.onUnconfirmed(from)
       this.#check.onChunk(from, true)
@@ -359,7 +347,7 @@ export class CatchUp {
   onVerifying (from: MemberId, position: number): void {
     if (!this.#acceptResponse(from, 'verify')) return
     if (position < this.#applyScheduler.applied) return
-    this.#verifying = { peer: from, position, at: this.#host.now, begun: false, ours: null, theirs: null }
+    this.#transfer.verifying = { peer: from, position, at: this.#host.now, begun: false, ours: null, theirs: null }
     this.onApplied()
     this.advance()
   }
@@ -372,22 +360,23 @@ export class CatchUp {
       this.#fetchNext = true
       return
     }
-    if (from !== this.#verifying?.peer || this.#verifying.position !== position) return
-    this.#verifying.theirs = digest
+    const { verifying } = this.#transfer
+    if (from !== verifying?.peer || verifying.position !== position) return
+    verifying.theirs = digest
     this.#compare()
   }
 
   onOwnDigest (position: number, digest: string): void {
-    if (this.#verifying?.position !== position) return
-    this.#verifying.ours = digest
-    this.#peerDigestTimeoutMs =
-      Math.max(this.#peerDigestTimeoutMs, DIGEST_FACTOR * (this.#host.now - this.#verifying.at))
+    const { verifying } = this.#transfer
+    if (verifying?.position !== position) return
+    verifying.ours = digest
+    this.#peerDigestTimeoutMs = Math.max(this.#peerDigestTimeoutMs, DIGEST_FACTOR * (this.#host.now - verifying.at))
     this.#compare()
   }
 
   /** Starts our digest once the applied position reaches the one to verify. */
   onApplied (): void {
-    const verifying = this.#verifying
+    const { verifying } = this.#transfer
     if (verifying?.begun === false && this.#installer.atRest && this.#applyScheduler.applied === verifying.position) {
       verifying.begun = true
       this.#host.emit({ type: 'digest', position: verifying.position })
@@ -429,7 +418,7 @@ export class CatchUp {
   /** Whether verification has timed out. Our own digest never does; the peer's timeout doubles on each expiry. */
   #isLate ({ begun, at, ours }: Verification): boolean {
     if (begun && ours === null) return false
-    const isLate = this.#host.now - at > (begun ? this.#peerDigestTimeoutMs : this.#timeoutMs)
+    const isLate = this.#host.now - at > (begun ? this.#peerDigestTimeoutMs : this.#timeout.ms)
     if (isLate && begun) this.#peerDigestTimeoutMs *= 2
     return isLate
   }
@@ -445,7 +434,7 @@ export class CatchUp {
     if (tail.bytes > this.#tailBytesMax && applied < committed) return
     // Small entries fill the heap long before they reach the byte limit.
     if (committed - applied > DECODED_ENTRIES_MAX) return
-    if (copy === null || this.#fetchNext || committed < copy.high || this.#verifying !== null) {
+    if (copy === null || this.#fetchNext || committed < copy.high || this.#transfer.verifying !== null) {
       this.#ask(source, 'fetch', { type: 'fetch', outline: tail.outline(committed) })
       return
     }
@@ -454,7 +443,7 @@ export class CatchUp {
       this.#fetchNext = false
       return
     }
-    if (copy.after?.length === 0 && this.#takesImages && this.#imageless !== source) {
+    if (copy.after?.length === 0 && this.#takesImages && this.#transfer.imageless !== source) {
       this.#waiting = 'disk'
       this.#installer.takeImage(source)
     } else if (copy.after !== null) {
@@ -470,7 +459,7 @@ export class CatchUp {
   #conclude (): void {
     const { applied } = this.#applyScheduler
     const available = this.#sources.sort((a, b) => Number(b === this.#source) - Number(a === this.#source))
-    const decision = this.#check.decide(available, this.#expected, this.#host.now, this.#timeoutMinMs)
+    const decision = this.#check.decide(available, this.#expected, this.#host.now, this.#timeout.minMs)
     if (decision.is === 'accept') {
       this.#waiting = 'disk'
       this.#finish()
@@ -500,18 +489,18 @@ export class CatchUp {
   }
 
   #compare (): void {
-    const verifying = this.#verifying
+    const { verifying } = this.#transfer
     if (verifying === null || verifying.theirs === null || verifying.ours === null) return
     const { peer, ours, theirs, position } = verifying
     verifying.ours = verifying.theirs = null
     this.#check.onCompared(peer, position, ours === '' || theirs === '' ? null : ours === theirs)
-    if (!this.#check.isAccepted) this.#verifying = null
+    if (!this.#check.isAccepted) this.#transfer.verifying = null
     this.#conclude()
   }
 
   #finish (): void {
     this.#installer.finish(() => {
-      this.#verifying = null
+      this.#transfer.verifying = null
       this.onRestored()
     }, this.#mark)
   }
@@ -523,17 +512,16 @@ export class CatchUp {
     return this.#check.markAmong(holders(knownView).filter(id => id !== this.#host.self))
   }
 
-  #ask (source: MemberId, waiting: 'fetch' | 'copy' | 'verify', message: Message): void {
+  #ask (source: MemberId, waiting: Request, message: Message): void {
     this.#waiting = waiting
-    this.#askedAt = this.#heardAt = this.#host.now
+    this.#timeout.onRequest(this.#host.now)
     this.#host.send(source, message)
   }
 
-  #acceptResponse (from: MemberId, to: 'fetch' | 'copy' | 'verify'): boolean {
+  #acceptResponse (from: MemberId, to: Request): boolean {
     if (from !== this.#source || this.#waiting !== to) return false
     this.#waiting = null
-    const tookMs = Math.min(this.#host.now - this.#askedAt, TIMEOUT_FACTOR_MAX * this.#timeoutMinMs / 2)
-    this.#timeoutMs = Math.max(this.#timeoutMinMs, 2 * tookMs)
+    this.#timeout.onResponse(this.#host.now)
     return true
   }
 

@@ -13,9 +13,9 @@ export const lineMutants: readonly Mutant[] = [
   },
   {
     name: 'slow line: an answer that is arriving counts as late',
-    file: 'lib/core/catch-up/catch-up.ts',
-    find: 'now - this.#heardAt > this.#timeoutMs',
-    replace: 'now - this.#askedAt > this.#timeoutMs',
+    file: 'lib/core/catch-up/response-timeout.ts',
+    find: 'now - this.#heardAt > this.ms',
+    replace: 'now - this.#askedAt > this.ms',
     test
   }
 ]

@@ -75,7 +75,7 @@ const coreBugs: Record<BugName, Omit<Mutant, 'name'> | string> = {
   'catch-up-excluded': breaks('catch-up-excluded', 1,
     ownViews('this.knownView !== null && !isLive(this.knownView, this.#host.self) &&', 'this.knownView !== null &&'),
     // The source's log is truncated.
-    catchUp('if (truncated || differs) {', 'if (truncated || differs || this.#installer.complete) {')),
+    catchUp('if (fetched.truncated)', 'if (fetched.truncated || this.#installer.complete)')),
   'fetch-committed': breaks('fetch-committed', 1,
     inFile('catch-up/catch-up-source')('const { base, committed, tail } = this.#log', 'const { base, end: committed, tail } = this.#log')),
 

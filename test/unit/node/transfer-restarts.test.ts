@@ -1,5 +1,5 @@
 import test from 'tape'
-import type { Transfer } from '../../../lib/core/catch-up/catch-up.ts'
+import type { Transfer } from '../../../lib/core/catch-up/snapshot-transfer.ts'
 import type { PeerStatusSource } from '../../../lib/node/describe.ts'
 import { TransferRestarts } from '../../../lib/node/transfer-restarts.ts'
 
