@@ -1,9 +1,11 @@
 import { onAbort } from '../../../base/wait.ts'
-import type { Answer, Change, LiveEvent } from '../format.ts'
+import type { Answer, LiveEvent } from '../format.ts'
 import type { Settings } from './connection.ts'
 import { connect, isRefused } from './connection.ts'
 import type { CopyError } from '../../../base/page/error.ts'
-import type { Outbox, OutgoingRequest } from './outbox.ts'
+import type { Outbox, OutgoingRequest, Update } from './outbox.ts'
+import type { Received } from './received.ts'
+import { isRestart, nothingAfter, receive, updateOf } from './received.ts'
 import type { State, Store } from './store.ts'
 import { PushPolicy } from './push-policy.ts'
 
@@ -23,16 +25,23 @@ export interface Report {
   readonly error: CopyError | null
 }
 
-/** A push that awaits its answer in the background, while other requests read. */
+/**
+ * The one push in progress. It is `sent` by the present request, until its answer is stored or its failure handled.
+ * Without a response within `SLOW_MS` it becomes `slow`, and waits in the background while other requests read. It is
+ * then `answered` or `failed`, `ended` resolves, and the next request takes that result over.
+ */
+type PushState =
+  | { readonly is: 'sent', readonly sending: OutgoingRequest, readonly ended?: undefined }
+  | SlowPush & { readonly is: 'slow' }
+  | SlowPush & { readonly is: 'answered', readonly answer: Answer }
+  | SlowPush & { readonly is: 'failed', readonly error: CopyError }
+
 interface SlowPush {
   readonly sending: OutgoingRequest
-  /** Resolves once `answer` or `error` is set. */
   readonly ended: Promise<void>
-  answer?: Answer
-  error?: CopyError
 }
 
-/** A push unanswered for this long becomes a `SlowPush`. A faster push's response becomes the next stream. */
+/** A push that is answered within this time is not slow: its response becomes the next stream. */
 const SLOW_MS = 500
 const PAUSE_FIRST_MS = 500
 const PAUSE_MAX_MS = 15_000
@@ -40,6 +49,8 @@ const PAUSE_MAX_MS = 15_000
  * After this many failed pushes, the copy follows even a server that cannot report which mutations its data include.
  */
 const BLIND_AFTER = 3
+/** The request of a copy without mutators. */
+const READING: OutgoingRequest = { sentBefore: 0, watched: null }
 /** The codes of errors that end one attempt. Any other is a failure of the store. */
 const ATTEMPT_ERRORS = /^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/
 
@@ -72,10 +83,8 @@ export class Leader {
   readonly #term: AbortSignal
   readonly #pendingSyncs = new Set<string>()
   readonly #policy = new PushPolicy()
-  /** The push of the present request, until its answer is stored. */
-  #unanswered: OutgoingRequest | undefined
-  /** Set until the push's answer is stored or its failure handled. No other push starts meanwhile. */
-  #slow: SlowPush | undefined
+  /** No other push starts while this is set. */
+  #push: PushState | undefined
   /** Ends the wait after a failed push. */
   #pushTimer: ReturnType<typeof setTimeout> | undefined
   #state: State
@@ -137,7 +146,7 @@ export class Leader {
       const attempt = new AbortController()
       const unlisten = onAbort(stop, () => { attempt.abort() })
       const url = urls[turn % urls.length] as string
-      const isBesidePush = this.#isPushWaiting()
+      const isBesidePush = this.#push?.is === 'slow'
       try {
         // After a slow push, switch URLs: its server may be down.
         if (await this.#follow(url, attempt) === true) turn++
@@ -146,17 +155,17 @@ export class Leader {
         attempt.abort()
         const failure = error as CopyError
         const { code, status } = failure
-        const sending = this.#unanswered
+        const push = this.#push
         if (stop.aborted || !ATTEMPT_ERRORS.test(String(code))) throw error
         if (attempt.signal.reason === this) continue
         turn++
-        if (sending !== undefined) {
+        if (push?.is === 'sent') {
           // Reads may work although a push failed. The next request, a GET, will show.
-          await this.#onPushFailure(sending, failure)
+          await this.#onPushFailure(push.sending, failure)
           if (isRefused(failure) && status !== 429) continue
         } else if (isBesidePush && code === 'LEVEL_CONNECTION_LOST') {
           // The server ends this stream whenever the push advances. If the server is down, the push will fail.
-          if (this.#isPushWaiting()) await this.#pause(stop)
+          if (push?.is === 'slow') await this.#pause(stop)
           continue
         } else if (code === 'LEVEL_UNAUTHORIZED') {
           await this.#reset()
@@ -181,104 +190,102 @@ export class Leader {
    */
   async #follow (url: string, attempt: AbortController): Promise<true | void> {
     const asked = [...this.#pendingSyncs]
-    const [outbox, policy, term, settings] = [this.#outbox, this.#policy, this.#term, this.#settings]
-    ;[this.#startNextRequest, this.#unanswered] = [() => {}, undefined]
-    const slow = { ...this.#slow } as Partial<SlowPush>
-    if (slow.error) await this.#onPushFailure(slow.sending as OutgoingRequest, slow.error)
+    const [policy, settings, before] = [this.#policy, this.#settings, this.#push]
+    this.#startNextRequest = () => {}
+    if (before?.is === 'failed') await this.#onPushFailure(before.sending, before.error)
     // A slow push's stream starts at an old position, so a GET replaces it and reuses its answer.
-    const sending = slow.answer
-      ? slow.sending
-      : await outbox?.next(this.#isLive, { ...policy.plan(settings.timeoutMs), ...slow.ended && { limit: 0 } }, term)
-    const { push, watched } = sending ?? {}
-    const stream = connect(url, this.#state.position, settings, attempt, slow.answer ? undefined : push, watched)
+    const answered = before?.is === 'answered' ? before : undefined
+    const plan = { ...policy.plan(settings.timeoutMs), ...before?.ended && { limit: 0 } }
+    const sending = answered?.sending ?? await this.#outbox?.next(this.#isLive, plan, this.#term) ?? READING
+    const push = answered ? undefined : sending.push
+    const stream = connect(url, this.#state.position, settings, attempt, push, sending.watched)
     let chunk = stream.next()
-    if (push && !slow.answer) {
+    if (push) {
       clearTimeout(this.#pushTimer)
-      ;[this.#unanswered, this.#pushTimer] = [sending, undefined]
-      if (await isSlow(chunk, Math.min(SLOW_MS, settings.timeoutMs / 2))) {
-        this.#detachSlowPush(sending as OutgoingRequest, chunk, attempt)
-        return true
-      }
+      ;[this.#push, this.#pushTimer] = [{ is: 'sent', sending }, undefined]
+      if (await isSlow(chunk, Math.min(SLOW_MS, settings.timeoutMs / 2))) return this.#detach(sending, chunk, attempt)
     }
-    let [changes, state]: [Change[], State] = [[], this.#state]
-    let answer: Answer | undefined
-    let isReplacement = false
-    for (; ; chunk = stream.next()) {
-      let isReady = false
+    for (let received = nothingAfter(this.#state, answered?.answer); ; chunk = stream.next()) {
       for (const event of (await chunk).value) {
         if (event.type === 'open') {
           [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
-          const { receipt, progress } = answer = { ...slow.answer, ...event }
-          if (!receipt && !progress) answer = undefined
-          // A 0.5.0 server reports outcomes only in answer to a push of all in-doubt mutations.
-          const lacksProgress = watched && !progress && (push ? receipt === 'unknown' : policy.failures < BLIND_AFTER)
-          if (lacksProgress || sending?.isProbe) {
-            attempt.abort()
-            if (!push && this.#slow) return await this.#slow.ended
-            this.#slow = undefined
-            return lacksProgress ? policy.repeatAll() : policy.onProbe()
-          }
+          const lacksProgress = this.#lacksProgress(sending, { ...answered?.answer, ...event })
+          if (lacksProgress || sending.isProbe) return await this.#endAtOpen(sending, lacksProgress, attempt)
         }
-        if (event.type === 'reset' || (event.type === 'open' && !event.resumed)) {
+        if (isRestart(event)) {
           // Emptying a copy with mutators would hide its pending mutations.
-          isReplacement = outbox !== null && this.#state.complete
-          if (isReplacement) this.#suspend()
+          if (this.#outbox !== null && this.#state.complete) this.#suspend()
           else await this.#reset()
-          ;[changes, state, isReady] = [[], this.#state, false]
-        } else if (event.type === 'changes') {
-          for (const change of event.changes) changes.push(change)
-          state = { ...state, position: event.position }
-        } else if (event.type === 'ready') [state, isReady] = [{ ...state, complete: true }, true]
+        }
+        received = receive(received, event, this.#state)
       }
-      // Before `ready`, nobody knows which mutations of the answer the data include. So a complete copy waits for it.
-      if (!isReady && this.#state.complete && (isReplacement || answer !== undefined)) continue
-      const update = { changes, isReplacement, answer: isReady ? answer : undefined }
-      if (state !== this.#state) {
-        await (outbox?.write(update, sending as OutgoingRequest, state, term) ??
-          this.#store.write(term, changes, state))
-      }
-      ;[this.#state, changes, isReplacement] = [state, [], false]
-      // Checked at each heartbeat too: a tab may have died before announcing its mutation.
-      if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
-      if (!this.#hasPending || (isReady && push)) policy.onSuccess(this.#hasPending)
-      const synced = isReady ? asked.splice(0) : []
-      if (isReady) {
-        for (const id of synced) this.#pendingSyncs.delete(id)
-        if (push) this.#slow = undefined
-        if (policy.isWaiting) this.#schedulePush(synced.length > 0 || policy.failures === 1)
-        ;[this.#isLive, this.#error, this.#failures, this.#unanswered, answer] = [true, null, 0, undefined, undefined]
-        this.#startNextRequest = () => { attempt.abort(this) }
-      }
-      this.#continue()
-      this.#report(update.changes.length > 0 || update.isReplacement || update.answer !== undefined, synced)
+      const update = updateOf(received, this.#state)
+      if (update) received = await this.#apply(update, received, sending, asked, attempt)
     }
+  }
+
+  /** A 0.5.0 server reports outcomes only in answer to a push of all in-doubt mutations. */
+  #lacksProgress ({ push, watched }: OutgoingRequest, { receipt, progress }: Answer): boolean {
+    return !!watched && !progress && (push ? receipt === 'unknown' : this.#policy.failures < BLIND_AFTER)
+  }
+
+  /** Ends a probe, or a request whose stream could not settle the mutations in doubt. */
+  #endAtOpen ({ push }: OutgoingRequest, lacksProgress: boolean, attempt: AbortController): Promise<void> | void {
+    attempt.abort()
+    if (!push && this.#push) return this.#push.ended
+    this.#push = undefined
+    return lacksProgress ? this.#policy.repeatAll() : this.#policy.onProbe()
+  }
+
+  /** Stores and reports an update, and resolves with what remains. `asked` has the `sync()` calls that `ready` ends. */
+  async #apply (
+    update: Update, { state, isReady, answer }: Received, sending: OutgoingRequest, asked: string[],
+    attempt: AbortController
+  ): Promise<Received> {
+    const [outbox, policy, term] = [this.#outbox, this.#policy, this.#term]
+    if (state !== this.#state) {
+      await (outbox?.write(update, sending, state, term) ?? this.#store.write(term, update.changes, state))
+    }
+    this.#state = state
+    // Checked at each heartbeat too: a tab may have died before announcing its mutation.
+    if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
+    if (!this.#hasPending || (isReady && sending.push)) policy.onSuccess(this.#hasPending)
+    const synced = isReady ? asked.splice(0) : []
+    if (isReady) {
+      for (const id of synced) this.#pendingSyncs.delete(id)
+      if (sending.push) this.#push = undefined
+      if (policy.isWaiting) this.#schedulePush(synced.length > 0 || policy.failures === 1)
+      ;[this.#isLive, this.#error, this.#failures] = [true, null, 0]
+      this.#startNextRequest = () => { attempt.abort(this) }
+    }
+    this.#continue()
+    this.#report(update.changes.length > 0 || update.isReplacement || update.answer !== undefined, synced)
+    return nothingAfter(state, isReady ? undefined : answer)
   }
 
   /** Begins the next request, if the copy is live and that request has something to do. */
   #continue (): void {
-    const isPushDue = this.#slow ? !this.#isPushWaiting() : this.#hasPending && !this.#policy.isWaiting
+    const isPushDue = this.#push?.ended ? this.#push.is !== 'slow' : this.#hasPending && !this.#policy.isWaiting
     if (this.#isLive && (isPushDue || this.#pendingSyncs.size > 0)) this.#startNextRequest()
   }
 
-  /** Awaits a push's answer in the background, while other requests read. */
-  #detachSlowPush (
-    sending: OutgoingRequest, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController
-  ): void {
+  /** Awaits a slow push's answer in the background, while other requests read. */
+  #detach (sending: OutgoingRequest, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController): true {
     const unlisten = onAbort(this.#term, () => { attempt.abort() })
-    const slow: SlowPush = this.#slow = {
-      sending,
-      ended: chunk.then(({ value }) => { slow.answer = value[0] }, error => { slow.error = error }).then(() => {
-        unlisten()
-        attempt.abort()
-        this.#startNextRequest()
-      })
-    }
+    const ended: Promise<void> = chunk.then(
+      ({ value }) => { this.#push = { is: 'answered', sending, ended, answer: value[0] } },
+      error => { this.#push = { is: 'failed', sending, ended, error } }
+    ).then(() => {
+      unlisten()
+      attempt.abort()
+      this.#startNextRequest()
+    })
+    this.#push = { is: 'slow', sending, ended }
+    return true
   }
 
-  #isPushWaiting (): boolean { return this.#slow !== undefined && !this.#slow.answer && !this.#slow.error }
-
   async #onPushFailure (sending: OutgoingRequest, failure: CopyError): Promise<void> {
-    this.#slow = undefined
+    this.#push = undefined
     this.#policy.onFailure(sending, failure)
     if (isRefused(failure)) await this.#outbox?.unsend(sending, this.#term)
   }
