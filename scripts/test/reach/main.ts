@@ -27,7 +27,7 @@ const { values: flags, positionals: words } = parseArgs({
 })
 const library = readLibrary()
 const plan = planMeasurement()
-const jobs = [...plan.required, ...plan.candidates, ...plan.others]
+const jobs = plan.all
 
 for (const job of flags.report === true ? [] : jobs) {
   const files = job.files

@@ -16,12 +16,12 @@ const neverChosen = [
   'unit/add-ons/table/csv-imports', 'unit/bench', 'unit/install', 'unit/tools/command/sql'
 ]
 
-/** Each list has its cheapest files first. */
 export interface Plan {
   /** A plain run, without the files that were chosen for their reach. */
   required: Job[]
   candidates: Job[]
-  others: Job[]
+  /** Every job, the cheapest files first. Those that are never chosen come last. */
+  all: Job[]
 }
 
 export function planMeasurement (): Plan {
@@ -29,11 +29,10 @@ export function planMeasurement (): Plan {
   const optional = slow.filter(file => !isRequiredInCi(file))
   const isCandidate = (file: string): boolean => !neverChosen.some(name => isNamedBy(file, name))
   const withSeeds = planJobs({ files: [], tier: 'ci', isWhole: true })
-  return {
-    required: cheapestFirst([...planJobs(select(['--quick'], leftOut)), ...jobsOf(slow.filter(isRequiredInCi)), ...withSeeds]),
-    candidates: cheapestFirst(jobsOf(optional.filter(isCandidate))),
-    others: cheapestFirst(jobsOf(optional.filter(file => !isCandidate(file))))
-  }
+  const required = [...planJobs(select(['--quick'], leftOut)), ...jobsOf(slow.filter(isRequiredInCi)), ...withSeeds]
+  const candidates = jobsOf(optional.filter(isCandidate))
+  const others = jobsOf(optional.filter(file => !isCandidate(file)))
+  return { required, candidates, all: [...cheapestFirst([...required, ...candidates]), ...cheapestFirst(others)] }
 }
 
 /** At the scale of the selection. Only files of a similar cost share a process. */
