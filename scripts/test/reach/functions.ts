@@ -16,11 +16,11 @@ export interface Library {
 
 interface Head { id: string, start: number, end: number }
 
-export function readLibrary (): Library {
-  const paths = listSources('lib', { recursive: true }).filter(path => path.endsWith('.ts')).map(path => `lib/${path.replaceAll('\\', '/')}`)
+export function readLibrary (root = '.'): Library {
+  const paths = listSources(`${root}/lib`, { recursive: true }).filter(path => path.endsWith('.ts')).map(path => `lib/${path.replaceAll('\\', '/')}`)
   const hash = createHash('sha256')
   const files = new Map(paths.sort().map((path) => {
-    const source = ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest)
+    const source = ts.createSourceFile(path, readFileSync(`${root}/${path}`, 'utf8'), ts.ScriptTarget.Latest)
     hash.update(`${path}\0${source.text}\0`)
     return [path, { source, heads: headsOf(source) }]
   }))
@@ -31,7 +31,7 @@ export function readLibrary (): Library {
       const file = files.get(path)
       const offset = (file?.source.getLineStarts()[line] ?? NaN) + column
       // The last is the innermost, such as the default value of a parameter.
-      return file?.heads.findLast(({ start, end }) => start <= offset && offset < end)?.id
+      return file?.heads.filter(({ start, end }) => start <= offset && offset < end).at(-1)?.id
     }
   }
 }
