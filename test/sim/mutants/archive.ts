@@ -140,5 +140,12 @@ export const archiveMutants: readonly Mutant[] = [
     find: 'this.#gaps.suspect(gap)',
     replace: 'this.#gaps.report(gap)',
     test: stops
+  },
+  {
+    name: "archive: the dump of a client's sublevel lacks its TTLs",
+    file: 'lib/add-ons/archive/ttls.ts',
+    find: '.timeLeft(Buffer.concat([prefix, key]),',
+    replace: '.timeLeft(key,',
+    test: 'test/unit/add-ons/archive/dump.test.ts'
   }
 ]

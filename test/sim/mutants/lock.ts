@@ -246,5 +246,20 @@ export const lockMutants: readonly Mutant[] = [
     find: 'this.#isIsolated(stats) ? 1 : -1',
     replace: '-1',
     test: 'test/sim/active-takeover.test.ts'
+  },
+  {
+    name: 'a waiter that ignores the renewal of a ticket',
+    file: 'lib/add-ons/lock/standby.ts',
+    find: '() => { notLive = disconnected = 0 }',
+    replace: '() => {}',
+    test: 'test/sim/active-takeover.test.ts'
+  },
+  {
+    name: 'a term that begins without sync()',
+    file: 'lib/add-ons/lock/term.ts',
+    find: 'await fence.read(() => (replicator as Lockable & { sync (): Promise<void> }).sync())',
+    replace: '',
+    test: 'test/unit/add-ons/lock/active.test.ts',
+    failure: 'the new term reads the last write'
   }
 ]

@@ -35,5 +35,12 @@ export const storeMutants: readonly Mutant[] = [
     find: 'after(version).reverse()',
     replace: 'after(version)',
     test: 'test/unit/add-ons/schema.test.ts'
+  },
+  {
+    name: 'store: a TTL that is set while the filter is rebuilt outlasts its key',
+    file: 'lib/store/expiry-tracker.ts',
+    find: 'if (this.#nextBits !== null) addTo(this.#nextBits, key)',
+    replace: '',
+    test: 'test/unit/store/expiry-tracker.test.ts'
   }
 ]

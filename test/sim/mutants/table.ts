@@ -92,5 +92,19 @@ export const tableMutants: readonly Mutant[] = [
     find: 'Number.isNaN(given) ? 1 : 0',
     replace: '0',
     test: 'test/unit/add-ons/table/schemas.test.ts'
+  },
+  {
+    name: "tables: a query of a compound index folds the first field's case in every field",
+    file: 'lib/add-ons/table/query.ts',
+    find: 'foldCase(index, index.fields[i] as string',
+    replace: 'foldCase(index, index.fields[0] as string',
+    test: 'test/unit/add-ons/table/indexes.test.ts'
+  },
+  {
+    name: "tables: a compound index folds the first field's case in the elements of an array",
+    file: 'lib/add-ons/table/row-entries.ts',
+    find: 'foldCase(index, index.fields[i] as string',
+    replace: 'foldCase(index, index.fields[0] as string',
+    test: 'test/unit/add-ons/table/indexes.test.ts'
   }
 ]

@@ -33,5 +33,5 @@ tape('keys that have gone slow down other writes for a while only', { timeout: 1
   } as unknown as Store
   await going.rebuild(store, () => false)
   t.ok(useless() < 10 && !going.needsRebuild, `${useless()} of 1000`)
-  for (const key of ['stored', 'meanwhile']) t.equal(going.track({ type: 'del', key: Buffer.from(key) }, 1, 1, new HashTable()).length, 1, key)
+  for (const key of ['stored', 'meanwhile']) t.equal(going.track({ type: 'del', key: Buffer.from(key) }, 1, 1, new HashTable()).length, 1, `a deletion of '${key}' deletes its TTL`)
 })

@@ -3,6 +3,7 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { dump, load } from '../../../../lib/add-ons/archive/index.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
+import { servedCluster } from '../../../support/served.ts'
 import { rejection } from '../../replicator/trio.ts'
 
 const timeout = 30_000
@@ -110,4 +111,19 @@ test('dump() exports only the sublevel in `db`, and refuses options that it woul
     }
   }
   t.match(String(await rejection(textOf(dump(ann, { db: bob })))), /a sublevel of it/)
+})
+
+test("the dump of a client's sublevel has the TTLs of that sublevel", { timeout }, async (t) => {
+  const db = (await servedCluster(t)).client()
+  const outer = db.sublevel('outer')
+  const inner = outer.sublevel('inner')
+  // Each level has the same keys, with other TTLs.
+  for (const [i, level] of [db, outer, inner].entries()) {
+    await level.put('expires', '1', { ttlMs: (i + 1) * 3_600_000 } as object)
+    await level.put('stays', '1', level === db ? { ttlMs: 3_600_000 } as object : {})
+  }
+  const hoursOf = async (lines: AsyncIterable<string>) => (await textOf(lines)).trim().split('\n')
+    .map(line => JSON.parse(line)).map(({ key, ttlMs }) => [key, ttlMs && Math.round(ttlMs / 3_600_000)])
+  t.deepEqual(await hoursOf(dump(inner, { ttl: true })), [['expires', 3], ['stays', undefined]], 'a nested sublevel keeps its TTLs')
+  t.deepEqual(await hoursOf(dump(db, { db: outer, gte: 'a', ttl: true })), [['expires', 2], ['stays', undefined]], 'so does the sublevel in `db`')
 })

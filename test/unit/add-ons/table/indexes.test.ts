@@ -144,3 +144,21 @@ test('slow builders leave the work to one, and take over when it stops', { timeo
   t.deepEqual(await cluster.until(stepsOf('four', 4), 60_000), { steps, built: 4 })
   t.equal((await cluster.until(stepsOf('stopped', 2, true), 60_000)).built, 1)
 })
+
+onBoth('a compound index ignores case only in its fields with lower', async (t, { users }) => {
+  const words = ['Ab', 'ab', 'AB']
+  const triples = words.flatMap(a => words.flatMap(b => words.map(c => [a, b, c] as const)))
+  for (const [n, lower] of [[true, false, false], [false, true, false], [false, true, true]].entries()) {
+    const fields = (...paths: string[]) => paths.map((path, i) => lower[i] ? { path, lower: true } : path)
+    const [plain, each] = [`plain${n}`, `each${n}`]
+    const tab = users({ indexes: { [plain]: { fields: fields('a', 'b', 'c') }, [each]: { fields: fields('a', 'lines.b', 'lines.c'), each: 'lines' } } })
+    await tab.ready()
+    await tab.putMany(triples.map(([a, b, c], id) => ({ id, a, b, c, lines: [{ b, c }] })))
+    for (const eq of [['Ab'], ['AB', 'Ab'], ['Ab', 'AB', 'Ab'], ['ab', 'ab', 'AB']]) {
+      const expected = triples.flatMap((triple, id) => eq.every((word, i) => lower[i] || word === triple[i]) ? [id] : [])
+      for (const index of [plain, each]) {
+        t.deepEqual(ids(await tab.find(index, { eq })).sort((a, b) => a - b), expected, `${index} finds the rows of ${eq}`)
+      }
+    }
+  }
+})
