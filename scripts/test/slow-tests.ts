@@ -60,6 +60,7 @@ cluster/restart-heap lib/store lib/database lib/node/disk.ts
 cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
 cluster/run lib/tools/command/program lib/tools/command/serve
+cluster/run/guide docs/existing-programs.md
 cluster/serve-command lib/tools/command/serve docs/backup.md
 cluster/serve-tls lib/net/tls lib/tools/command/serve
 cluster/service examples/service

@@ -1,0 +1,80 @@
+/** The commands of docs/existing-programs.md work as they are printed, on three hosts behind nginx. */
+import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import test from 'tape'
+import { installFromNpm } from '../../support/from-npm.ts'
+import { commandPath } from '../../support/program/machines.ts'
+import { replaced } from '../../support/recipes.ts'
+import type { Host } from '../../support/standby/network.ts'
+import { guide, startSite } from '../../support/standby/site.ts'
+import { tempDirectory } from '../../support/toolkit.ts'
+
+const PORT = 8080
+
+test('dynalite is adopted, survives its machine, and goes back to plain Level', { timeout: 900_000 }, async t => {
+  const project = await tempDirectory(t)
+  symlinkSync(join(installFromNpm('dynalite-4.0.0', ['dynalite@4.0.0']), 'node_modules'), join(project, 'node_modules'))
+  writeFileSync(join(project, 'quorum-level'), `#!/bin/sh\nexec "${process.execPath}" "${commandPath()}" "$@"\n`, { mode: 0o755 })
+  const site = await startSite(t, project)
+  const { hosts, hosts: [first], until } = site
+  const env = { PATH: `${project}:${process.env.PATH}`, npm_config_offline: 'true', npm_config_update_notifier: 'false', ID: '' }
+  for (const { folder } of hosts) {
+    mkdirSync(join(folder, 'app'))
+    for (const name of ['secret', 'token']) writeFileSync(join(folder, 'app', name), `the-${name}-of-this-test-0123456789\n`)
+  }
+  const shell = ({ name }: Host, script: string): string[] => ['unshare', '--uts', 'sh', '-ec', `hostname ${name}; cd app; ${script}`]
+  const complete = async (host: Host, block: string): Promise<string> => {
+    const child = host.spawn(shell(host, guide.block(block)), env)
+    const [[code], stdout, stderr] = await Promise.all([once(child, 'exit'), text(child.stdout!), text(child.stderr!)])
+    t.equal(code, 0, `${block} ${stderr}`)
+    return stdout
+  }
+  const startPlain = (): ChildProcess => site.launch(first, shell(first, `exec ../../node_modules/.bin/dynalite --path ./data --port ${PORT}`))
+  const supervisors = new Map<Host, ChildProcess>()
+  const start = async (host: Host, flags = ''): Promise<void> => {
+    supervisors.set(host, site.launch(host, shell(host, `exec ${replaced(guide.block('run'), '-- npx', `${flags} -- npx`)}`), env))
+    const monitor = await site.forward(host.name, 9000)
+    await until(() => fetch(`http://127.0.0.1:${monitor}/readyz`, { method: 'HEAD' }).then(({ ok }) => ok, () => false))
+  }
+
+  await site.startNginx()
+  const url = `http://127.0.0.1:${await site.forward('127.0.0.1', 80)}`
+  const call = (action: string, body: object): Promise<any> => until(() => fetch(url, {
+    method: 'POST',
+    body: JSON.stringify({ TableName: 'items', ...body }),
+    headers: {
+      'content-type': 'application/x-amz-json-1.0',
+      'x-amz-target': `DynamoDB_20120810.${action}`,
+      'x-amz-date': '20270101T000000Z',
+      authorization: 'AWS4-HMAC-SHA256 Credential=none, SignedHeaders=host, Signature=none'
+    }
+  }).then(response => response.ok && response.json(), () => false))
+  const put = (id: string): Promise<unknown> => call('PutItem', { Item: { id: { S: id } } })
+
+  const plain = startPlain()
+  await call('CreateTable', {
+    BillingMode: 'PAY_PER_REQUEST',
+    KeySchema: [{ AttributeName: 'id', KeyType: 'HASH' }],
+    AttributeDefinitions: [{ AttributeName: 'id', AttributeType: 'S' }]
+  })
+  await put('before')
+  await site.stop(plain, 'SIGTERM')
+  env.ID = /--cluster (\w+)/.exec(await complete(first, 'adopt'))?.[1] ?? ''
+  await Promise.all(hosts.map(host => start(host)))
+  await put('replicated')
+  const victim = await site.active(PORT)
+  await site.stop(supervisors.get(victim), 'SIGKILL')
+  await put('taken over')
+  await start(victim)
+  for (const host of hosts) {
+    t.equal(await site.stop(supervisors.get(host), 'SIGTERM'), 0)
+    await start(host, '--node-only')
+  }
+  await complete(first, 'export')
+  for (const host of hosts) await site.stop(supervisors.get(host), 'SIGTERM')
+  startPlain()
+  t.same((await call('Scan', {})).Items.map(({ id }: any) => id.S).sort(), ['before', 'replicated', 'taken over'])
+})
