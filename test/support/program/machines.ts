@@ -113,6 +113,8 @@ export interface Start {
   env?: object
   /** The flags of the supervisor's Node.js. */
   nodeFlags?: readonly string[]
+  /** Default: `commandPath()`. */
+  executable?: string
 }
 
 export class Machine {
@@ -147,8 +149,8 @@ export class Machine {
   /** Starts a command without a supervisor. */
   plain (command: readonly string[] = APP, env: object = {}): Started { return new Started(this.#t, command, this.home, env) }
 
-  start (words: readonly string[], { cwd = this.home, env, nodeFlags = [] }: Start = {}): Started {
-    return new Started(this.#t, [process.execPath, ...nodeFlags, commandPath(), ...words], cwd, { ...SECRETS, ...env })
+  start (words: readonly string[], { cwd = this.home, env, nodeFlags = [], executable = commandPath() }: Start = {}): Started {
+    return new Started(this.#t, [process.execPath, ...nodeFlags, executable, ...words], cwd, { ...SECRETS, ...env })
   }
 
   /** Runs a command of `quorum-level` to its end. */

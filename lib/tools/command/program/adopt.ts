@@ -53,7 +53,7 @@ After 'restore' into DIR, 'adopt DIR' founds a new cluster with the restored dat
   options: {
     ...declarationOptions,
     'allow-empty': { what: 'accept a path that has no data yet' },
-    name: { value: 'NAME', what: "the name of this machine's node (default: the host name)" }
+    name: { value: 'NAME', what: "the name of this machine's node, as for 'run' (default: the host name)" }
   },
   examples: [
     ['adopt ./node --level ./data', 'a program with one directory'],
