@@ -52,7 +52,7 @@ cluster/partition lib/core
 cluster/prompt examples/cluster
 cluster/queues lib/add-ons/queue
 cluster/readme examples/one-process.js docs/command.md docs/migrations.md docs/observers.md docs/recovery.md docs/without-autopilot.md
-cluster/recipes lib/tools/command/serve examples/data-nodes docs/deploying.md docs/tls.md
+cluster/recipes lib/tools/command/serve lib/tools/command/program examples/data-nodes docs/deploying.md docs/tls.md
 cluster/recovery lib/core
 cluster/reload lib/replicator/life
 cluster/repairs lib/node/scrub docs/alerts.yml
