@@ -1,5 +1,5 @@
 /** A program that would write where nothing is replicated is ended with a message, even if it ignores errors. */
-import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'tape'
 import { testIf } from '../../support/conditional-test.ts'
@@ -27,7 +27,12 @@ test('another addon, another major version, and other arguments are refused by n
     t.equal(stdout, '')
     return ending
   }
-  t.match(await refusal("await import('rocksdb')"), /has loaded rocksdb 5\.2\.1/)
+  // The real addon of rocksdb aborts some builds of Node.js as it loads. This one also has its functions and its name.
+  const fork = join(machine.home, 'fork')
+  cpSync(join(project, 'node_modules/leveldown-6'), fork, { recursive: true })
+  writeFileSync(join(fork, 'package.json'), JSON.stringify({ name: 'rocksdb', version: '5.2.1' }))
+  for (const file of readdirSync(fork, { recursive: true, encoding: 'utf8' })) if (file.endsWith('.node')) appendFileSync(join(fork, file), 'rocksdb')
+  t.match(await refusal("await import('./fork/binding.js')"), /has loaded rocksdb 5\.2\.1/)
   const later = join(machine.home, 'later')
   cpSync(join(project, 'node_modules/classic-level'), later, { recursive: true })
   writeFileSync(join(later, 'package.json'), readFileSync(join(later, 'package.json'), 'utf8').replace('"version": "3', '"version": "4'))

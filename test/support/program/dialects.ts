@@ -10,8 +10,8 @@ export const dialects = {
   'leveldown-5': 'leveldown@5.6.0'
 }
 
-/** A project with all dialects, what their suites need, and `rocksdb`. */
+/** A project with all dialects, and what their suites need. */
 export function dialectProject (): string {
   const aliases = Object.entries(dialects).map(([name, version]) => `${name}@npm:${version}`)
-  return installFromNpm('run-dialects-1', [...aliases, 'rocksdb@5.2.1', 'tape@5.9.0', 'sinon@14.0.2'])
+  return installFromNpm('run-dialects-1', [...aliases, 'tape@5.9.0', 'sinon@14.0.2'])
 }
