@@ -7,7 +7,9 @@ import type { Loader } from './values.ts'
 export function readCounter (
   tx: Transaction, key: Uint8Array, isJson: boolean, { account, sizes }: Loader
 ): Promise<unknown> {
-  return account.run(() => sizes.of(key), async () => {
+  // An increment must neither wait behind the client's reads, nor delay its renewals, so it has a third account.
+  const share = sizes.known(key) === 0 ? account.urgent.urgent : account
+  return share.run(() => sizes.of(key), async () => {
     const value = await tx.get<Uint8Array, Uint8Array>(key, asBytes)
     sizes.onRead([key], [value])
     const text = textOf(value)

@@ -137,3 +137,23 @@ test('requests that need more than one step still succeed', { timeout }, async (
   t.deepEqual((await post('write', { operations: [{ type: 'put', table: 'notes', row: { id: 22, tags } }] })).results?.[0].key, [22])
   t.equal(Math.max(...loads.map(({ bytes }) => Math.round(bytes / MIB))), 14, 'a step has at most 16 MiB')
 })
+
+test("an increment does not wait behind its client's reads", { timeout }, async (t) => {
+  const { db, transport } = await meteredNode(t)
+  const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
+  defer(t, () => client.close())
+  const keys = Array.from({ length: 8 }, (_, i) => `large ${i}`)
+  for (const key of keys) await db.put(key, 'x'.repeat(7 * MIB))
+  const [get, held] = [db._get, [] as Array<() => void>]
+  db._get = async (key: unknown, options: object) => {
+    if (String(key).startsWith('large')) await new Promise<void>(resolve => held.push(resolve))
+    return await get(key, options)
+  }
+  const snapshot = client.snapshot()
+  const reads = Promise.all(keys.map(key => client.get(key, { snapshot })))
+  await eventually(() => held.length === 6)
+  t.equal(await client.increment('counter', 1, { timeoutMs: 20_000 }).catch(String), 1)
+  db._get = get
+  for (const release of held) release()
+  await reads
+})
