@@ -162,7 +162,7 @@ export class Runner {
       this.interception.directory,
       error => { this.reporter.emitError(error) },
       message => { this.notices.warn(message, { event: 'storage' }) },
-      this.interception.store.hasForeignFiles
+      this.db
     ) ?? null
     this.interception.store.fence = this.directory?.fence?.bind(this.directory)
     this.lifecycle.begin(this.#makeRun(network))

@@ -2,6 +2,7 @@
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Environment } from '../base/env.ts'
 import type { Settings } from '../config/options.ts'
+import { privateApi, rootOf } from '../database/private-api.ts'
 import type { ExtensionHost, LinkExtensions } from '../net/links/extensions.ts'
 import { KnownObservers } from '../net/links/known-observers.ts'
 import type { Network } from '../net/network.ts'
@@ -34,7 +35,7 @@ export interface ImageSupport {
 export interface SystemInternals {
   /** Creates the node's directory for log files. Without one, the log is in the database. */
   readonly directory?: (
-    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void, hasForeignFiles: boolean
+    path: string | null, onError: (error: Error) => void, onWarning: (message: string) => void, db: AnyLevel
   ) => Directory | null
   /** Enables snapshot transfers by table files instead of entries. Called before anything wraps `db`. */
   readonly images?: (
@@ -71,8 +72,14 @@ function linkExtensions (
   }
 }
 
+/** Only the class tells: a binding of another engine may have the same methods. */
+function isClassicLevel (db: object | null): boolean {
+  return db !== null && (db.constructor.name === 'ClassicLevel' || isClassicLevel(Object.getPrototypeOf(db)))
+}
+
 export const systemInternals: SystemInternals = {
-  directory: (path, ...rest) => path === null ? null : new NodeDirectory(path, ...rest),
+  directory: (path, onError, onWarning, db) =>
+    path === null ? null : new NodeDirectory(path, onError, onWarning, !isClassicLevel(rootOf(privateApi(db)))),
   images (db, settings, runner, warn) {
     const database = LevelDbImageStore.of(db, runner)
     if (database === null) return undefined

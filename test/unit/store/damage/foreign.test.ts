@@ -4,6 +4,7 @@ import fs from 'node:fs/promises'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../../index.ts'
@@ -210,4 +211,16 @@ test('the commands that open a directory name the cause too', { timeout }, async
     t.match(stderr, cause)
     t.same(fingerprint(location), before)
   }
+})
+
+test('a store that is not classic-level starts on files that LevelDB cannot read', { timeout }, async t => {
+  const location = await tempDirectory(t)
+  for (const name of ['IDENTITY', 'OPTIONS-000007', '000004.sst', 'MANIFEST-000005']) {
+    writeFileSync(join(location, name), 'of RocksDB')
+  }
+  writeFileSync(current(location), 'MANIFEST-000005\n')
+  // Like a binding of RocksDB for abstract-level 3, which needs no compatLevel().
+  const db = Object.assign(new MemoryLevel(), { location, async compactRange () {} })
+  db.supports.additionalMethods['compactRange'] = true
+  t.equal((await start(t, db as never)).outcome, 'ready')
 })
