@@ -16,6 +16,8 @@ export const alwaysSelected: readonly string[] = [
     .map(name => `released/${name}`),
   // The takeover of `runActive()`
   'sim/active-takeover',
+  // `quorum-level run`, whose code runs in child processes, where no bug is planted and no reach is measured
+  ...['adoption', 'habits', 'refusals', 'same-as-leveldb', 'supervision'].map(name => `cluster/run/${name}`),
   // The checks themselves
   'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
 ]
