@@ -32,6 +32,7 @@ cluster/clients lib/add-ons/client lib/add-ons/serve
 cluster/disks lib/store lib/replicator/life
 cluster/exchange lib/add-ons/exchange
 cluster/existing-programs lib/add-ons/lock examples/standby docs/existing-programs.md
+cluster/failover-example lib/tools/command/program examples/failover scripts/failover.ts
 cluster/faults lib/core
 cluster/greedy-clients lib/add-ons/serve
 cluster/http-api lib/add-ons/http-api
