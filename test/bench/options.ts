@@ -6,17 +6,19 @@ export class UsageError extends Error {}
 
 /** How long and how much, in a full run and with --quick. Each is an option, too: `windowMs` is --window-ms. */
 const presets = {
-  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores and existing' },
+  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores, existing and run' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
   costMs: { full: 600, quick: 200, about: 'for which one round of the scenarios costs and adapters is measured' },
   countedRequests: { full: 300, quick: 150, about: 'in one round of the scenario counts' },
   libraryCalls: { full: 256, quick: 128, about: 'in one round of the scenario existing' },
+  runRequests: { full: 1000, quick: 400, about: 'in one round of the scenario run; more or fewer in some rows' },
+  adoptMegabytes: { full: 300, quick: 30, about: 'that it adopts' },
   checkoutRounds: { full: 5, quick: 3, about: 'of each contender in each row of the scenarios checkout and embedded' },
   checkoutMs: { full: 500, quick: 300, about: 'for which one of them is measured' },
-  warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two; the warm-up of each row is in proportion' },
+  warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two, and to dynalite; the warm-up of each row is in proportion' },
   warmUpWrites: { full: 10_000, quick: 10_000, about: 'lone writes after the start of a cluster; the warm-up of each row is in proportion' },
   warmUpReads: { full: 30_000, quick: 30_000, about: 'of each kind, by each caller\'s process, before they are measured' },
-  repeats: { full: 3, quick: 3, about: 'of each measurement in replacement, table-bulk, live and collection; the median counts' },
+  repeats: { full: 3, quick: 3, about: 'of each measurement in replacement, table-bulk, live and collection, and of the kill in run; the median counts' },
   mixedKeys: { full: 10_000, quick: 10_000, about: 'that the mixed workloads read and overwrite' },
   warmUpMs: { full: 300, quick: 150, about: 'before writes are measured' },
   windowMs: { full: 1500, quick: 500, about: 'for which writes are measured' },
@@ -90,7 +92,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing', 'run']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 

@@ -12,6 +12,7 @@ export const bullmqPackage = 'bullmq@6.9.0'
 export const dexiePackage = 'dexie@4.4.7'
 export const dexieHooksPackage = 'dexie-react-hooks@4.4.0'
 export const searchIndexPackage = 'search-index@6.0.1'
+export const dynalitePackage = 'dynalite@4.0.0'
 export const rocksdbPackage = '@nxtedition/rocksdb@12.2.12'
 
 /**

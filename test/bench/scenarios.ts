@@ -28,6 +28,7 @@ import { memory } from './scenarios/memory.ts'
 import { queues } from './scenarios/queues.ts'
 import { reads } from './scenarios/reads.ts'
 import { replacement } from './scenarios/replacement.ts'
+import { run } from './scenarios/run.ts'
 import { scaling } from './scenarios/scaling.ts'
 import { scrub } from './scenarios/scrub.ts'
 import { slowMember } from './scenarios/slow-member.ts'
@@ -40,4 +41,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, existing, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, existing, run, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

@@ -4,6 +4,7 @@
  */
 import { checkoutRowName, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import { queueRatios } from '../scenarios/queues.ts'
+import { runRequests } from '../scenarios/run.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
 import { bulkRowNames } from '../scenarios/table-bulk.ts'
 import { tableRates, tableRatios } from '../scenarios/tables.ts'
@@ -155,4 +156,11 @@ const indexing: Target[] = [
 const queueing: Target[] =
   Object.values(queueRatios).map(({ name, target }) => ratio(`queue, ${name}`, (find) => find('queues', name, 'ratio'), target))
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving]
+const supervising: Target[] = [
+  ...runRequests.map(({ name, atMost }) => ratio(`run, CPU of a ${name} / runActive()`, (find) => find('run', name, 'ratio'), { atMost })),
+  ...([['kill', 1500], ['freeze', 7000]] as const).map(([row, atMost]): Target =>
+    ({ name: `run, from a ${row} to the next start`, unit: 'ms', digits: 0, atMost, compute: (find) => find('run', row, 'startedMs') })),
+  { name: 'adopt, CPU time for each GB', unit: 's', digits: 1, atMost: 15, compute: (find) => find('run', 'adopt', 'cpuPerGigabyte') }
+]
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving, ...supervising]

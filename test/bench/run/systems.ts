@@ -1,0 +1,141 @@
+/** dynalite on its own LevelDB, under `runActive()`, and under `quorum-level run`. */
+import { execFileSync } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { freePorts } from '../../../examples/cluster/free-ports.ts'
+import { eventually } from '../../support/toolkit.ts'
+import { scratch } from '../build.ts'
+import { Child } from '../child.ts'
+import type { DynaliteMethods } from '../processes/dynalite.ts'
+import { Server } from '../server.ts'
+
+export const command = join(scratch, 'build/bin/quorum-level.js')
+const host = '127.0.0.1'
+const secret = 'a secret for this bench only'
+
+export interface System {
+  /** Of dynalite. */
+  readonly port: number
+  /** Of all processes. */
+  readonly pids: readonly number[]
+  /** Resolves when all members are live: a demoted one would make writes look cheaper than they are. */
+  untilAllLive (): Promise<unknown>
+}
+
+export interface Place {
+  /** The folder with dynalite's `node_modules`. */
+  readonly installed: string
+  readonly folder: string
+  /** Collects the processes that must be killed. */
+  readonly started: Array<{ kill (): Promise<void> }>
+}
+
+const dynaliteOf = (installed: string, port: number): string[] =>
+  [join(installed, 'node_modules/dynalite/cli.js'), '--host', host, '--port', String(port), '--path', 'data']
+
+export async function startPlain ({ installed, folder, started }: Place): Promise<System> {
+  const [port] = await freePorts(1) as [number]
+  const server = new Server(process.execPath, dynaliteOf(installed, port), { cwd: folder })
+  started.push(server)
+  await server.logged(/listening/)
+  return { port, pids: [server.pid], untilAllLive: async () => {} }
+}
+
+export async function startEmbedded ({ installed, folder, started }: Place): Promise<System> {
+  const [port, ...ports] = await freePorts(4) as [number, ...number[]]
+  const shared = { host, peers: ports.map(port => `${host}:${port}`), secret, autopilot: { members: 3 } }
+  const members = await Promise.all(ports.map((port, i) =>
+    Child.start<DynaliteMethods>('dynalite', { installed, folder: join(folder, `embedded${i}`), replicator: { ...shared, name: `db${i}`, port } })))
+  started.push(...members)
+  const untilAllLive = (): Promise<Child<DynaliteMethods>> => eventually(async () => {
+    const stats = await Promise.all(members.map(member => member.call('stats')))
+    return members[stats.findIndex(({ isCoordinator, live }) => isCoordinator && live.length === 3)]
+  })
+  const coordinator = await untilAllLive()
+  await coordinator.call('becomeActive', port)
+  for (const member of members) if (member !== coordinator) await member.call('standBy')
+  return { port, pids: members.map(({ pid }) => pid), untilAllLive }
+}
+
+interface Machine { readonly name: string, readonly port: number, readonly monitor: string, readonly programPort: number }
+interface Active { readonly machine: Machine, readonly supervisor: Server, readonly pid: number }
+
+/** Three supervisors. The first active one has founded the cluster, and is its coordinator. */
+export class Supervised implements System {
+  readonly #place: Place
+  readonly #machines: readonly Machine[]
+  readonly #cluster: string
+  readonly #supervisors = new Map<Machine, Server>()
+  #active!: Active
+
+  private constructor (place: Place, machines: readonly Machine[]) {
+    this.#place = place
+    this.#machines = machines
+    for (const { name } of machines) mkdirSync(join(place.folder, name))
+    const { name } = machines[0]!
+    const words = [command, 'adopt', 'node', '--level', 'data', '--allow-empty', '--name', name, '--json']
+    this.#cluster = JSON.parse(execFileSync(process.execPath, words, { cwd: join(place.folder, name), encoding: 'utf8', stdio: 'pipe' })).cluster
+  }
+
+  static async start (place: Place): Promise<Supervised> {
+    const machines = []
+    for (const name of ['db0', 'db1', 'db2']) {
+      const [port, monitorPort, programPort] = await freePorts(3) as [number, number, number]
+      machines.push({ name, port, programPort, monitor: `${host}:${monitorPort}` })
+    }
+    const system = new Supervised(place, machines)
+    for (const machine of machines) system.#boot(machine)
+    await system.#findActive()
+    await system.#active.supervisor.logged(/listening/)
+    await system.untilAllLive()
+    return system
+  }
+
+  get port (): number { return this.#active.machine.programPort }
+  get pids (): number[] { return [this.#active.pid, ...[...this.#supervisors.values()].map(({ pid }) => pid)] }
+
+  async untilAllLive (): Promise<void> {
+    for (const { monitor } of this.#machines) {
+      await eventually(() => fetch(`http://${monitor}/readyz`, { method: 'HEAD' }).then(({ ok }) => ok, () => delay(100, false)))
+    }
+  }
+
+  /** Signals the active supervisor and its program, and times the takeover. Then restarts that machine. */
+  async fail (signal: 'SIGKILL' | 'SIGSTOP', answers: (port: number) => Promise<unknown>): Promise<{ startedMs: number, answersMs: number }> {
+    const { machine, supervisor, pid } = this.#active
+    this.#supervisors.delete(machine)
+    const since = performance.now()
+    process.kill(pid, signal)
+    supervisor.signal(signal)
+    await this.#findActive()
+    const startedMs = performance.now() - since
+    await this.#active.supervisor.logged(/listening/)
+    await answers(this.port)
+    const answersMs = performance.now() - since
+    await supervisor.kill()
+    this.#boot(machine)
+    await this.untilAllLive()
+    return { startedMs, answersMs }
+  }
+
+  /** A supervisor is restarted after its term, so its log has only one start. */
+  async #findActive (): Promise<void> {
+    this.#active = await Promise.any([...this.#supervisors].map(async ([machine, supervisor]) => {
+      await supervisor.logged(/"program-started"/)
+      return { machine, supervisor, pid: JSON.parse(/^.*"program-started".*$/m.exec(supervisor.log)![0]).pid }
+    }))
+  }
+
+  #boot (machine: Machine): void {
+    const { installed, folder, started } = this.#place
+    const { name, port, monitor, programPort } = machine
+    const supervisor = new Server(process.execPath, [
+      command, 'run', 'node', ...this.#machines.map(peer => `${host}:${peer.port}`), '--cluster', this.#cluster, '--level', 'data', '--json',
+      '--name', name, '--host', host, '--bind', host, '--port', String(port), '--monitor', monitor,
+      '--', process.execPath, ...dynaliteOf(installed, programPort)
+    ], { cwd: join(folder, name), env: { ...process.env, QUORUM_LEVEL_SECRET: secret } })
+    this.#supervisors.set(machine, supervisor)
+    started.push(supervisor)
+  }
+}
