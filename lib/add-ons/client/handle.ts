@@ -105,11 +105,11 @@ export class ClientHandle implements Handle {
     return { ms, waitingFor, canRead: false, canTransact: false }
   }
 
-  /** A closing node counts as an outage, but a closed client does not. */
   info (message: string): void {
     this.#parts.current()?.session.connector.settings.logger?.info(`quorum-level: ${message}`)
   }
 
+  /** A closing node counts as an outage, but a closed client does not. */
   isAway (error: unknown): boolean { return !this.isClosed && isNodeFailure(error) }
 
   /** The node checks the client's rights. */
