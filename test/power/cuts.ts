@@ -17,6 +17,8 @@ export interface Moment {
   readonly archived: Heads | undefined
   /** Where the gaps begin that the archive has reported. */
   readonly gaps: readonly number[]
+  /** The id that `adopt` has printed. */
+  readonly cluster: string | undefined
 }
 
 /**
@@ -57,12 +59,14 @@ export function * replay (
   let step: Step = 'none'
   let archived: Heads | undefined
   let gaps: number[] = []
+  let cluster: string | undefined
   for (const [index, event] of events.entries()) {
-    if (chosen.has(index)) yield { moment: { index, step, acked: { ...acked }, archived, gaps }, unflushed: [...unflushed.values()] }
+    if (chosen.has(index)) yield { moment: { index, step, acked: { ...acked }, archived, gaps, cluster }, unflushed: [...unflushed.values()] }
     if (event.type === 'step') step = event.step
     if (event.type === 'ack') acked[event.writer] = event.batch
     if (event.type === 'archived') archived = event.heads
     if (event.type === 'gap') gaps = [...gaps, event.from]
+    if (event.type === 'adopted') cluster = event.cluster
     if (event.type === 'write') unflushed.set(index, event.write)
     if (event.type !== 'flush') continue
     for (const [at, write] of unflushed) {

@@ -16,7 +16,8 @@ export const DEFAULT_JOBS: readonly string[] = [
   'ext4:single:20', 'xfs:single:20',
   'ext4:autopilot:50', 'xfs:autopilot:10',
   'ext4:archive:20', 'xfs:archive:10',
-  'ext4:adopt:8'
+  'ext4:adopt:8',
+  'ext4:program:20'
 ]
 
 export function parseJob (text: string): Job {

@@ -12,13 +12,14 @@ export interface Outcome {
 }
 
 /** Why the job has failed; null if it has passed. */
-export function failureOf ({ mustLose, mustReach, restore }: Scenario, outcomes: readonly Outcome[]): string | null {
+export function failureOf ({ mustLose, mustReach, restore, isProgram }: Scenario, outcomes: readonly Outcome[]): string | null {
   const judged = outcomes.filter(({ skipped }) => skipped === undefined)
   const faults = judged.flatMap(({ fault }) => fault ?? [])
   if (mustLose === true) return faults.some(fault => fault.startsWith(LOST)) ? null : 'no cut has lost a write, so the check is blind'
   if (faults.length > 0) return 'there are faults'
   if (judged.length <= outcomes.filter(({ skipped }) => skipped === 'torn file system').length) return 'too few cuts were judged'
   if (restore !== undefined && !judged.some(({ step }) => step === 'restored')) return 'no cut came after the restore'
+  if (isProgram === true && !judged.some(({ step }) => step === 'adopting')) return 'no cut came during the adoption'
   if (mustReach !== undefined && !judged.some(({ hasReached }) => hasReached)) return `no cut has found files in ${mustReach}`
   return null
 }

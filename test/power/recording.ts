@@ -13,6 +13,8 @@ export type Event =
   | { readonly type: 'archived', readonly heads: Heads }
   /** The archive has reported a gap after this position. */
   | { readonly type: 'gap', readonly from: number }
+  /** `adopt` has printed this id. */
+  | { readonly type: 'adopted', readonly cluster: string }
   /** The power is cut here in every run, and all unflushed writes are lost. */
   | { readonly type: 'cut' }
 
@@ -48,6 +50,7 @@ export class Recorder {
     if (word === '@ack') this.#events?.push({ type: 'ack', writer: Number(first), batch: Number(second) })
     if (word === '@archived') this.#events?.push({ type: 'archived', heads: JSON.parse(first) as Heads })
     if (word === '@gap') this.#events?.push({ type: 'gap', from: Number(first) })
+    if (word === '@adopted') this.#events?.push({ type: 'adopted', cluster: JSON.parse(first).cluster })
     if (word === '@cut') this.#events?.push({ type: 'cut' })
   }
 }

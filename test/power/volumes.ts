@@ -19,7 +19,7 @@ export class Volumes {
   constructor (machine: Machine, { fileSystem, scenario }: Job) {
     this.#machine = machine
     this.#type = fileSystem
-    this.#devices = DATA_DEVICES.slice(0, scenario.hasArchive === true ? 2 : scenario.nodes)
+    this.#devices = DATA_DEVICES.slice(0, scenario.hasArchive === true || scenario.isProgram === true ? 2 : scenario.nodes)
   }
 
   async format (): Promise<void> {

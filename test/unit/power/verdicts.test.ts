@@ -53,7 +53,7 @@ test('a job passes only if it has shown something', { timeout }, async (t) => {
   const step = 'load'
   const outcomes: Outcome[] = [{ step, fault: null }, { step, fault: LOST }, { step, fault: 'other' }, { step, skipped: 'first opening' }]
   const passing = (name: string): Outcome[] => outcomes.filter(outcome => failureOf(scenarioNamed(name), [outcome]) === null)
-  t.same(['single', 'control', 'image', 'restore'].map(passing), [[outcomes[0]], [outcomes[1]], [], []])
+  t.same(['single', 'control', 'image', 'restore', 'program'].map(passing), [[outcomes[0]], [outcomes[1]], [], [], []])
 })
 
 test('a job names a file system, a scenario and a count', { timeout }, async (t) => {
