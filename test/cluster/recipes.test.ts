@@ -141,7 +141,7 @@ test("the unit of run keeps the program's data and last write through a restart 
   }
   const [first, adopted] = await active()
   t.equal(adopted, 'old')
-  // With KillMode=mixed, only the main process gets the signal.
+  t.match(runUnit, /^KillMode=mixed$/m, 'only the main process gets the signal')
   t.equal(await units[first]!.stop(), 0)
   units[first] = start(first)
   const [second, afterRestart] = await active()
