@@ -15,5 +15,6 @@ test('npm run failover kills the active dynalite twice, and loses nothing', { ti
 })
 
 test('npm start and npm test install none of the programs that are tried under run', { timeout }, async t => {
-  t.doesNotMatch(readFileSync('package-lock.json', 'utf8'), /node_modules\/(dynalite|pouchdb-server|@y\/websocket-server)"/)
+  const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'))
+  t.same(Object.keys(packages).filter(path => /node_modules\/(dynalite|pouchdb-server|@y\/websocket-server)$/.test(path)), [])
 })

@@ -61,7 +61,7 @@ export async function startEmbedded ({ installed, folder, started }: Place): Pro
 interface Machine { readonly name: string, readonly port: number, readonly monitor: string, readonly programPort: number }
 interface Active { readonly machine: Machine, readonly supervisor: Server, readonly pid: number }
 
-/** Three supervisors. The first active one has founded the cluster, and is its coordinator. */
+/** Three supervisors. At first, the coordinator is active, as in `startEmbedded()`: a participant's writes cost more. */
 export class Supervised implements System {
   readonly #place: Place
   readonly #machines: readonly Machine[]
@@ -89,6 +89,7 @@ export class Supervised implements System {
     await system.#findActive()
     await system.#active.supervisor.logged(/listening/)
     await system.untilAllLive()
+    while (!await system.#isCoordinatorActive()) await system.fail('SIGKILL', async () => {})
     return system
   }
 
@@ -117,6 +118,10 @@ export class Supervised implements System {
     this.#boot(machine)
     await this.untilAllLive()
     return { startedMs, answersMs }
+  }
+
+  async #isCoordinatorActive (): Promise<boolean> {
+    return /^quorum_level_coordinator\S* 1$/m.test(await (await fetch(`http://${this.#active.machine.monitor}/metrics`)).text())
   }
 
   /** A supervisor is restarted after its term, so its log has only one start. */

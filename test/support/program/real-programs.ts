@@ -171,6 +171,13 @@ export function yjsServer (): RealProgram {
     }
   }
 
+  async function load (port: number): Promise<Records> {
+    const reader = new Connection(port, new Doc())
+    // The server reports a sync before it has loaded the document, which then arrives as one update.
+    await reader.until(() => reader.map.size > 0).finally(() => reader.close())
+    return reader.map.toJSON()
+  }
+
   let edited = new Doc()
   let pair: Connection[] = []
   return {
@@ -186,11 +193,11 @@ export function yjsServer (): RealProgram {
       },
       async read (port) {
         await Promise.all([...open].map(connection => connection.close()))
-        const reader = new Connection(port, new Doc())
-        // The server reports a sync before it has loaded the document, which then arrives as one update.
-        await reader.until(() => reader.map.size > 0).finally(() => reader.close())
+        // Edits that arrive during a load are queued only after it, so the first of these loads can overtake them.
+        await load(port)
+        const records = await load(port)
         edited = new Doc()
-        return [reader.map.toJSON()]
+        return [records]
       }
     }
   }
