@@ -72,6 +72,18 @@ test('the supervisor needs 256 MB of heap for unawaited writes and reads, large 
   t.equal(stdout, '72 250024\n')
 })
 
+test('very many keys in one call do not end the supervisor', { timeout }, async t => {
+  const { ending, stdout } = await (await loneMachine(t)).once(`${OPEN}
+    const keys = Array.from({ length: 400_000 }, (_, i) => 'k' + i)
+    db.put('k399999', 'last')
+    const values = db.getMany(keys)
+    db.del('k399999')
+    console.log((await values).indexOf('last'))
+    await db.batch(keys.map(key => ({ type: 'del', key })))`, { nodeFlags: ['--max-old-space-size=256'] })
+  t.equal(stdout, '399999\n')
+  t.match(ending, /too many operations for the supervisor's heap/)
+})
+
 test('a write that the node refuses ends the program, and no later write commits', { timeout }, async t => {
   const machine = await loneMachine(t)
   for (const refused of ["'blob', 'v'.repeat(17e6)", "'k'.repeat(70_000), ''", "'blob', Buffer.alloc(70e6), { valueEncoding: 'buffer' }"]) {

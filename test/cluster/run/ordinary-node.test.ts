@@ -111,11 +111,11 @@ test('three machines have TLS, secret files, autopilot, the pages, metrics, comm
   t.ok(Number(restored['!db!n']) >= storedBy(refilled).at(-1)!, 'the archive has the last write')
 })
 
-test('the first machine runs the program while the others join, under another name than at the adoption', { timeout }, async t => {
+test('the first machine runs the program while the others join', { timeout }, async t => {
   const { machines, machines: [db1, db2, db3] } = await site(t)
   for (const machine of machines) machine.install(COUNTER)
   await fill(join(db1.home, 'db'), { k: 'adopted' })
-  const { cluster } = JSON.parse((await db1.command(['adopt', db1.directory, '--level', 'db', '--name', 'old-host', '--json'])).stdout)
+  const cluster = await db1.adopt(['--level', 'db'])
   const alone = db1.alone({ flags: ['--level', 'db', '--host', '127.0.0.1'] })
   await storesMore(alone)
   const others = [db2, db3].map(machine => machine.join({}, cluster))
@@ -132,13 +132,13 @@ test('the first machine runs the program while the others join, under another na
     const { code, stdout } = await db2.command(['members', db2.monitor])
     return code === 0 ? String(stdout.match(/^\S+(?= +member)/gm)?.sort()) : null
   }
-  t.equal(await eventually(members), 'db2,db3,old-host', 'a member keeps its first name')
+  t.equal(await eventually(members), 'db1,db2,db3')
 
   await withPeers.kill()
   rmSync(db1.directory, { recursive: true })
   const refilled = db1.join({}, cluster)
   await serving(refilled)
-  t.equal(await eventually(members, 180_000), 'db1,db2,db3', 'after the loss of its disk, autopilot removes that name')
+  t.equal(await eventually(members, 180_000), 'db1,db2,db3', 'after the loss of its disk, it is refilled')
   const [active, standby] = (others[0]!.program !== 0 ? others : others.reverse()) as [Started, Started]
   await active.kill()
   await storesMore(standby, refilled)

@@ -8,7 +8,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, rm } from 'node:fs/promises'
+import { mkdir, readFile, rm, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { Replicator } from '../../../../index.ts'
@@ -23,12 +23,12 @@ import type { Output } from '../output.ts'
 import { NodeLog } from '../serve/logger.ts'
 import { refuseUnfinishedRestore } from '../serve/unfinished-restore.ts'
 import { formatTable } from '../text-table.ts'
-import { catalogKeys, readCatalog } from './catalog.ts'
-import { declarationOptions, Layout, readDeclarations, UNDECLARED } from './declarations.ts'
+import { catalogKeys, FOUNDER_FILE, readCatalog } from './catalog.ts'
+import { declarationOptions, Layout, readDeclarations, realPathOf, UNDECLARED } from './declarations.ts'
 import { checkDirectories } from './directories.ts'
 import { DurableCopy } from './durable-copy.ts'
 import type { Found } from './placeholder.ts'
-import { hasOriginal, listDirectories, retireDatabase, reviveDatabase } from './placeholder.ts'
+import { hasOriginal, listDirectories, ORIGINAL_CURRENT, retireDatabase, reviveDatabase } from './placeholder.ts'
 import { copySource, versionOf, withLock } from './source.ts'
 
 interface Adopted {
@@ -104,7 +104,9 @@ async function copyAll (
   // A power cut can leave the marker without its id, but only before anything else was written.
   const id = /^[\da-f]{16}$/.exec(unfinished ?? '')?.[0] ?? randomBytes(8).toString('hex')
   if (unfinished === undefined) await checkDatabaseDirectory(directory)
-  const sources = await listDirectories(layout)
+  const links: string[] = []
+  const sources = await listDirectories(layout, links)
+  for (const link of links) await checkLink(link, layout)
   checkSources(sources, layout, id, allowsEmpty)
   await mkdir(directory, { recursive: true, mode: 0o700 })
   if (id !== unfinished) await syncDirectory(directory, () => writeSynced(join(directory, ADOPTION_MARKER), [id]))
@@ -131,14 +133,26 @@ async function copyAll (
   }
 }
 
+/** A machine without the link would take the directory for a new one, and begin it empty. */
+async function checkLink (link: string, layout: Layout): Promise<void> {
+  const target = await realPathOf(link)
+  const isFile = (await unless(['ENOENT'], stat(link)))?.isDirectory() === false
+  if (isFile || (target !== link && layout.ownerOf(target) !== undefined)) return
+  throw new UsageError(
+    `${link} is a link that leads out of its folder. Declare it too: with --level or --level-folder to replicate it, ` +
+      'or with --local'
+  )
+}
+
 function checkSources (sources: readonly Found[], layout: Layout, id: string, allowsEmpty: boolean): void {
   if (layout.replicated.length === 0) throw new UsageError(UNDECLARED)
   const taken = sources.find(({ path, contents }) =>
     contents !== 'database' && !(contents.id === id && hasOriginal(path)))
   if (taken !== undefined) {
     throw new UsageError(
-      `${taken.path} is already replicated, so its files are out of date. To add a machine, only start 'run' there. ` +
-        "If all nodes are lost, 'restore' a backup"
+      `${taken.path} is already replicated, so its files may be out of date. To add a machine, only start 'run' ` +
+        "there. If all nodes are lost, 'restore' a backup. To go back to the day of the adoption, and lose all later " +
+        `writes, rename its file ${ORIGINAL_CURRENT} to CURRENT`
     )
   }
   const empty = layout.replicated.find(one => !sources.some(({ path }) => layout.ownerOf(path) === one))
@@ -170,6 +184,7 @@ async function retireAll (copied: readonly Copied[], layout: Layout, id: string)
 }
 
 async function found (directory: string, name: string, output: Output): Promise<string> {
+  await syncDirectory(directory, () => writeSynced(join(directory, FOUNDER_FILE), [name]))
   const db = (await prepareDatabase(directory, undefined))()
   const log = new NodeLog(output)
   const logger = { debug () {}, info () {}, warn: log.warn.bind(log), error: log.error.bind(log) }

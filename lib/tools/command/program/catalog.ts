@@ -6,6 +6,8 @@
 export const CATALOG = 'quorum-level.run'
 /** The lock that the active supervisor holds. It is the same in every version. */
 export const LOCK = 'quorum-level run'
+/** This file is in the directory of the node that `adopt` has made, and holds that node's name. */
+export const FOUNDER_FILE = 'quorum-level-founder'
 export const BYTES = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const
 
 /** A `folder` holds directories that appear at run time. */

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { makeDirectory } from '../../../store/system-files.ts'
+import { UsageError } from '../command.ts'
 import type { Catalog, Kind } from './catalog.ts'
 import { CATALOG, catalogKeys, componentsOf, rangeOf, readCatalog } from './catalog.ts'
 import type { Layout } from './declarations.ts'
@@ -43,18 +44,18 @@ interface DirectoryLock extends Pick<Caller, 'pid' | 'multithreading'> {
 /** Rejects unless the declarations, this machine's disk and the cluster agree. Changes nothing. */
 export async function checkDirectories (db: AnyLevel, layout: Layout): Promise<{ catalog: Catalog, found: Found[] }> {
   const catalog = await readCatalog(db)
-  if (catalog === null) throw new Error("This cluster was not made by 'quorum-level adopt'. Check DIR and --cluster")
+  if (catalog === null) throw new UsageError("This cluster was not made by 'adopt'. Check DIR and --cluster")
   const expected = [...catalog.declared].map(([name, kind]) => `${flagOf[kind]} ${name}=PATH`).join(' ')
   const missing = layout.replicated.find(({ name }) => !catalog.declared.has(name))
   if (missing !== undefined) {
-    throw new Error(
+    throw new UsageError(
       `The cluster has nothing named '${missing.name}'. It was adopted with: ${expected}. To add an empty ` +
         `${missing.kind}, run: quorum-level put NODE declared/${missing.name} ${missing.kind} --sublevel ${CATALOG}`
     )
   }
   const isDeclared = ([name, kind]: [string, Kind]): boolean =>
     layout.replicated.some(one => one.name === name && one.kind === kind)
-  if (![...catalog.declared].every(isDeclared)) throw new Error(`Declare all that was adopted: ${expected}`)
+  if (![...catalog.declared].every(isDeclared)) throw new UsageError(`Declare all that was adopted: ${expected}`)
   const found = await listDirectories(layout)
   for (const { name, path, contents } of found) assertUnused(path, name, contents, catalog.id)
   return { catalog, found }
@@ -63,18 +64,18 @@ export async function checkDirectories (db: AnyLevel, layout: Layout): Promise<{
 /** Throws if the path holds data, or stands for other data than `name`. Without an `id`, any adoption will do. */
 export function assertUnused (path: string, name: string, contents: Contents, id?: string): void {
   if (contents === 'database') {
-    throw new Error(
+    throw new UsageError(
       `${path} holds a real LevelDB, whose writes the cluster may lack. Stop the program that uses it. Then ` +
         'move it away if the cluster has the right data, or declare it with --local'
     )
   }
   if (contents !== null && contents.id !== (id ?? contents.id)) {
-    throw new Error(`${path} was adopted into another cluster. Check --cluster, or move that directory away`)
+    throw new UsageError(`${path} was adopted into another cluster. Check --cluster, or move that directory away`)
   }
   if (contents !== null && contents.name !== name) {
-    throw new Error(
+    throw new UsageError(
       `${path} stands for '${contents.name}', but is declared as '${name}'. Correct the declaration. If the ` +
-        'directory was moved or copied as files, undo that: it cannot be replicated'
+        'directory was moved or copied as files, or is left from a wrong declaration, move it out of the way'
     )
   }
 }
@@ -188,14 +189,15 @@ export class Directories {
   /** If a folder is declared one level too high or too low, all its directories seem to be new. */
   #assertNotShifted (name: string, path: string): void {
     const [folder] = componentsOf(name)
-    if (this.#confirmed.has(folder) || name === folder) return
+    if (this.#confirmed.has(folder)) return
     const tailOf = (one: string): string => one.slice(folder.length)
     const twin = [...this.#catalog.directories.keys()].find(other => other.startsWith(`${folder}/`) &&
       (tailOf(other).endsWith(tailOf(name)) || tailOf(name).endsWith(tailOf(other))))
     if (twin === undefined) return
     throw new Error(
       `The program would begin with an empty ${path}, but the cluster has '${twin}'. Check that --level-folder ` +
-        `${folder}=PATH names the same folder as at the adoption`
+        `${folder}=PATH names the same folder as at the adoption. If the directory is really new, run: ` +
+        `quorum-level put NODE 'directory/${name}' present --sublevel ${CATALOG}`
     )
   }
 

@@ -14,8 +14,8 @@ export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
 const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-run'
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
 const DATA_FILE = /^\d+\.(ldb|sst)$/
-/** A folder may be the program's own, and these are large. */
-const NOT_SEARCHED = new Set(['node_modules', '.git'])
+/** A folder may be the program's own, whose packages are large, or a volume, whose `lost+found` only root can read. */
+const NOT_SEARCHED = new Set(['node_modules', '.git', 'lost+found'])
 
 export interface Placeholder {
   /** The id of the catalog. */
@@ -43,8 +43,8 @@ export interface Found {
   readonly contents: NonNullable<Contents>
 }
 
-/** Lists the databases and placeholders at the declared paths. Within a folder, it follows no links. */
-export async function listDirectories (layout: Layout): Promise<Found[]> {
+/** Lists the databases and placeholders at the declared paths. The links within a folder only go into `links`. */
+export async function listDirectories (layout: Layout, links: string[] = []): Promise<Found[]> {
   const found: Found[] = []
   for (const declaration of layout.replicated) {
     const paths = [declaration.path]
@@ -52,11 +52,11 @@ export async function listDirectories (layout: Layout): Promise<Found[]> {
       const contents = await contentsOf(path)
       if (contents !== null) found.push({ name: layout.nameAt(path) as string, path, contents })
       if (declaration.kind !== 'folder') break
-      // The root of a volume has a `lost+found` that only root can read.
       for (const entry of await unless(['ENOENT'], readdir(path, { withFileTypes: true })) ?? []) {
         const child = join(path, entry.name)
-        const isSearched = entry.isDirectory() && !NOT_SEARCHED.has(entry.name) && entry.name !== 'lost+found'
-        if (isSearched && layout.ownerOf(child) === declaration) paths.push(child)
+        if (NOT_SEARCHED.has(entry.name) || layout.ownerOf(child) !== declaration) continue
+        if (entry.isDirectory()) paths.push(child)
+        else if (entry.isSymbolicLink()) links.push(child)
       }
     }
   }

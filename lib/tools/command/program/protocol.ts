@@ -43,7 +43,9 @@ export const calls = {
   /** database, start, end */
   compact: 16,
   /** database, name → text */
-  property: 17
+  property: 17,
+  /** the exit code of the thread */
+  exit: 18
 } as const
 
 /** The supervisor's frames. A `part` has the first items of a result, and an `error` has a message and a code. */
@@ -108,9 +110,12 @@ export function encodeFrame (type: number, id: number, items: readonly Item[], l
 }
 
 /** The bytes among the items are views of `frame`. */
-export function decodeFrame (frame: Buffer): Frame {
+export function decodeFrame (frame: Buffer, itemsMax = Infinity): Frame {
   const items: DecodedItem[] = []
   for (let at = HEADER_BYTES; at < frame.length;) {
+    if (items.length > itemsMax) {
+      throw new Error("A batch has too many operations for the supervisor's heap. Raise that with --max-old-space-size")
+    }
     const size = frame.readInt32LE(at)
     at += 4
     if (size === UNDEFINED) items.push(undefined)

@@ -5,7 +5,7 @@
  * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
  * maps paths to sublevels. `adopt.ts` and `export.ts` are the ways in and out. See `spec/run.md`.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Replicator } from '../../../../index.ts'
 import type { Term } from '../../../add-ons/lock/index.ts'
@@ -18,7 +18,7 @@ import type { Plan } from '../serve/index.ts'
 import { daemonSignal, planOf, reportExit, runNode } from '../serve/index.ts'
 import type { NodeLog } from '../serve/logger.ts'
 import { options as nodeOptions } from '../serve/options.ts'
-import { BYTES, LOCK } from './catalog.ts'
+import { BYTES, FOUNDER_FILE, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { declarationOptions, Layout, readDeclarations, UNDECLARED } from './declarations.ts'
 import { assertUnused, checkDirectories } from './directories.ts'
@@ -87,9 +87,17 @@ it, and the node keeps running.`,
 })
 
 /** `run` never founds a cluster, so neither an empty machine nor a stale copy can become the data. */
-function checkNode ({ directory, isAlone, replicator: { cluster } }: Plan): void {
+function checkNode ({ directory, isAlone, replicator: { cluster, name } }: Plan): void {
   const has = (name: string): boolean => existsSync(join(directory, name))
   if (!isAlone && cluster === '') throw new UsageError("Give --cluster the id that 'quorum-level adopt' has printed")
+  // A copy of the first node is a cluster of one with the right id, so empty machines would join it.
+  const founder = has(FOUNDER_FILE) ? readFileSync(join(directory, FOUNDER_FILE), 'utf8') : name
+  if (founder !== name) {
+    throw new UsageError(
+      `${directory} belongs to the node '${founder}', but this one is called '${name}'. If it was copied from ` +
+        `another machine, move it away: a new machine starts with an empty one. Otherwise add --name ${founder}`
+    )
+  }
   if (has('quorum-level') || has('autopilot') || (!isAlone && !has('CURRENT'))) return
   throw new UsageError(
     `${directory} holds no node. First run 'quorum-level adopt' on the machine with the data, or the restored backup`
@@ -106,11 +114,12 @@ async function supervise (
     log.write('warn', "A copy of the program's directory is no backup any more: add --archive", { event: 'no-archive' })
   }
   await untilReadyIn(plan.replicator.cluster ?? '', replicator, ended)
-  // Report a standby's mistakes now, and not only at a takeover.
-  void layoutNow().then(layout => checkDirectories(replicator.db, layout)).catch((error: Error) => {
-    if (!ended.aborted) log.failure(error, 'The program cannot start on this machine')
-  })
   if (command === null) return
+  // A standby that could not take over must not look healthy. Each term checks again, so an outage can skip this.
+  await layoutNow().then(layout => checkDirectories(replicator.db, layout)).catch((error: Error) => {
+    if (error instanceof UsageError) throw error
+    if (!ended.aborted) log.failure(error, 'The check of the directories')
+  })
 
   const settings = { command, hangSeconds, store: replicator.db, log, stop }
   let ranMs = 0

@@ -5,6 +5,7 @@
  * start. See `spec/run.md`.
  */
 import type { Duplex } from 'node:stream'
+import { getHeapStatistics } from 'node:v8'
 import { realEnvironment } from '../../../base/env.ts'
 import { Conditions } from '../../../base/wait.ts'
 import { LevelError } from './directories.ts'
@@ -17,6 +18,8 @@ import { Steps } from './steps.ts'
 const LOADS_MAX = 8
 /** No step loads values while the program has this many bytes of replies to read. */
 const UNREAD_BYTES_MAX = 2 ** 20
+/** A call with more items could exhaust the heap before the node refuses it. An operation has two. */
+const ITEMS_MAX = getHeapStatistics().heap_size_limit / 1024
 /** No write starts while those of all connections exceed either, because the node would refuse it, unlike LevelDB. */
 const WRITES_MAX = { count: 20_000, bytes: 16 * 2 ** 20 }
 
@@ -60,6 +63,7 @@ export class ProgramSession {
   #isWatched = false
   #isPinged = false
   #silentTicks = 0
+  #exitCode: number | undefined
 
   constructor (socket: Duplex, backend: Backend, shared: SharedState) {
     this.#socket = socket
@@ -81,6 +85,9 @@ export class ProgramSession {
     return this.#silentTicks
   }
 
+  /** Once the session has ended: whether its process has failed or was killed. */
+  get hasCrashed (): boolean { return this.#isWatched && this.#exitCode !== 0 }
+
   disconnect (): void { this.#socket.destroy() }
 
   #onFrame (frame: Buffer): void {
@@ -97,7 +104,7 @@ export class ProgramSession {
     const shared = this.#shared
     this.#isStarting = true
     for (let frame; shared.failure === null && (frame = this.#queue.shift()) !== undefined;) {
-      const call = decodeFrame(frame)
+      const call = decodeFrame(frame, ITEMS_MAX)
       const step = this.#stepOf(call)
       const [read, written] = [Array.isArray(step.reads) ? step.reads.map(textOf) : [], step.writes?.map(textOf) ?? []]
       const mayStart = this.#conditionOf(step, read, written)
@@ -117,6 +124,7 @@ export class ProgramSession {
       this.#isWatched = items[1] === 1
       return { run () {} }
     }
+    if (type === calls.exit) return { run: () => { this.#exitCode = items[0] as number } }
     // The writes before a refusal are stored.
     if (type === calls.refuse) return { isBarrier: true, run: () => { throw new Error(String(items[0])) } }
     try {
@@ -140,7 +148,7 @@ export class ProgramSession {
   async #run (id: number, step: Step, read: string[], written: string[], bytes: number): Promise<void> {
     const count = (change: 1 | -1): void => {
       const [running, all, isWrite] = [this.#running, this.#shared.writes, step.writes !== undefined]
-      running.all += change
+      if (step.isDetached !== true) running.all += change
       if (isWrite || step.loads === true) running.ordered += change
       if (step.loads === true) running.loads += change
       if (isWrite) {

@@ -26,6 +26,8 @@ export interface Step {
   readonly isBarrier?: boolean
   /** Whether its reply can be large, so that only a few such steps may run at once. */
   readonly loads?: boolean
+  /** Whether it may outlast its connection, so that it does not delay a takeover. */
+  readonly isDetached?: boolean
   /** `sendPart` sends the first items of the result, and resolves when there is room for more. */
   readonly run: (sendPart: (items: Item[]) => Promise<void>) => Promise<readonly Item[] | void> | void
 }
@@ -82,7 +84,7 @@ export class Steps {
       case calls.compact: {
         const range = this.#keys(items, 1) as [Buffer, Buffer]
         const compact = (): Promise<void> => store.compactRange(...range, BYTES)
-        return { run: () => (this.#lastCompaction = this.#lastCompaction.then(compact)) }
+        return { isDetached: true, run: () => (this.#lastCompaction = this.#lastCompaction.then(compact)) }
       }
       case calls.property: return { run: async () => [store.getProperty(String(items[1]))] }
       case calls.open:

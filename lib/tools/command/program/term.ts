@@ -41,6 +41,12 @@ export interface TermSettings {
   readonly stop: AbortSignal
 }
 
+interface Connections {
+  readonly sessions: ReadonlySet<ProgramSession>
+  /** `crashed`: since the last connection was made, a process that used Level has failed or was killed. */
+  state: 'none' | 'connected' | 'crashed'
+}
+
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
 export async function runProgram (settings: TermSettings): Promise<string> {
   const { command, layout, db, store, log, signal, stop } = settings
@@ -48,6 +54,7 @@ export async function runProgram (settings: TermSettings): Promise<string> {
     log.write('info', `The program has created the directory '${name}'`, { event: 'directory-created', name })
   })
   const sessions = new Set<ProgramSession>()
+  const connections: Connections = { sessions, state: 'none' }
   const backend = { db, store, directories, released: () => ended([...sessions].filter(one => !one.isConnected)) }
   let program: ProcessGroup | undefined
   const failed = new AbortController()
@@ -59,7 +66,11 @@ export async function runProgram (settings: TermSettings): Promise<string> {
   const server = createServer(socket => {
     const session = new ProgramSession(socket, backend, shared)
     sessions.add(session)
-    void session.ended.then(() => sessions.delete(session))
+    connections.state = 'connected'
+    void session.ended.then(() => {
+      sessions.delete(session)
+      if (session.hasCrashed) connections.state = 'crashed'
+    })
   })
   const parent = Buffer.byteLength(tmpdir()) > TMPDIR_BYTES_MAX ? '/tmp' : tmpdir()
   const temporary = await mkdtemp(join(parent, 'quorum-level-'))
@@ -73,7 +84,7 @@ export async function runProgram (settings: TermSettings): Promise<string> {
     const { pid } = started
     if (pid !== undefined) log.write('info', `The program runs as process ${pid}`, { event: 'program-started', pid })
     await withSignal([failed.signal], async done => {
-      watch(settings, started, sessions, directories, done).catch((error: Error) => done.aborted || shared.fail(error))
+      watch(settings, started, connections, directories, done).catch(error => done.aborted || shared.fail(error))
       await new Promise(resolve => {
         void started.exited.then(resolve)
         for (const one of [signal, done]) onAbort(one, () => { resolve(null) })
@@ -118,18 +129,22 @@ function environmentOf (socketPath: string): NodeJS.ProcessEnv {
 
 /** Rejects if the program hangs, or bypasses the supervisor. Time is counted in ticks, so a freeze is no hang. */
 async function watch (
-  { layout, hangSeconds, log }: TermSettings, program: ProcessGroup, sessions: ReadonlySet<ProgramSession>,
+  { layout, hangSeconds, log }: TermSettings, program: ProcessGroup, connections: Connections,
   directories: Directories, done: AbortSignal
 ): Promise<never> {
   const reported = new Set<string>()
-  let hasConnected = false
-  for (let seconds = 1; ; seconds++) {
+  for (let [seconds, deadSeconds] = [1, 0]; ; seconds++) {
     await sleep(realEnvironment, 1000, done)
+    const { sessions, state } = connections
     for (const session of sessions) {
       if (session.tick() >= hangSeconds) throw new Error(`Its event loop has not turned for ${hangSeconds} s`)
     }
-    hasConnected ||= sessions.size > 0
-    if (!hasConnected && seconds === UNCONNECTED_SECONDS) {
+    // A wrapper such as nodemon outlives the program, and waits for a change of its files.
+    deadSeconds = state === 'crashed' && sessions.size === 0 ? deadSeconds + 1 : 0
+    if (deadSeconds >= hangSeconds) {
+      throw new Error(`Its process that used Level has crashed, and was not restarted within ${hangSeconds} s`)
+    }
+    if (state === 'none' && seconds === UNCONNECTED_SECONDS) {
       log.write('warn', 'The program has not loaded Level, so nothing is replicated', { event: 'no-level' })
     }
     const bypassed = (await program.lockedDirectories()).find(path => layout.ownerOf(path)?.kind !== 'local')

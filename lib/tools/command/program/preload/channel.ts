@@ -47,10 +47,10 @@ export class Channel {
     this.#socket = connect({ path, onread }).on('error', loseSupervisor).on('end', loseSupervisor).unref()
     this.#pipe = (this.#socket as unknown as { _handle: PipeHandle })._handle
     this.tell(calls.hello, [process.pid, isMainThread])
-    // LevelDB's threads finish the queued writes before the process ends.
-    process.on('exit', () => {
+    // LevelDB's threads finish the queued writes before the process ends, so from here on each call waits for all.
+    process.on('exit', code => {
       this.#isExiting = true
-      this.#blockUntil(() => this.#pending.size === 0)
+      this.#call(calls.exit, [Number(code)], () => {}, () => {})
     })
   }
 

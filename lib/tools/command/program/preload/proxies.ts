@@ -7,6 +7,8 @@ import { dataOf } from './ranges.ts'
 
 export type Output = string | Buffer
 
+const CALL_KEYS = 2000
+
 export class DatabaseProxy {
   readonly channel: Channel
   handle = 0
@@ -39,7 +41,7 @@ export class DatabaseProxy {
   }
 
   async get (keys: unknown[], asBuffer: boolean, snapshot?: SnapshotProxy): Promise<Array<Output | undefined>> {
-    const values = await this.channel.ask(calls.get, [this.handle, snapshot?.handle, ...keys.map(dataOf)])
+    const values = await this.#read(calls.get, keys, snapshot)
     return values.map(value => value === undefined ? undefined : outputOf(value, asBuffer))
   }
 
@@ -49,11 +51,20 @@ export class DatabaseProxy {
   }
 
   async has (keys: unknown[], snapshot?: SnapshotProxy): Promise<boolean[]> {
-    return (await this.channel.ask(calls.has, [this.handle, snapshot?.handle, ...keys.map(dataOf)])).map(Boolean)
+    return (await this.#read(calls.has, keys, snapshot)).map(Boolean)
   }
 
   async clear (range: Range, snapshot?: SnapshotProxy): Promise<void> {
     await this.channel.ask(calls.clear, [this.handle, snapshot?.handle, ...range.items])
+  }
+
+  /** A long list goes in several calls on one snapshot, so that the supervisor never has to hold all of it. */
+  #read (type: number, keys: unknown[], given: SnapshotProxy | undefined): Promise<DecodedItem[]> {
+    if (keys.length <= CALL_KEYS) return this.channel.ask(type, [this.handle, given?.handle, ...keys.map(dataOf)])
+    const snapshot = given ?? new SnapshotProxy(this)
+    const parts = Array.from({ length: Math.ceil(keys.length / CALL_KEYS) }, (_, i) =>
+      this.#read(type, keys.slice(i * CALL_KEYS, (i + 1) * CALL_KEYS), snapshot))
+    return Promise.all(parts).then(all => all.flat()).finally(() => { if (given === undefined) snapshot.close() })
   }
 }
 
