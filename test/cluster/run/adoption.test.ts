@@ -106,7 +106,7 @@ test('after a kill of adopt, the plain program has its data or is refused, and i
     if (!isSampled()) continue
     for (const path of [machine.directory, ...paths]) rmSync(path, { recursive: true, force: true })
     for (const path of paths) await fill(path, { k: 'old' })
-    const { code } = await machine.command(['adopt', machine.directory, ...DBS], killer(machine, step))
+    const { code } = await machine.command(['adopt', machine.directory, '--name', machine.name, ...DBS], killer(machine, step))
     const expected = []
     for (const path of paths) {
       const found = await plainEntries(path)
@@ -197,7 +197,8 @@ test('a standby leaves a real LevelDB alone that appears later', { timeout }, as
   await eventually(async () => await second.isReady() && await third.isReady(), timeout)
   await others[0]?.stop()
   const standby = second.install(show()).join()
-  await eventually(() => second.isReady(), timeout)
+  // It queues for the lock after it has checked its directories.
+  await eventually(async () => /"waiting":1/.test((await first.command(['locks', first.monitor, '--json'])).stdout), timeout)
   const old = new ClassicLevel(join(second.home, 'db'))
   await old.put('k', 'written by the old unit')
   await active.kill()
