@@ -121,7 +121,7 @@ test("the unit of run keeps the program's data and last write through a restart 
       stay()`).home, 'app.mjs'), join(machine.home, 'server.mjs'))
   }
   await fill(join(machines[0].home, 'data'), { k: 'old' })
-  const adoption = launch(deploying.block('run-adopt').trim().split('/quorum-level ').at(-1)!.split(' '), 0)
+  const adoption = launch([...deploying.block('run-adopt').trim().split('/quorum-level ').at(-1)!.split(' '), '--name=db1'], 0)
   t.equal(await adoption.exited, 0)
   const lines = deploying.block('run-environment').replace(/=ID$/m, `=${/--cluster (\w+)/.exec(adoption.stdout)![1]}`).trim().split('\n')
   const variables = Object.fromEntries(lines.map(line => line.split(/=(.*)/)))

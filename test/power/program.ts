@@ -60,7 +60,7 @@ export async function judgeProgram ({ name: job, scenario }: Job, payload: strin
   async function adoptAgain (): Promise<string> {
     const into = cluster === undefined ? directory : `${top}/adopted`
     if (into !== directory) cpSync(directory, into, { recursive: true })
-    const printed = await command('adopt', into, ...declared)
+    const printed = await command('adopt', into, '--name', 'db1', ...declared)
     log.push(printed.trim())
     const { cluster: id } = JSON.parse(printed)
     if (id !== (cluster ?? id)) throw new Error(`adopt has printed ${cluster}, and now prints ${id}`)
@@ -70,7 +70,7 @@ export async function judgeProgram ({ name: job, scenario }: Job, payload: strin
   /** Runs the program, and exports again if an export was interrupted. */
   async function checkRun (id: string): Promise<void> {
     const [port, monitor] = (await freePorts(2)).map(String) as [string, string]
-    const words = ['run', directory, ...declared, '--port', port, '--monitor', monitor, '--', process.execPath, '-e', PROGRAM, sources]
+    const words = ['run', directory, '--name', 'db1', ...declared, '--port', port, '--monitor', monitor, '--', process.execPath, '-e', PROGRAM, sources]
     const child = spawn(process.execPath, ['command.js', ...words], options)
     const [closed, errors] = [once(child, 'close'), text(child.stderr)]
     try {

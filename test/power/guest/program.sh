@@ -11,13 +11,13 @@ sync -f /mnt/1
 finish () { echo "@step $1"; echo @cut; sleep 6; echo @cut; echo @step none; }
 
 echo @step adopting
-printed=$(node /payload/command.js adopt /mnt/0/db $declared --json)
+printed=$(node /payload/command.js adopt /mnt/0/db --name db1 $declared --json)
 # This ends the line of a progress bar.
 echo
 echo "@adopted $printed"
 finish adopted
 
-$NODE /payload/command.js run /mnt/0/db $declared --node-only 2> /tmp/run.log &
+$NODE /payload/command.js run /mnt/0/db --name db1 $declared --node-only 2> /tmp/run.log &
 supervisor=$!
 until grep -qs ' serves ' /tmp/run.log; do
   kill -0 $supervisor || { cat /tmp/run.log; exit 1; }
