@@ -80,6 +80,9 @@ export class Kernel {
 
   get schema (): number { return this.#runner.node.info.knownView?.schema ?? this.settings.schema.oldest }
 
+  /** Whether the node may answer consistent reads by itself now. */
+  get hasLease (): boolean { return this.#runner.node.info.readable }
+
   /** The applied position, if no acknowledged write lies beyond it; else null. */
   get currentPosition (): number | null {
     const { core, info } = this.#runner.node

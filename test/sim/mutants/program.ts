@@ -27,6 +27,20 @@ export const programMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'program: a machine without a lease answers gets',
+    file: `${folder}/local-reads.ts`,
+    find: ' || !this.#node.hasLease) return await',
+    replace: ') return await',
+    test
+  },
+  {
+    name: 'program: a machine without a lease answers from an iterator',
+    file: `${folder}/steps.ts`,
+    find: '.next(count)\n    await this.#backend.reads.untilCurrent()',
+    replace: '.next(count)',
+    test
+  },
+  {
     name: 'program: a term does not finish an interrupted destroy()',
     file: `${folder}/directories.ts`,
     find: "if (state === 'destroyed') await directories.#deleteEntries(name)",

@@ -13,6 +13,7 @@ import { runActive } from '../../../add-ons/lock/index.ts'
 import { programExits } from '../../../add-ons/monitor/program-exits.ts'
 import { realEnvironment } from '../../../base/env.ts'
 import { sleep } from '../../../base/wait.ts'
+import { requireKernel } from '../../../replicator/kernel/kernel.ts'
 import { command, durationOf, UsageError } from '../command.ts'
 import type { Plan } from '../serve/index.ts'
 import { daemonSignal, planOf, reportExit, runNode } from '../serve/index.ts'
@@ -22,6 +23,7 @@ import { BYTES, FOUNDER_FILE, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { declarationOptions, Layout, readDeclarations, UNDECLARED } from './declarations.ts'
 import { assertUnused, checkDirectories } from './directories.ts'
+import { LocalReads } from './local-reads.ts'
 import { listDirectories } from './placeholder.ts'
 import { runProgram } from './term.ts'
 
@@ -126,7 +128,8 @@ async function supervise (
   async function runTerm (signal: AbortSignal, term: Term): Promise<string> {
     const began = performance.now()
     const db = term.open(BYTES)
-    const ending = await layoutNow().then(layout => runProgram({ ...settings, layout, signal, db })).then(
+    const reads = new LocalReads(db, requireKernel(replicator))
+    const ending = await layoutNow().then(layout => runProgram({ ...settings, layout, signal, db, reads })).then(
       exit => `The program ${exit}`,
       ({ message }: Error) => `The program cannot continue on this machine. ${message}`
     )

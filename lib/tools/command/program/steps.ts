@@ -7,6 +7,7 @@ import type { Bounds } from './iterator.ts'
 import { boundsOf, ProgramIterator } from './iterator.ts'
 import type { Directories } from './directories.ts'
 import { LevelError } from './directories.ts'
+import type { LocalReads } from './local-reads.ts'
 import type { DecodedItem, Item, RangeItems } from './protocol.ts'
 import { calls, RANGE_ITEMS } from './protocol.ts'
 
@@ -38,6 +39,7 @@ export interface Backend {
   readonly db: AnyLevel
   /** The node's store, for LevelDB's own methods. */
   readonly store: Pick<ClassicLevel<any, any>, 'approximateSize' | 'compactRange' | 'getProperty'>
+  readonly reads: LocalReads
   readonly directories: Directories
   /** Resolves when the connections that have ended have released their directories. */
   released (): Promise<unknown>
@@ -62,15 +64,15 @@ export class Steps {
   stepOf (type: number, items: DecodedItem[]): Step {
     const [handle, second] = items as [number, number]
     const target = items[1] as Buffer | undefined
-    const { db, store } = this.#backend
+    const { db, store, reads } = this.#backend
     switch (type) {
       case calls.write: return this.#write(items)
       case calls.get: return this.#read(items, (keys, options) => keys.length === 1
-        ? db.get(keys[0], options).then(value => [value])
+        ? reads.get(keys[0] as Buffer, options).then(value => [value])
         : db.getMany(keys, options))
       case calls.has: return this.#read(items, (keys, options) => db.hasMany(keys, options))
       case calls.iterator: return this.#iterator(items)
-      case calls.next: return { loads: true, run: () => this.#resource<ProgramIterator>(handle).next(second) }
+      case calls.next: return { loads: true, run: () => this.#next(handle, second) }
       case calls.seek: return { run: () => this.#resource<ProgramIterator>(handle).seek(target) }
       case calls.clear: return this.#clear(items)
       case calls.close: return { isBarrier: this.#databases.has(handle), run: () => this.#close(handle) }
@@ -141,6 +143,7 @@ export class Steps {
         while (at + READ_KEYS < keys.length) await sendPart(await read(keys.slice(at, at += READ_KEYS), options))
         const last = await read(keys.slice(at), options)
         if (own !== undefined) await own.close()
+        if (options.snapshot !== undefined) await this.#backend.reads.untilCurrent()
         return last
       }
     }
@@ -155,6 +158,12 @@ export class Steps {
       reads: snapshot === undefined ? bounds.options : [],
       run: () => { this.#resources.set(handle, { db, resource: new ProgramIterator(this.#backend.db, settings) }) }
     }
+  }
+
+  async #next (handle: number, count: number): Promise<Item[]> {
+    const items = await this.#resource<ProgramIterator>(handle).next(count)
+    await this.#backend.reads.untilCurrent()
+    return items
   }
 
   /** A `clear()` is several writes, so only a barrier keeps it from deleting a later one. */

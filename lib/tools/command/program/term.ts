@@ -34,6 +34,7 @@ export interface TermSettings {
   /** The fenced database. */
   readonly db: AnyLevel
   readonly store: Backend['store']
+  readonly reads: Backend['reads']
   readonly log: NodeLog
   /** Aborts when the term ends. */
   readonly signal: AbortSignal
@@ -49,13 +50,14 @@ interface Connections {
 
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
 export async function runProgram (settings: TermSettings): Promise<string> {
-  const { command, layout, db, store, log, signal, stop } = settings
+  const { command, layout, db, store, reads, log, signal, stop } = settings
   const directories = await Directories.prepare(db, layout, name => {
     log.write('info', `The program has created the directory '${name}'`, { event: 'directory-created', name })
   })
   const sessions = new Set<ProgramSession>()
   const connections: Connections = { sessions, state: 'none' }
-  const backend = { db, store, directories, released: () => ended([...sessions].filter(one => !one.isConnected)) }
+  const released = (): Promise<unknown> => ended([...sessions].filter(session => !session.isConnected))
+  const backend = { db, store, reads, directories, released }
   let program: ProcessGroup | undefined
   const failed = new AbortController()
   // The term's signal aborts before any call rejects, so the program never sees an error of the fence.

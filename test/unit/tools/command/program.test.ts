@@ -9,9 +9,11 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { runActive } from '../../../../lib/add-ons/lock/index.ts'
 import type { AnyLevel } from '../../../../lib/base/any-level.ts'
+import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
 import { BYTES, catalogKeys, componentsOf, nameIn } from '../../../../lib/tools/command/program/catalog.ts'
 import { Layout, readDeclarations } from '../../../../lib/tools/command/program/declarations.ts'
 import { Directories } from '../../../../lib/tools/command/program/directories.ts'
+import { LocalReads } from '../../../../lib/tools/command/program/local-reads.ts'
 import { contentsOf, retireDatabase } from '../../../../lib/tools/command/program/placeholder.ts'
 import { classicRange } from '../../../../lib/tools/command/program/preload/ranges.ts'
 import type { DecodedItem, Item } from '../../../../lib/tools/command/program/protocol.ts'
@@ -36,8 +38,8 @@ async function adopted (t: Test, db: AnyLevel): Promise<{ folder: string, prepar
 }
 
 /** A session on a term of three nodes, with the directory `dbs/a` open. */
-async function openSession (t: Test): Promise<{ call: (type: number, ...items: Item[]) => Promise<string[]>, shared: SharedState, root: AnyLevel }> {
-  const { a } = await cluster(t, { minConsensus: 1 })
+async function openSession (t: Test, options = {}) {
+  const { a, board } = await cluster(t, { minConsensus: 1, ...options })
   const stop = new AbortController()
   const db = await new Promise<AnyLevel>(resolve => {
     const active = runActive(a.replicator, 'program', async (signal, term) => {
@@ -56,13 +58,18 @@ async function openSession (t: Test): Promise<{ call: (type: number, ...items: I
   })
   const socket = new Duplex({ read () {}, write (chunk, _, done) { receive(chunk); done() } })
   const shared = new SharedState(() => {})
-  const session = new ProgramSession(socket, { db, store: a.db as never, directories: await prepare(db), released: async () => {} }, shared)
+  const kernel = requireKernel(a.replicator)
+  // Every other get takes the path of a node without a lease.
+  let asked = 0
+  const reads = new LocalReads(db, { get hasLease () { return asked++ % 2 === 0 && kernel.hasLease } })
+  const session = new ProgramSession(socket, { db, store: a.db as never, reads, directories: await prepare(db), released: async () => {} }, shared)
   defer(t, () => { session.disconnect() })
   const call = (type: number, ...items: Item[]): Promise<string[]> => new Promise(resolve => {
     socket.push(encodeFrame(type, waiting.set(waiting.size + 1, { items: [], resolve }).size, items))
   })
   await call(calls.open, join(folder, 'a'), 'a', DB, true, false, false)
-  return { call, shared, root: a.db }
+  const cutOff = (): Promise<unknown> => eventually(() => { board.unplug(a.port); return !kernel.hasLease })
+  return { call, shared, cutOff, root: a.db }
 }
 
 test('frames survive any cuts of the stream', { timeout }, async t => {
@@ -118,6 +125,17 @@ test('no write commits after one that the node refuses', { timeout }, async t =>
   await root.put('a later write', '')
   t.equal((shared.failure as { code?: string } | null)?.code, 'LEVEL_TOO_LARGE')
   t.same(await root.sublevel('dbs/a').keys().all(), ['before'])
+})
+
+test('a machine that is cut off answers no read', { timeout }, async t => {
+  const { call, shared, cutOff } = await openSession(t, { readTimeoutMs: 200 })
+  await call(calls.iterator, DB, undefined, ...classicRange({}).items, 2, true, true, 0)
+  await cutOff()
+  const answered: string[] = []
+  for (const name of ['get', 'another get']) void call(calls.get, DB, undefined, 'k').then(() => answered.push(name))
+  void call(calls.next, 2, 1).then(() => answered.push('next'))
+  await eventually(() => shared.failure)
+  t.same(answered, [])
 })
 
 test('in classic-level, gte takes precedence over gt', { timeout }, async t => {

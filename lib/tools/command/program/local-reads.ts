@@ -1,0 +1,37 @@
+import type { AnyLevel } from '../../../base/any-level.ts'
+import { catalogKeys } from './catalog.ts'
+
+/** A read that takes longer has waited for the disk. */
+const CACHED_MS = 0.25
+/** After such a read, gets use the thread pool for this many times as long, so a cold disk hardly blocks the node. */
+const SLOW_FACTOR = 20
+
+/**
+ * Reads that bypass the node's wait for a lease, and so check the lease themselves. With one, they are current: the
+ * program is the only writer, and its earlier writes of these keys have settled.
+ */
+export class LocalReads {
+  readonly #db: AnyLevel
+  readonly #node: { readonly hasLease: boolean }
+  #slowUntil = 0
+
+  constructor (db: AnyLevel, node: { readonly hasLease: boolean }) {
+    this.#db = db
+    this.#node = node
+  }
+
+  /** The program has already waited for the socket, so a cached value is not also handed to another thread. */
+  async get (key: Buffer, options: object): Promise<Buffer | undefined> {
+    const began = performance.now()
+    if (began < this.#slowUntil || !this.#node.hasLease) return await this.#db.get(key, options)
+    const value = this.#db.getSync(key, options)
+    const elapsed = performance.now() - began
+    if (elapsed > CACHED_MS) this.#slowUntil = began + SLOW_FACTOR * elapsed
+    return value
+  }
+
+  /** Waits as a consistent read does, so that a machine which was cut off serves nothing from a snapshot. */
+  async untilCurrent (): Promise<void> {
+    if (!this.#node.hasLease) await this.#db.has(catalogKeys.id)
+  }
+}
