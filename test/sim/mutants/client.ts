@@ -297,5 +297,12 @@ export const clientMutants: readonly Mutant[] = [
     find: 'if (this.#clients !== null) throw new WireError(\'"hello" of a client\')',
     replace: '',
     test: fuzz
+  },
+  {
+    name: 'client: a connection keeps a right that its secret has lost',
+    file: 'lib/add-ons/serve/rights.ts',
+    find: 'return this.root === other.root && this.isReadOnly === other.isReadOnly',
+    replace: 'return this.root === other.root',
+    test: 'test/unit/add-ons/serve/serve.test.ts'
   }
 ]

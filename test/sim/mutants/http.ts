@@ -49,5 +49,12 @@ export const httpMutants: readonly Mutant[] = [
     find: 'after === null ? undefined : -1',
     replace: '-1',
     test: 'test/unit/add-ons/data-page/data-page.test.ts'
+  },
+  {
+    name: 'http: a scan of several pieces exceeds its limit',
+    file: 'lib/add-ons/http-api/data-routes.ts',
+    find: 'reads.run(() => read(left), reader)',
+    replace: 'reads.run(() => read(limit), reader)',
+    test: 'test/unit/add-ons/http-api/scan-limit.test.ts'
   }
 ]

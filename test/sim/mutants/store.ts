@@ -42,5 +42,12 @@ export const storeMutants: readonly Mutant[] = [
     find: 'if (this.#nextBits !== null) addTo(this.#nextBits, key)',
     replace: '',
     test: 'test/unit/store/expiry-tracker.test.ts'
+  },
+  {
+    name: 'store: a later TTL in a batch delays the sweep for an earlier one',
+    file: 'lib/store/expiry-tracker.ts',
+    find: 'this.#pendingDeadline = Math.min(this.#pendingDeadline, going.at)',
+    replace: 'this.#pendingDeadline = going.at',
+    test: 'test/unit/store/expiry-tracker.test.ts'
   }
 ]

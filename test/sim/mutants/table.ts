@@ -106,5 +106,12 @@ export const tableMutants: readonly Mutant[] = [
     find: 'foldCase(index, index.fields[i] as string',
     replace: 'foldCase(index, index.fields[0] as string',
     test: 'test/unit/add-ons/table/indexes.test.ts'
+  },
+  {
+    name: 'table: an upper bound after eq matches null',
+    file: 'lib/add-ons/table/query.ts',
+    find: 'this.#raiseStart(this.#prefix + gte)',
+    replace: 'this.#raiseStart(gte)',
+    test: 'test/unit/add-ons/table/scans.test.ts'
   }
 ]

@@ -196,3 +196,19 @@ test('a node that emits ready is readable at that moment, also after a restart',
   t.ok(leases.length >= 7, `${leases.length} times ready`)
   t.deepEqual([...new Set(leases)], ['valid true'])
 })
+
+test('each view is emitted once, also on a node that was away', { timeout }, async (t) => {
+  const board = new Switchboard()
+  const trio = createTrio(t, { minConsensus: 1 }, board)
+  const epochs = trio.map(({ replicator }) => {
+    const seen: number[] = []
+    replicator.on('view', ({ epoch }) => seen.push(epoch))
+    return seen
+  })
+  await allReady(trio)
+  board.unplug(3)
+  await trio[0].db.put('a', '1')
+  board.plug(3)
+  await trio[2].db.put('a', '2')
+  for (const seen of epochs) t.ok(seen.length > 1 && new Set(seen).size === seen.length, seen.join())
+})

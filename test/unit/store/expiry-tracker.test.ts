@@ -35,3 +35,10 @@ tape('keys that have gone slow down other writes for a while only', { timeout: 1
   t.ok(useless() < 10 && !going.needsRebuild, `${useless()} of 1000`)
   for (const key of ['stored', 'meanwhile']) t.equal(going.track({ type: 'del', key: Buffer.from(key) }, 1, 1, new HashTable()).length, 1, `a deletion of '${key}' deletes its TTL`)
 })
+
+tape('the next sweep is due at the earliest deadline of a batch', { timeout: 30_000 }, async (t) => {
+  const going = new ExpiryTracker()
+  for (const lasts of [5000, 100, 9000]) going.track({ type: 'put', key: Buffer.from(`${lasts}`), value: Buffer.from('1'), lasts }, 1, 0, new HashTable())
+  going.onStored(0)
+  t.equal(going.nextSweepAge, 100)
+})

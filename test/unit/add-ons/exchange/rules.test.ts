@@ -2,6 +2,7 @@
 import tape from 'tape'
 import type { Test } from 'tape'
 import { sleep } from '../../../../lib/base/wait.ts'
+import { resolveConflict } from '../../../../lib/add-ons/exchange/conflicts.ts'
 import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
 import { decodePiece, encodeHeader, decodeHeader, encodePiece, isFull } from '../../../../lib/add-ons/exchange/model/delta.ts'
 import { decodeHead, FIRST_BASE } from '../../../../lib/add-ons/exchange/model/head.ts'
@@ -67,6 +68,19 @@ test('of concurrent writes the last wins, conflicts() has both, and any write re
   await c.db.put('k', 'early')
   await everywhere()
   t.same([await a.all(), await a.conflicts(), a.site.head!.lists.conflicts.count], [{ k: 'early' }, [], 0])
+})
+
+test('resolving a conflict keeps a later write of a site that is already in it', {}, async (t, { a, b, wait }) => {
+  await Promise.all([a.db.put('k', 'of a'), b.db.put('k', 'first of b')])
+  await wait(100)
+  await b.db.put('k', 'second of b')
+  await carry(b, a)
+  const [{ versions }] = await a.conflicts()
+  await wait(100)
+  await b.db.put('k', 'third of b')
+  await carry(b, a)
+  t.equal(await a.site.edits.add(draft => resolveConflict(draft, Buffer.from('k'), versions, Buffer.from('merged'))), false)
+  t.same(await a.all(), { k: 'third of b' })
 })
 
 test('a fast clock does not beat a later edit, and equal values are no conflict', {}, async (t, { a, b, everywhere }) => {

@@ -168,3 +168,12 @@ test('a script uses TCP, and exits without close()', { timeout }, async (t) => {
   const { stdout } = await promisify(execFile)(process.execPath, [compileText(script)], { timeout })
   t.equal(stdout, "yes 1 1 [ 'here', 'n' ]\n")
 })
+
+test('a connected client loses a right that is taken from its secret', { timeout }, async (t) => {
+  const { client, servers } = await servedCluster(t)
+  const db = client()
+  await db.put('k', 'v')
+  for (const server of servers) server.update([{ secret: secrets.all, readOnly: true }])
+  t.equal(await db.get('k'), 'v')
+  t.equal(await errorCode(db.put('k', 'w')), 'LEVEL_UNAUTHORIZED')
+})

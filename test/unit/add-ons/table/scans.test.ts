@@ -40,3 +40,15 @@ onBoth('a query rejects once its sublevel or database is closed', async (t, { ow
   await db.close()
   t.equal(await errorCode(named.find('primary')), 'LEVEL_ITERATOR_NOT_OPEN')
 })
+
+onBoth('an upper bound after eq matches only values of its type', async (t, { users }) => {
+  const people = users({ indexes: { byAge: ['city', 'age'] } })
+  await people.ready()
+  await people.putMany([
+    { id: 1, city: 'b', age: null }, { id: 2, city: 'b', age: 3 }, { id: 3, city: 'b', age: 7 }, { id: 4, city: 'a', age: 3 },
+    { id: 5, city: 1, age: 3 }, { id: 6, city: 1, age: null }, { id: 7, city: 'b', age: 'x' }
+  ])
+  t.deepEqual(ids(await people.find('byAge', { eq: ['b'], lt: 5 })), [2])
+  t.deepEqual(ids(await people.find('byAge', { eq: [1], lt: 5 })), [5])
+  t.deepEqual(ids(await people.find('byAge', { eq: [1], lt: 'z' })), [])
+})

@@ -68,7 +68,11 @@ async function openSession (t: Test, options = {}) {
     socket.push(encodeFrame(type, waiting.set(waiting.size + 1, { items: [], resolve }).size, items))
   })
   await call(calls.open, join(folder, 'a'), 'a', DB, true, false, false)
-  const cutOff = (): Promise<unknown> => eventually(() => { board.unplug(a.port); return !kernel.hasLease })
+  const cutOff = (): Promise<unknown> => {
+    board.unplug(a.port)
+    defer(t, () => board.plug(a.port))
+    return eventually(() => !kernel.hasLease)
+  }
   return { call, shared, cutOff, root: a.db }
 }
 
