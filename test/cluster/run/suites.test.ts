@@ -11,7 +11,7 @@ const flags = ['--level-folder', 'dbs']
 const suiteOf = (name: string): string => `
   import { createRequire } from 'node:module'
   import test from 'tape'
-  const own = createRequire(import.meta.url)
+  const own = createRequire(process.cwd() + '/')
   const [Level, beside] = [own('${name}'), createRequire(own.resolve('${name}'))]
   const directory = () => fs.mkdtempSync('dbs/db-')
   if (${name.startsWith('leveldown')}) {
@@ -26,7 +26,7 @@ for (const name of Object.keys(dialects).filter(name => name !== 'leveldown-6.0'
     const [supervised, plain] = (await site(t, dialectProject())).machines
     mkdirSync(join(plain.home, 'dbs'))
     const reference = plain.install(suiteOf(name)).plain()
-    t.equal(await reference.exited, 0, 'the suite passes on the real addon')
+    t.equal(await reference.exited, 0, `the suite passes on the real addon ${reference.stderr.slice(-1000)}`)
     await supervised.adopt([...flags, '--allow-empty'])
     const supervisor = supervised.install(suiteOf(name)).alone({ flags })
     t.match(await supervisor.programEnds(timeout), /exited with code 0/)
