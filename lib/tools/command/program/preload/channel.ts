@@ -128,8 +128,9 @@ export class Channel {
   /** Runs none of the program's code, so it is safe while the thread blocks. */
   #onFrame (frame: Buffer): void {
     const { type, id, items } = decodeFrame(frame)
-    // The answer waits for the next tick, since it has to show that the event loop turns.
-    if (type === replies.ping) return nextTick(() => { this.tell(calls.pong, []) })
+    // The answer waits for the next tick, since it has to show that the event loop turns. It is outside the window,
+    // because the supervisor neither queues it nor replies.
+    if (type === replies.ping) return nextTick(() => { this.#write(encodeFrame(calls.pong, 0, [])) })
     const call = this.#pending.get(id) as Pending
     if (call.items.length === 0) call.items = items
     else for (const item of items) call.items.push(item)
