@@ -20,11 +20,15 @@ export class LocalReads {
     this.#node = node
   }
 
-  /** The program has already waited for the socket, so a cached value is not also handed to another thread. */
-  async get (key: Buffer, options: object): Promise<Buffer | undefined> {
+  /**
+   * The program has already waited for the socket, so a cached value is not also handed to another thread. On a
+   * snapshot, `getSync()` can fail where `get()` waits: see "Split keys" in spec/leveldb.md.
+   */
+  async get (key: Buffer, options: { snapshot?: object | undefined }): Promise<Buffer | undefined> {
     const began = performance.now()
-    if (began < this.#slowUntil || !this.#node.hasLease) return await this.#db.get(key, options)
-    const value = this.#db.getSync(key, options)
+    const mustWait = options.snapshot !== undefined || began < this.#slowUntil || !this.#node.hasLease
+    if (mustWait) return await this.#db.get(key, options as object)
+    const value = this.#db.getSync(key, options as object)
     const elapsed = performance.now() - began
     if (elapsed > CACHED_MS) this.#slowUntil = began + SLOW_FACTOR * elapsed
     return value
