@@ -74,15 +74,19 @@ test('adopt refuses a directory that is in use, missing, damaged, too large or r
   await fill(db, { k: 'v'.repeat(100) })
   await fill(join(machine.home, 'dbs/a'), { k: 'v' })
   symlinkSync('../db', join(machine.home, 'dbs/linked'))
-  t.match(await refusal(DBS), /dbs\/linked is a link that leads out of its folder/)
+  for (const flags of [DBS, [...DB, ...DBS]]) t.match(await refusal(flags), /dbs\/linked is a link in a replicated folder/)
   t.match(await refusal([...DB, '--level', 'missing']), /missing holds no LevelDB/)
   const open = new ClassicLevel(db)
   await open.open()
   t.match(await refusal(), /db is in use/)
-  t.match((await machine.command(['serve', machine.directory])).stderr, /adoption .* has not finished/)
+  if (process.platform === 'linux') {
+    cpSync(db, join(machine.home, 'backup'), { recursive: true })
+    t.match(await refusal(), /db is in use by process/, 'the copy has cost this process its lock')
+  }
   await open.put('large', 'v'.repeat(17 * 2 ** 20))
   await open.close()
   t.match(await refusal(), /'large' of .* is too large/)
+  t.match((await machine.command(['serve', machine.directory])).stderr, /adoption .* has not finished/)
   rmSync(db, { recursive: true })
   await fill(db, { k: 'v'.repeat(100) })
   const table = join(db, readdirSync(db).find(name => name.endsWith('.ldb')) as string)
@@ -95,6 +99,7 @@ test('adopt refuses a directory that is in use, missing, damaged, too large or r
   t.match(await refusal(['--level', 'other', '--allow-empty'], 'db'), /holds another database/)
   t.same(tablesOf(db), before)
   await machine.adopt(DB)
+  t.match(await refusal(['--level', '../another-program/db', '--allow-empty']), /Another program needs another DIR/)
   rmSync(machine.directory, { recursive: true })
   t.match(await refusal([...DB, '--allow-empty']), /already replicated/, 'adopt was left in a start script')
 })
@@ -175,6 +180,8 @@ test('a new path has the data under its name, or the program does not start', { 
   t.match((await inRelease('8', show('dbs/a'), [...DB, '--level-folder', 'dbs=dbs/a'])).ending, /would begin with an empty/)
   const shifted = await inRelease('6', show('var/dbs/a'), [...DB, '--level-folder', 'dbs=var'])
   t.match(shifted.ending, /would begin with an empty .* but the cluster has 'dbs\/a'/)
+  const reopened = `const own = new ClassicLevel('var/dbs/new'); await own.open(); await own.close(); await own.open(); ${show('var/dbs/a')}`
+  t.match((await inRelease('9', reopened, [...DB, '--level-folder', 'dbs=var'])).ending, /would begin with an empty/)
   t.match(await refusal('1', [...DB, '--level-folder', 'dbs=.']), /stands for 'dbs\/a', but is declared as 'dbs\/dbs\/a'/)
   t.same(tablesOf(join(release('1'), 'dbs/a')), before)
 
@@ -186,6 +193,33 @@ test('a new path has the data under its name, or the program does not start', { 
   await node.stop()
   const added = await inRelease('7', `${show('more')} console.log(fs.existsSync('dbs/dbs/a'))`, more)
   t.equal(added.stdout, 'value undefined\ntrue\n', 'the advice adds the directories')
+})
+
+test('a link in a folder has the same data on a machine without it, or is refused', { timeout }, async t => {
+  const [machine] = (await site(t)).machines
+  const [at, flags] = [(path: string): string => join(machine.home, path), [...DBS, '--level', 'dbs/big']]
+  for (const path of ['dbs/v2', '../volume']) await fill(at(path), { k: 'stored' })
+  symlinkSync('../../volume', at('dbs/big'))
+  symlinkSync('v2', at('dbs/current'))
+  t.match((await machine.command(['adopt', machine.directory, ...flags])).stderr, /dbs\/current is a link in a replicated folder/)
+  rmSync(at('dbs/current'))
+  await machine.adopt(flags)
+  for (const cwd of [machine.home, at('../without-links')]) t.equal((await machine.once(show('dbs/big'), { flags, cwd })).stdout, 'value stored\n')
+  const { ending, stdout } = await machine.once(`fs.symlinkSync('.', 'dbs/later'); ${show('dbs/later/v2')}`, { flags })
+  t.match(ending, /dbs\/later is a link in a replicated folder/)
+  t.equal(stdout, '')
+})
+
+test('a machine on which a directory could not be created does not start', { timeout }, async t => {
+  const [machine] = (await site(t)).machines
+  await machine.adopt()
+  symlinkSync('../unmounted/db', join(machine.home, 'link'))
+  writeFileSync(join(machine.home, 'file'), '', { mode: 0o755 })
+  for (const path of ['link', 'link/db', 'file', 'file/db']) {
+    const supervisor = machine.alone({ flags: ['--level', `db=${path}`] })
+    t.equal(await supervisor.exited, 2, path)
+    t.match(supervisor.stderr, /(link|file) is not a writable directory/)
+  }
 })
 
 test('a standby leaves a real LevelDB alone that appears later', { timeout }, async t => {

@@ -1,7 +1,7 @@
 /** The commands of docs/existing-programs.md work as they are printed, on three hosts behind nginx. */
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import test from 'tape'
@@ -69,6 +69,12 @@ test('dynalite is adopted, survives its machine, and goes back to plain Level', 
   await site.stop(supervisors.get(victim), 'SIGKILL')
   await put('taken over')
   await start(victim)
+  // A person's shell goes on after a command has failed.
+  const home = join(first.folder, 'app')
+  mkdirSync(join(home, '../plain/data'), { recursive: true })
+  const [refused] = await once(first.spawn(shell(first, `set +e; ${guide.block('export')}`), env), 'exit')
+  t.same([refused, existsSync(join(home, 'data/CURRENT'))], [2, true], 'an earlier export is not taken for the refused one')
+  rmSync(join(home, '../plain'), { recursive: true })
   for (const host of hosts) {
     t.equal(await site.stop(supervisors.get(host), 'SIGTERM'), 0)
     await start(host, '--node-only')

@@ -56,6 +56,13 @@ testIf(process.platform === 'linux', '/proc')('a LevelDB that was not intercepte
   t.match(supervisor.stderr, /start-the-program-with-quorum-level-run/)
 })
 
+test('a real LevelDB in another session is noticed at a path that has no data yet', { timeout }, async t => {
+  const machine = await loneMachine(t)
+  const daemon = "new (require('classic-level').ClassicLevel)('db').put('k', 'v')"
+  const { ending } = await machine.once(`childProcess.spawn(process.execPath, ['-e', ${JSON.stringify(daemon)}], { detached: true, env: {} }); stay()`)
+  t.match(ending, /db holds a real LevelDB/)
+})
+
 test('a directory that is deleted, moved or copied as files is reported, and its data stays', { timeout }, async t => {
   const flags = ['--level-folder', 'dbs']
   const machine = await loneMachine(t, flags)

@@ -24,12 +24,12 @@ import { NodeLog } from '../serve/logger.ts'
 import { refuseUnfinishedRestore } from '../serve/unfinished-restore.ts'
 import { formatTable } from '../text-table.ts'
 import { catalogKeys, FOUNDER_FILE, readCatalog } from './catalog.ts'
-import { declarationOptions, Layout, readDeclarations, realPathOf, UNDECLARED } from './declarations.ts'
+import { declarationOptions, Layout, readDeclarations, UNDECLARED } from './declarations.ts'
 import { checkDirectories } from './directories.ts'
 import { DurableCopy } from './durable-copy.ts'
 import type { Found } from './placeholder.ts'
 import { hasOriginal, listDirectories, ORIGINAL_CURRENT, retireDatabase, reviveDatabase } from './placeholder.ts'
-import { copySource, versionOf, withLock } from './source.ts'
+import { assertClosed, copySource, versionOf, withLock } from './source.ts'
 
 interface Adopted {
   readonly name: string
@@ -87,12 +87,20 @@ async function inspect (directory: string, layout: Layout): Promise<string | nul
     if (await readCatalog(db) === null) {
       throw new UsageError(`${directory} holds another database. DIR is for the node, and must be new or empty`)
     }
-    if (layout.replicated.length > 0) {
-      await checkDirectories(db, layout).catch(({ message }: Error) => {
-        throw new UsageError(`${directory} holds an earlier adoption, and nothing was copied. ${message}`)
-      })
-    }
     const view = await db.get(viewKey)
+    const refuse = (why: string): never => {
+      throw new UsageError(`${directory} holds an earlier adoption, and nothing was copied. ${why}`)
+    }
+    if (layout.replicated.length > 0) {
+      const { catalog, found } = await checkDirectories(db, layout).catch(({ message }: Error) => refuse(message))
+      // A restored backup has no view, and its machine need not have placeholders.
+      if (view !== undefined && catalog.directories.size > 0 && found.length === 0) {
+        refuse(
+          "These paths have none of its directories. Another program needs another DIR. To print the cluster's id, " +
+            'give only DIR'
+        )
+      }
+    }
     return view === undefined ? null : decodeView(view).cluster
   })
 }
@@ -108,6 +116,7 @@ async function copyAll (
   const sources = await listDirectories(layout, links)
   for (const link of links) await checkLink(link, layout)
   checkSources(sources, layout, id, allowsEmpty)
+  await assertClosed(sources.map(({ path }) => path))
   await mkdir(directory, { recursive: true, mode: 0o700 })
   if (id !== unfinished) await syncDirectory(directory, () => writeSynced(join(directory, ADOPTION_MARKER), [id]))
   // This takes LevelDB's lock, so it fails while another `adopt` is at work.
@@ -133,15 +142,10 @@ async function copyAll (
   }
 }
 
-/** A machine without the link would take the directory for a new one, and begin it empty. */
 async function checkLink (link: string, layout: Layout): Promise<void> {
-  const target = await realPathOf(link)
-  const isFile = (await unless(['ENOENT'], stat(link)))?.isDirectory() === false
-  if (isFile || (target !== link && layout.ownerOf(target) !== undefined)) return
-  throw new UsageError(
-    `${link} is a link that leads out of its folder. Declare it too: with --level or --level-folder to replicate it, ` +
-      'or with --local'
-  )
+  const target = await unless(['ENOENT'], stat(link))
+  if (target === undefined) throw new UsageError(`${link} is a link to nothing. Mount its volume, or remove it`)
+  if (target.isDirectory()) await layout.assertNoLinkOn(link)
 }
 
 function checkSources (sources: readonly Found[], layout: Layout, id: string, allowsEmpty: boolean): void {

@@ -57,6 +57,8 @@ function readDeclaration (kind: Kind, text: string): Declaration {
 export class Layout {
   /** The longest path first, since the innermost declaration decides. */
   readonly #declarations: readonly Declaration[]
+  /** The declared paths, with all links resolved but a last one. */
+  readonly #ownPaths: ReadonlySet<string>
 
   /** Rejects if the paths contradict each other, or the node's `directory`. */
   static async resolve (declarations: readonly Declaration[], directory: string): Promise<Layout> {
@@ -68,10 +70,14 @@ export class Layout {
         throw new UsageError(`The node needs a directory of its own, apart from the program's ${path}`)
       }
     }
-    return new Layout(all.sort((a, b) => b.path.length - a.path.length))
+    const ownPaths = await Promise.all(declarations.map(({ path }) => ownPathOf(path)))
+    return new Layout(all.sort((a, b) => b.path.length - a.path.length), new Set(ownPaths))
   }
 
-  private constructor (declarations: readonly Declaration[]) { this.#declarations = declarations }
+  private constructor (declarations: readonly Declaration[], ownPaths: ReadonlySet<string>) {
+    this.#declarations = declarations
+    this.#ownPaths = ownPaths
+  }
 
   get replicated (): Declaration[] { return this.#declarations.filter(({ kind }) => kind !== 'local') }
 
@@ -86,6 +92,22 @@ export class Layout {
     return owner === undefined || owner.kind === 'local' ? undefined : nameIn(owner.name, relative(owner.path, path))
   }
 
+  /**
+   * Rejects if an absolute path leads through an undeclared link in a replicated folder. Links are not replicated, so
+   * another machine would take the path for a new directory, and begin it empty.
+   */
+  async assertNoLinkOn (path: string): Promise<void> {
+    if (await realPathOf(path) === path) return
+    const own = await ownPathOf(path)
+    if (this.ownerOf(dirname(own))?.kind === 'folder' && !this.#ownPaths.has(own) && await realPathOf(own) !== own) {
+      throw new UsageError(
+        `${own} is a link in a replicated folder, which other machines would lack. Remove it, or declare the link's ` +
+          'own path: with --level or --level-folder to replicate it, or with --local'
+      )
+    }
+    await this.assertNoLinkOn(dirname(path))
+  }
+
   /** Undefined if the name is not declared. */
   pathOf (name: string): string | undefined {
     const [declared, ...components] = componentsOf(name)
@@ -96,7 +118,12 @@ export class Layout {
 
 /** Resolves the links of an absolute path, whose last components need not exist. */
 export async function realPathOf (path: string): Promise<string> {
-  return await unless(['ENOENT', 'ENOTDIR'], realpath(path)) ?? join(await realPathOf(dirname(path)), basename(path))
+  return await unless(['ENOENT', 'ENOTDIR'], realpath(path)) ?? await ownPathOf(path)
+}
+
+/** Resolves the links of a path's parent. */
+async function ownPathOf (path: string): Promise<string> {
+  return join(await realPathOf(dirname(path)), basename(path))
 }
 
 function isWithin (parent: string, path: string): boolean {

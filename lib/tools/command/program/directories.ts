@@ -88,8 +88,8 @@ export class Directories {
   readonly #locks = new Map<string, DirectoryLock>()
   /** For each name, the last `open()` or `destroy()` while any is running. */
   readonly #running = new Map<string, Promise<unknown>>()
-  /** The declared names of which the program has opened an existing directory. */
-  readonly #confirmed = new Set<string>()
+  /** For each declared name, the first components of the existing directories that the program has opened. */
+  readonly #opened = new Map<string, Set<string | undefined>>()
   #unchecked: string[] = []
 
   /** Makes this machine's disk show the cluster's directories. */
@@ -116,6 +116,7 @@ export class Directories {
 
   /** Resolves with null for a local directory. Rejects for one that is not declared. */
   async nameAt (absolutePath: string): Promise<string | null> {
+    await this.#layout.assertNoLinkOn(absolutePath)
     const path = await realPathOf(absolutePath)
     if (this.#layout.ownerOf(path) !== undefined) return this.#layout.nameAt(path) ?? null
     throw new Error(
@@ -134,7 +135,8 @@ export class Directories {
       if (exists && opening.errorIfExists) {
         throw new LevelError(`Invalid argument: ${location}: exists (error_if_exists is true)`)
       }
-      if (exists) this.#confirmed.add(componentsOf(name)[0])
+      const [declared, first] = componentsOf(name)
+      if (exists) this.#opened.set(declared, (this.#opened.get(declared) ?? new Set<string | undefined>()).add(first))
       else await this.#create(name, path, opening)
       const lock = this.#locks.get(name) ?? { pid, multithreading, holders: 0 }
       this.#locks.set(name, lock)
@@ -162,7 +164,11 @@ export class Directories {
    */
   async findVanished (count = Infinity): Promise<string[]> {
     const warnings: string[] = []
-    if (this.#unchecked.length === 0 || count === Infinity) this.#unchecked = [...this.#catalog.directories.keys()]
+    if (this.#unchecked.length === 0 || count === Infinity) {
+      // Until the program creates a declared directory, no placeholder keeps a real LevelDB from its path.
+      const declared = this.#layout.replicated.filter(({ kind }) => kind === 'directory').map(({ name }) => name)
+      this.#unchecked = [...new Set([...declared, ...this.#catalog.directories.keys()])]
+    }
     for (const name of this.#unchecked.splice(0, count)) {
       if (this.#running.has(name) || this.#layout.pathOf(name) === undefined) continue
       await this.#serially(name, async path => {
@@ -186,10 +192,13 @@ export class Directories {
     this.#onCreated(name)
   }
 
-  /** If a folder is declared one level too high or too low, all its directories seem to be new. */
+  /**
+   * If a folder is declared one level too high or too low, all its directories seem to be new. If it is too high, all
+   * names have the same extra prefix, so a directory with that prefix does not show that the declaration is right.
+   */
   #assertNotShifted (name: string, path: string): void {
-    const [folder] = componentsOf(name)
-    if (this.#confirmed.has(folder)) return
+    const [folder, first] = componentsOf(name)
+    for (const other of this.#opened.get(folder) ?? []) if (other !== first) return
     const tailOf = (one: string): string => one.slice(folder.length)
     const twin = [...this.#catalog.directories.keys()].find(other => other.startsWith(`${folder}/`) &&
       (tailOf(other).endsWith(tailOf(name)) || tailOf(name).endsWith(tailOf(other))))

@@ -2,10 +2,11 @@
  * On disk, a replicated directory is a placeholder: its file CURRENT names a MANIFEST that does not exist. So the
  * program finds its directory, and a real LevelDB refuses it without touching the tables.
  */
-import { existsSync } from 'node:fs'
-import { readdir, readFile, rename, rm } from 'node:fs/promises'
-import { join } from 'node:path'
+import { constants, existsSync } from 'node:fs'
+import { access, lstat, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { makeDirectory, removeIfEmpty, syncDirectory, unless, writeSynced } from '../../../store/system-files.ts'
+import { UsageError } from '../command.ts'
 import type { Layout } from './declarations.ts'
 
 /** The copy of an adopted directory's CURRENT. Renaming it back restores the database of the day of adoption. */
@@ -61,6 +62,16 @@ export async function listDirectories (layout: Layout, links: string[] = []): Pr
     }
   }
   return found
+}
+
+/** Rejects if no placeholder could be written at the path, or below it. */
+export async function assertWritable (path: string): Promise<void> {
+  let existing = path
+  while (await unless(['ENOENT', 'ENOTDIR'], lstat(existing)) === undefined) existing = dirname(existing)
+  // With the slash, this also fails for a file, and for a link to nothing.
+  await access(join(existing, '/'), constants.W_OK | constants.X_OK).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new UsageError(`The program could not use ${path}, because ${existing} is not a writable directory (${code})`)
+  })
 }
 
 export async function writePlaceholder (path: string, { id, name }: Placeholder): Promise<void> {

@@ -1,13 +1,10 @@
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
-import { readdir, readFile, readlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { unless } from '../../../store/system-files.ts'
+import { openFilesOf, readProc } from './open-files.ts'
 
 /** Reads the id of the group, and kills the group if its input then ends without a second line. */
 const GUARD = 'read group && { read spared || kill -s KILL -- "-$group"; }; rm -f -- "$1/socket"; rmdir -- "$1"'
-/** The errors of `/proc` on other systems, and for a process that has ended or belongs to another user. */
-const UNREADABLE = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM']
 
 /** The program's command, in a session and process group of its own, with all that a shell or npm starts for it. */
 export class ProcessGroup {
@@ -53,18 +50,17 @@ export class ProcessGroup {
 
   /** On Linux, the directories that a real LevelDB has locked in one of the program's processes. */
   async lockedDirectories (): Promise<string[]> {
-    const read = async (path: string): Promise<string> => await unless(UNREADABLE, readFile(path, 'latin1')) ?? ''
-    const holders = (await read('/proc/locks')).matchAll(/POSIX +ADVISORY +WRITE +(\d+)/g)
+    const holders = (await readProc('locks')).matchAll(/POSIX +ADVISORY +WRITE +(\d+)/g)
     const directories: string[] = []
-    for (const pid of new Set(Array.from(holders, ([, pid]) => pid))) {
-      const [, , , session] = (await read(`/proc/${pid}/stat`)).replace(/^.*\) /s, '').split(' ')
+    for (const pid of new Set(Array.from(holders, ([, pid = '']) => pid))) {
+      const [, , , session] = (await readProc(`${pid}/stat`)).replace(/^.*\) /s, '').split(' ')
       if (Number(session) !== this.pid) continue
-      const descriptors = await unless(UNREADABLE, readdir(`/proc/${pid}/fd`)) ?? []
-      const files = await Promise.all(descriptors.map(fd => unless(UNREADABLE, readlink(`/proc/${pid}/fd/${fd}`))))
-      for (const [i, file] of files.entries()) {
-        if (file?.endsWith('/LOCK') !== true || !files.includes(`${dirname(file)}/LOG`)) continue
+      const files = await openFilesOf(pid)
+      const paths = new Set(files.values())
+      for (const [descriptor, file] of files) {
+        if (!file.endsWith('/LOCK') || !paths.has(`${dirname(file)}/LOG`)) continue
         // The program inherits the descriptors of the node's LevelDB, but not its lock.
-        if (/^lock:/m.test(await read(`/proc/${pid}/fdinfo/${descriptors[i]}`))) directories.push(dirname(file))
+        if (/^lock:/m.test(await readProc(`${pid}/fdinfo/${descriptor}`))) directories.push(dirname(file))
       }
     }
     return directories

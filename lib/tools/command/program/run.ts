@@ -24,7 +24,7 @@ import type { Declaration } from './declarations.ts'
 import { declarationOptions, Layout, readDeclarations, UNDECLARED } from './declarations.ts'
 import { assertUnused, checkDirectories } from './directories.ts'
 import { LocalReads } from './local-reads.ts'
-import { listDirectories } from './placeholder.ts'
+import { assertWritable, listDirectories } from './placeholder.ts'
 import { runProgram } from './term.ts'
 
 /** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
@@ -80,6 +80,7 @@ it, and the node keeps running.`,
     checkNode(plan)
     const layout = await Layout.resolve(declarations, plan.directory)
     for (const { name, path, contents } of await listDirectories(layout)) assertUnused(path, name, contents)
+    if (!flags['node-only']) for (const { path } of layout.replicated) await assertWritable(path)
     const supervision = { plan, declarations, command: flags['node-only'] ? null : program, hangSeconds, stop }
     await runNode(plan, output, stop, (replicator, log, ended) =>
       supervise(supervision, replicator, log, ended).catch((error: unknown) => { if (!ended.aborted) throw error }))

@@ -14,9 +14,24 @@ import { loadClassicLevel } from '../load-classic-level.ts'
 import type { Output } from '../output.ts'
 import { BYTES, rangeOf } from './catalog.ts'
 import type { DurableCopy } from './durable-copy.ts'
+import { listProcesses, openFilesOf } from './open-files.ts'
 
 const { keyBytesMax, valueBytesMax } = optionLimits
 const READ = { entries: 10_000, bytes: 2 ** 20 }
+
+/**
+ * On Linux, rejects if a process has one of these directories open. Its lock does not always show that: a process loses
+ * it when it copies the directory, or fails to open it a second time.
+ */
+export async function assertClosed (paths: readonly string[]): Promise<void> {
+  const byLockFile = new Map(paths.map(path => [join(path, 'LOCK'), path]))
+  for (const pid of await listProcesses()) {
+    for (const file of (await openFilesOf(pid)).values()) {
+      const path = byLockFile.get(file)
+      if (path !== undefined) throw new Error(`${path} is in use by process ${pid}. Stop the program first`)
+    }
+  }
+}
 
 /** Runs `fn` while no program can open the directory. Node.js has no file locks, so an empty LevelDB holds it. */
 export async function withLock<Result> (path: string, fn: () => Promise<Result>): Promise<Result> {
