@@ -4,8 +4,10 @@ import type { Data } from '../../database/private-api.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { watchPuts } from '../../replicator/kernel/serving.ts'
 
-/** Only the sizes of larger values are tracked. A read reserves at least this much per value. */
+/** A larger value is called large. A read reserves at least this much per value. */
 export const SMALL_BYTES = 128 * 1024
+/** Only the sizes of larger values are tracked. */
+const UNIT_BYTES = 4096
 /** The size that a new connection assumes for an unseen value: the default `writeBytesMax`. */
 const UNKNOWN_BYTES = 16 * 2 ** 20
 const BUCKETS = 2 ** 18
@@ -16,21 +18,28 @@ const BUCKETS = 2 ** 18
  */
 export class ValueSizes {
   largest = 0
-  /** In units of SMALL_BYTES. Null until there is a large value. */
+  /** In units of UNIT_BYTES. Null until there is a larger value. */
   #bounds: Uint16Array | null = null
 
   /** The upper bound of the key's value size, in bytes; 0 if no large value is recorded. */
   of (key: Uint8Array): number {
-    return this.#bounds === null ? 0 : SMALL_BYTES * (this.#bounds[readHash(key) % BUCKETS] as number)
+    const bound = this.tightBoundOf(key)
+    return bound > SMALL_BYTES ? SMALL_BYTES * Math.ceil(bound / SMALL_BYTES) : 0
   }
 
-  /** Records the size of a large value. Returns whether that raised the upper bound for its key. */
+  /** The upper bound of any value that was recorded for the key, even a small one. */
+  tightBoundOf (key: Uint8Array): number {
+    return UNIT_BYTES * (this.#bounds?.[readHash(key) % BUCKETS] || 1)
+  }
+
+  /** Records the size of a value. Returns whether that raised the result of `of()` for its key. */
   note (key: Uint8Array, bytes: number): boolean {
-    if (bytes <= SMALL_BYTES || bytes <= this.of(key)) return false
+    if (bytes <= UNIT_BYTES || bytes <= this.tightBoundOf(key)) return false
+    const isRaised = bytes > Math.max(SMALL_BYTES, this.of(key))
     this.#bounds ??= new Uint16Array(BUCKETS)
-    this.#bounds[readHash(key) % BUCKETS] = Math.ceil(bytes / SMALL_BYTES)
-    this.largest = Math.max(this.largest, bytes)
-    return true
+    this.#bounds[readHash(key) % BUCKETS] = Math.min(0xffff, Math.ceil(bytes / UNIT_BYTES))
+    if (isRaised) this.largest = Math.max(this.largest, bytes)
+    return isRaised
   }
 }
 
@@ -60,6 +69,11 @@ export class SizeEstimator {
   get ofAny (): number { return Math.max(this.#sizes.largest, this.#unknown) }
 
   of (key: Uint8Array): number { return this.#sizes.of(key) || this.#unknown }
+
+  /** Like `of()`, but after the slow start it can be far below SMALL_BYTES, so that a step can have many keys. */
+  tightOf (key: Uint8Array): number {
+    return this.#unknown > SMALL_BYTES ? this.of(key) : this.#sizes.tightBoundOf(key)
+  }
 
   /** The recorded upper bound of the key's value size; 0 if the node has seen no large value for the key's hash. */
   known (key: Uint8Array): number { return this.#sizes.of(key) }

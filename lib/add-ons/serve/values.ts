@@ -33,8 +33,10 @@ function unpacker (packed: Uint8Array): () => Uint8Array[] {
 }
 
 /** Returns the exclusive end index of the step that begins at `start`. */
-export function stepEnd (keys: readonly Uint8Array[], start: number, sizes: SizeEstimator): number {
-  const last = Math.min(keys.length, start + STEP_KEYS)
+export function stepEnd (
+  keys: readonly Uint8Array[], start: number, sizes: Pick<SizeEstimator, 'of'>, keysMax: number = STEP_KEYS
+): number {
+  const last = Math.min(keys.length, start + keysMax)
   let end = start + 1
   for (let sum = sizes.of(keys[start] ?? new Uint8Array(0)); end < last; end++) {
     sum += sizes.of(keys[end] as Uint8Array)

@@ -24,7 +24,10 @@ const logger = { debug () {}, info () {}, warn () {}, error: console.error }
 const MIB = 2 ** 20
 const LARGE_BYTES = SMALL_BYTES + 1000
 
-/** A node whose store reports the large values of each read, with the bytes that the budget has reserved then. */
+/**
+ * A node whose store reports the large values of each read, with the bytes that the budget has reserved then. `reads` has
+ * the same for the keys under `counted/`, whatever their size.
+ */
 async function meteredNode (t: Test) {
   const db: any = new ClassicLevel(await tempDirectory(t))
   const loads: Array<{ bytes: number, reserved: number }> = []
@@ -36,6 +39,13 @@ async function meteredNode (t: Test) {
       if (bytes > 0) loads.push({ bytes, reserved: budget.reserved })
       return result
     }
+  }
+  const [getMany, reads] = [db._getMany, [] as Array<{ keys: number, bytes: number, reserved: number }>]
+  db._getMany = async (keys: Uint8Array[], options: object) => {
+    const values: Array<Uint8Array | undefined> = await getMany.call(db, keys, options)
+    const own = values.filter((_, i) => Buffer.from(keys[i]!).toString().startsWith('counted/'))
+    if (own.length > 0) reads.push({ keys: own.length, bytes: own.reduce((sum, value) => sum + (value?.length ?? 0), 0), reserved: budget.reserved })
+    return values
   }
   meter(db, '_get', value => [value])
   meter(db, '_getMany', values => values)
@@ -58,7 +68,7 @@ async function meteredNode (t: Test) {
   }
   // The routes are loaded, and record sizes, once they have answered.
   await post('token', {})
-  return { db, replicator, budget, address, loads, post, transport: () => replicator.createServer() }
+  return { db, replicator, budget, address, loads, reads, post, transport: () => replicator.createServer() }
 }
 
 test('every route and every call of a client has a small request', t => {
@@ -136,6 +146,29 @@ test('requests that need more than one step still succeed', { timeout }, async (
   loads.length = 0
   t.deepEqual((await post('write', { operations: [{ type: 'put', table: 'notes', row: { id: 22, tags } }] })).results?.[0].key, [22])
   t.equal(Math.max(...loads.map(({ bytes }) => Math.round(bytes / MIB))), 14, 'a step has at most 16 MiB')
+})
+
+test('the conditions of a large request take few reads', { timeout }, async (t) => {
+  const { post, reads } = await meteredNode(t)
+  const entries = Array.from({ length: 10_000 }, (_, i) => ({ key: `counted/${i}`, value: '', ifValue: null }))
+  t.equal((await post('put', { entries })).written, entries.length)
+  t.ok(reads.length > 0 && reads.length <= 20, `${reads.length} reads`)
+})
+
+test('a renewal reads many tiny values at once, and others within its reservation', { timeout }, async (t) => {
+  const { db, reads, transport } = await meteredNode(t)
+  const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout, leaseMs: timeout })
+  defer(t, () => client.close())
+  const keys = Array.from({ length: 5000 }, (_, i) => `counted/${i}`)
+  const renewed = (): number => reads.reduce((sum, { keys }) => sum + keys, 0)
+  await client.batch(keys.map(key => ({ type: 'put' as const, key, value: '1', ephemeral: true })))
+  await eventually(() => renewed() >= keys.length)
+  t.ok(reads.length <= 15, `${reads.length} reads for five renewals, with the slow start of each`)
+
+  // The client does not know that these values have grown.
+  for (let i = 0; i < 1000; i += 100) await db.batch(keys.slice(i, i + 100).map(key => ({ type: 'put', key, value: 'v'.repeat(100_000) })))
+  await eventually(() => reads.reduce((sum, { bytes }) => sum + bytes, 0) >= 1000 * 100_000)
+  t.deepEqual(reads.filter(({ bytes, reserved }) => bytes > Math.min(reserved, 16 * MIB)), [])
 })
 
 test("an increment does not wait behind its client's reads", { timeout }, async (t) => {
