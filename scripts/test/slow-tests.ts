@@ -144,6 +144,7 @@ released/history/tables lib/add-ons/table
 released/history/tls lib/net
 released/images lib/node/images
 released/live lib/add-ons/live
+released/program lib/tools/command/program
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
 released/scrub lib/node/scrub

@@ -8,6 +8,7 @@ import { ClassicLevel } from 'classic-level'
 import createDebug from 'debug'
 import { MemoryLevel } from 'memory-level'
 import type { Archive } from '../../lib/add-ons/archive/index.ts'
+import { compareVersions } from '../../scripts/release/versions.ts'
 import { importEntry } from './entry-points.ts'
 import type { Package } from './packages.ts'
 import type { ConflictFacts, MirroringFacts } from './released-add-ons.ts'
@@ -16,13 +17,13 @@ import {
 } from './released-add-ons.ts'
 import type { ArchivingFacts, AutopilotFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
 import { archives, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
+import { storeProgram } from './released-program.ts'
 import { storeCrashes, storeLanes } from './released-queues.ts'
 import type { TablesFacts } from './released-tables.ts'
 import { byTitle, customersOf, storeCustomers, ticketOf, TICKETS, ticketsOf } from './released-tables.ts'
 import type { DownloadingFacts, UploadingFacts } from './released-transfers.ts'
 import { countRecords, limitedFolder, LimitedLink, PIECES, startSite, whenStored, writeLarge } from './released-transfers.ts'
 import type { Release } from './releases.ts'
-import { releasesSince } from './releases.ts'
 import type { Scene, SceneName, SceneNode } from './scene.ts'
 import { secrets } from './served.ts'
 
@@ -404,6 +405,11 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     await storeCrashes(released, a)
     await storeLanes(released, a)
     scene.die(a)
+  },
+
+  /** The node is that of `quorum-level run`, in a process of its own. */
+  async program (scene, root) {
+    scene.dieIn(await storeProgram(root, scene.directory))
   }
 }
 
@@ -414,8 +420,8 @@ export function scenesOf (release: Release): SceneName[] {
     ['exchanging', 'eventual', 'mirroring', 'adapters'],
     ['autopilot', 'counting', 'uploading', 'downloading']
   ]
-  const since: Record<string, SceneName[]> = { '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'] }
-  const addOns = Object.entries(since).flatMap(([first, names]) => releasesSince(first).includes(release) ? names : [])
+  const since: Record<string, SceneName[]> = { '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'] }
+  const addOns = Object.entries(since).flatMap(([first, names]) => compareVersions(release.name, first) >= 0 ? names : [])
   return [...byLevel.slice(0, release.level).flat(), ...addOns]
 }
 

@@ -58,7 +58,8 @@ export const casts = {
   counting: eventual,
   uploading: { x: patience },
   /** Three sites. */
-  downloading: { x: patience, y: patience, z: patience }
+  downloading: { x: patience, y: patience, z: patience },
+  program: { a: patience }
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts
@@ -125,7 +126,12 @@ export class Scene {
 
   /** The end of this process, at this very moment. `more`: facts that only this scene has. */
   die (node: SceneNode, more: object = {}): void {
-    this.facts.cluster = node.stats().cluster
+    this.dieIn(node.stats().cluster, more)
+  }
+
+  /** The same for a scene whose nodes are in other processes. */
+  dieIn (cluster: string, more: object = {}): void {
+    this.facts.cluster = cluster
     writeFileSync(join(this.directory, 'facts.json'), JSON.stringify({ ...this.facts, ...more }))
     process.kill(process.pid, 'SIGKILL')
   }

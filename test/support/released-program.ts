@@ -1,0 +1,65 @@
+/** What `adopt` and `run` leave on a machine that is killed. Its node is in `a`, and its program's files are in `app`. */
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { writeProgram } from './cluster/programs.ts'
+import { root, temporaryFolder } from './folders.ts'
+import { fill, SECRETS } from './program/machines.ts'
+
+const declarations = ['--level', 'main=data', '--level-folder', 'dbs']
+export const programEnvironment = { ...SECRETS, NODE_PATH: join(root, 'node_modules') }
+
+/** The entries of each directory after the scene. */
+export const storedDirectories = {
+  data: { adopted: 'größer', changed: 'new' },
+  'dbs/old': { adopted: 'in a folder' },
+  'dbs/deep/größe 1': { created: 'at run time' }
+}
+
+const WRITER = `
+  const data = new ClassicLevel('data')
+  await data.open()
+  await data.batch().put('changed', 'new').del('deleted').write()
+  await new ClassicLevel('dbs/deep/größe 1').put('created', 'at run time')
+  await ClassicLevel.destroy('dbs/destroyed')
+  console.log('written')`
+
+/** The words of `quorum-level` that run `code` on the scene's node. The program stays after it. */
+export async function runWords (code: string): Promise<string[]> {
+  const [port, monitor] = await freePorts(2)
+  const program = `const { ClassicLevel } = require('classic-level'); setInterval(() => {}, 1000); (async () => { ${code} })()`
+  const node = ['--name', 'a', '--bind', '127.0.0.1', '--port', String(port), '--monitor', `127.0.0.1:${monitor}`]
+  return ['run', '../a', ...node, '--json', ...declarations, '--', process.execPath, '-e', program]
+}
+
+/** Runs the scene in `directory`, with the version in `source`. Resolves with the cluster's id. */
+export async function storeProgram (source: string, directory: string): Promise<string> {
+  const compiled = temporaryFolder('program-')
+  writeProgram(join(source, 'bin/quorum-level.ts'), compiled, 'command')
+  execFileSync(process.execPath, ['scripts/build/bundle-preload.js', compiled], { cwd: source })
+  const command = join(compiled, 'command.js')
+
+  const cwd = join(directory, 'app')
+  mkdirSync(cwd)
+  await fill(join(cwd, 'data'), { adopted: 'größer', changed: 'old', deleted: 'old' })
+  await fill(join(cwd, 'dbs/old'), storedDirectories['dbs/old'])
+  await fill(join(cwd, 'dbs/destroyed'), { adopted: 'and destroyed' })
+
+  const options = { cwd, env: { ...process.env, ...programEnvironment } }
+  const adopted = execFileSync(process.execPath, [command, 'adopt', '../a', '--name', 'a', '--json', ...declarations], options)
+  const supervisor = spawn(process.execPath, [command, ...await runWords(WRITER)], options)
+  let log = ''
+  supervisor.stderr.on('data', (text) => {
+    log += text
+    if (log.includes('"program-ended"')) supervisor.kill('SIGKILL')
+  })
+  const exited = once(supervisor, 'exit')
+  const { value: line } = await createInterface(supervisor.stdout)[Symbol.asyncIterator]().next()
+  supervisor.kill('SIGKILL')
+  await exited
+  if (line !== 'written') throw new Error(`The program has not written its entries:\n${log}`)
+  return JSON.parse(String(adopted)).cluster
+}
