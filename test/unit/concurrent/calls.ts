@@ -92,8 +92,9 @@ const families: Family[] = [{
     'db.batch chained': (at, id) => at.db.batch().put(`${id}a`, '11').del(`${id}b`).write(RENEW),
     'db.put idempotencyKey': (at, id) => at.db.put(`${id}a`, '12', { idempotencyKey: id }),
     'db.snapshot': async (at, id) => {
-      const snapshot = at.db.snapshot()
-      return await at.db.getMany([`${id}a`, `${id}b`], { snapshot }).finally(() => snapshot.close())
+      const read = (snapshot = at.db.snapshot()) => at.db.getMany([`${id}a`, `${id}b`], { snapshot }).finally(() => snapshot.close())
+      // A client's snapshot ends with its node, and the manual says to take another.
+      return await read().catch((error: any) => error.code === 'LEVEL_SNAPSHOT_LOST' && at.mayLoseNode() ? read() : Promise.reject(error))
     },
     'db.increment': (at, id) => at.owner.increment(`${id}a`, 100),
     'db.increment down': (at, id) => at.owner.increment(`${id}a`, -1000),

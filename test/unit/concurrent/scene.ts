@@ -32,6 +32,8 @@ export interface Place extends Record<'db' | 'json' | 'nested' | 'rows' | 'jobs'
   readonly owner: any
   /** The sublevel `json`, but not open yet. */
   opening (): any
+  /** Whether this is a client whose node may be killed now. */
+  mayLoseNode (): boolean
 }
 
 export class Scene {
@@ -42,6 +44,7 @@ export class Scene {
   readonly #sockets: ClientSockets
   readonly #places = new Map<PlaceName, Place>()
   #member: SimMachine
+  #isFailingOver = false
 
   private constructor (code: Code, seed: number) {
     const replicator = { minConsensus: 1, valueBytesMax: VALUE_BYTES_MAX, writeTimeoutMs: TIMEOUT_MS }
@@ -84,6 +87,7 @@ export class Scene {
       owner,
       json,
       opening,
+      mayLoseNode: () => this.#isFailingOver && owner === db,
       nested: json.sublevel('nested', { valueEncoding: 'hex' }),
       rows: code.table(owner, 'rows', { key: ['id'], indexes: { byTeam: ['team'], byMail: { fields: ['mail'], unique: true } } }),
       jobs: code.queue(owner, 'jobs'),
@@ -106,10 +110,12 @@ export class Scene {
       this.#places.delete('member')
       await this.open('member')
     }
+    this.#isFailingOver = true
     const running = fn()
     if (await Promise.race([running.then(() => false), this.sleep(delayMs).then(() => victim === this.coordinator)])) this.failovers++
     victim.kill()
     await running
+    this.#isFailingOver = false
     victim.start()
     await victim.replicator.ready()
   }

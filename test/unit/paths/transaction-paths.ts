@@ -42,9 +42,17 @@ export interface Path {
 
 /** The timers of live copies run in real time, so none may fire during a test. */
 const NEVER_MS = 1e9
+/** A little below the worker's limit for a batched run, because a neighbour may change some short values. */
+const SURELY_SMALL_BYTES = 15_000
 const URL = 'http://localhost/live'
 
 const outcomeOf = (ending: Promise<unknown>): Promise<string> => ending.then(() => 'committed', codeOf)
+
+/** The values that a run has read count towards its size, too. */
+async function storedBytes ({ node }: Site, keys: Uint8Array[]): Promise<number> {
+  const values: Array<Uint8Array | undefined> = await node.db.getMany(keys, { keyEncoding: 'view', valueEncoding: 'view' })
+  return values.reduce((sum, value) => sum + (value?.length ?? 0), 0)
+}
 
 function lone (site: Site): Runner {
   const { place } = site
@@ -164,7 +172,8 @@ function results (site: Site, isShared: boolean): Runner {
         // A run that is not small commits apart from the batch, and must not overtake it. Calls that nobody awaits count too.
         await tx.finish()
         await site.sleep(0)
-        wasSmall = isSmall(Transaction.viewOf(tx))
+        const view: any = Transaction.viewOf(tx)
+        wasSmall = isSmall(view) && view.bytes + await storedBytes(site, [...view.reads.keys.values()]) <= SURELY_SMALL_BYTES
         if (!wasSmall) await restored
       }, {
         concurrency: 3,
