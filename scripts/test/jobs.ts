@@ -15,6 +15,8 @@ export interface Job {
   computes: boolean
   /** An estimate. */
   seconds: number
+  /** Where each file records the functions that it calls, for `npm run reach`. */
+  reachFolder?: string
 }
 
 /**

@@ -55,7 +55,7 @@ results.push = function (test) {
   push.call(this, test)
 }
 
-// For `npm run reach`. A test that starts the runner must not pass the variable on.
+// For `npm run reach`. A test that starts this program must not pass the variable on.
 const { TEST_REACH } = process.env
 delete process.env.TEST_REACH
 const recordReach = TEST_REACH === undefined ? undefined : await (await import('./reach/recorder.ts')).startRecorder(TEST_REACH)

@@ -82,11 +82,11 @@ interface Run {
   fault: string | null
 }
 
-async function runTape ({ files, tier, seeds = process.env.SEEDS }: Job, timeoutMinutes: number): Promise<Run> {
+async function runTape ({ files, tier, reachFolder, seeds = process.env.SEEDS }: Job, timeoutMinutes: number): Promise<Run> {
   const [engine] = files.map(engineOf)
   const wrapper = engine === undefined ? [] : isolation(files)
   const { args, remove } = await compileJob(files)
-  const env = { ...environmentOf(tier), TEST_ENGINE: engine, SEEDS: seeds }
+  const env = { ...environmentOf(tier), TEST_ENGINE: engine, TEST_REACH: reachFolder, SEEDS: seeds }
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
   const report = join(folder, 'tap')

@@ -13,7 +13,7 @@ export function exceedsQuickTier (file: string): boolean {
 }
 
 /** Whether the quick tier runs only a part of the file. */
-function isScaled (file: string): boolean {
+export function isScaled (file: string): boolean {
   return readFileSync(sourceOf(file), 'utf8').includes("/support/tier.ts'")
 }
 

@@ -7,16 +7,18 @@
  *     npm run reach -- --save        also writes the chosen files into the selection
  */
 import { writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { closeCompiler } from '../compile-job.ts'
 import type { Job } from '../jobs.ts'
+import { runPool } from '../jobs.ts'
 import { nameOf } from '../tiers.ts'
 import { choose } from './choose.ts'
 import { chosenForReach } from './chosen.ts'
 import { readLibrary } from './functions.ts'
 import type { Reach } from './measure.ts'
 import { folderOf, measure, readReach } from './measure.ts'
-import { planMeasurement } from './plan.ts'
+import { jobsInSelection, planMeasurement } from './plan.ts'
 
 /** The CPU time of all chosen files, as measured under coverage. */
 const BUDGET_SECONDS = 240
@@ -27,20 +29,31 @@ const { values: flags, positionals: words } = parseArgs({
 })
 const library = readLibrary()
 const plan = planMeasurement()
-const jobs = plan.all
+const jobs: Job[] = []
+const counts = { passed: 0, failed: 0 }
 
-for (const job of flags.report === true ? [] : jobs) {
-  const files = job.files
-    .filter(file => words.length === 0 || words.some(word => file.includes(word)))
-    .filter(file => readReach(library, file, job)?.passed !== true)
-  if (files.length === 0) continue
-  console.log(`Measuring ${files.map(file => labelOf(file, job)).join(', ')}`)
-  for (const failure of await measure(library, { ...job, files })) console.log(`\n${failure.trimEnd()}\n`)
+/** Runs the files that have no passing record, side by side as the tests do. */
+async function measureMissing (planned: readonly Job[]): Promise<void> {
+  jobs.push(...planned)
+  if (flags.report === true) return
+  const missing = planned.map(job => ({
+    ...job,
+    files: job.files
+      .filter(file => words.length === 0 || words.some(word => file.includes(word)))
+      .filter(file => readReach(library, file, job)?.passed !== true)
+  }))
+  await runPool(missing.filter(({ files }) => files.length > 0), availableParallelism(), async (job) => {
+    const { passed, failed, failures, skipped } = await measure(library, job)
+    counts.passed += passed
+    counts.failed += failed
+    console.log(`${`${job.name} (${job.tier})`.padEnd(56)} ${passed} passed, ${failed} failed`)
+    for (const why of skipped) console.log(`  skipped: ${why}`)
+    for (const failure of failures) console.log(`\n${failure.trimEnd()}\n`)
+  })
 }
-await closeCompiler()
 
 function labelOf (file: string, { tier, seeds }: Job): string {
-  return `${nameOf(file)}${seeds !== undefined ? ' (recorded seeds)' : tier === 'quick' ? ' (quick)' : ''}`
+  return `${nameOf(file)}${seeds !== undefined ? ' (recorded seeds)' : tier === 'ci' ? '' : ` (${tier})`}`
 }
 
 function recordsOf (jobs: readonly Job[]): Array<Reach & { name: string }> {
@@ -64,14 +77,23 @@ function writeList (name: string, lines: readonly string[]): void {
   console.log(`${String(lines.length).padStart(6)} in ${path}`)
 }
 
+await measureMissing(plan.all)
+await measureMissing(plan.required)
+const required = recordsOf(plan.required)
+const byRequired = reachOf(required)
+// A part of a search reaches no more than all of it, so the other files need no run at the scale of the selection.
+const candidateJobs = jobsInSelection(plan.candidates.filter(file => chosenForReach.includes(nameOf(file)) ||
+  readReach(library, file, { tier: 'all' })?.functions.some(id => !byRequired.has(id))))
+await measureMissing(candidateJobs)
+await closeCompiler()
+
 const records = recordsOf(jobs)
 if (records.length === 0) {
   console.log('No file has been measured with the present source of lib.')
   process.exit(1)
 }
-const required = recordsOf(plan.required)
-const candidates = recordsOf(plan.candidates)
-const chosen = choose(candidates.filter(({ passed }) => passed), reachOf(required), BUDGET_SECONDS)
+const candidates = recordsOf(candidateJobs)
+const chosen = choose(candidates.filter(({ passed }) => passed), byRequired, BUDGET_SECONDS)
 const reachWith = (names: readonly string[]): Set<string> => reachOf([...required, ...candidates.filter(({ name }) => names.includes(name))])
 const chosenNames = chosen.map(({ name }) => name)
 const [byPlainRun, byAll] = [reachWith(flags.save === true ? chosenNames : chosenForReach), reachOf(records)]
@@ -80,10 +102,10 @@ console.log('\nThe cheapest files for the gap, with the functions that each adds
 for (const { name, functions, cpuSeconds } of chosen) console.log(`${String(functions.length).padStart(6)} ${cpuSeconds.toFixed(1).padStart(6)} s  ${name}`)
 console.log(`
 Of the ${library.functions.length} functions of lib, these reach:
-${share(reachOf(required))}  a plain run without the files that are chosen for their reach
+${share(byRequired)}  a plain run without the files that are chosen for their reach
 ${share(reachWith(chosenForReach))}  a plain run with the saved choice
 ${share(reachWith(chosenNames))}  a plain run with the files above, which take ${Math.round(chosen.reduce((sum, file) => sum + file.cpuSeconds, 0))} s of CPU
-${share(byAll)}  all ${records.length} measured runs of files
+${share(byAll)}  all tests
 `)
 const measured = new Set(records.map(({ name }) => name))
 writeList('only-slow-tests', library.functions.filter(id => byAll.has(id) && !byPlainRun.has(id)))
@@ -99,3 +121,5 @@ ${chosenNames.sort().map(name => `  '${name}'`).join(',\n')}
 `)
   console.log(`Saved the choice in ${CHOSEN_FILE}.`)
 }
+if (counts.failed > 0) process.exitCode = 1
+console.log(`${counts.passed} passed, ${counts.failed} failed`)

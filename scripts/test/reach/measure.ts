@@ -2,8 +2,9 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { Job } from '../jobs.ts'
+import type { JobResult } from '../run-job.ts'
 import { runJob } from '../run-job.ts'
-import { nameOf } from '../tiers.ts'
+import { groupOf, isScaled, nameOf } from '../tiers.ts'
 import type { Library } from './functions.ts'
 import type { Position } from './recorder.ts'
 import { positionsPath } from './recorder.ts'
@@ -21,8 +22,11 @@ export function folderOf (library: Library): string {
   return `.tmp/reach/${library.hash}`
 }
 
+/** A file that runs alike in every tier has one record. In these two groups, `--ci` leaves out the older releases. */
 function recordPath (library: Library, file: string, { tier, seeds }: Scale): string {
-  return `${folderOf(library)}/${seeds === undefined ? tier : 'seeds'}/${nameOf(file).replaceAll('/', '+')}.json`
+  const isReduced = isScaled(file) || (tier === 'ci' && ['cluster', 'released'].includes(groupOf(file)))
+  const scale = seeds !== undefined ? 'seeds' : isReduced ? tier : 'all'
+  return `${folderOf(library)}/${scale}/${nameOf(file).replaceAll('/', '+')}.json`
 }
 
 export function readReach (library: Library, file: string, scale: Scale): Reach | undefined {
@@ -30,13 +34,13 @@ export function readReach (library: Library, file: string, scale: Scale): Reach 
   return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) as Reach : undefined
 }
 
-/** Records each file of the job that runs to its end, and resolves with the failures. One job at a time. */
-export async function measure (library: Library, job: Job): Promise<string[]> {
+/** Records each file of the job that runs to its end. */
+export async function measure (library: Library, job: Job): Promise<JobResult> {
   mkdirSync(folderOf(library), { recursive: true })
   const scratch = resolve(mkdtempSync(join(folderOf(library), 'job-')))
-  process.env.TEST_REACH = scratch
   try {
-    const { times, failures } = await runJob(job)
+    const result = await runJob({ ...job, reachFolder: scratch })
+    const { times, failures } = result
     for (const { file, cpuSeconds } of times.filter(({ file }) => existsSync(positionsPath(scratch, file)))) {
       const positions = JSON.parse(readFileSync(positionsPath(scratch, file), 'utf8')) as Position[]
       const functions = [...new Set(positions.flatMap(position => library.functionAt(position) ?? []))]
@@ -46,7 +50,7 @@ export async function measure (library: Library, job: Job): Promise<string[]> {
       writeFileSync(join(scratch, 'record'), JSON.stringify(reach))
       renameSync(join(scratch, 'record'), path)
     }
-    return failures
+    return result
   } finally {
     rmSync(scratch, { recursive: true })
   }

@@ -1,8 +1,8 @@
-/** Which runs of test files the measurement needs, and in which order. */
+/** Which runs of test files the measurement needs. */
 import { leftOut } from '../../../test/support/left-out.ts'
 import { isRequiredInCi } from '../ci-selection.ts'
 import type { Job } from '../jobs.ts'
-import { planJobs, secondsOf } from '../jobs.ts'
+import { planJobs } from '../jobs.ts'
 import { select } from '../select.ts'
 import { exceedsQuickTier, isNamedBy } from '../tiers.ts'
 
@@ -17,32 +17,25 @@ const neverChosen = [
 ]
 
 export interface Plan {
+  /** The jobs of `npm test -- --all`. */
+  all: Job[]
   /** A plain run, without the files that were chosen for their reach. */
   required: Job[]
-  candidates: Job[]
-  /** Every job, the cheapest files first. Those that are never chosen come last. */
-  all: Job[]
+  /** The files that may be chosen. */
+  candidates: string[]
 }
 
 export function planMeasurement (): Plan {
-  const slow = select(['--all'], leftOut).files.filter(exceedsQuickTier)
-  const optional = slow.filter(file => !isRequiredInCi(file))
-  const isCandidate = (file: string): boolean => !neverChosen.some(name => isNamedBy(file, name))
-  const withSeeds = planJobs({ files: [], tier: 'ci', isWhole: true })
-  const required = [...planJobs(select(['--quick'], leftOut)), ...jobsOf(slow.filter(isRequiredInCi)), ...withSeeds]
-  const candidates = jobsOf(optional.filter(isCandidate))
-  const others = jobsOf(optional.filter(file => !isCandidate(file)))
-  return { required, candidates, all: [...cheapestFirst([...required, ...candidates]), ...cheapestFirst(others)] }
+  const all = select(['--all'], leftOut)
+  const slow = all.files.filter(exceedsQuickTier)
+  return {
+    all: planJobs(all),
+    required: [...planJobs(select(['--quick'], leftOut)), ...planJobs({ files: slow.filter(isRequiredInCi), tier: 'ci', isWhole: true })],
+    candidates: slow.filter(file => !isRequiredInCi(file) && !neverChosen.some(name => isNamedBy(file, name)))
+  }
 }
 
-/** At the scale of the selection. Only files of a similar cost share a process. */
-function jobsOf (files: readonly string[]): Job[] {
-  const bandOf = (file: string): number => Math.floor(Math.log2(1 + secondsOf(file, 'ci')))
-  return [...new Set(files.map(bandOf))]
-    .flatMap(band => planJobs({ files: files.filter(file => bandOf(file) === band), tier: 'ci', isWhole: false }))
-    .filter(({ seeds }) => seeds === undefined)
-}
-
-function cheapestFirst (jobs: Job[]): Job[] {
-  return jobs.sort((a, b) => a.seconds / a.files.length - b.seconds / b.files.length)
+/** The jobs of these files, as the selection would run them. */
+export function jobsInSelection (files: string[]): Job[] {
+  return planJobs({ files, tier: 'ci', isWhole: false })
 }
