@@ -7,7 +7,7 @@ import { watchPuts } from '../../replicator/kernel/serving.ts'
 /** A larger value is called large. A read reserves at least this much per value. */
 export const SMALL_BYTES = 128 * 1024
 /** Only the sizes of larger values are tracked. */
-const UNIT_BYTES = 4096
+export const TINY_BYTES = 4096
 /** The size that a new connection assumes for an unseen value: the default `writeBytesMax`. */
 const UNKNOWN_BYTES = 16 * 2 ** 20
 const BUCKETS = 2 ** 18
@@ -18,7 +18,7 @@ const BUCKETS = 2 ** 18
  */
 export class ValueSizes {
   largest = 0
-  /** In units of UNIT_BYTES. Null until there is a larger value. */
+  /** In units of TINY_BYTES. Null until there is a larger value. */
   #bounds: Uint16Array | null = null
 
   /** The upper bound of the key's value size, in bytes; 0 if no large value is recorded. */
@@ -29,15 +29,15 @@ export class ValueSizes {
 
   /** The upper bound of any value that was recorded for the key, even a small one. */
   tightBoundOf (key: Uint8Array): number {
-    return UNIT_BYTES * (this.#bounds?.[readHash(key) % BUCKETS] || 1)
+    return TINY_BYTES * (this.#bounds?.[readHash(key) % BUCKETS] || 1)
   }
 
   /** Records the size of a value. Returns whether that raised the result of `of()` for its key. */
   note (key: Uint8Array, bytes: number): boolean {
-    if (bytes <= UNIT_BYTES || bytes <= this.tightBoundOf(key)) return false
+    if (bytes <= TINY_BYTES || bytes <= this.tightBoundOf(key)) return false
     const isRaised = bytes > Math.max(SMALL_BYTES, this.of(key))
     this.#bounds ??= new Uint16Array(BUCKETS)
-    this.#bounds[readHash(key) % BUCKETS] = Math.min(0xffff, Math.ceil(bytes / UNIT_BYTES))
+    this.#bounds[readHash(key) % BUCKETS] = Math.min(0xffff, Math.ceil(bytes / TINY_BYTES))
     if (isRaised) this.largest = Math.max(this.largest, bytes)
     return isRaised
   }

@@ -171,6 +171,17 @@ test('a renewal reads many tiny values at once, and others within its reservatio
   t.deepEqual(reads.filter(({ bytes, reserved }) => bytes > Math.min(reserved, 16 * MIB)), [])
 })
 
+test('increments of small values do not wait for the budget', { timeout }, async (t) => {
+  const { budget, transport } = await meteredNode(t)
+  const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
+  defer(t, () => client.close())
+  for (let i = 0; i < 5; i++) await client.increment('first', 1)
+  budget.reserved += 96 * MIB
+  const sums = await Promise.all(Array.from({ length: 200 }, (_, i) => client.increment(`key ${i}`, i, { timeoutMs: 20_000 }).catch(String)))
+  budget.reserved -= 96 * MIB
+  t.deepEqual(sums, [...sums.keys()])
+})
+
 test("an increment does not wait behind its client's reads", { timeout }, async (t) => {
   const { db, transport } = await meteredNode(t)
   const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
