@@ -3,6 +3,7 @@ import type { Mutant } from './index.ts'
 const [test, fuzz] = ['test/sim/clients.test.ts', 'test/fuzz/client.test.ts']
 const writes = 'test/sim/client-writes.test.ts'
 const leases = 'test/sim/client-leases.test.ts'
+const loads = 'test/unit/add-ons/serve/loads.test.ts'
 const chains = 'test/sim/client-chains.test.ts'
 const uploads = 'test/sim/client-uploads.test.ts'
 const contention = 'test/sim/contention.test.ts'
@@ -129,6 +130,27 @@ export const clientMutants: readonly Mutant[] = [
     find: 'Math.max(serving.age, ceiling - Math.floor(SPARE_SHARE * this.#leaseMs))',
     replace: 'serving.age',
     test: leases
+  },
+  {
+    name: 'client: a renewal reads tiny values in many steps',
+    file: 'lib/add-ons/serve/leases.ts',
+    find: '{ of: key => sizes.tightOf(key) }, Infinity',
+    replace: 'sizes',
+    test: loads
+  },
+  {
+    name: 'client: the size of a small value is not recorded',
+    file: 'lib/add-ons/serve/value-sizes.ts',
+    find: 'bytes <= TINY_BYTES ||',
+    replace: 'bytes <= SMALL_BYTES ||',
+    test: loads
+  },
+  {
+    name: 'client: a small increment waits for the read budget',
+    file: 'lib/add-ons/serve/counters.ts',
+    find: 'sizes.tightOf(key) <= TINY_BYTES',
+    replace: 'false',
+    test: loads
   },
   {
     name: 'client: a renewal that is too large is not split',

@@ -37,6 +37,13 @@ export const httpMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/serve/loads.test.ts'
   },
   {
+    name: 'http: the steps of many conditions do not grow',
+    file: 'lib/add-ons/serve/values.ts',
+    find: 'Math.min(1024, 8 * start)',
+    replace: '0',
+    test: 'test/unit/add-ons/serve/loads.test.ts'
+  },
+  {
     name: 'http: other sites may frame the data page',
     file: 'lib/add-ons/data-page/document.ts',
     find: " frame-ancestors 'none';",

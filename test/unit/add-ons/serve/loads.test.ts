@@ -152,7 +152,17 @@ test('the conditions of a large request take few reads', { timeout }, async (t) 
   const { post, reads } = await meteredNode(t)
   const entries = Array.from({ length: 10_000 }, (_, i) => ({ key: `counted/${i}`, value: '', ifValue: null }))
   t.equal((await post('put', { entries })).written, entries.length)
-  t.ok(reads.length > 0 && reads.length <= 20, `${reads.length} reads`)
+  t.ok(reads.length > 0 && reads.length <= 20, 'at most 20 reads')
+})
+
+test("a client's hasMany() in a transaction takes few reads", { timeout }, async (t) => {
+  const { db, reads, transport } = await meteredNode(t)
+  const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
+  defer(t, () => client.close())
+  const keys = Array.from({ length: 4000 }, (_, i) => `counted/${i}`)
+  await db.batch(keys.filter((_, i) => i % 3 === 0).map(key => ({ type: 'put', key, value: '' })))
+  t.deepEqual(await client.transaction(tx => tx.hasMany(keys)), keys.map((_, i) => i % 3 === 0))
+  t.ok(reads.length > 0 && reads.length <= 10, 'at most 10 reads')
 })
 
 test('a renewal reads many tiny values at once, and others within its reservation', { timeout }, async (t) => {
@@ -163,7 +173,7 @@ test('a renewal reads many tiny values at once, and others within its reservatio
   const renewed = (): number => reads.reduce((sum, { keys }) => sum + keys, 0)
   await client.batch(keys.map(key => ({ type: 'put' as const, key, value: '1', ephemeral: true })))
   await eventually(() => renewed() >= keys.length)
-  t.ok(reads.length <= 15, `${reads.length} reads for five renewals, with the slow start of each`)
+  t.ok(reads.length <= 15, 'at most 15 reads for five renewals, with their slow start')
 
   // The client does not know that these values have grown.
   for (let i = 0; i < 1000; i += 100) await db.batch(keys.slice(i, i + 100).map(key => ({ type: 'put', key, value: 'v'.repeat(100_000) })))

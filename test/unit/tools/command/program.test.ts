@@ -142,6 +142,16 @@ test('a machine that is cut off answers no read', { timeout }, async t => {
   t.same(answered, [])
 })
 
+test('a get from a snapshot waits, since getSync() can fail there', { timeout }, async t => {
+  const db: AnyLevel = new MemoryLevel(BYTES)
+  const key = Buffer.from('k')
+  await db.put(key, 'old')
+  const snapshot = db.snapshot()
+  await db.put(key, 'new')
+  db.getSync = () => { throw Object.assign(new Error('a split key'), { code: 'LEVEL_INCOMPLETE' }) }
+  t.equal(String(await new LocalReads(db, { hasLease: true }).get(key, { snapshot }).catch(({ code }) => code)), 'old')
+})
+
 test('in classic-level, gte takes precedence over gt', { timeout }, async t => {
   const db = new ClassicLevel(await tempDirectory(t))
   defer(t, () => db.close())
