@@ -14,7 +14,8 @@ export function stepLength<Key> (
   keys: readonly Key[], start: number, sizes: SizeEstimator, storedKeyOf: (key: Key) => Data = key => key as Data
 ): number {
   const count = Math.max(STEP_KEYS, grownStepKeys(start))
-  const of = (key: Uint8Array): number => Math.max(sizes.tightOf(key), sizes.known(key) > 0 ? STEP_BYTES / STEP_KEYS : 0)
+  const of = (key: Uint8Array): number =>
+    Math.max(sizes.tightOf(key), sizes.known(key) > 0 ? STEP_BYTES / STEP_KEYS : 0)
   return stepEnd(keys.slice(start, start + count).map(key => toBytes(storedKeyOf(key))), 0, { of }, count)
 }
 

@@ -29,8 +29,8 @@ export const programMutants: readonly Mutant[] = [
   {
     name: 'program: a machine without a lease answers gets',
     file: `${folder}/local-reads.ts`,
-    find: ' || !this.#node.hasLease) return await',
-    replace: ') return await',
+    find: ' || !this.#node.hasLease',
+    replace: '',
     test
   },
   {
