@@ -4,6 +4,8 @@ import type { Item, RangeItems } from './protocol.ts'
 
 /** One reply has at most this many bytes and one more entry, whatever the program's high-water mark. */
 const REPLY_BYTES = 2 ** 20
+/** Empty entries have no bytes, so a reply also needs this limit. */
+const REPLY_ENTRIES = 2 ** 18
 const READ_ENTRIES = 1000
 
 type Entry = [key: Buffer, value: Buffer | undefined]
@@ -65,7 +67,8 @@ export class ProgramIterator {
   }
 
   /** Resolves with whether the iterator has ended, and then with the keys and values. */
-  next (count: number): Promise<Item[]> {
+  next (wanted: number): Promise<Item[]> {
+    const count = Math.min(wanted, REPLY_ENTRIES)
     return this.#afterLastCall(async () => {
       const { prefix, keys, highWaterMark } = this.#settings
       const items: Item[] = []
@@ -76,8 +79,7 @@ export class ProgramIterator {
         const key = keys ? stored.subarray(prefix.length) : undefined
         items.push(key, value)
         this.#left--
-        // Count one byte for an empty entry, or nothing would bound the reply.
-        bytes += Math.max(1, (key?.length ?? 0) + (value?.length ?? 0))
+        bytes += (key?.length ?? 0) + (value?.length ?? 0)
       }
       return [false, ...items]
     })
