@@ -96,6 +96,22 @@ test('the role stays through the flapping link of an idle coordinator that does 
   }
 })
 
+test('the role stays while the only other member keeps blocking', { timeout }, async (t) => {
+  for (const seed of seeds) {
+    for (const leads of [false, true]) {
+      const { holder, others: [standby], db, signal, keepWriting, pass } = await activeScene({ seed, leads, names: ['a', 'b'] })
+      keepWriting(holder, db)
+      for (let i = 0; i < 40; i++) {
+        standby.pause()
+        await pass(1000)
+        standby.resume()
+        await pass(100)
+      }
+      t.equal(signal.reason?.message, undefined, `seed ${seed}, coordinator: ${leads}`)
+    }
+  }
+})
+
 type Scene = Awaited<ReturnType<typeof activeScene>>
 
 const harmless: Record<string, (scene: Scene, hasOtherWriter: boolean) => Promise<void>> = {

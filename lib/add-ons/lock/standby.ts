@@ -141,7 +141,8 @@ export class Standby {
   #isIsolated ({ id: self, members, peers }: ReplicatorStats): boolean {
     const isReached = (id: string): boolean =>
       peers.some(peer => peer.id === id && peer.connected) && this.node?.isCutOff(id) === false
-    return members.length > 1 && !members.some(id => id !== self && isReached(id))
+    // Of two members, the other cannot take over alone.
+    return members.length > 2 && !members.some(id => id !== self && isReached(id))
   }
 }
 

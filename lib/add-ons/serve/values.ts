@@ -23,13 +23,6 @@ export const STEP_BYTES = 16 * 2 ** 20
 
 const keyList = list(bytes)
 
-/**
- * The most keys of a step that follows `start` keys, in a read that keeps no values. Steps grow quickly, because each
- * costs turns of the event loop, which add up to a timeout on a busy node. The limit bounds the large values whose size
- * the node has not learned yet.
- */
-export function grownStepKeys (start: number): number { return Math.min(1024, 8 * start) }
-
 /** Holds a waiting call's keys. Long lists are encoded, because objects take up to 100 times the memory. */
 export function packKeys (keys: Uint8Array[]): () => Uint8Array[] {
   return keys.length <= STEP_KEYS ? () => keys : unpacker(encode(keyList, keys))
@@ -52,20 +45,15 @@ export function stepEnd (
   return end
 }
 
-/**
- * Reads step by step, and stops as soon as the values are too large for one answer. `keep` drops the values, and the
- * steps then grow.
- */
+/** Reads step by step, and stops as soon as the values are too large for one answer. `keep` may drop a value. */
 export async function readInSteps<Item extends Value> (
-  getMany: GetMany<Item>, keys: Uint8Array[], sizes: SizeEstimator, keep?: (value: Item) => Item
+  getMany: GetMany<Item>, keys: Uint8Array[], sizes: SizeEstimator, keep = (value: Item): Item => value
 ): Promise<Item[]> {
   const values: Item[] = []
-  const endOf = (start: number): number => keep === undefined
-    ? stepEnd(keys, start, sizes)
-    : stepEnd(keys, start, { of: key => sizes.tightOf(key) }, Math.max(STEP_KEYS, grownStepKeys(start)))
   for (let sum = 0; values.length < keys.length;) {
-    for (const value of await readAtOnce(getMany, keys.slice(values.length, endOf(values.length)), sizes)) {
-      const kept = keep === undefined ? value : keep(value)
+    const step = keys.slice(values.length, stepEnd(keys, values.length, sizes))
+    for (const value of await readAtOnce(getMany, step, sizes)) {
+      const kept = keep(value)
       sum += kept?.length ?? 0
       values.push(kept)
     }

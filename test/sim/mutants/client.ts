@@ -139,6 +139,13 @@ export const clientMutants: readonly Mutant[] = [
     test: loads
   },
   {
+    name: 'client: has() loads the values of any keys',
+    file: 'lib/add-ons/serve/calls.ts',
+    find: 'keys.some(key => textOf(key)?.includes(GROUP_JOB)) && ',
+    replace: '',
+    test: loads
+  },
+  {
     name: 'client: the size of a small value is not recorded',
     file: 'lib/add-ons/serve/value-sizes.ts',
     find: 'bytes <= TINY_BYTES ||',

@@ -38,8 +38,8 @@ export const httpMutants: readonly Mutant[] = [
   },
   {
     name: 'http: the steps of many conditions do not grow',
-    file: 'lib/add-ons/serve/values.ts',
-    find: 'Math.min(1024, 8 * start)',
+    file: 'lib/add-ons/http-api/value-steps.ts',
+    find: 'Math.min(LONG_STEP_KEYS, GROWTH * start)',
     replace: '0',
     test: 'test/unit/add-ons/serve/loads.test.ts'
   },

@@ -248,6 +248,13 @@ export const lockMutants: readonly Mutant[] = [
     test: 'test/sim/active-takeover.test.ts'
   },
   {
+    name: 'a holder that blames itself for the silence of the only other member',
+    file: 'lib/add-ons/lock/standby.ts',
+    find: 'members.length > 2',
+    replace: 'members.length > 1',
+    test: 'test/sim/active-takeover.test.ts'
+  },
+  {
     name: 'a waiter that ignores the renewal of a ticket',
     file: 'lib/add-ons/lock/standby.ts',
     find: '() => { notLive = disconnected = 0 }',

@@ -155,14 +155,14 @@ test('the conditions of a large request take few reads', { timeout }, async (t) 
   t.ok(reads.length > 0 && reads.length <= 20, 'at most 20 reads')
 })
 
-test("a client's hasMany() in a transaction takes few reads", { timeout }, async (t) => {
+test("a client's hasMany() in a transaction loads no values", { timeout }, async (t) => {
   const { db, reads, transport } = await meteredNode(t)
   const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
   defer(t, () => client.close())
   const keys = Array.from({ length: 4000 }, (_, i) => `counted/${i}`)
   await db.batch(keys.filter((_, i) => i % 3 === 0).map(key => ({ type: 'put', key, value: '' })))
   t.deepEqual(await client.transaction(tx => tx.hasMany(keys)), keys.map((_, i) => i % 3 === 0))
-  t.ok(reads.length > 0 && reads.length <= 10, 'at most 10 reads')
+  t.deepEqual(reads, [])
 })
 
 test('a renewal reads many tiny values at once, and others within its reservation', { timeout }, async (t) => {
