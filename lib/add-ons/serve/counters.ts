@@ -1,7 +1,7 @@
 import { textOf } from '../../base/bounded-reads.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { asBytes } from './host.ts'
-import { TINY_BYTES } from './value-sizes.ts'
+import { SMALL_BYTES } from './value-sizes.ts'
 import type { Loader } from './values.ts'
 
 /** Reads the value that a client increments. Its key may have a value of any size, so this needs read budget. */
@@ -15,7 +15,7 @@ export function readCounter (
     return isJson && text !== undefined ? numberIn(text) : text
   }
   // The client's slots already bound these, and on a busy node an account would throttle them until they time out.
-  if (sizes.tightOf(key) <= TINY_BYTES) return read()
+  if (sizes.of(key) <= SMALL_BYTES) return read()
   // An increment must neither wait behind the client's reads, nor delay its renewals, so it has a third account.
   const share = sizes.known(key) === 0 ? account.urgent.urgent : account
   return share.run(() => sizes.of(key), read)

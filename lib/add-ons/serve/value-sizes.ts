@@ -7,7 +7,7 @@ import { watchPuts } from '../../replicator/kernel/serving.ts'
 /** A larger value is called large. A read reserves at least this much per value. */
 export const SMALL_BYTES = 128 * 1024
 /** Only the sizes of larger values are tracked. */
-export const TINY_BYTES = 4096
+const TINY_BYTES = 4096
 /** The size that a new connection assumes for an unseen value: the default `writeBytesMax`. */
 const UNKNOWN_BYTES = 16 * 2 ** 20
 const BUCKETS = 2 ** 18

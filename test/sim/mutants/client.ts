@@ -155,7 +155,7 @@ export const clientMutants: readonly Mutant[] = [
   {
     name: 'client: a small increment waits for the read budget',
     file: 'lib/add-ons/serve/counters.ts',
-    find: 'sizes.tightOf(key) <= TINY_BYTES',
+    find: 'sizes.of(key) <= SMALL_BYTES',
     replace: 'false',
     test: loads
   },

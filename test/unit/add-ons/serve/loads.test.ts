@@ -182,10 +182,12 @@ test('a renewal reads many tiny values at once, and others within its reservatio
 })
 
 test('increments of small values do not wait for the budget', { timeout }, async (t) => {
-  const { budget, transport } = await meteredNode(t)
+  const { db, budget, transport } = await meteredNode(t)
   const client = connect({ secret: secrets.all, transport, timeoutMs: timeout, failureTimeoutMs: timeout })
   defer(t, () => client.close())
   for (let i = 0; i < 5; i++) await client.increment('first', 1)
+  // On a node that has run for long, most keys share their recorded size with some document.
+  for (const value of ['d'.repeat(10_000), '0']) await db.batch(Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `key ${i}`, value })))
   budget.reserved += 96 * MIB
   const sums = await Promise.all(Array.from({ length: 200 }, (_, i) => client.increment(`key ${i}`, i, { timeoutMs: 20_000 }).catch(String)))
   budget.reserved -= 96 * MIB
