@@ -212,13 +212,26 @@ test('a link in a folder has the same data on a machine without it, or is refuse
 
 test('a machine on which a directory could not be created does not start', { timeout }, async t => {
   const [machine] = (await site(t)).machines
-  await machine.adopt()
   symlinkSync('../unmounted/db', join(machine.home, 'link'))
   writeFileSync(join(machine.home, 'file'), '', { mode: 0o755 })
+  const refused = await machine.command(['adopt', machine.directory, '--level', 'file/db', '--allow-empty'])
+  t.match(refused.stderr, /file is not a writable directory/, 'and is not adopted')
+  await machine.adopt()
   for (const path of ['link', 'link/db', 'file', 'file/db']) {
     const supervisor = machine.alone({ flags: ['--level', `db=${path}`] })
     t.equal(await supervisor.exited, 2, path)
     t.match(supervisor.stderr, /(link|file) is not a writable directory/)
+  }
+})
+
+test('destroy() through a declared link leaves its target, as LevelDB does', { timeout }, async t => {
+  const [machine] = (await site(t)).machines
+  mkdirSync(join(machine.home, '../volume'))
+  symlinkSync('../volume', join(machine.home, 'db'))
+  await machine.adopt([...DB, '--allow-empty'])
+  const reset = "const old = new ClassicLevel('db'); await old.put('k', 'old'); await old.close(); await ClassicLevel.destroy('db');"
+  for (const program of [reset + show(), reset, show()]) {
+    t.equal((await machine.once(`${program} console.log('done')`)).stdout.replace('value undefined\n', ''), 'done\n')
   }
 })
 

@@ -28,7 +28,9 @@ import { declarationOptions, Layout, readDeclarations, UNDECLARED } from './decl
 import { checkDirectories } from './directories.ts'
 import { DurableCopy } from './durable-copy.ts'
 import type { Found } from './placeholder.ts'
-import { hasOriginal, listDirectories, ORIGINAL_CURRENT, retireDatabase, reviveDatabase } from './placeholder.ts'
+import {
+  assertWritable, hasOriginal, listDirectories, ORIGINAL_CURRENT, retireDatabase, reviveDatabase
+} from './placeholder.ts'
 import { assertClosed, copySource, versionOf, withLock } from './source.ts'
 
 interface Adopted {
@@ -116,6 +118,7 @@ async function copyAll (
   const sources = await listDirectories(layout, links)
   for (const link of links) await checkLink(link, layout)
   checkSources(sources, layout, id, allowsEmpty)
+  for (const { path } of layout.replicated) await assertWritable(path)
   await assertClosed(sources.map(({ path }) => path))
   await mkdir(directory, { recursive: true, mode: 0o700 })
   if (id !== unfinished) await syncDirectory(directory, () => writeSynced(join(directory, ADOPTION_MARKER), [id]))

@@ -86,6 +86,9 @@ export class Layout {
     return this.#declarations.find(one => one.kind === 'directory' ? one.path === path : isWithin(one.path, path))
   }
 
+  /** Whether a declaration is a link to this real path. */
+  isLinkTarget (path: string): boolean { return this.ownerOf(path)?.path === path && !this.#ownPaths.has(path) }
+
   /** The name of the replicated directory at a real path; undefined if that is local or undeclared. */
   nameAt (path: string): string | undefined {
     const owner = this.ownerOf(path)
@@ -102,7 +105,7 @@ export class Layout {
     if (this.ownerOf(dirname(own))?.kind === 'folder' && !this.#ownPaths.has(own) && await realPathOf(own) !== own) {
       throw new UsageError(
         `${own} is a link in a replicated folder, which other machines would lack. Remove it, or declare the link's ` +
-          'own path: with --level or --level-folder to replicate it, or with --local'
+          'own path, which also declares its target: with --level or --level-folder to replicate that, or with --local'
       )
     }
     await this.assertNoLinkOn(dirname(path))

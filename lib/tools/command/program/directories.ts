@@ -97,7 +97,7 @@ export class Directories {
     const { catalog, found } = await checkDirectories(db, layout)
     const directories = new Directories(db, layout, catalog, onCreated)
     for (const [name, state] of catalog.directories) if (state === 'destroyed') await directories.#deleteEntries(name)
-    for (const { name, path } of found) if (!catalog.directories.has(name)) await removePlaceholder(path)
+    for (const { name, path } of found) if (!catalog.directories.has(name)) await removePlaceholder(path, layout)
     for (const { kind, path } of layout.replicated) if (kind === 'folder') await makeDirectory(path)
     const placed = new Set(found.map(({ name }) => name))
     const missing = [...catalog.directories.keys()].filter(name => !placed.has(name))
@@ -154,7 +154,7 @@ export class Directories {
         await this.#db.put(catalogKeys.directory(name), 'destroyed')
         await this.#deleteEntries(name)
       }
-      if (isPlaced) await removePlaceholder(path)
+      if (isPlaced) await removePlaceholder(path, this.#layout)
     })
   }
 

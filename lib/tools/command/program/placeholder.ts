@@ -91,10 +91,11 @@ export async function reviveDatabase (path: string): Promise<void> {
 }
 
 /** An adopted directory keeps its placeholder, because LevelDB deletes the tables of a directory without CURRENT. */
-export async function removePlaceholder (path: string): Promise<void> {
+export async function removePlaceholder (path: string, layout: Layout): Promise<void> {
   if ((await readdir(path)).some(name => name === ORIGINAL_CURRENT || DATA_FILE.test(name))) return
   await rm(join(path, 'CURRENT'))
-  await removeIfEmpty(path)
+  // LevelDB cannot remove a directory through a link either, and the link would then lead to nothing.
+  if (!layout.isLinkTarget(path)) await removeIfEmpty(path)
 }
 
 export function hasOriginal (path: string): boolean { return existsSync(join(path, ORIGINAL_CURRENT)) }
