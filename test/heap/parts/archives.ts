@@ -27,6 +27,8 @@ async function archived ({ db, folder }: Scene): Promise<number> {
 
 export const archives: Feature = {
   addOn: 'archive',
+  // The writes are faster than the uploads, so a shorter log could leave a gap.
+  logBytesMax: 2 ** 32,
   seed: seedKeys,
   steps (shape) {
     const rewritten = partOf(shape, 2)
