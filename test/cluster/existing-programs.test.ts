@@ -101,7 +101,10 @@ test("Aedes with QoS 2, in the example's broker", { timeout }, async t => {
 
   async function receiveAll (clientId: string, port: number): Promise<Set<string>> {
     const received = new Set<string>()
-    connect(clientId, port).on('message', (_: string, payload: Buffer) => received.add(String(payload)))
+    // The event 'message' waits for a later PUBREL, and Aedes sends those in any order, also on a plain LevelDB.
+    connect(clientId, port).on('packetreceive', ({ cmd, payload }: { cmd: string, payload?: Buffer }) => {
+      if (cmd === 'publish') received.add(String(payload))
+    })
     while (!received.has('last')) {
       const { size } = received
       await eventually(() => received.size > size)
@@ -150,12 +153,16 @@ test("PouchDB, on the example's adapter", { timeout }, async t => {
         // One writer keeps the view up to date, so that faults also interrupt its writes.
         return id.startsWith('0-') ? await shop.query('byText', { limit: 1 }) : {}
       }
+      const pending = new Set()
       const server = createServer((request, response) => {
-        answer(request).then(body => response.end(JSON.stringify(body)), () => response.writeHead(500).end())
+        const call = answer(request).then(body => response.end(JSON.stringify(body)), () => response.writeHead(500).end())
+        pending.add(call)
+        call.then(() => pending.delete(call))
       }).listen(8080)
       if (!signal.aborted) await once(signal, 'abort')
       server.close()
       server.closeAllConnections()
+      await Promise.all(pending)
     }
   `, { exitsAfterFailedTerm: true })
   const dataOf = (id: string): string => Buffer.from([0, 255, 254, ...Buffer.from(id)]).toString('base64')
