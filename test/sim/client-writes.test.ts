@@ -141,9 +141,11 @@ function judge ({ kind, deadline, endedAt = Infinity, error }: Call, applied: nu
   if (applied > (code !== '' || error?.outcome === 'aborted' ? 0 : 1)) return `is applied ${applied} times`
   if (error === undefined) return code !== '' ? 'succeeds' : applied === 0 && kind !== 'increment' ? 'is lost' : null
   if (error.code === code) return null
-  if (endedAt < deadline - 1) return `fails ${deadline - endedAt} ms before its deadline`
+  // Repeated resets at one step of the handshake look like old nodes: see spec/client.md.
+  const isMistaken = error.code === 'LEVEL_UPGRADE_NEEDED' && !hasDefaultSeeds
+  if (endedAt < deadline - 1 && !isMistaken) return `fails ${deadline - endedAt} ms before its deadline`
   if (error.outcome === undefined) return 'has no outcome'
-  return deadline > healthyAt ? 'fails although the cluster was back in time' : null
+  return deadline > healthyAt && !isMistaken ? 'fails although the cluster was back in time' : null
 }
 
 tape('client writes: in any mix of deadlines, bad writes and outages, each call has its own fate', timeout, async (t) => {

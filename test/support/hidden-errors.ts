@@ -11,6 +11,8 @@ const legitimate = new Set<unknown>([
   codes.conflict, codes.condition, codes.timeout, codes.inDoubt, codes.unreachable, codes.connectionLost, codes.snapshotLost,
   codes.withdrawn, codes.incomplete, codes.damaged, codes.storeFailed, codes.corruption, codes.diverged, codes.removed,
   'LEVEL_IO_ERROR',
+  // A prefetch can outlast the node's attempt, and so its snapshot.
+  'LEVEL_SNAPSHOT_NOT_OPEN',
   // Nobody waits for the lone calls.
   codes.closed, codes.transactionEnded, 'LEVEL_DATABASE_NOT_OPEN', 'LEVEL_ABORTED'
 ])
