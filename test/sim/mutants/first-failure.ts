@@ -65,7 +65,7 @@ function watch (test: Test, title: string): void {
     // After a timeout, the test's unfinished work could fail any later assertion.
     if (TIMEOUT.test(details)) end({ error: `a timeout is no catch: ${details}` })
     if (BROKEN_CODE.test(details)) end({ error: `broken code is no catch: ${details}` })
-    const assertion = message.replaceAll(/\/\S+|\w*\d[\w.]*/g, '#').slice(0, 60) + (/TIMEOUT|timed out/.test(details) ? ' (timeout)' : '')
+    const assertion = message.replaceAll(/\/\S+|(?<=seed: )-\d+|\w*\d[\w.]*/g, '#').slice(0, 60) + (/TIMEOUT|timed out/.test(details) ? ' (timeout)' : '')
     if (message.includes(wanted.text ?? '') && assertion === (wanted.assertion ?? assertion)) {
       end({ failure: { title, message, assertion, seed: /\bseeds?[ =:]+(\d+)/i.exec(`${title} ${details}`)?.[1] } })
     }
