@@ -102,7 +102,8 @@ async function handshake (
 
   const isServed = await step('open', new Uint8Array(0), reply => reply[0] === 1).catch((cause: ReplicatorError) => {
     if (cause.code !== codes.connectionLost || !isPrompt()) throw cause
-    const message = 'it is a node, and hangs up on clients: upgrade it to quorum-level 0.5.0 or later, and call serve()'
+    const message = 'it is a node, and hangs up on clients: upgrade it to quorum-level 0.5.0 or later, and call ' +
+      'serve(). If it has that already, check the network, which has reset the connection'
     throw new ReplicatorError(codes.upgrade, message, { cause })
   })
   if (!isServed) throw new ReplicatorError(codes.notSupported, 'it serves no clients: call serve() on it')
