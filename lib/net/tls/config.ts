@@ -21,7 +21,7 @@ const hostName = checked('a host name', name => typeof name === 'string' && /^[^
 
 /** Expects the files in `options` to be loaded already. Its TypeErrors never quote a key. */
 export function readTlsConfig (options: TlsOptions): TlsConfig {
-  assertOptions(options, known, message => { throw new TypeError(`In the option 'tls': ${message}`) })
+  assertOptions(options, known, "In the option 'tls': ")
   optional(hostName)(options.servername, 'tls.servername')
   optional(callback)(options.checkServerIdentity, 'tls.checkServerIdentity')
   const requestCert = optional(boolean, false)(options.requestCert, 'tls.requestCert')
