@@ -57,7 +57,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'released/history/broken-links': ALL,
   'released/history/contention': ALL,
   'released/history/failover': ['under a failing minority, write pauses are'],
-  'released/history/slow-member': ['beside 1.0.0-rc.2'],
+  'released/history/slow-member': ALL,
   'released/history/tables': ['rows and indexes agree with a model while'],
   'sim/active-storm': ALL,
   'sim/active-takeover': ['is replaced in time', 'the role stays through', 'loses an ordinary lock'],

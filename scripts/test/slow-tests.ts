@@ -121,14 +121,12 @@ released/databases lib/store
 released/exchanges lib/add-ons/exchange
 released/feeds lib/replicator/feeds
 released/history/active lib/add-ons/lock
-released/history/array-updates lib/add-ons/table
 released/history/broken-links lib/core
+released/history/array-updates lib/add-ons/table
 released/history/chains lib/replicator/transactions
 released/history/clients lib/add-ons/client lib/add-ons/serve
-released/history/collections lib/add-ons/live
 released/history/contention lib/replicator/transactions
 released/history/downgrades lib/store
-released/history/erasure lib/replicator/erasure
 released/history/failover lib/core
 released/history/http-api lib/add-ons/http-api
 released/history/images lib/node/images
@@ -142,12 +140,10 @@ released/history/serve-command lib/tools/command/serve
 released/history/slow-member lib/core
 released/history/tables lib/add-ons/table
 released/history/tls lib/net
-released/images lib/node/images
 released/live lib/add-ons/live
 released/program lib/tools/command/program
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
-released/scrub lib/node/scrub
 released/table-programs lib/add-ons/table
 released/tables lib/add-ons/table
 released/transfers lib/core

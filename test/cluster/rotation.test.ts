@@ -30,7 +30,6 @@ async function until (condition: () => boolean): Promise<void> {
 for (const release of [null, ...mixedReleases]) {
   test(`rotation: three rounds of restarts, with a member of ${release?.name ?? 'this version'}`, { timeout }, async (t) => {
     const third: typeof Replicator = release === null ? Replicator : (await import(releasedEntry(release))).Replicator
-    const knowsArrays = release === null || release.level >= 3
     const peers = await freeAddresses(3)
     const patience = { writeTimeoutMs: 60_000, readTimeoutMs: 60_000 }
     const root = await mkdtemp(join(tmpdir(), 'quorum-level-'))
@@ -78,11 +77,11 @@ for (const release of [null, ...mixedReleases]) {
     await Promise.all([...members, observer].map(node => start(node, old)))
     await write(observer)
 
-    for (const node of knowsArrays ? members : [a, b]) await restart(node, [old, fresh])
+    for (const node of members) await restart(node, [old, fresh])
     t.same(statsOf(a).secrets[1], { connections: 0, lastUsed: null }, 'the new secret is accepted, and not used yet')
 
     // A release before 0.3.0 knows one secret. It changes first, and its own dials keep it connected.
-    await restart(c, knowsArrays ? [fresh, old] : fresh)
+    await restart(c, [fresh, old])
     for (const node of [a, b]) await restart(node, [fresh, old])
     await until(() => usersOfSecond().length === 2)
     t.same(usersOfSecond(), [statsOf(observer).id, statsOf(observer).id], 'the members show who still has the old one')
@@ -95,11 +94,11 @@ for (const release of [null, ...mixedReleases]) {
       t.same([use?.connections, typeof use?.lastUsed], [0, 'number'], 'the old one is no longer in use')
     }
 
-    for (const node of knowsArrays ? members : [a, b]) await restart(node, fresh)
+    for (const node of members) await restart(node, fresh)
     // Without this, an observer's reads may be stale.
     await observer.replicator?.sync()
     for (const { db } of [...members, observer]) t.same(await db.keys().all(), keys)
-    if (knowsArrays) t.same(refusals, [], 'no connection was refused')
+    t.same(refusals, [], 'no connection was refused')
 
     refusals.length = 0
     await stop(observer)

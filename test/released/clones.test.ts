@@ -6,7 +6,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { Package } from '../support/packages.ts'
 import { currentPackage, releasedPackage } from '../support/packages.ts'
-import { releases } from '../support/releases.ts'
+import { mixedReleases } from '../support/left-out.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
 import type { Member } from '../unit/replicator/trio.ts'
 import { addressOf, Switchboard } from '../unit/replicator/trio.ts'
@@ -42,34 +42,8 @@ async function run (t: Test, versions: readonly [Package, Package, Package]): Pr
   t.notEqual(original.replicator.status, 'failed')
 }
 
-for (const { name } of releases) {
+for (const { name } of mixedReleases) {
   test(`a member of ${name} keeps its place against its clone`, { timeout }, async t => {
     await run(t, [currentPackage, currentPackage, await releasedPackage(name)])
   })
 }
-
-test('a member goes on although one of 0.4.0 has accepted its clone', { timeout }, async t => {
-  await run(t, [currentPackage, await releasedPackage('0.4.0'), currentPackage])
-})
-
-test('a member that has moved finds members of 0.1.0 and 0.4.0 at its stored addresses', { timeout }, async t => {
-  const [directory, board] = [await tempDirectory(t), new Switchboard()]
-  const start = (port: number, folder: string, peers: number[], { Replicator }: Package): Member => {
-    const [db, address] = [new ClassicLevel(join(directory, folder)), addressOf(port)]
-    const options = { ...address, peers: peers.map(addressOf), minConsensus: 1, transport: board.transport(port) }
-    const replicator = Replicator(db, options).on('error', () => { /* Nobody is at the new addresses. */ })
-    defer(t, () => db.close())
-    const member = { db, replicator, address } as unknown as Member
-    board.add(member)
-    return member
-  }
-  const a = start(1, 'a', [2, 3], await releasedPackage('0.1.0'))
-  start(2, 'b', [1, 3], await releasedPackage('0.4.0'))
-  const c = start(3, 'c', [1, 2], currentPackage)
-  await c.db.put('before', '1')
-  await c.db.close()
-  const moved = start(6, 'c', [4, 5], currentPackage)
-  await moved.replicator.ready()
-  await moved.db.put('after', '2')
-  t.deepEqual([await moved.db.get('before'), await a.db.get('after')], ['1', '2'])
-})

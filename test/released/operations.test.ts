@@ -10,9 +10,7 @@ import { archive, restore } from '../../lib/add-ons/archive/index.ts'
 import { monitor } from '../../lib/add-ons/monitor/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { AccessList, clientSecrets } from '../../lib/tools/command/serve/access-list.ts'
-import { deskOf, fill, serve, startNode, TOKEN, valuesOf } from '../support/admin.ts'
-import { releasedPackage } from '../support/packages.ts'
-import { secrets } from '../support/served.ts'
+import { deskOf, fill, serve, startNode } from '../support/admin.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 30_000
@@ -36,18 +34,6 @@ test('a data token reaches no route that needed the admin token', { timeout }, a
   for (const route of 'acknowledge dead discard erase locks members overwritten queues recover remove revive scrub'.split(' ')) {
     t.equal((await post(route, {})).status, 403, route)
   }
-})
-
-test('queues --sublevel counts on a node of 0.6.0, which lacks the route for that', { timeout: 300_000 }, async (t) => {
-  const [old, { run }] = [await releasedPackage('0.6.0'), await deskOf(t)]
-  const replicator = old.Replicator(new MemoryLevel(), { secret: secrets.members })
-  defer(t, () => replicator.db.close())
-  old.serve(replicator, { clients: [{ secret: secrets.all, sublevel: 'acme' }] })
-  const tenant = old.connect({ secret: secrets.all, transport: () => replicator.createServer(), timeoutMs: timeout })
-  defer(t, () => tenant.close())
-  await Promise.all([old.queue(tenant, 'invoices').add(1), old.queue(replicator, 'mails').add(1)])
-  const node = await serve(t, old.monitor(replicator, { adminToken: TOKEN }))
-  t.deepEqual(valuesOf(await run(`queues ${node} --sublevel acme --json`)).map(({ name }) => name), ['invoices'])
 })
 
 test('a clear of one batch is done although its client has gone', { timeout }, async (t) => {

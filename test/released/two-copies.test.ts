@@ -3,11 +3,12 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { queue } from '../../lib/add-ons/queue/index.ts'
 import { releasedPackage } from '../support/packages.ts'
+import { OLDEST_MIXED } from '../support/releases.ts'
 import { secrets } from '../support/served.ts'
 import { defer, eventually } from '../support/toolkit.ts'
 
 test('a queue works in the transactions of another copy of the package', { timeout: 120_000 }, async (t) => {
-  const { Replicator, connect, serve } = await releasedPackage('1.0.0-rc.3')
+  const { Replicator, connect, serve } = await releasedPackage(OLDEST_MIXED)
   const db = new MemoryLevel()
   const node = Replicator(db, { secret: secrets.members })
   defer(t, () => db.close())

@@ -1,7 +1,7 @@
 /**
  * The exports of this version and of a release in the same shape, so that a test can run both side by side:
  *
- *     const old = await releasedPackage('0.3.0')
+ *     const old = await releasedPackage('1.2.0')
  *     const sync = old.exchange(old.Replicator(new MemoryLevel()), { folder })
  *
  * An add-on works only with a replicator of its own package. `releasedPackage()` needs the git history.
@@ -21,10 +21,10 @@ import { queue } from '../../lib/add-ons/queue/index.ts'
 import { serve } from '../../lib/add-ons/serve/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { entryPoints } from './entry-points.ts'
-import { leftOut } from './left-out.ts'
+import { mixedReleases } from './left-out.ts'
 import { importReleased, releasedFile, releasedSource } from './released.ts'
 import type { Release } from './releases.ts'
-import { releaseNamed, releasesSince } from './releases.ts'
+import { releaseNamed } from './releases.ts'
 import type { Ended, Program } from './run-command.ts'
 import { runCommand } from './run-command.ts'
 
@@ -81,10 +81,9 @@ export interface Version {
   load (): Promise<Package>
 }
 
-/** The release `first` and each later one, paired with this version in both orders. `--ci` takes only the last. */
-export function versionPairs (first: string): Array<[Version, Version]> {
-  const paired = releasesSince(first).filter((release) => !leftOut.includes(release.name))
-  return paired.flatMap(({ name }): Array<[Version, Version]> => {
+/** Each release that mixes with this version, paired with it in both orders. `--ci` takes only the last. */
+export function versionPairs (): Array<[Version, Version]> {
+  return mixedReleases.flatMap(({ name }): Array<[Version, Version]> => {
     const released = { name, load: () => releasedPackage(name) }
     return [[released, thisVersion], [thisVersion, released]]
   })

@@ -1,4 +1,4 @@
-/** Programs written against a release keep working, and what it stored opens. */
+/** Whatever a release has stored opens in this version. */
 export interface Release {
   /** Its version, which is also the name of its folder in `test/fixtures/released`. */
   readonly name: string
@@ -31,6 +31,9 @@ export const releases: readonly Release[] = [
   { name: '1.1.0', commit: 'ce3c6396423598842ab17e749f7ae0b4c7b37829', version: '1.1.0', level: 4 },
   { name: '1.2.0', commit: '56a94b273a7a31547bc8ccd600c805ed149c310a', version: '1.2.0', level: 4 }
 ]
+
+/** The oldest release whose nodes, clients, pages and sites mix with this version. */
+export const OLDEST_MIXED = '1.2.0'
 
 export function releaseNamed (name: string): Release {
   const release = releases.find((release) => release.name === name)

@@ -1,4 +1,4 @@
-/** `runActive()` in simulated clusters with members of 1.1.0, and of 1.0.0, which lacks it. Needs the git history. */
+/** `runActive()` in simulated clusters with members of a release. Needs the git history. */
 import { once } from 'node:events'
 import test from 'tape'
 import type { runOnOne } from '../../../lib/add-ons/lock/index.ts'
@@ -11,56 +11,51 @@ import type { Released } from '../../sim/harness/active-storm.ts'
 import { activeStorm } from '../../sim/harness/active-storm.ts'
 import { hiddenKeys } from '../../support/hidden.ts'
 import { importReleased } from '../../support/released.ts'
-import { releaseNamed } from '../../support/releases.ts'
+import { OLDEST_MIXED, releaseNamed } from '../../support/releases.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import { errorCode } from '../../support/toolkit.ts'
 
 const timeout = 3_600_000
-const released = await importReleased<{ DatabaseReplicator: typeof DatabaseReplicator, runOnOne: typeof runOnOne }>(
-  releaseNamed('1.0.0'), ['lib/replicator/replicator.ts', 'lib/add-ons/lock/index.ts'])
+const released = await importReleased<Required<Released> & { runOnOne: typeof runOnOne }>(
+  releaseNamed(OLDEST_MIXED), ['lib/replicator/replicator.ts', 'lib/add-ons/lock/index.ts'])
 
-const withActive = await importReleased<Required<Released>>(
-  releaseNamed('1.1.0'), ['lib/replicator/replicator.ts', 'lib/add-ons/lock/index.ts'])
+test(`a storm loses no acknowledged write beside a member of ${OLDEST_MIXED}`, { timeout }, async (t) => {
+  for (const seed of searchSeeds(4, 2)) {
+    const { problems, terms } = await activeStorm(seed, released)
+    t.deepEqual(problems, [], `seed ${seed}: ${terms} terms`)
+  }
+})
 
-for (const [version, code] of [['1.0.0', released], ['1.1.0', withActive]] as const) {
-  test(`a storm loses no acknowledged write beside a member of ${version}`, { timeout }, async (t) => {
-    for (const seed of searchSeeds(4, 2)) {
-      const { problems, terms } = await activeStorm(seed, code)
-      t.deepEqual(problems, [], `seed ${seed}: ${terms} terms`)
-    }
-  })
-
-  test(`a coordinator of ${version} refuses a direct commit after the deletion of the ticket`, { timeout }, async (t) => {
-    const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } })
-    for (const machine of cluster.machines) machine.program = code.DatabaseReplicator
-    await cluster.start().run(() => cluster.ready)
-    const holder = cluster.machines.find(({ replicator }) => !replicator.stats().isCoordinator)!
-    holder.kill()
-    holder.program = DatabaseReplicator
-    holder.start()
-    const codes: string[] = []
-    void runActive(holder.replicator, 'x', async (_, term) => {
-      const db = term.open()
-      for (const value of ['first', 'direct']) codes.push(await errorCode(db.put('k', value)))
-      const [ticket] = await hiddenKeys(holder.replicator, 'locks')
-      await db.put('k', 'last')
-      void requireKernel(holder.replicator).hidden.write([{ type: 'del', key: hiddenKey('locks', ticket) }])
-      codes.push(await errorCode(db.put('k', 'late')))
-    })
-    await cluster.run(() => codes.length === 3)
-    await cluster.run(() => false, 100)
-    t.notOk(holder.replicator.stats().isCoordinator)
-    t.deepEqual([codes, await cluster.until(holder.db.get('k'))], [['resolved', 'resolved', 'LEVEL_ABORTED'], 'last'])
-  })
-}
-
-test('the role passes between members of 1.1.0 and of this version', { timeout }, async (t) => {
+test(`a coordinator of ${OLDEST_MIXED} refuses a direct commit after the deletion of the ticket`, { timeout }, async (t) => {
   const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } })
-  cluster.machine('b').program = withActive.DatabaseReplicator
+  for (const machine of cluster.machines) machine.program = released.DatabaseReplicator
+  await cluster.start().run(() => cluster.ready)
+  const holder = cluster.machines.find(({ replicator }) => !replicator.stats().isCoordinator)!
+  holder.kill()
+  holder.program = DatabaseReplicator
+  holder.start()
+  const codes: string[] = []
+  void runActive(holder.replicator, 'x', async (_, term) => {
+    const db = term.open()
+    for (const value of ['first', 'direct']) codes.push(await errorCode(db.put('k', value)))
+    const [ticket] = await hiddenKeys(holder.replicator, 'locks')
+    await db.put('k', 'last')
+    void requireKernel(holder.replicator).hidden.write([{ type: 'del', key: hiddenKey('locks', ticket) }])
+    codes.push(await errorCode(db.put('k', 'late')))
+  })
+  await cluster.run(() => codes.length === 3)
+  await cluster.run(() => false, 100)
+  t.notOk(holder.replicator.stats().isCoordinator)
+  t.deepEqual([codes, await cluster.until(holder.db.get('k'))], [['resolved', 'resolved', 'LEVEL_ABORTED'], 'last'])
+})
+
+test(`the role passes between members of ${OLDEST_MIXED} and of this version`, { timeout }, async (t) => {
+  const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } })
+  cluster.machine('b').program = released.DatabaseReplicator
   await cluster.start().run(() => cluster.ready)
   const seen: Array<string | undefined> = []
   for (const { name, replicator } of cluster.machines) {
-    void (name === 'b' ? withActive.runActive : runActive)(replicator, 'x', async (signal, term) => {
+    void (name === 'b' ? released.runActive : runActive)(replicator, 'x', async (signal, term) => {
       const db = term.open()
       const before = await db.get('k')
       for (const value of ['first', name]) await db.put('k', value)
@@ -79,7 +74,7 @@ test('the role passes between members of 1.1.0 and of this version', { timeout }
   t.deepEqual(seen, [undefined, 'a', 'b'])
 })
 
-test('runOnOne() of 1.0.0 shares the queue, and its members enforce the fence', { timeout }, async (t) => {
+test(`runOnOne() of ${OLDEST_MIXED} shares the queue, and its members enforce the fence`, { timeout }, async (t) => {
   const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } })
   const [a, b, c] = [cluster.machine('a'), cluster.machine('b'), cluster.machine('c')]
   b.program = c.program = released.DatabaseReplicator

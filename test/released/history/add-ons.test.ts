@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
-import { serve } from '../../support/observed-surface.ts'
+import { serve } from '../../support/serve-http.ts'
 import type { Package } from '../../support/packages.ts'
 import { currentPackage, releasedCommand, releasedPackage } from '../../support/packages.ts'
 import {
@@ -52,7 +52,7 @@ async function startMixed (t: Test, release: Release): Promise<{ scene: Scene, o
   return { scene, orders: [[old, current], [current, old]] }
 }
 
-for (const release of mixedReleases.filter(({ level }) => level >= 3)) {
+for (const release of mixedReleases) {
   for (const old of [['x'], ['a'], ['a', 'b']]) {
     test(`beside ${release.name} on ${old.join(' and ')}: two sites converge through folders`, { timeout }, async (t) => {
       const { scene, sides } = await start(t, release, casts.exchanging, old)
@@ -212,7 +212,7 @@ for (const release of mixedReleases.filter(({ level }) => level >= 3)) {
   })
 }
 
-for (const release of mixedReleases.filter(({ level }) => level >= 4)) {
+for (const release of mixedReleases) {
   test(`beside ${release.name}: counters and sets converge`, { timeout }, async (t) => {
     const { sides } = await start(t, release, casts.eventual, ['e'])
     const flush = (): Promise<void> => flushInTurn(...sides.map(({ node }) => [exchangeOf(node)]))
@@ -271,25 +271,3 @@ for (const release of mixedReleases.filter(({ level }) => level >= 4)) {
     })
   }
 }
-
-test('a site of 0.3.0 relays counters, sets and revocations, and takes large deltas', { timeout }, async (t) => {
-  const host = '127.0.0.1'
-  const [a, old, b] = [currentPackage, await releasedPackage('0.3.0'), currentPackage].map((lib, i) => {
-    const db = new MemoryLevel()
-    t.teardown(() => db.close())
-    return { db, sync: lib.exchange(lib.Replicator(db), { site: `${i}`, onError: t.error }) }
-  }) as [any, any, any]
-  const { port } = (await old.sync.listen({ host, port: 0 })).address
-  for (const { sync } of [a, b]) sync.addPeer({ host, port })
-  const flush = async (): Promise<void> => { for (const { sync } of [a, b, a]) await sync.flush() }
-  await a.db.put('online', 'a', { ephemeral: true })
-  await Promise.all([a, old].map(({ db }, i) => db.batch([0, 1, 2].map(n => ({ type: 'put', key: `large ${i}${n}`, value: 'x'.repeat(600_000) })))))
-  for (const { db, sync } of [a, b]) await sync.counters(db.sublevel('counters')).increment('n', 2)
-  await a.sync.sets(a.db.sublevel('sets')).add('set', 'element')
-  await flush()
-  await b.db.del('online')
-  await flush()
-  t.deepEqual([await a.sync.counters(a.db.sublevel('counters')).get('n'), await b.sync.sets(b.db.sublevel('sets')).values('set')], [4, ['element']])
-  const [keys, ...others] = await Promise.all([a, old, b].map(({ db }) => db.keys().all()))
-  t.deepEqual([others, keys.length, old.sync.stats().conflicts], [[keys, keys], 9, 0])
-})

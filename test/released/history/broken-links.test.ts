@@ -4,14 +4,14 @@ import type { SimMachine } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
 import { readyCluster, victimFirst } from '../../sim/harness/failover.ts'
 import { releasedProgram } from '../../support/released.ts'
-import { releases } from '../../support/releases.ts'
+import { mixedReleases } from '../../support/left-out.ts'
 import { chosenSeeds } from '../../support/seeds.ts'
 
 const timeout = 3_600_000
 const failureTimeoutMs = 1000
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
-const loaded = await Promise.all(releases.filter(({ level }) => level >= 2).map(async (release) => {
+const loaded = await Promise.all(mixedReleases.map(async (release) => {
   return { release, program: await releasedProgram(release) }
 }))
 

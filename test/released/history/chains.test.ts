@@ -5,8 +5,7 @@ import { versionPairs } from '../../support/packages.ts'
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
 
-// Clients have chains from 0.7.0 on.
-for (const [ofClient, ofNodes] of versionPairs('0.5.0').filter(([{ name }]) => !['0.5.0', '0.6.0'].includes(name))) {
+for (const [ofClient, ofNodes] of versionPairs()) {
   test(`contending calls of a client of ${ofClient.name} share commits on nodes of ${ofNodes.name}`, { timeout: 120_000 }, async t => {
     const [lib, other] = [await ofClient.load(), await ofNodes.load()]
     const { a, client } = await startCluster(t, [other, other, other])

@@ -1,20 +1,17 @@
 /** Clients of a release with nodes of this version, and the reverse. Needs the git history. */
 import test from 'tape'
-import { restoreRange } from '../../../lib/add-ons/archive/index.ts'
 import type { Client } from '../../../lib/add-ons/client/index.ts'
 import { versioned } from '../../../lib/add-ons/schema.ts'
 import { names, startCluster } from '../../support/mixed-cluster.ts'
 import type { Package } from '../../support/packages.ts'
-import { currentPackage, releasedPackage, versionPairs } from '../../support/packages.ts'
+import { versionPairs } from '../../support/packages.ts'
 import { readFeed } from '../../support/released-fixtures.ts'
 import { secrets } from '../../support/served.ts'
 import { errorCode, eventually } from '../../support/toolkit.ts'
-import { MemoryFolder } from '../../unit/add-ons/archive/memory-folder.ts'
-import { alone, round } from '../../unit/add-ons/archive/one-node.ts'
 
 const timeout = 120_000
 
-for (const [ofClient, ofNodes] of versionPairs('0.5.0')) {
+for (const [ofClient, ofNodes] of versionPairs()) {
   test(`a client of ${ofClient.name} uses nodes of ${ofNodes.name}`, { timeout }, async t => {
     const [lib, other] = [await ofClient.load(), await ofNodes.load()]
     const { a, client } = await startCluster(t, [other, other, other])
@@ -120,35 +117,3 @@ for (const [ofClient, ofNodes] of versionPairs('0.5.0')) {
     await held.release()
   })
 }
-
-test('a client with the option leaseMs uses no node of 0.5.0', { timeout }, async t => {
-  const old = await releasedPackage('0.5.0')
-  const { client } = await startCluster(t, [currentPackage, old, old])
-  const db = client(currentPackage, secrets.all, { leaseMs: 600_000 })
-  await db.put('key', 'value', { ephemeral: true })
-  t.ok(Number(await db.timeLeft('key')) > 500_000, 'it finds the node that knows the option')
-  const refused = client(currentPackage, secrets.all, { leaseMs: 600_000, peers: ['b:3000', 'c:3000'] })
-  t.equal(await errorCode(currentPackage.acquire(refused, 'job')), 'LEVEL_UPGRADE_NEEDED')
-})
-
-test('with nodes of 0.9.0, restoreRange() warns, and scans keep to their limit of handles', { timeout }, async t => {
-  const [source, folder] = [alone(t), new MemoryFolder()]
-  await round(source.replicator, folder, () => source.db.put('key', 'old'))
-  const old = await releasedPackage('0.9.0')
-  const { client } = await startCluster(t, [old, old, old])
-  const warnings: string[] = []
-  const logger = { debug () {}, info () {}, error () {}, warn (line: unknown) { warnings.push(String(line)) } }
-  const db = client(currentPackage, secrets.all, { logger })
-  await restoreRange({ folder, into: db })
-  t.equal(await db.get('key'), 'old')
-  t.equal(warnings.filter(line => line.includes('too old to tell')).length, 1)
-
-  const snapshot = db.snapshot()
-  await db.get('key', { snapshot })
-  const values = await Promise.all(Array.from({ length: 1100 }, async () => {
-    const iterator = db.values()
-    iterator.seek('key')
-    return (await iterator.all())[0]
-  }))
-  t.deepEqual([...new Set(values)], ['old'])
-})

@@ -3,7 +3,7 @@ import test from 'tape'
 import type { Versions } from '../../sim/harness/contention.ts'
 import { outage, overload, slowAmongQuick } from '../../sim/harness/contention.ts'
 import { importReleased } from '../../support/released.ts'
-import { releasesSince } from '../../support/releases.ts'
+import { mixedReleases } from '../../support/left-out.ts'
 import { seedsOr } from '../../support/seeds.ts'
 
 const timeout = { timeout: 600_000 }
@@ -14,7 +14,7 @@ const files = [
 ]
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
-const loaded = await Promise.all(releasesSince('0.6.0').map(async release => {
+const loaded = await Promise.all(mixedReleases.map(async release => {
   return { name: release.name, code: await importReleased<Required<Versions>['nodes'] & Pick<Required<Versions>, 'connect'>>(release, files) }
 }))
 
@@ -38,8 +38,7 @@ for (const { name, code } of loaded) {
   test(`contending clients of ${name} work with these nodes`, timeout, async t => {
     for (const seed of seeds) {
       const { runs, story } = await slowAmongQuick(seed, 'client', [400], { connect: code.connect })
-      // Clients of 0.7.0 may run a slow function once more before its turn.
-      t.deepEqual(runs.filter(count => !(Number(count) <= (name === '0.7.0' ? 3 : 2))), [], story)
+      t.deepEqual(runs.filter(count => !(Number(count) <= 2)), [], story)
     }
   })
 }

@@ -4,12 +4,12 @@ import { Replicator } from '../../../index.ts'
 import { currentPackage, releasedPackage } from '../../support/packages.ts'
 import { assertLanesGoOn, storeLanes } from '../../support/released-queues.ts'
 import { assertCustomersHold, customersOf, storeCustomers } from '../../support/released-tables.ts'
-import { releases, releasesSince } from '../../support/releases.ts'
+import { mixedReleases } from '../../support/left-out.ts'
 import type { SceneReplicator } from '../../support/scene.ts'
 import { casts, Scene } from '../../support/scene.ts'
 import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
 
-for (const { name, level } of releases) {
+for (const { name, level } of mixedReleases) {
   test(`${name} opens a cluster that has copied and scrubbed at its level`, { timeout: 120_000 }, async t => {
     const released = await releasedPackage(name)
     const scene = new Scene(Replicator, casts.copying, await tempDirectory(t))
@@ -38,7 +38,7 @@ for (const { name, level } of releases) {
   })
 }
 
-for (const { name } of releasesSince('0.7.0')) {
+for (const { name } of mixedReleases) {
   test(`${name} goes on with the indexes and the jobs that this version has stored`, { timeout: 120_000 }, async t => {
     const released = await releasedPackage(name)
     const scene = new Scene(Replicator, casts.lanes, await tempDirectory(t))
@@ -51,7 +51,6 @@ for (const { name } of releasesSince('0.7.0')) {
     const [, b] = ['a', 'b'].map(node => scene.start(node, {}, released.Replicator as SceneReplicator))
     await b!.ready()
     await assertCustomersHold(t, customersOf(released, b!))
-    // 0.7.0 reads the same keys as 0.6.0, which must find only the latest death of an id there.
-    await assertLanesGoOn(t, released, b!, name === '0.7.0' ? ['second death'] : undefined)
+    await assertLanesGoOn(t, released, b!)
   })
 }

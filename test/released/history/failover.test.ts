@@ -11,7 +11,7 @@ const timeout = 3_600_000
 const failureTimeoutMs = 1000
 
 // All are loaded first: tape ends as soon as the tests that it knows have ended.
-const loaded = await Promise.all(mixedReleases.filter(({ level }) => level >= 2).map(async (release) => {
+const loaded = await Promise.all(mixedReleases.map(async (release) => {
   return { release, program: await releasedProgram(release) }
 }))
 

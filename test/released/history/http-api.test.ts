@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
 import test from 'tape'
 import { startCluster } from '../../support/mixed-cluster.ts'
-import { serve } from '../../support/observed-surface.ts'
+import { serve } from '../../support/serve-http.ts'
 import { versionPairs } from '../../support/packages.ts'
 import { defer } from '../../support/toolkit.ts'
 
@@ -49,7 +49,7 @@ async function watch (url: string, changes: number, since?: string) {
   }
 }
 
-for (const [first, second] of versionPairs('0.6.0')) {
+for (const [first, second] of versionPairs()) {
   test(`HTTP requests go in turn to nodes of ${first.name} and ${second.name}`, { timeout: 120_000 }, async (t) => {
     const [one, other] = [await first.load(), await second.load()]
     const { a, b } = await startCluster(t, [one, other, other])

@@ -25,7 +25,7 @@ async function fill (node: SceneNode): Promise<void> {
   for (let i = 0; i < 16 || node.stats().logStart <= applied + 1; i++) await node.db.put(`key ${i}`, randomBytes(300_000).toString('base64'))
 }
 
-for (const [giver, taker] of versionPairs('0.5.0')) {
+for (const [giver, taker] of versionPairs()) {
   test(`${giver.name} gives an image to ${taker.name}, and opens what that leaves in a crash`, { timeout }, async t => {
     const [giving, taking, crashes] = [await giver.load(), await taker.load(), await tempDirectory(t)]
     const scene = new Scene(giving.Replicator, cast, await tempDirectory(t))

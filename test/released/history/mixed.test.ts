@@ -10,7 +10,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import { version } from '../../../lib/base/version.ts'
-import { serve } from '../../support/observed-surface.ts'
+import { serve } from '../../support/serve-http.ts'
 import type { Package } from '../../support/packages.ts'
 import { currentPackage, releasedPackage } from '../../support/packages.ts'
 import { readFeed, whenGone } from '../../support/released-fixtures.ts'
@@ -42,7 +42,7 @@ async function start (t: Test, release: Release): Promise<{ scene: Scene, old: S
   return { scene, old, current }
 }
 
-for (const release of mixedReleases.filter(({ level }) => level >= 2)) {
+for (const release of mixedReleases) {
   test(`beside ${release.name}: transactions, TTL keys, feeds and locks work across versions`, { timeout }, async (t) => {
     const { scene, old, current } = await start(t, release)
     const count = async ({ node }: Side): Promise<void> => {

@@ -3,9 +3,8 @@ import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { MirrorOptions, Mutators } from '../../../lib/add-ons/live/client/index.ts'
-import type { LiveStreams, StreamOptions } from '../../../lib/add-ons/live/index.ts'
 import type { Package } from '../../support/packages.ts'
-import { currentPackage, releasedPackage, versionPairs } from '../../support/packages.ts'
+import { versionPairs } from '../../support/packages.ts'
 import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 120_000
@@ -18,35 +17,7 @@ const mutators: Mutators = {
   }
 }
 
-test('a mutation outlasts a server and a page of 0.4.0, and that page never shows it early', { timeout }, async (t) => {
-  const [old, current] = [await releasedPackage('0.4.0'), currentPackage]
-  const [oldDb, newDb, local] = [new MemoryLevel(), new MemoryLevel(), new MemoryLevel()]
-  defer(t, async () => { await Promise.all([local, oldDb, newDb].map(db => db.close())) })
-  const fetchOf = (streams: LiveStreams, options: StreamOptions): MirrorOptions['fetch'] =>
-    (url, init) => streams.response(new Request(url, init), options)
-  const toOld = fetchOf(old.live(old.Replicator(oldDb), { secret }), { user, db: oldDb })
-  const notes = newDb.sublevel('notes')
-  const toNew = fetchOf(current.live(current.Replicator(newDb), { secret, devices: newDb.sublevel('devices') }), { user, db: notes, mutators })
-  await Promise.all([oldDb.put('text', 'a'), notes.put('text', 'a')])
-
-  let copy = await current.mirror(local, url, { user, mutators, fetch: toOld })
-  await copy.sync()
-  await copy.mutate('append', 'b')
-  t.match(await eventually(() => copy.error?.message), /405/)
-  t.deepEqual([await copy.db.get('text'), (await copy.outbox()).pending.length], ['ab', 1], 'an old server leaves it pending')
-  await copy.close()
-
-  copy = await old.mirror(local, url, { user, fetch: toNew })
-  await copy.sync()
-  t.equal(await copy.db.get('text'), 'a', 'an old page follows a new server, and shows only its data')
-  await copy.close()
-
-  copy = await current.mirror(local, url, { user, mutators, fetch: toNew })
-  await eventually(async () => (await copy.outbox()).pending.length === 0)
-  t.deepEqual([await copy.db.get('text'), await notes.get('text')], ['ab', 'ab'])
-})
-
-for (const [page, server] of versionPairs('0.5.0')) {
+for (const [page, server] of versionPairs()) {
   test(`a page of ${page.name} and a server of ${server.name} count once through lost replies and a forgotten device`, { timeout }, async (t) => {
     const [{ mirror }, { live, Replicator }, db, local] = [await page.load(), await server.load(), new MemoryLevel(), new MemoryLevel()]
     defer(t, () => Promise.all([local.close(), db.close()]))
@@ -82,31 +53,7 @@ for (const [page, server] of versionPairs('0.5.0')) {
   })
 }
 
-test('a page follows a server of 0.5.0 while pushes are refused, and cancels what is in doubt', { timeout }, async (t) => {
-  const [{ live, Replicator }, db, local] = [await releasedPackage('0.5.0'), new MemoryLevel(), new MemoryLevel()]
-  defer(t, () => Promise.all([local.close(), db.close()]))
-  const [replicator, notes] = [Replicator(db), db.sublevel('notes')]
-  const streams = live(replicator, { secret, devices: db.sublevel('devices'), onError: t.error })
-  await notes.put('text', '')
-  const copy = await currentPackage.mirror(local, url, {
-    user,
-    mutators,
-    fetch: async (url, init) => String(init.body).includes('poison')
-      ? new Response(null, { status: 502 })
-      : await streams.response(new Request(url, init), { user, db: notes, mutators })
-  })
-  await copy.sync()
-  const id = await copy.mutate('append', 'poison')
-  await copy.mutate('append', 'b')
-  await eventually(() => copy.error)
-  await notes.put('text', 'a')
-  await eventually(async () => await copy.db.get('text') === 'apoisonb')
-  t.equal(await copy.cancel(id), true)
-  await eventually(async () => (await copy.outbox()).pending.length === 0)
-  t.deepEqual([await notes.get('text'), (await copy.outbox()).rejected], ['ab', []])
-})
-
-for (const [first, second] of versionPairs('0.5.0')) {
+for (const [first, second] of versionPairs()) {
   test(`${second.name} continues with an outbox and a device record of ${first.name}`, { timeout }, async (t) => {
     const [one, other, directory, local] = [await first.load(), await second.load(), await tempDirectory(t), new MemoryLevel()]
     defer(t, () => local.close())

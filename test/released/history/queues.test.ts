@@ -1,14 +1,14 @@
 /** Producers and workers of a release and of this version on one queue. Needs the git history. */
 import { once } from 'node:events'
 import test from 'tape'
-import { PermanentError, queue } from '../../../lib/add-ons/queue/index.ts'
+import { PermanentError } from '../../../lib/add-ons/queue/index.ts'
 import { startCluster } from '../../support/mixed-cluster.ts'
 import { thisVersion, versionPairs } from '../../support/packages.ts'
 import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 120_000
 
-for (const [first, second] of versionPairs('0.6.0')) {
+for (const [first, second] of versionPairs()) {
   test(`a client of ${first.name} shares queues with its node of ${second.name}`, { timeout }, async (t) => {
     const [one, other] = [await first.load(), await second.load()]
     const { b, network, client } = await startCluster(t, [one, other, other])
@@ -83,70 +83,7 @@ for (const [first, second] of versionPairs('0.6.0')) {
       if (payload !== 1 || first !== thisVersion) continue
       t.deepEqual((await after.dead()).map(({ id, payload }) => [id, payload]), [['x', 1]], 'the release finds the latest death under its id')
     }
-    const kept = first.name === '0.6.0' ? [1] : second.name === '0.6.0' ? [0] : [0, 1]
     t.deepEqual([await current.revive('x'), (await current.get('x'))?.payload, await current.dead()], [true, 2, []])
-    t.deepEqual((await current.list('dead')).map(({ payload }) => payload), kept, 'only 0.6.0 overwrites a death')
-  })
-
-  if (second.name !== '0.6.0') continue
-  test('a worker of 0.6.0 runs a job that has crashed twice, and ends one that has crashed in its last attempt', { timeout }, async (t) => {
-    const [current, old] = [await first.load(), await second.load()]
-    const { b, network, client } = await startCluster(t, [current, old, old])
-    network.reachable = ['b']
-    const db = client(current)
-    const options = { attempts: 3 }
-    const jobs = queue(db, 'jobs', options)
-    // What a killed worker leaves. The pause lets a worker of this version revoke the lease without claiming the jobs.
-    const worker = '0'.repeat(16)
-    const running = [{ id: 'twice', attempts: 2, crashes: 1 }, { id: 'last', attempts: 3 }]
-    await db.batch([
-      ...running.map((job, i) => [`running!${worker}/${i}`, { ...job, dueKey: '0'.repeat(16) }] as const),
-      [`control!lease/${worker}`, { leaseMs: 100, renewedAt: 0, renewals: 0, misses: 0 }] as const
-    ].map(([key, value]) => ({ type: 'put' as const, key: `!jobs!!${key}`, value: JSON.stringify(value) })))
-    await jobs.pause()
-    const revoking = jobs.work(() => {}, { onError () {} })
-    await eventually(async () => (await jobs.counts()).waiting === 2)
-    await revoking.close()
-    const back = old.queue(b, 'jobs', options)
-    const ran: string[] = []
-    const oldWorker = back.work(({ id }) => { ran.push(id) })
-    await eventually(async () => ran.length > 0 && (await back.dead()).length > 0)
-    await oldWorker.close()
-    t.deepEqual([ran, await back.revive('last'), (await back.add(0, { id: 'twice', delayMs: 3_600_000 })).added], [['twice'], true, true])
-    await jobs.resume()
-    const newWorker = jobs.work(({ id }) => { ran.push(id) })
-    await eventually(() => ran.includes('last'))
-    await newWorker.close()
-  })
-
-  test('a worker of 0.6.0 breaks no order, and loses no replaced job', { timeout }, async (t) => {
-    const current = await first.load()
-    const old = await second.load()
-    const { b, network, client } = await startCluster(t, [current, old, old])
-    network.reachable = ['b']
-    const jobs = queue<string>(client(current), 'jobs', { leaseMs: 500 })
-    const byOld: string[] = []
-    const byNew: string[] = []
-    await jobs.add('plain', { id: 'x' })
-    const oldWorker = old.queue<string>(b, 'jobs').work(async ({ payload }) => {
-      await jobs.add('newest', { id: 'x', replace: true })
-      byOld.push(payload)
-    })
-    for (const payload of ['first', 'second']) await jobs.add(payload, { group: 'g' })
-    await eventually(async () => byOld.length > 0 && (await jobs.counts()).running === 0)
-    let isBack = false
-    const newWorker = jobs.work(async ({ payload }) => {
-      byNew.push(payload)
-      await eventually(() => isBack)
-    }, { concurrency: 4, onError () {} })
-    await eventually(() => byNew.length === 2)
-    network.reachable = []
-    for (const wire of network.wires) wire.client.destroy()
-    await eventually(async () => (await b.db.keys({ gt: '!jobs!!control!lease/', lt: '!jobs!!control!lease0' }).all()).length === 0)
-    network.reachable = ['b']
-    isBack = true
-    await eventually(() => byNew.length === 3)
-    await Promise.all([oldWorker.close(), newWorker.close()])
-    t.deepEqual([byOld, byNew.slice(0, 2).sort(), byNew[2]], [['plain'], ['first', 'newest'], 'second'], 'also when it revokes a lease')
+    t.deepEqual((await current.list('dead')).map(({ payload }) => payload), [0, 1], 'no death is overwritten')
   })
 }

@@ -5,7 +5,7 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import * as layout from '../../../lib/store/layout.ts'
 import * as records from '../../../lib/store/scrub-records.ts'
-import { serve } from '../../support/observed-surface.ts'
+import { serve } from '../../support/serve-http.ts'
 import type { Package, Version } from '../../support/packages.ts'
 import { thisVersion, versionPairs } from '../../support/packages.ts'
 import { importReleased } from '../../support/released.ts'
@@ -27,7 +27,7 @@ async function repairRecord (version: Version): Promise<[Uint8Array, Uint8Array]
   return [repairKey, encodeRepair(Buffer.from('a-0'))]
 }
 
-for (const [writer, reader] of versionPairs('0.5.0')) {
+for (const [writer, reader] of versionPairs()) {
   test(`${reader.name} reads the scrub records of ${writer.name}`, { timeout }, async t => {
     const [writing, reading] = [await writer.load(), await reader.load()]
     const scene = new Scene(reading.Replicator, casts.autopilot, await tempDirectory(t))

@@ -40,7 +40,7 @@ async function serve (t: Test, version: Version, words: readonly string[], env: 
   return { printed: JSON.parse(output.stdout), stop, log: () => output.stderr }
 }
 
-for (const [first, second] of versionPairs('0.5.0')) {
+for (const [first, second] of versionPairs()) {
   test(`a directory that serve of ${first.name} has made opens in ${second.name}, and again in the first`, { timeout }, async t => {
     const [root, lib] = [await tempDirectory(t), await first.load()]
     const [port, folder] = [String(await freePorts(1)), join(root, 'backup')]

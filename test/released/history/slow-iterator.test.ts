@@ -1,4 +1,4 @@
-/** A client keeps its iterators alive with calls that a node of 0.5.0 understands. Needs the git history. */
+/** A client keeps its iterators alive with calls that a node of a release understands. Needs the git history. */
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { connect } from '../../../lib/add-ons/client/index.ts'
@@ -6,7 +6,7 @@ import { versionPairs } from '../../support/packages.ts'
 import { clients, secrets, Wire } from '../../support/served.ts'
 import { defer, eventually } from '../../support/toolkit.ts'
 
-for (const ofNode of new Set(versionPairs('0.5.0').flat())) {
+for (const ofNode of new Set(versionPairs().flat())) {
   test(`a node of ${ofNode.name} keeps an iterator that is read slowly, and its snapshot`, { timeout: 120_000 }, async t => {
     const { Replicator, serve } = await ofNode.load()
     const node = new MemoryLevel()

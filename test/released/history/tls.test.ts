@@ -15,7 +15,7 @@ import { defer, errorCode, tempDirectory } from '../../support/toolkit.ts'
 const host = '127.0.0.1'
 const patience = { failureTimeoutMs: 30_000, readTimeoutMs: 60_000, writeTimeoutMs: 60_000 }
 
-for (const [caller, callee] of versionPairs('0.6.0')) {
+for (const [caller, callee] of versionPairs()) {
   test(`a member, a client and a command of ${caller.name} reach a node of ${callee.name} over TLS`, { timeout: 120_000 }, async (t) => {
     const [one, other, directory, root] = [await caller.load(), await callee.load(), await tempDirectory(t), authority()]
     const pem = { ...root.issue('node', { names: [host] }), ca: root.cert }

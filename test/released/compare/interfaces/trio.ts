@@ -1,7 +1,7 @@
 /** Three members in memory, for the commands and metrics that need a cluster. */
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
-import { serve as listen } from '../../../support/observed-surface.ts'
+import { serve as listen } from '../../../support/serve-http.ts'
 import { defer, eventually } from '../../../support/toolkit.ts'
 import type { Build } from './build.ts'
 import { logger, patient, secrets } from './shop.ts'
