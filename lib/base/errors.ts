@@ -122,6 +122,8 @@ export const codes = {
   mergeFailed: 'LEVEL_MERGE_FAILED',
   /** A client's iterator or snapshot has lost the node that held its state. */
   snapshotLost: 'LEVEL_SNAPSHOT_LOST',
+  /** The declarations of `quorum-level run`, its machine's disk and the cluster disagree. */
+  setup: 'LEVEL_PROGRAM_SETUP',
   /** A witness holds no data: it can be neither read nor written. */
   witness: 'LEVEL_WITNESS'
 } as const

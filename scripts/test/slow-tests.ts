@@ -32,7 +32,7 @@ cluster/clients lib/add-ons/client lib/add-ons/serve
 cluster/disks lib/store lib/replicator/life
 cluster/exchange lib/add-ons/exchange
 cluster/existing-programs lib/add-ons/lock examples/standby docs/existing-programs.md
-cluster/failover-example lib/tools/command/program examples/failover scripts/failover.ts
+cluster/failover-example lib/run lib/tools/command/program examples/failover scripts/failover.ts
 cluster/faults lib/core
 cluster/greedy-clients lib/add-ons/serve
 cluster/http-api lib/add-ons/http-api
@@ -53,14 +53,14 @@ cluster/partition lib/core
 cluster/prompt examples/cluster
 cluster/queues lib/add-ons/queue
 cluster/readme examples/one-process.js docs/command.md docs/migrations.md docs/observers.md docs/recovery.md docs/without-autopilot.md
-cluster/recipes lib/tools/command/serve lib/tools/command/program examples/data-nodes docs/deploying.md docs/tls.md
+cluster/recipes lib/tools/command/serve lib/run lib/tools/command/program examples/data-nodes docs/deploying.md docs/tls.md
 cluster/recovery lib/core
 cluster/reload lib/replicator/life
 cluster/repairs lib/node/scrub docs/alerts.yml
 cluster/restart-heap lib/store lib/database lib/node/disk.ts
 cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
-cluster/run lib/tools/command/program lib/tools/command/serve
+cluster/run lib/run lib/tools/command/program lib/tools/command/serve
 cluster/run/guide docs/existing-programs.md
 cluster/serve-command lib/tools/command/serve docs/backup.md
 cluster/serve-tls lib/net/tls lib/tools/command/serve
@@ -141,7 +141,7 @@ released/history/slow-member lib/core
 released/history/tables lib/add-ons/table
 released/history/tls lib/net
 released/live lib/add-ons/live
-released/program lib/tools/command/program
+released/program lib/run lib/tools/command/program
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
 released/table-programs lib/add-ons/table

@@ -10,7 +10,7 @@ const within = (folder: string, names: string[]): string[] => names.map(name => 
 /** From the top. A file is in the layer with the longest matching path, and imports only from that and those below. */
 const layers = [
   'bin/',
-  ...within('', ['tools/', 'browser/', 'factory.ts', 'add-ons/', 'replicator/']),
+  ...within('', ['tools/', 'run/', 'browser/', 'factory.ts', 'add-ons/', 'replicator/']),
   ...within('replicator/', ['erasure/', 'autopilot/', 'life/', 'split-keys/', 'transactions/', 'feeds/']),
   ...within('', ['node/', 'node/scrub/', 'database/', 'net/links/', 'net/', 'store/', 'config/', 'wire/']),
   ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'origin/', 'members/', 'model/']),
@@ -30,6 +30,7 @@ const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
   [/^lib\/add-ons\/live\/client\//, /^(?!lib\/(add-ons\/live\/(client\/|(format|transaction)\.ts)|base\/)|abstract-level$)/, 'it runs in pages, without a replicator'],
   [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!delta-transport\.ts|model\/|folder\/|stream\/)/, 'a transport sees only delta-transport.ts of its site'],
   [/^lib\/(core|wire|add-ons\/exchange\/model)\//, /^(?!lib\/(core|wire|add-ons\/exchange\/model|base)\/|@noble\/hashes\/)/, 'it is pure'],
+  [/^lib\/run\/(preload\/|protocol\.ts)/, /^(?!lib\/run\/(preload\/|protocol\.ts)|node:)/, "it runs in the user's program"],
   [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search)\.ts)/, 'it is pure'],
   [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']
 ]

@@ -6,6 +6,7 @@
 import { createRequire } from 'node:module'
 import { parseArgs } from 'node:util'
 import { hintFor } from '../../base/options.ts'
+import { SetupError } from '../../run/setup-error.ts'
 import type { AdminError, Command, Commands, ParsedOptions, Option, Options, Outcome } from './command.ts'
 import { UsageError } from './command.ts'
 import type { Streams } from './output.ts'
@@ -196,7 +197,7 @@ function columns (rows: ReadonlyArray<readonly [string, string]>): string {
 }
 
 function messageOf (error: Error): string {
-  if (error instanceof UsageError) return error.message
+  if (error instanceof UsageError || error instanceof SetupError) return error.message
   const { code } = error as { code?: unknown }
   return typeof code === 'string' && !error.message.includes(code) ? `${error.message} (${code})` : error.message
 }

@@ -135,7 +135,7 @@ export const run: Scenario = {
     const hasCosts = parts.includes('run-costs') && hasCpuTimes
     if (parts.includes('run-costs') && !hasCpuTimes) note('the CPU time of requests needs Linux')
     if (hasCosts || parts.includes('run-takeover')) {
-      execFileSync(process.execPath, ['scripts/build/bundle-preload.js', join(scratch, 'build/lib/tools/command/program')], { cwd: root })
+      execFileSync(process.execPath, ['scripts/build/bundle-preload.js', join(scratch, 'build/lib/run')], { cwd: root })
       const place: Place = { installed: installPackage(dynalitePackage, note), folder, started: [] }
       const others: Place = { ...place, started: [] }
       const end = ({ started }: Place): Promise<unknown> => Promise.all(started.map(process => process.kill()))

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import test from 'tape'
-import { ProgramSession, SharedState } from '../../../lib/tools/command/program/session.ts'
+import { ProgramSession, SharedState } from '../../../lib/run/session.ts'
 import { compileText } from '../../support/cluster/compile.ts'
 import { Started } from '../../support/program/machines.ts'
 import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -16,7 +16,7 @@ test('after an idle day, the program still ends when it has nothing left to do',
   const server = createServer().listen(join(folder, 'socket'))
   defer(t, () => { server.close() })
   const program = new Started(t, [process.execPath, compileText(`
-    import { Channel } from './lib/tools/command/program/preload/channel.ts'
+    import { Channel } from './lib/run/preload/channel.ts'
     new Channel('socket')
     const timer = setInterval(() => {}, 1000)
     process.on('SIGUSR2', () => { clearInterval(timer) })`)], folder)

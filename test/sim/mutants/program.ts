@@ -1,10 +1,17 @@
 import type { Mutant } from './index.ts'
 
-const folder = 'lib/tools/command/program'
-const test = 'test/unit/tools/command/program.test.ts'
+const folder = 'lib/run'
+const test = 'test/unit/run/program.test.ts'
 
 /** Bugs of `quorum-level run`. */
 export const programMutants: readonly Mutant[] = [
+  {
+    name: 'program: two directories share a name',
+    file: 'lib/tools/command/program/flags.ts',
+    find: 'if (twice !== undefined) throw',
+    replace: 'if (twice === null) throw',
+    test
+  },
   {
     name: 'program: a read overtakes an earlier write',
     file: `${folder}/session.ts`,

@@ -1,7 +1,7 @@
 import type { ClassicLevel } from 'classic-level'
 import { syncDirectoriesOf } from '../../../add-ons/archive/durability.ts'
+import { BYTES } from '../../../run/catalog.ts'
 import { loadClassicLevel } from '../load-classic-level.ts'
-import { BYTES } from './catalog.ts'
 
 type Database = ClassicLevel<Buffer, Buffer>
 

@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { quoted } from '../../../base/quoted.ts'
 import { optionLimits } from '../../../config/limits.ts'
+import { BYTES, rangeOf } from '../../../run/catalog.ts'
+import { listProcesses, openFilesOf } from '../../../run/open-files.ts'
 import { TableChecker } from '../../../store/leveldb/checker.ts'
 import { diagnoseDirectory } from '../../../store/leveldb/diagnosis.ts'
 import { assertReadableLogs } from '../../../store/leveldb/readable-logs.ts'
@@ -12,9 +14,7 @@ import { withShadow } from '../admin/shadow.ts'
 import { withTemporary } from '../admin/temporary.ts'
 import { loadClassicLevel } from '../load-classic-level.ts'
 import type { Output } from '../output.ts'
-import { BYTES, rangeOf } from './catalog.ts'
 import type { DurableCopy } from './durable-copy.ts'
-import { listProcesses, openFilesOf } from './open-files.ts'
 
 const { keyBytesMax, valueBytesMax } = optionLimits
 const READ = { entries: 10_000, bytes: 2 ** 20 }

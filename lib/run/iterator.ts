@@ -1,5 +1,5 @@
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
-import type { AnyLevel } from '../../../base/any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import type { Item, RangeItems } from './protocol.ts'
 
 /** One reply has at most this many bytes and one more entry, whatever the program's high-water mark. */

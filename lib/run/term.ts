@@ -5,12 +5,12 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { AnyLevel } from '../../../base/any-level.ts'
-import { realEnvironment } from '../../../base/env.ts'
-import { onAbort, sleep, withSignal } from '../../../base/wait.ts'
-import type { NodeLog } from '../serve/logger.ts'
+import type { AnyLevel } from '../base/any-level.ts'
+import { realEnvironment } from '../base/env.ts'
+import { onAbort, sleep, withSignal } from '../base/wait.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
+import type { Log } from './log.ts'
 import { ProcessGroup } from './process-group.ts'
 import { CHANNEL_VARIABLE, PROTOCOL_VERSION } from './protocol.ts'
 import { ProgramSession, SharedState } from './session.ts'
@@ -35,7 +35,7 @@ export interface TermSettings {
   readonly db: AnyLevel
   readonly store: Backend['store']
   readonly reads: Backend['reads']
-  readonly log: NodeLog
+  readonly log: Log
   /** Aborts when the term ends. */
   readonly signal: AbortSignal
   /** Aborts at a graceful shutdown, during which the fence still lets writes pass. */

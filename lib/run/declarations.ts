@@ -1,25 +1,11 @@
-/** The flags that say which of a program's directories are replicated, and under which names. */
+/** The declarations of a program's directories: which are replicated, and under which names. */
 import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import { quoted } from '../../../base/quoted.ts'
-import { unless } from '../../../store/system-files.ts'
-import type { ParsedOptions } from '../command.ts'
-import { UsageError } from '../command.ts'
-import { directoryOf } from '../database-directory.ts'
+import { unless } from '../store/system-files.ts'
 import type { Kind } from './catalog.ts'
 import { componentsOf, nameIn } from './catalog.ts'
+import { SetupError } from './setup-error.ts'
 
-export const declarationOptions = {
-  level: {
-    value: '[NAME=]PATH', many: true, what: "a Level directory of the program (default NAME: the path's last part)"
-  },
-  'level-folder': {
-    value: '[NAME=]PATH', many: true, what: 'a folder in which the program creates Level directories at run time'
-  },
-  local: { value: 'PATH', many: true, what: 'a Level directory, or a folder of them, that is not replicated' }
-} as const
-
-export const UNDECLARED = "Declare the program's directories with --level or --level-folder"
 export const flagOf: Readonly<Record<Kind, string>> = { directory: '--level', folder: '--level-folder' }
 
 export interface Declaration {
@@ -27,30 +13,6 @@ export interface Declaration {
   /** Empty for a local one. */
   readonly name: string
   readonly path: string
-}
-
-export function readDeclarations (flags: ParsedOptions<typeof declarationOptions>): Declaration[] {
-  if (process.platform === 'win32') throw new UsageError('This command needs Linux or macOS: Windows is not supported')
-  const replicated = [
-    ...flags.level.map(text => readDeclaration('directory', text)),
-    ...flags['level-folder'].map(text => readDeclaration('folder', text))
-  ]
-  const twice = replicated.find(({ name }, i) => replicated.findIndex(other => other.name === name) < i)
-  if (twice !== undefined) throw new UsageError(`Two paths have the name '${twice.name}'. Name them: NAME=PATH`)
-  const locals = flags.local.map(text => ({ kind: 'local', name: '', path: resolve(directoryOf(text)) }) as const)
-  return [...replicated, ...locals]
-}
-
-function readDeclaration (kind: Kind, text: string): Declaration {
-  const [, given, rest = text] = /^([^/=]*)=(.*)$/s.exec(text) ?? []
-  const path = resolve(directoryOf(rest))
-  const name = given?.trim() ?? basename(path)
-  // Nodes keep records of their own in the reserved sublevels.
-  if (/^(?!\.\.?$|quorum-level|locks$)[\w.@+-]{1,100}$/.test(name)) return { kind, name, path }
-  throw new UsageError(
-    `${quoted(name)} cannot be the name of a directory. Choose one of letters, digits, '.', '_' and '-', ` +
-      `other than 'locks' and 'quorum-level…': ${flagOf[kind]} NAME=PATH`
-  )
 }
 
 /** The declarations with their links resolved. A deployment may change those, so each term resolves them again. */
@@ -65,9 +27,9 @@ export class Layout {
     const all = await Promise.all(declarations.map(async one => ({ ...one, path: await realPathOf(one.path) })))
     const node = await realPathOf(resolve(directory))
     for (const [i, { kind, path }] of all.entries()) {
-      if (all.findIndex(other => other.path === path) < i) throw new UsageError(`${path} is declared twice`)
+      if (all.findIndex(other => other.path === path) < i) throw new SetupError(`${path} is declared twice`)
       if (isWithin(node, path) || (kind !== 'local' && isWithin(path, node))) {
-        throw new UsageError(`The node needs a directory of its own, apart from the program's ${path}`)
+        throw new SetupError(`The node needs a directory of its own, apart from the program's ${path}`)
       }
     }
     const ownPaths = await Promise.all(declarations.map(({ path }) => ownPathOf(path)))
@@ -103,7 +65,7 @@ export class Layout {
     if (await realPathOf(path) === path) return
     const own = await ownPathOf(path)
     if (this.ownerOf(dirname(own))?.kind === 'folder' && !this.#ownPaths.has(own) && await realPathOf(own) !== own) {
-      throw new UsageError(
+      throw new SetupError(
         `${own} is a link in a replicated folder, which other machines would lack. Remove it, or declare the link's ` +
           'own path, which also declares its target: with --level or --level-folder to replicate that, or with --local'
       )

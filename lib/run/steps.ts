@@ -1,7 +1,7 @@
 /** Turns the calls of one connection into steps: what each touches, and how it runs. `session.ts` orders them. */
 import type { AbstractSnapshot } from 'abstract-level'
 import type { ClassicLevel } from 'classic-level'
-import type { AnyLevel } from '../../../base/any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { BYTES, rangeOf } from './catalog.ts'
 import type { Bounds } from './iterator.ts'
 import { boundsOf, ProgramIterator } from './iterator.ts'

@@ -1,4 +1,4 @@
-import type { AnyLevel } from '../../../base/any-level.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { catalogKeys } from './catalog.ts'
 
 /** A read that takes longer has waited for the disk. */

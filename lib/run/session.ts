@@ -6,8 +6,8 @@
  */
 import type { Duplex } from 'node:stream'
 import { getHeapStatistics } from 'node:v8'
-import { realEnvironment } from '../../../base/env.ts'
-import { Conditions } from '../../../base/wait.ts'
+import { realEnvironment } from '../base/env.ts'
+import { Conditions } from '../base/wait.ts'
 import { LevelError } from './directories.ts'
 import type { Frame, Item } from './protocol.ts'
 import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from './protocol.ts'

@@ -5,9 +5,9 @@
 import { constants, existsSync } from 'node:fs'
 import { access, lstat, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { makeDirectory, removeIfEmpty, syncDirectory, unless, writeSynced } from '../../../store/system-files.ts'
-import { UsageError } from '../command.ts'
+import { makeDirectory, removeIfEmpty, syncDirectory, unless, writeSynced } from '../store/system-files.ts'
 import type { Layout } from './declarations.ts'
+import { SetupError } from './setup-error.ts'
 
 /** The copy of an adopted directory's CURRENT. Renaming it back restores the database of the day of adoption. */
 export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
@@ -70,7 +70,7 @@ export async function assertWritable (path: string): Promise<void> {
   while (await unless(['ENOENT', 'ENOTDIR'], lstat(existing)) === undefined) existing = dirname(existing)
   // With the slash, this also fails for a file, and for a link to nothing.
   await access(join(existing, '/'), constants.W_OK | constants.X_OK).catch(({ code }: NodeJS.ErrnoException) => {
-    throw new UsageError(`The program could not use ${path}, because ${existing} is not a writable directory (${code})`)
+    throw new SetupError(`The program could not use ${path}, because ${existing} is not a writable directory (${code})`)
   })
 }
 

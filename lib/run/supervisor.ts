@@ -1,0 +1,91 @@
+/**
+ * The supervisor of `quorum-level run`, which runs a Level program while its node holds the lock.
+ *
+ * `term.ts` starts the program with the code of `preload/`, which replaces LevelDB's addon by calls over a local socket
+ * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
+ * maps paths to sublevels. See `spec/run.md`.
+ */
+import type { Term } from '../add-ons/lock/index.ts'
+import { runActive } from '../add-ons/lock/index.ts'
+import { programExits } from '../add-ons/monitor/program-exits.ts'
+import { realEnvironment } from '../base/env.ts'
+import { sleep } from '../base/wait.ts'
+import type { Replicator } from '../factory.ts'
+import { requireKernel } from '../replicator/kernel/kernel.ts'
+import { BYTES, LOCK } from './catalog.ts'
+import type { Declaration } from './declarations.ts'
+import { Layout } from './declarations.ts'
+import { checkDirectories } from './directories.ts'
+import { LocalReads } from './local-reads.ts'
+import type { Log } from './log.ts'
+import { SetupError } from './setup-error.ts'
+import { runProgram } from './term.ts'
+
+/** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
+const [PAUSE_MIN_MS, PAUSE_MAX_MS, STABLE_MS] = [1000, 30_000, 60_000]
+const POLL_MS = 50
+
+export interface Supervision {
+  /** The node's directory. */
+  readonly directory: string
+  /** The id of the cluster that the node must be in, or empty. */
+  readonly cluster: string
+  readonly declarations: readonly Declaration[]
+  /** Null with `--node-only`. */
+  readonly command: readonly string[] | null
+  readonly hangSeconds: number
+  readonly stop: AbortSignal
+}
+
+export async function supervise (
+  supervision: Supervision, replicator: Replicator<any>, log: Log, ended: AbortSignal
+): Promise<void> {
+  const { directory, cluster, declarations, command, hangSeconds, stop } = supervision
+  const layoutNow = (): Promise<Layout> => Layout.resolve(declarations, directory)
+  programExits.set(replicator.db, 0)
+  await untilReadyIn(cluster, replicator, ended)
+  if (command === null) return
+  // A standby that could not take over must not look healthy. Each term checks again, so an outage can skip this.
+  await layoutNow().then(layout => checkDirectories(replicator.db, layout)).catch((error: Error) => {
+    if (error instanceof SetupError) throw error
+    if (!ended.aborted) log.write('error', `The check of the directories: ${error.message}`, { event: 'error' })
+  })
+
+  const settings = { command, hangSeconds, store: replicator.db, log, stop }
+  let ranMs = 0
+  async function runTerm (signal: AbortSignal, term: Term): Promise<string> {
+    const began = performance.now()
+    const db = term.open(BYTES)
+    const reads = new LocalReads(db, requireKernel(replicator))
+    const ending = await layoutNow().then(layout => runProgram({ ...settings, layout, signal, db, reads })).then(
+      exit => `The program ${exit}`,
+      ({ message }: Error) => `The program cannot continue on this machine. ${message}`
+    )
+    ranMs = performance.now() - began
+    if (signal.aborted) log.write('info', ending, { event: 'program-stopped' })
+    return ending
+  }
+
+  for (let [exits, pauseMs] = [1, 0]; ; exits++) {
+    const ending = await runActive(replicator, LOCK, runTerm, { signal: ended })
+    programExits.set(replicator.db, exits)
+    pauseMs = ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
+    const message = `${ending}. This machine is a standby again in ${pauseMs / 1000} s`
+    log.write('error', message, { event: 'program-ended' }, null)
+    await sleep(realEnvironment, pauseMs, ended)
+  }
+}
+
+/** Unlike `serve`, refuses a node of another cluster: it may hold a stale copy that was adopted by mistake. */
+async function untilReadyIn (expected: string, replicator: Replicator<any>, ended: AbortSignal): Promise<void> {
+  for (; ; await sleep(realEnvironment, POLL_MS, ended)) {
+    const { cluster, status } = replicator.stats()
+    if (cluster !== '' && expected !== '' && cluster !== expected.toLowerCase()) {
+      throw new SetupError(
+        `This node is in the cluster ${cluster}, but --cluster says ${expected}. If that id is right, move the ` +
+          "node's directory away, so that this machine joins. After a restore or a recovery, give all the new id"
+      )
+    }
+    if (status === 'ready') return
+  }
+}
