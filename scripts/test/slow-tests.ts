@@ -112,7 +112,6 @@ released
 released/adapters lib/add-ons/adapters
 released/archives lib/add-ons/archive
 released/autopilot lib/replicator/autopilot
-released/client lib/add-ons/client lib/add-ons/serve
 released/clones lib/replicator/autopilot
 released/compare/split-keys lib/replicator/split-keys
 released/compare/transactions lib/add-ons/table lib/database lib/replicator/transactions
@@ -144,6 +143,7 @@ released/live lib/add-ons/live
 released/program lib/run lib/tools/command/program
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
+released/refusals lib/add-ons/client lib/add-ons/serve lib/add-ons/exchange lib/add-ons/live
 released/table-programs lib/add-ons/table
 released/tables lib/add-ons/table
 released/transfers lib/core

@@ -8,11 +8,11 @@ import type { Target } from './targets.ts'
 
 const base = { vector: new Map([['00'.repeat(8), 5], ['ff'.repeat(8), 300]]), horizon: new Map([['ff'.repeat(8), 2]]) }
 
-const hello: Target<Hello & { version: number }> = {
+const hello: Target<Hello> = {
   name: 'exchange hello',
   make: generator => encodeHello({ site: generator.title(), direction: generator.random.pick(['both', 'push', 'pull'] as const) }),
   decode: decodeHello,
-  encode: value => encodeHello(value, { min: 1, max: value.version }),
+  encode: value => encodeHello(value),
   canonical: false
 }
 

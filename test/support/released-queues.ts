@@ -39,13 +39,11 @@ export async function storeLanes (lib: Pick<Package, 'queue'>, db: SceneNode): P
 }
 
 /** Reads what `storeLanes()` has left, and runs its jobs. */
-export async function assertLanesGoOn (
-  t: Test, lib: Pick<Package, 'queue'>, db: SceneNode, deaths = ['first death', 'second death']
-): Promise<void> {
+export async function assertLanesGoOn (t: Test, lib: Pick<Package, 'queue'>, db: SceneNode): Promise<void> {
   const jobs = lanesOf(lib, db)
   const payloadsOf = async (state: 'dead' | 'done') => (await jobs.list(state)).map(({ payload }) => payload).sort()
   t.ok((await jobs.counts()).isPaused, 'the queue is paused')
-  t.deepEqual([await payloadsOf('done'), await payloadsOf('dead')], [['größer'], deaths], 'ended jobs')
+  t.deepEqual([await payloadsOf('done'), await payloadsOf('dead')], [['größer'], ['first death', 'second death']], 'ended jobs')
   t.equal((await jobs.get('dead'))?.payload, 'second death', 'an id stands for its latest death')
   const schedules = (await lib.queue(db, 'reports').schedules()).map(({ cron, replace, catchUpMs }) => [cron, replace, catchUpMs])
   t.deepEqual(schedules, [['0 3 * * *', true, 60_000]], 'the options of a schedule')

@@ -9,7 +9,7 @@ import type { Transport } from '../../net/transport.ts'
 import { assertStream, setNoDelay } from '../../net/transport.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof } from '../../wire/auth.ts'
 import { WireError } from '../../wire/bytes.ts'
-import { CLIENT_REVISION, CLIENT_VERSION, decode, greeting, welcome } from '../../wire/client-messages.ts'
+import { CLIENT_REVISION, CLIENT_VERSION, decode, greeting, OLDEST_CLIENT, welcome } from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { ownVersions } from '../../wire/handshake.ts'
 import { toHex } from '../../wire/hex.ts'
@@ -102,8 +102,8 @@ async function handshake (
 
   const isServed = await step('open', new Uint8Array(0), reply => reply[0] === 1).catch((cause: ReplicatorError) => {
     if (cause.code !== codes.connectionLost || !isPrompt()) throw cause
-    const message = 'it is a node, and hangs up on clients: upgrade it to quorum-level 0.5.0 or later, and call ' +
-      'serve(). If it has that already, check the network, which has reset the connection'
+    const message = 'it is a node, and hangs up on clients: upgrade quorum-level there, and call serve(). ' +
+      'If it has that already, check the network, which has reset the connection'
     throw new ReplicatorError(codes.upgrade, message, { cause })
   })
   if (!isServed) throw new ReplicatorError(codes.notSupported, 'it serves no clients: call serve() on it')
@@ -123,11 +123,11 @@ async function handshake (
   const start = encode(greeting, { version: CLIENT_VERSION, id: clientId, revision: CLIENT_REVISION, leaseMs: asked })
   return await step('start', start, reply => {
     const { refusal, admission } = decode(welcome, reply)
-    if (admission?.revision === 0 && asked !== 0) {
-      throw new ReplicatorError(codes.upgrade, "it ignores the option 'leaseMs': upgrade it to quorum-level 0.6.0")
+    if (admission === undefined) throw refusal === undefined ? new WireError('an empty welcome') : errorOf(refusal)
+    if (admission.revision < OLDEST_CLIENT.revision) {
+      throw new ReplicatorError(codes.upgrade, `it is older than ${OLDEST_CLIENT.release}: upgrade quorum-level there`)
     }
-    if (admission !== undefined) return new Connection({ env, failureTimeoutMs, pieceBytes }, link, stream, admission)
-    throw refusal === undefined ? new WireError('an empty welcome') : errorOf(refusal)
+    return new Connection({ env, failureTimeoutMs, pieceBytes }, link, stream, admission)
   })
 }
 

@@ -65,8 +65,7 @@ async function * pull<K, V> (
         if (open === null) {
           open = { connection, handle: connection.nextId() }
           const args = { handle: open.handle, range: { gte, lt }, since, live }
-          const call = isKeysOnly && connection.admission.revision >= 2 ? 'followKeys' : 'follow'
-          await abortable(connection.call(call, args, deadline), signal)
+          await abortable(connection.call(isKeysOnly ? 'followKeys' : 'follow', args, deadline), signal)
         }
         return await abortable(connection.call('pull', { handle: open.handle }, deadline), signal)
       } catch (error) {

@@ -10,7 +10,6 @@ import { encodeOperations } from '../../wire/operations.ts'
 import type { Handle, Lookup, LookupResult, Outage } from '../handle/handle.ts'
 import type { ClientEnvironment } from './environment.ts'
 import { clientClosedError, isNodeFailure } from './errors.ts'
-import { warnTo } from './events.ts'
 import { follow } from './feed.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { RemoteReads } from './reads.ts'
@@ -19,9 +18,6 @@ import type { ClientSchema } from './schema.ts'
 import type { Session } from './session.ts'
 import { readState } from './state.ts'
 import type { Trace } from './tracing.ts'
-
-/** The first revision with the call `isConfined`. */
-const CONFINED_REVISION = 4
 
 interface ClientHandleParts {
   readonly db: AnyLevel
@@ -149,14 +145,9 @@ export class ClientHandle implements Handle {
   async assertReachesAllKeys (caller: string): Promise<void> {
     const { session, session: { connector } } = await this.#parts.opened()
     const deadline = connector.deadline()
-    const isConfined = await session.track(connector.retry(async connection =>
-      connection.admission.revision < CONFINED_REVISION ? null : await connection.call('isConfined', null, deadline),
-    deadline))
-    const need = `${caller} needs a client whose secret is not limited to a sublevel`
-    if (isConfined === null) {
-      warnTo(connector.settings.logger)(`${need}. This node is too old to tell: check the secret, or upgrade the node`)
-    } else if (isConfined) {
-      throw new ReplicatorError(codes.unauthorized, `${need}: use one that reaches all keys`, { outcome: 'aborted' })
+    if (await session.track(connector.retry(connection => connection.call('isConfined', null, deadline), deadline))) {
+      const message = `${caller} needs a client whose secret is not limited to a sublevel: use one that reaches all keys`
+      throw new ReplicatorError(codes.unauthorized, message, { outcome: 'aborted' })
     }
   }
 

@@ -3,8 +3,9 @@ import { nextTurnOf, PositionWaits } from '../../base/wait.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { SLOTS_MAX } from '../../wire/client-messages.ts'
 
-/** Nodes before this protocol revision allow a client only this many handles. */
-const [HANDLES_REVISION, OLD_HANDLES_MAX] = [4, 1024]
+const HANDLES_MAX = fixedLimits.clientHandles.value
+/** With this many requests in flight, new iterators queue. The remaining handles are left to transactions. */
+const RUNNING_MAX = HANDLES_MAX - SLOTS_MAX
 const WAIT_MS_MIN = 50
 
 /**
@@ -13,16 +14,14 @@ const WAIT_MS_MIN = 50
  */
 export class IteratorLimiter {
   readonly #env: Environment
-  readonly #revision: () => number
   /** The iterators waiting to open, by queue number. */
   readonly #waiting: PositionWaits
   #lastQueued = 0
   #lastAdmitted = 0
   #running = 0
 
-  constructor (env: Environment, revision: () => number) {
+  constructor (env: Environment) {
     this.#env = env
-    this.#revision = revision
     this.#waiting = new PositionWaits(env)
   }
 
@@ -31,12 +30,12 @@ export class IteratorLimiter {
    * time left, and the node may have room, the request is sent anyway.
    */
   async open<Result> (call: (deadline: number) => Promise<Result>, deadline: number): Promise<Result> {
-    if (this.#running < this.#runningMax && this.#waiting.size === 0) return await this.read(() => call(deadline))
+    if (this.#running < RUNNING_MAX && this.#waiting.size === 0) return await this.read(() => call(deadline))
     const number = ++this.#lastQueued
     const leftMs = Math.max(0, deadline - this.#env.now())
     const options = { timeoutMs: Number.isFinite(leftMs) ? Math.max(WAIT_MS_MIN, leftMs / 2) : undefined }
     const callNow = (): Promise<Result> => call(this.#env.now() + leftMs)
-    for (let seen = -1; seen !== this.#lastAdmitted || this.#running >= this.#handlesMax;) {
+    for (let seen = -1; seen !== this.#lastAdmitted || this.#running >= HANDLES_MAX;) {
       seen = this.#lastAdmitted
       if (await this.#waiting.reach(number, undefined, options)) return await this.#finish(callNow)
     }
@@ -49,13 +48,6 @@ export class IteratorLimiter {
     return this.#finish(call)
   }
 
-  get #handlesMax (): number {
-    return this.#revision() < HANDLES_REVISION ? OLD_HANDLES_MAX : fixedLimits.clientHandles.value
-  }
-
-  /** With this many requests in flight, new iterators queue. The remaining handles are left to transactions. */
-  get #runningMax (): number { return this.#handlesMax - SLOTS_MAX }
-
   async #finish<Result> (call: () => Promise<Result>): Promise<Result> {
     try {
       return await call()
@@ -67,7 +59,7 @@ export class IteratorLimiter {
   }
 
   #admit (): void {
-    while (this.#running < this.#runningMax && this.#waiting.size > 0) {
+    while (this.#running < RUNNING_MAX && this.#waiting.size > 0) {
       const { size } = this.#waiting
       this.#waiting.advance(++this.#lastAdmitted)
       // An iterator that left the queue early has already counted itself.

@@ -38,7 +38,7 @@ export class Session {
     this.tickets = new Tickets(this.connector)
     this.leases = new ClientLeases(this.connector, this.tickets)
     this.tasks = new Tasks(this.env)
-    this.iteratorCalls = new IteratorLimiter(this.env, () => this.connector.connection?.admission.revision ?? 0)
+    this.iteratorCalls = new IteratorLimiter(this.env)
     this.#changed = new Conditions(this.env)
   }
 

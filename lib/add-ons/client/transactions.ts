@@ -5,7 +5,7 @@ import { onAbort } from '../../base/wait.ts'
 import { fixedLimits, WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
-import { Call, contendedError, RENEWAL } from '../../replicator/transactions/call.ts'
+import { Call, RENEWAL } from '../../replicator/transactions/call.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
 import { OutageTimer } from '../../replicator/transactions/outage-timer.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -117,8 +117,6 @@ export class RemoteTransactions implements ChainHost {
     try {
       slot = await tickets.slots.take(call.deadline, () => call.signal, call.isOfAdapter)
       const connection = connector.open ?? await connector.connected(call.deadline, call.signal)
-      // A node of 0.5.0 lacks `beginOnce`.
-      if (call.isOnce && connection.admission.revision === 0) throw contendedError()
       await new Chain(this, lane, callers, connection, slot).run()
     } catch (error) {
       first.end({ error: withOutcome(error, 'aborted') })

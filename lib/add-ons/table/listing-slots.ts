@@ -2,10 +2,7 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Handle } from '../handle/handle.ts'
 
-/**
- * Older nodes allow a client only 1,024 handles. Its transactions and their iterators may use half, and the application
- * needs some.
- */
+/** A client's handles are limited. Its transactions and their iterators may use half, and the application needs some. */
 const LISTINGS_MAX = 128
 
 const semaphores = new WeakMap<object, Semaphore>()

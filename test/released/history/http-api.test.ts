@@ -55,8 +55,6 @@ for (const [first, second] of versionPairs()) {
     const { a, b } = await startCluster(t, [one, other, other])
     const servers = [await serve(one.monitor(a, { dataTokens })), await serve(other.monitor(b, { dataTokens }))] as const
     for (const { close } of servers) defer(t, close)
-    // In 0.6.0, a watch that begins before the first entry is applied gets a position that no node accepts.
-    await a.db.del('a')
     const { position } = await watch(servers[0].url, 0)
 
     for (const [i, [route, body, status, expected, token]] of requests.entries()) {

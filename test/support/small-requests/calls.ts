@@ -142,11 +142,6 @@ export const callCases: Readonly<Record<CallName, CallCase>> = {
     await refused(TOO_LARGE, renew(Array.from({ length: 1000 }, () => lease)))
     await all(i => renew([lease], i), 'LEVEL_CONFLICT')
   },
-  writeIf: caller => all(i => caller.call('writeIf', {
-    timeoutMs,
-    expected: [{ key: keys[i]!, value: undefined }],
-    write: { ticket: caller.ticket(i), body: encodeOperations([{ type: 'del', key: keys[i]! }]), deadlines: [] }
-  })),
   begin: getIn('begin'),
   beginOnce: getIn('beginOnce'),
   end: caller => caller.transact(handle => caller.call('end', { handle, hasThrown: true, write: undefined })),

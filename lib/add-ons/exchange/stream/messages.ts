@@ -9,9 +9,7 @@ import { ID_BYTES, NAME_BYTES_MAX } from '../model/delta.ts'
 import type { Dot, Vector } from '../model/vector.ts'
 import { covers, readDot, readVector, writeDot, writeVector } from '../model/vector.ts'
 
-export const VERSIONS: VersionRange = { min: 1, max: 2 }
-/** The first version with the messages `remainder` and `continuation`. */
-export const CONTINUING_VERSION = 2
+export const VERSIONS: VersionRange = { min: 2, max: 2 }
 export const CODE_BYTES_MAX = 64
 export const REASON_BYTES_MAX = 2048
 const MESSAGES_MAX = 8
@@ -69,13 +67,12 @@ export function encodeHello ({ site, direction }: Hello, versions: VersionRange 
 }
 
 /** Returns null if there is no common protocol version. Later versions may append fields. */
-export function decodeHello (bytes: Uint8Array): Hello & { readonly version: number } | null {
+export function decodeHello (bytes: Uint8Array): Hello | null {
   const reader = new ByteReader(bytes)
   const versions = { min: reader.varint(), max: reader.varint() }
   if (versions.min < 1 || versions.max < versions.min) reader.fail('invalid range of versions')
-  const version = commonVersion(versions, VERSIONS)
-  if (version === 0) return null
-  return { version, site: reader.text(NAME_BYTES_MAX), direction: readOneOf(reader, DIRECTIONS) }
+  if (commonVersion(versions, VERSIONS) === 0) return null
+  return { site: reader.text(NAME_BYTES_MAX), direction: readOneOf(reader, DIRECTIONS) }
 }
 
 /** Returns the vector and horizon against which the sender's next message is encoded. */

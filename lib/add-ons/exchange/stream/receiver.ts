@@ -4,7 +4,6 @@ import type { Replica } from '../delta-transport.ts'
 import type { Header, HeaderBase, Remainder } from '../model/delta.ts'
 import { damagedError, decodeHeader } from '../model/delta.ts'
 import type { SiteChannel } from './site-channel.ts'
-import { CONTINUING_VERSION } from './messages.ts'
 import type { DeltaOutcome } from './pacing.ts'
 import { costOf, retryPlanOf } from './pacing.ts'
 import { asError, isRefusal } from './problems.ts'
@@ -90,7 +89,7 @@ export class Receiver {
     const channel = this.#channel
     // Send our vector first, since the peer may be waiting for it too.
     channel.sendWithVector()
-    if (!await channel.until(() => channel.version > 0) || channel.version < CONTINUING_VERSION) return null
+    if (!await channel.until(() => channel.hasVector)) return null
     return await this.#replica.remainder?.(channel.theirs.vector).catch((thrown: unknown) => {
       this.#fail(asError(thrown))
       return null

@@ -17,8 +17,8 @@ import type { SiteState } from './site-state.ts'
 export class SiteChannel {
   /** The vector and horizon that the peer last announced. */
   theirs: HeaderBase = NO_BASE
-  /** The negotiated protocol version; 0 until the peer's first vector arrives. */
-  version = 0
+  /** Whether the peer's first vector has arrived. */
+  hasVector = false
   /** This side's current failures, by task. */
   readonly problems = new Map<Task, Problem>()
   isClosed = false

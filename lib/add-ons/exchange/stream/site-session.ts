@@ -35,7 +35,6 @@ export class SiteSession {
   #hello: ReturnType<typeof decodeHello> = null
   /** Set if the sides share no protocol version. The session stays open to prevent immediate redialling. */
   #incompatible: Error | null = null
-  #hasVector = false
   #lastContact: number
   /** The latest `sync` round requested by this side, answered by the peer, and requested by the peer. */
   readonly #rounds = { asked: 0, answered: 0, theirs: 0 }
@@ -59,7 +58,7 @@ export class SiteSession {
       site: this.#hello?.site ?? null,
       connected: !isClosed,
       lastContact: this.#lastContact,
-      vector: this.#hasVector ? theirs.vector : null,
+      vector: this.#channel.hasVector ? theirs.vector : null,
       sends: this.#sends,
       error: this.#incompatible ?? errors.find(isPermanent) ?? errors[0] ?? null
     }
@@ -128,16 +127,15 @@ export class SiteSession {
   #onHello (hello: ReturnType<typeof decodeHello>): void {
     this.#hello = hello
     if (hello !== null) return
-    const message = 'The other site speaks only later versions of the exchange: upgrade quorum-level at this site'
+    const message = 'The two sites share no version of the exchange: upgrade quorum-level at the one that is older'
     this.#incompatible = reported(this.#parts.errors, new ReplicatorError(codes.upgrade, message)).error
   }
 
-  #onMessage (message: Message, { site, version }: Hello & { version: number }): void {
+  #onMessage (message: Message, { site }: Hello): void {
     const [channel, { errors }] = [this.#channel, this.#parts]
     switch (message.type) {
       case 'have':
-        this.#hasVector = true
-        channel.version = version
+        channel.hasVector = true
         channel.theirs = baseAfter(channel.theirs, message)
         this.#parts.replica.observe?.(channel.theirs.vector)
         return this.#recoverIfCaughtUp()

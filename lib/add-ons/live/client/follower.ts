@@ -3,12 +3,12 @@
  * at its revision. After any other notification it reads the stored revision, and reloads unless deltas lead there. So
  * a lost or late message costs only time. It takes no lock, and writes nothing.
  */
-import { withStoreCode } from '../../../base/page/error.ts'
+import { errorOf, withStoreCode } from '../../../base/page/error.ts'
 import { pageResumed, pageRunning } from '../../../base/page/suspension.ts'
 import type { CopyInternals } from './internals.ts'
 import type { Range } from './range.ts'
 import type { Delta, Records } from './revision.ts'
-import { isAmbiguous, isSealed, revisionOf } from './revision.ts'
+import { isSealed, revisionOf } from './revision.ts'
 import type { Write } from './rows.ts'
 import type { State } from './store.ts'
 import { fromBytes } from './store.ts'
@@ -35,6 +35,8 @@ export class Follower {
   readonly #waiting = new Map<string, Delta>()
   /** The revisions reached during the current check. Null between checks. */
   #seenRevisions: Set<string | undefined> | null = null
+  /** The first state that was read, which any release may have stored. */
+  #firstState: string | undefined
   #isCheckDue = false
   #timer: ReturnType<typeof setTimeout> | undefined
 
@@ -93,12 +95,16 @@ export class Follower {
     this.#isCheckDue = false
     const earlier = [...this.#waiting.keys()]
     const records = await this.#copy.store.records()
-    if (this.#completeState(records) === undefined) {
+    if (!this.#isComplete(records)) {
       this.#forget()
       return this.#sink?.onIncomplete()
     }
+    this.#firstState ??= records[0]
+    if (!isSealed(records) && records[0] !== this.#firstState) {
+      throw errorOf('LEVEL_UPGRADE_NEEDED', 'A tab with quorum-level 0.9.0 or older writes to this copy: reload it')
+    }
     const stored = revisionOf(records)
-    if (!passed.has(stored) && this.#revision !== undefined && isSealed(records) && this.#sink) {
+    if (!passed.has(stored) && this.#revision !== undefined && this.#sink) {
       await new Promise(resolve => { this.#timer = setTimeout(resolve, LATE_MS) })
     }
     // These deltas were committed before the read, so the stored revision includes them.
@@ -115,12 +121,11 @@ export class Follower {
     // even a busy writer rarely gets between them.
     const [before, entries, after] =
       await Promise.all([store.records(), store.data.iterator(this.#range.bounds).all(), store.records()])
-    const state = this.#completeState(after)
-    if (running.aborted || state === undefined || revisionOf(before) !== revisionOf(after)) {
+    if (running.aborted || !this.#isComplete(after) || revisionOf(before) !== revisionOf(after)) {
       this.#isCheckDue = true
       return
     }
-    if (!isAmbiguous(after, state)) this.#revision = revisionOf(after)
+    this.#revision = revisionOf(after)
     this.#sink?.onWrites([...entries, ...this.#advance()], true)
   }
 
@@ -129,8 +134,8 @@ export class Follower {
     this.#waiting.clear()
   }
 
-  #completeState ([text]: Records): State | undefined {
+  #isComplete ([text]: Records): boolean {
     const state: State | undefined = text && JSON.parse(text)
-    return state?.owner === this.#copy.owner && state.complete ? state : undefined
+    return state?.owner === this.#copy.owner && state.complete
   }
 }

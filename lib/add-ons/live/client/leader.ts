@@ -224,7 +224,7 @@ export class Leader {
     }
   }
 
-  /** A 0.5.0 server reports outcomes only in answer to a push of all in-doubt mutations. */
+  /** A server that omits `progress` reports outcomes only in answer to a push of all in-doubt mutations. */
   #lacksProgress ({ push, watched }: OutgoingRequest, { receipt, progress }: Answer): boolean {
     return !!watched && !progress && (push ? receipt === 'unknown' : this.#policy.failures < BLIND_AFTER)
   }

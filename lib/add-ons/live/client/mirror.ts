@@ -52,10 +52,7 @@ type ArgsOf<Mutator extends Mutators[string]> = Parameters<Mutator> extends [unk
   ? []
   : undefined extends Parameters<Mutator>[1] ? [args?: Parameters<Mutator>[1]] : [args: Parameters<Mutator>[1]]
 
-/**
- * A message between the mirrors of one database. The owner '' announces a purge. A delta has no `owner`, so tabs of
- * 0.9.0 and earlier ignore it.
- */
+/** A message between the mirrors of one database. The owner '' announces a purge. */
 type Message = Delta | { readonly owner: string } & (
   | { readonly asks: readonly string[] }
   /** A message between tabs keeps only the text of an error, so its fields travel beside it. */

@@ -24,11 +24,5 @@ export function seal (state: object): string {
 
 export function isSealed ([state]: Records): boolean { return state?.endsWith(SEAL) === true }
 
-/** Includes the outbox head, because `mutate()` of 0.9.0 or earlier leaves the state unchanged. */
+/** Tabs compare revisions, so all releases that share a copy must build them alike. */
 export function revisionOf ([state, head]: Records): string { return [state, head?.done, head?.last].join() }
-
-/** Whether a tab of 0.9.0 or earlier could change the data without changing this revision. */
-export function isAmbiguous (records: Records, { position }: { readonly position: string }): boolean {
-  const [, head] = records
-  return !isSealed(records) && (position === '' || head?.done !== head?.last)
-}

@@ -1,9 +1,7 @@
-import type { Failure } from '../../../add-ons/http-api/protocol.ts'
 import { adminLimits } from '../../../add-ons/http-api/protocol.ts'
 import { counted, decimal, duration } from '../../../add-ons/monitor/format.ts'
 import type { QueueReport } from '../../../add-ons/monitor/queues.ts'
 import type { DeadJob } from '../../../add-ons/queue/types.ts'
-import { codes } from '../../../base/errors.ts'
 import { command, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
@@ -92,13 +90,12 @@ async function countQueues (client: AdminClient, sublevel: readonly string[], ou
   const add = (report: QueueReport): void => {
     if (sublevel.every((name, i) => report.sublevel[i] === name)) reports.push(report)
   }
-  // The route `queues` covers only the sublevels that clients are confined to. `counts` covers any, but version 0.6.0
-  // lacks it.
-  const end = sublevel.length > 0 && await client.call('counts', { sublevel }, add).catch((error: Failure) => {
-    if (error.code !== codes.notSupported || reports.length > 0) throw error
-  })
-  if (!end) await client.call('queues', {}, add)
-  else if (end.isPartial) output.note(`Only the first ${counted(adminLimits.items, 'queue')} of a sublevel are listed`)
+  // The route `queues` covers only the sublevels that clients are confined to. `counts` covers any.
+  if (sublevel.length === 0) {
+    await client.call('queues', {}, add)
+  } else if ((await client.call('counts', { sublevel }, add)).isPartial) {
+    output.note(`Only the first ${counted(adminLimits.items, 'queue')} of a sublevel are listed`)
+  }
   return reports
 }
 

@@ -57,7 +57,7 @@ export function setFields (row: Row, assignments: readonly string[]): TypedField
 }
 
 /** Sets a field locally. A string field stays a string; otherwise valid JSON is parsed. */
-export function setText (row: Row, { path, text }: TypedField): void {
+function setText (row: Row, { path, text }: TypedField): void {
   const value = typeof valueAt(row, path) === 'string' ? text : parseJson(text)
   set(row, path, value === undefined ? text : value)
 }

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { FieldChange, FoundRow, Replies } from '../../../add-ons/http-api/protocol.ts'
 import { adminLimits } from '../../../add-ons/http-api/protocol.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
-import type { AdminError, ParsedOptions } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { command, shutdownSignal, UsageError, wholeNumberOf } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson } from '../printable.ts'
@@ -10,7 +10,7 @@ import type { Row, RowFormat } from '../rows-output.ts'
 import { csvOption, rowFormatOf } from '../rows-output.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
-import { readRow, setFields, setText, unsetField } from './row-edits.ts'
+import { readRow, setFields, unsetField } from './row-edits.ts'
 import { describeWarning, printFoundRows, printReadAs, printWarnings, RowListing } from './row-listing.ts'
 import type { TableAddress } from './tables.ts'
 import { addressOf, describeTable, listTables, parentOption } from './tables.ts'
@@ -169,15 +169,7 @@ async function change (session: Session, found: Replies['row'][1]): Promise<bool
   const row = options.replace === undefined ? rowOf(found) : await readRow(options.replace, output)
   for (const path of options.unset) unsetField(row, path)
   const typed = setFields(row, options.set)
-  const fields = { ...seen, row, keepTtl: true }
-  try {
-    return await write(session, 'put', { ...fields, ...typed.length > 0 && { typed } })
-  } catch (error) {
-    // Version 0.7.0 refuses `typed`, so convert the values here.
-    if (!(error as AdminError).message.endsWith('This node knows no field "typed"')) throw error
-    for (const field of typed) setText(row, field)
-    return await write(session, 'put', fields)
-  }
+  return await write(session, 'put', { ...seen, row, keepTtl: true, ...typed.length > 0 && { typed } })
 }
 
 /** Shows what a dry run changes, asks, and then sends the same operation. */

@@ -79,8 +79,7 @@ function checkedIn ({ startedAt, endedAt, tables, tableBytes, keys, bytes, membe
 }
 
 function foundIn (report: Report): string {
-  // Older nodes do not send `damage`.
-  const { complete, why, damagedKeys, repairedKeys, disputedKeys, differingKeys, endedAt, damage = [] } = report
+  const { complete, why, damagedKeys, repairedKeys, disputedKeys, differingKeys, endedAt, damage } = report
   const lines = [
     ...complete ? [] : [`The scrub is incomplete: ${printableInLine(why)}`],
     ...damagedKeys === 0 ? [] : [`Repaired ${repairedKeys} of ${counted(damagedKeys, 'damaged key')}`],
