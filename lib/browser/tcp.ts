@@ -25,6 +25,10 @@ export class TcpSockets {
   }
 }
 
+// A page's streams have no addresses.
+export const assertAdmitsPeers: typeof tcp.assertAdmitsPeers = () => {}
+export const strangerRefusal: typeof tcp.strangerRefusal = () => null
+
 // Only the transport can validate a host.
 export const readHost: typeof tcp.readHost = host => host
 export const isSameHost: typeof tcp.isSameHost = (a, b) => a === b

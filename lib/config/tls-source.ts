@@ -39,6 +39,8 @@ export interface TlsSource {
   /** This source as the option `tls` of a replicator, which then shares it. */
   readonly asOption: TlsOption
   readonly stats: TlsStats
+  /** Whether peers are asked for certificates. Also true until an asynchronous function has returned the options. */
+  readonly mayVerifyPeers: boolean
   /** Sets the receiver of warnings. Only the first call counts. */
   warnTo (warn: TlsWarn): void
   /** The configuration for a new connection. Rejects only if there has never been one. */

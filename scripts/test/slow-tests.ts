@@ -323,6 +323,7 @@ unit/examples examples
 unit/install
 unit/net/exit
 unit/net/links/old-addresses
+unit/net/other-machines
 unit/net/strangers
 unit/net/tls
 unit/net/tls-watcher

@@ -16,6 +16,7 @@ export const all: Required<ReplicatorOptions> = {
   host: maybe.host,
   port: maybe.port,
   peers,
+  trustNetwork: false,
   scrubIntervalMs: Infinity,
   scrubBytesPerSecond: undefined,
   level: undefined,

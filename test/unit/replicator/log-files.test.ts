@@ -128,7 +128,7 @@ tape('a database in memory, and a witness, have no files', timeout, async (t) =>
 
   const { location, directory } = place(t)
   const db = new ClassicLevel<string, string>(location)
-  const witness = Replicator(db, { role: 'witness', minConsensus: 1, peers: [{ host: 'nowhere.invalid', port: 1 }] })
+  const witness = Replicator(db, { role: 'witness', minConsensus: 1, peers: [{ host: '127.0.0.1', port: 1 }] })
   witness.on('error', () => {})
   await db.open()
   t.notOk(readdirSync(directory).some(name => name.endsWith('.log')))

@@ -32,7 +32,7 @@ test('warns, once, of what has no effect, and goes on', { timeout }, async (t) =
   const db = new MemoryLevel()
   const unknown = { family: 4, tls: true, weight: undefined }
   const peer: Address = { host: 'localhost', port: 3001, ...unknown }
-  const options: ReplicatorOptions = { peers: [peer, { srv: '_db._tcp.local', ...unknown }], minConsensus: 1, name: 'a' }
+  const options: ReplicatorOptions = { peers: [peer, { srv: '_db._tcp.local', ...unknown }], minConsensus: 1, name: 'a', trustNetwork: true }
   const replicator = Replicator(db, options).on('error', () => {})
   t.equal(lines.length, 2)
   t.match(lines[0] ?? '', /^quorum-level \(a\): 'peers\[0\]\.family', 'peers\[0\]\.tls' has no effect.*host and port.*'transport'/)

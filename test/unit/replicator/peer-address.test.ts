@@ -28,6 +28,7 @@ class Machines {
       port: 3000,
       peers: peers.map(host => ({ host, port: 3000 })),
       minConsensus: 1,
+      trustNetwork: true,
       transport: (_, host) => this.#connect(number, Number(/^(?:db|10\.0\.0\.)(\d)$/.exec(host)?.[1] ?? number))
     })
     node.on('error', () => {})

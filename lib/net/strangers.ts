@@ -1,0 +1,48 @@
+/** A node without a secret admits only its own machine and verified certificates, unless it trusts its network. */
+import type { Settings } from '../config/options.ts'
+import { isLocalHost } from './peer-address.ts'
+
+const advice = "Give all nodes the same 'secret', or set trustNetwork: true if no stranger can connect"
+
+/** A connection, or a stream that wraps one. */
+interface Carrier {
+  readonly remoteAddress?: unknown
+  readonly localAddress?: unknown
+  readonly authorized?: unknown
+  getPeerCertificate? (): { readonly raw?: unknown } | null
+  /** The stream that was piped into `createServer()`. */
+  readonly source?: Carrier
+  /** The WebSocket of `webSocketStream()`, or the socket of an HTTP request. */
+  readonly socket?: Carrier
+  /** The socket of a WebSocket from `ws`. */
+  readonly _socket?: Carrier
+}
+
+/**
+ * Returns why a node without a secret refuses an inbound connection, or null. A stream without an address is admitted:
+ * it may be a Unix socket or a MessagePort.
+ */
+export function strangerRefusal (stream: object): string | null {
+  const { source = stream as Carrier } = stream as Carrier
+  const socket = [source, source.socket, source.socket?._socket].find(hasAddress)
+  if (socket === undefined || isLocalHost(String(socket.remoteAddress))) return null
+  // A resumed TLS session counts as authorized even if it never had a certificate.
+  if (socket.authorized === true && socket.getPeerCertificate?.()?.raw !== undefined) return null
+  return `is on another machine, and this node has no secret. ${advice}`
+}
+
+/** A TCP socket that was reset has lost its remote address, but may still deliver data. */
+function hasAddress (carrier: Carrier | undefined): boolean {
+  return typeof (carrier?.remoteAddress ?? carrier?.localAddress) === 'string'
+}
+
+/**
+ * Throws if the node would refuse its own TCP peers. Otherwise the first nodes of an upgrade would work by dialling the
+ * older ones, and the cluster would stop at the last.
+ */
+export function assertAdmitsPeers ({ secrets, trustNetwork, tls, role, peers, discovery }: Settings): void {
+  if (secrets.length > 0 || trustNetwork || role === 'observer' || tls?.mayVerifyPeers === true) return
+  const hosts = [...peers.map(({ host }) => host), ...discovery.map(name => 'dns' in name ? name.dns : name.srv)]
+  if (hosts.every(isLocalHost)) return
+  throw new TypeError(`The option 'peers' names other machines, but this node has no secret. ${advice}`)
+}
