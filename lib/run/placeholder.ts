@@ -16,7 +16,7 @@ const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
 const DATA_FILE = /^\d+\.(ldb|sst)$/
 /** A folder may be the program's own, whose packages are large, or a volume, whose `lost+found` only root can read. */
-const NOT_SEARCHED = new Set(['node_modules', '.git', 'lost+found'])
+export const NOT_SEARCHED = new Set(['node_modules', '.git', 'lost+found'])
 
 export interface Placeholder {
   /** The id of the catalog. */

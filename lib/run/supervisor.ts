@@ -3,8 +3,9 @@
  *
  * `term.ts` starts the program with the code of `preload/`, which replaces LevelDB's addon by calls over a local socket
  * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
- * maps paths to sublevels. See `spec/run.md`.
+ * maps paths to sublevels. `processes/` starts, finds and ends the program's processes. See `spec/run.md`.
  */
+import { once } from 'node:events'
 import type { Term } from '../add-ons/lock/index.ts'
 import { runActive } from '../add-ons/lock/index.ts'
 import { programExits } from '../add-ons/monitor/program-exits.ts'
@@ -15,15 +16,18 @@ import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { Layout } from './declarations.ts'
-import { checkDirectories } from './directories.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
+import { prepareTermFolders } from './processes/term-folder.ts'
 import { SetupError } from './setup-error.ts'
+import { Reserver, untilProgramHasStopped } from './standby.ts'
 import { runProgram } from './term.ts'
 
 /** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
 const [PAUSE_MIN_MS, PAUSE_MAX_MS, STABLE_MS] = [1000, 30_000, 60_000]
 const POLL_MS = 50
+/** This long after the failure timeout, another machine has taken the role of a silent one. */
+const TAKEOVER_MARGIN_SECONDS = 2
 
 export interface Supervision {
   /** The node's directory. */
@@ -37,27 +41,47 @@ export interface Supervision {
   readonly stop: AbortSignal
 }
 
+/** Resolves once `ended` has aborted, and the node may close. */
 export async function supervise (
   supervision: Supervision, replicator: Replicator<any>, log: Log, ended: AbortSignal
 ): Promise<void> {
+  await runTerms(supervision, replicator, log, ended).catch((error: unknown) => { if (!ended.aborted) throw error })
+  if (!ended.aborted) await once(ended, 'abort')
+  if (supervision.stop.aborted) await untilProgramHasStopped(requireKernel(replicator))
+}
+
+async function runTerms (
+  supervision: Supervision, replicator: Replicator<any>, log: Log, ended: AbortSignal
+): Promise<void> {
   const { directory, cluster, declarations, command, hangSeconds, stop } = supervision
+  const kernel = requireKernel(replicator)
   const layoutNow = (): Promise<Layout> => Layout.resolve(declarations, directory)
   programExits.set(replicator.db, 0)
+  await replicator.db.open({ passive: true })
+  await prepareTermFolders(directory)
   await untilReadyIn(cluster, replicator, ended)
   if (command === null) return
-  // A standby that could not take over must not look healthy. Each term checks again, so an outage can skip this.
-  await layoutNow().then(layout => checkDirectories(replicator.db, layout)).catch((error: Error) => {
-    if (error instanceof SetupError) throw error
+  const reserver = new Reserver(kernel, layoutNow)
+  const report = (error: Error): void => {
     if (!ended.aborted) log.write('error', `The check of the directories: ${error.message}`, { event: 'error' })
+  }
+  // A standby that could not take over must not look healthy. Each term checks again, so an outage can skip this.
+  await reserver.reserve().catch((error: Error) => {
+    if (error instanceof SetupError) throw error
+    report(error)
   })
+  void reserver.follow(report, ended)
 
-  const settings = { command, hangSeconds, store: replicator.db, log, stop }
+  const takeoverSeconds = Math.ceil(kernel.settings.failureTimeoutMs / 1000) + TAKEOVER_MARGIN_SECONDS
+  const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
+  const settings = { command, directory, silentSeconds, hangSeconds, store: replicator.db, log, stop }
   let ranMs = 0
   async function runTerm (signal: AbortSignal, term: Term): Promise<string> {
     const began = performance.now()
     const db = term.open(BYTES)
-    const reads = new LocalReads(db, requireKernel(replicator))
-    const ending = await layoutNow().then(layout => runProgram({ ...settings, layout, signal, db, reads })).then(
+    const reads = new LocalReads(db, kernel)
+    const run = async (): Promise<string> => runProgram({ ...settings, layout: await layoutNow(), signal, db, reads })
+    const ending = await reserver.pausedFor(run).then(
       exit => `The program ${exit}`,
       ({ message }: Error) => `The program cannot continue on this machine. ${message}`
     )

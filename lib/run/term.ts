@@ -1,34 +1,37 @@
 /** One run of the program: from the start of a term until its processes have ended, and its writes have settled. */
-import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
+import { Bypasses } from './bypasses.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
-import { ProcessGroup } from './process-group.ts'
-import { CHANNEL_VARIABLE, PROTOCOL_VERSION } from './protocol.ts'
+import { Program } from './processes/program.ts'
+import { openTermFolder } from './processes/term-folder.ts'
+import { isOnlyWrappers } from './processes/wrappers.ts'
 import { ProgramSession, SharedState } from './session.ts'
 import type { Backend } from './steps.ts'
 
 /** How long the program may take to stop after SIGTERM. */
-const STOP_MS = 30_000
+export const STOP_MS = 30_000
 /** How long the connections of killed processes may take to end. */
 const DISCONNECT_MS = 200
 /** The placeholders that are checked each second. */
 const CHECKED_PLACEHOLDERS = 20
-/** A program that has not loaded Level after this many seconds causes a warning. */
-const UNCONNECTED_SECONDS = 60
-/** A socket's path may have only about 100 bytes. */
-const TMPDIR_BYTES_MAX = 60
+/** A program that has opened no replicated directory after this many seconds causes a warning. */
+const UNOPENED_SECONDS = 60
+/** While no thread has Level, the program's processes are searched for a crash at this interval. */
+const WRAPPER_SECONDS = 3
+/** This key exists while the program stops. It is outside the catalog, which 1.2.0 would refuse with it. */
+export const STOPPING_KEY = '!quorum-level.stop!program'
 
 export interface TermSettings {
   readonly command: readonly string[]
+  /** The node's directory. */
+  readonly directory: string
+  /** For how long the program may outlive a supervisor that stalls now. False if no other machine can take over. */
+  readonly silentSeconds: () => number | false
   readonly layout: Layout
   readonly hangSeconds: number
   /** The fenced database. */
@@ -44,73 +47,77 @@ export interface TermSettings {
 
 interface Connections {
   readonly sessions: ReadonlySet<ProgramSession>
-  /** `crashed`: since the last connection was made, a process that used Level has failed or was killed. */
-  state: 'none' | 'connected' | 'crashed'
+  /** Whether a process that used Level has failed or was killed since the last connection was made. */
+  hasCrashed: boolean
 }
 
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
 export async function runProgram (settings: TermSettings): Promise<string> {
-  const { command, layout, db, store, reads, log, signal, stop } = settings
+  const { command, directory, silentSeconds, layout, db, store, reads, log, signal, stop } = settings
   const directories = await Directories.prepare(db, layout, name => {
     log.write('info', `The program has created the directory '${name}'`, { event: 'directory-created', name })
   })
+  if (await db.has(STOPPING_KEY)) await db.del(STOPPING_KEY)
+  const bypasses = new Bypasses(layout, name => directories.has(name))
   const sessions = new Set<ProgramSession>()
-  const connections: Connections = { sessions, state: 'none' }
+  const connections: Connections = { sessions, hasCrashed: false }
   const released = (): Promise<unknown> => ended([...sessions].filter(session => !session.isConnected))
   const backend = { db, store, reads, directories, released }
-  let program: ProcessGroup | undefined
+  let program: Program | undefined
   const failed = new AbortController()
   // The term's signal aborts before any call rejects, so the program never sees an error of the fence.
   const shared = new SharedState(error => {
-    program?.kill()
+    program?.processes.kill()
     failed.abort(error)
   })
   const server = createServer(socket => {
     const session = new ProgramSession(socket, backend, shared)
     sessions.add(session)
-    connections.state = 'connected'
+    connections.hasCrashed = false
     void session.ended.then(() => {
       sessions.delete(session)
-      if (session.hasCrashed) connections.state = 'crashed'
+      if (session.hasCrashed) connections.hasCrashed = true
     })
   })
-  const parent = Buffer.byteLength(tmpdir()) > TMPDIR_BYTES_MAX ? '/tmp' : tmpdir()
-  const temporary = await mkdtemp(join(parent, 'quorum-level-'))
-  const socketPath = join(temporary, 'socket')
+  const { carrier, remove } = await openTermFolder(directory, server)
   let exit = ''
   try {
-    await once(server.listen(socketPath), 'listening')
     server.on('error', error => { shared.fail(error) })
     signal.throwIfAborted()
-    const started = program = new ProcessGroup(command, environmentOf(socketPath), temporary)
-    const { pid } = started
-    if (pid !== undefined) log.write('info', `The program runs as process ${pid}`, { event: 'program-started', pid })
+    const started = program = new Program(command, carrier, silentSeconds)
+    void started.started.then(pid => {
+      if (pid !== undefined) log.write('info', `The program runs as process ${pid}`, { event: 'program-started', pid })
+    })
     await withSignal([failed.signal], async done => {
-      watch(settings, started, connections, directories, done).catch(error => done.aborted || shared.fail(error))
+      watch(settings, started, connections, directories, bypasses, done)
+        .catch(error => done.aborted || shared.fail(error))
       await new Promise(resolve => {
         void started.exited.then(resolve)
         for (const one of [signal, done]) onAbort(one, () => { resolve(null) })
       })
       if (signal.aborted && !stop.aborted) shared.fail(signal.reason)
       if (!stop.aborted || done.aborted) return
-      // A shell can end before the program that it has started.
-      const stopped = started.terminate().then(() => ended(sessions))
+      // Standbys that are stopped at the same time wait for this key. If it cannot be written, the term ends anyway.
+      db.put(STOPPING_KEY, '').catch(() => {})
+      const stopped = started.terminate(done).then(() => ended(sessions))
       const late = sleep(realEnvironment, STOP_MS, done).then(() => {
         shared.fail(new Error(`It has not stopped within ${STOP_MS / 1000} s of SIGTERM`))
       })
       await Promise.allSettled([Promise.race([stopped, late])])
     })
   } finally {
-    program?.kill()
+    exit = (await program?.close())?.description ?? exit
     server.close()
-    exit = await program?.exited ?? exit
-    // A process outside the group ends itself when its connection does.
+    // A process that could not be killed ends itself when its connection does.
     await withSignal([], done => Promise.race([ended(sessions), sleep(realEnvironment, DISCONNECT_MS, done)]))
     for (const session of sessions) session.disconnect()
     await ended(sessions)
-    await rm(temporary, { recursive: true, force: true })
+    await remove()
+    // The standbys' wait is bounded, and the next term deletes the key too.
+    if (stop.aborted) await db.del(STOPPING_KEY).catch(() => {})
   }
   failed.signal.throwIfAborted()
+  await bypasses.checkAll()
   for (const warning of await directories.findVanished()) log.write('warn', warning, { event: 'directory-vanished' })
   return exit
 }
@@ -119,43 +126,26 @@ function ended (sessions: Iterable<ProgramSession>): Promise<unknown> {
   return Promise.all(Array.from(sessions, session => session.ended))
 }
 
-/** The node's secrets are not the program's. */
-function environmentOf (socketPath: string): NodeJS.ProcessEnv {
-  const preload = fileURLToPath(new URL('preload.cjs', import.meta.url))
-  return {
-    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORUM_LEVEL_'))),
-    NODE_OPTIONS: `--require "${preload.replace(/["\\]/g, '\\$&')}" ${process.env.NODE_OPTIONS ?? ''}`.trimEnd(),
-    [CHANNEL_VARIABLE]: `${PROTOCOL_VERSION}:${socketPath}`
-  }
-}
-
 /** Rejects if the program hangs, or bypasses the supervisor. Time is counted in ticks, so a freeze is no hang. */
 async function watch (
-  { layout, hangSeconds, log }: TermSettings, program: ProcessGroup, connections: Connections,
-  directories: Directories, done: AbortSignal
+  { layout, hangSeconds, log }: TermSettings, program: Program, connections: Connections,
+  directories: Directories, bypasses: Bypasses, done: AbortSignal
 ): Promise<never> {
   const reported = new Set<string>()
   for (let [seconds, deadSeconds] = [1, 0]; ; seconds++) {
     await sleep(realEnvironment, 1000, done)
-    const { sessions, state } = connections
+    const { sessions, hasCrashed } = connections
     for (const session of sessions) {
       if (session.tick() >= hangSeconds) throw new Error(`Its event loop has not turned for ${hangSeconds} s`)
     }
     // A wrapper such as nodemon outlives the program, and waits for a change of its files.
-    deadSeconds = state === 'crashed' && sessions.size === 0 ? deadSeconds + 1 : 0
-    if (deadSeconds >= hangSeconds) {
-      throw new Error(`Its process that used Level has crashed, and was not restarted within ${hangSeconds} s`)
+    const isSuspect = sessions.size === 0 && (deadSeconds > 0 || seconds % WRAPPER_SECONDS === 0)
+    deadSeconds = isSuspect && isOnlyWrappers(program.processes.list(), hasCrashed) ? deadSeconds + 1 : 0
+    if (deadSeconds >= hangSeconds) throw new Error(`It has crashed, and was not restarted within ${hangSeconds} s`)
+    if (!directories.hasOpened && seconds === UNOPENED_SECONDS) {
+      log.write('warn', 'The program has opened no declared directory, so nothing is replicated', { event: 'no-level' })
     }
-    if (state === 'none' && seconds === UNCONNECTED_SECONDS) {
-      log.write('warn', 'The program has not loaded Level, so nothing is replicated', { event: 'no-level' })
-    }
-    const bypassed = (await program.lockedDirectories()).find(path => layout.ownerOf(path)?.kind !== 'local')
-    if (bypassed !== undefined) {
-      throw new Error(
-        `It has opened ${bypassed} with a LevelDB that was not intercepted, so those writes are not replicated. The ` +
-          'program must run on Node.js, and its scripts must add to NODE_OPTIONS instead of replacing it'
-      )
-    }
+    await bypasses.check(program.processes)
     for (const warning of await directories.findVanished(CHECKED_PLACEHOLDERS)) {
       if (!reported.has(warning)) log.write('warn', warning, { event: 'directory-vanished' })
       reported.add(warning)

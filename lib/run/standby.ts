@@ -1,0 +1,69 @@
+/** The duties of a machine while another one runs the program. */
+import type { AnyLevel } from '../base/any-level.ts'
+import { realEnvironment } from '../base/env.ts'
+import { sleep } from '../base/wait.ts'
+import type { Kernel } from '../replicator/kernel/kernel.ts'
+import { readCatalog } from './catalog.ts'
+import type { Layout } from './declarations.ts'
+import { Directories } from './directories.ts'
+import { STOP_MS, STOPPING_KEY } from './term.ts'
+
+/** The time between two searches for the cluster's new directories. */
+const RESERVE_MS = 5000
+/** Signals that reach the machines within this time count as one stop of all. */
+const TOGETHER_MS = 1000
+const POLL_MS = 50
+
+/** Writes a standby's placeholders. They keep the plain program from beginning empty, and make a takeover quick. */
+export class Reserver {
+  readonly #kernel: Kernel
+  readonly #layoutNow: () => Promise<Layout>
+  /** The log position and the catalog's directories at the last search. */
+  #seen = { position: null as number | null, names: '' }
+  #running: Promise<unknown> = Promise.resolve()
+  #isPaused = false
+
+  constructor (kernel: Kernel, layoutNow: () => Promise<Layout>) {
+    this.#kernel = kernel
+    this.#layoutNow = layoutNow
+  }
+
+  /** Rejects if the declarations, this machine's disk and the cluster disagree. Does nothing if the catalog is as before. */
+  async reserve (): Promise<void> {
+    const { db, currentPosition: position } = this.#kernel
+    const names = JSON.stringify([...(await readCatalog(db))?.directories.keys() ?? []])
+    if (names !== this.#seen.names) await Directories.reserve(db, await this.#layoutNow())
+    this.#seen = { position, names }
+  }
+
+  /** Repeats `reserve()` after writes, until `ended` aborts. */
+  async follow (onError: (error: Error) => void, ended: AbortSignal): Promise<void> {
+    while (await sleep(realEnvironment, RESERVE_MS, ended).then(() => true, () => false)) {
+      const { status, currentPosition } = this.#kernel
+      if (this.#isPaused || status !== 'ready' || currentPosition === this.#seen.position) continue
+      await (this.#running = this.reserve().catch(onError))
+    }
+  }
+
+  /** Runs a term, which writes the placeholders itself. */
+  async pausedFor<Result> (term: () => Promise<Result>): Promise<Result> {
+    this.#isPaused = true
+    try {
+      await this.#running
+      return await term()
+    } finally {
+      this.#isPaused = false
+    }
+  }
+}
+
+/** If all machines are stopped together, the program's last writes still need this node. */
+export async function untilProgramHasStopped (kernel: Kernel): Promise<void> {
+  const deadline = performance.now() + TOGETHER_MS + STOP_MS
+  // A node that cannot read has no majority, and so is of no use to the program.
+  const isStopping = async (db: AnyLevel): Promise<boolean> =>
+    kernel.status === 'ready' && await db.has(STOPPING_KEY).catch(() => false)
+  if (kernel.status !== 'ready' || kernel.members <= 1) return
+  await sleep(realEnvironment, TOGETHER_MS)
+  while (performance.now() < deadline && await isStopping(kernel.db)) await sleep(realEnvironment, POLL_MS)
+}
