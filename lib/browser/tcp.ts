@@ -26,7 +26,7 @@ export class TcpSockets {
 }
 
 // A page's streams have no addresses.
-export const assertAdmitsPeers: typeof tcp.assertAdmitsPeers = () => {}
+export const assertProtected: typeof tcp.assertProtected = () => {}
 export const strangerRefusal: typeof tcp.strangerRefusal = () => null
 
 // Only the transport can validate a host.

@@ -16,15 +16,24 @@ export interface Transcript {
   challenge: Uint8Array
 }
 
+/**
+ * Marks an entry of the option `secret` as another form of an earlier entry, whose index it holds. Its connections
+ * count for that entry. Marked entries come last.
+ */
+export const FORM_OF = Symbol('form of')
+export type SecretBytes = Uint8Array & { readonly [FORM_OF]?: number | undefined }
+
 const keyLabel = new TextEncoder().encode('quorum-level secret')
 
 /**
  * The cluster's shared secret. It is never sent: each side only proves that it has it. See `spec/wire.md`, "Secret".
  */
 export class Secret {
+  readonly formOf: number | undefined
   readonly #hmac: Hmac
 
-  constructor (secret: Uint8Array) {
+  constructor (secret: SecretBytes) {
+    this.formOf = secret[FORM_OF]
     this.#hmac = hmacWith(hkdf(sha256, secret, undefined, keyLabel, 32))
   }
 

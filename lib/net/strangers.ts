@@ -1,4 +1,5 @@
 /** A node without a secret admits only its own machine and verified certificates, unless it trusts its network. */
+import { assertNoPlaceholder } from '../base/placeholder.ts'
 import type { Settings } from '../config/options.ts'
 import { isLocalHost } from './peer-address.ts'
 
@@ -37,11 +38,12 @@ function hasAddress (carrier: Carrier | undefined): boolean {
 }
 
 /**
- * Throws if the node would refuse its own TCP peers. Otherwise the first nodes of an upgrade would work by dialling the
- * older ones, and the cluster would stop at the last.
+ * Throws if the secret is a placeholder, or if the node would refuse its own TCP peers. Without that check, the first
+ * nodes of an upgrade would work by dialling the older ones, and the cluster would stop at the last.
  */
-export function assertAdmitsPeers ({ secrets, trustNetwork, tls, role, peers, discovery }: Settings): void {
-  if (secrets.length > 0 || trustNetwork || role === 'observer' || tls?.mayVerifyPeers === true) return
+export function assertProtected ({ secrets, trustNetwork, transport, tls, role, peers, discovery }: Settings): void {
+  for (const secret of secrets) assertNoPlaceholder(secret, 'secret')
+  if (secrets.length > 0 || trustNetwork || transport !== null || role === 'observer' || tls?.mayVerifyPeers) return
   const hosts = [...peers.map(({ host }) => host), ...discovery.map(name => 'dns' in name ? name.dns : name.srv)]
   if (hosts.every(isLocalHost)) return
   throw new TypeError(`The option 'peers' names other machines, but this node has no secret. ${advice}`)

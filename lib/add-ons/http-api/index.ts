@@ -3,6 +3,7 @@
  * authenticates a request, a route from `routes.ts` validates it into a job, and `reply.ts` sends the job's output.
  * `scope.ts` confines a token to its sublevel, and `request-memory.ts` bounds its memory.
  */
+import { assertNoPlaceholder } from '../../base/placeholder.ts'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
@@ -20,6 +21,7 @@ export function adminOf (
   if (adminToken === undefined && given === undefined) return null
   const token = adminToken === undefined ? undefined : readToken(adminToken)
   if (token === null) throw new TypeError(`The option 'adminToken' must have ${TOKEN_RULE}`)
+  if (token !== undefined) assertNoPlaceholder(token, 'adminToken')
   const kernel = kernelOf(replicator)
   if (kernel === null || typeof (replicator as Partial<DatabaseReplicator>).removePeer !== 'function') {
     const option = token === undefined ? 'dataTokens' : 'adminToken'

@@ -18,7 +18,7 @@ const [OLD, NEW] = ['0b7e5d1c9a3f48e2b6d0c4a8f1e3975d', '5f2a8c0e4b6d1937a5c3e1f
 for (const [newEnd, oldEnd] of [['\n', '\n'], ['', ''], ['\n', ''], ['', '\n']]) {
   test(`the check finds the old secret with line ends ${JSON.stringify([newEnd, oldEnd])}`, { timeout }, async t => {
     const printed = /grep '(.+)'/.exec(manual('docs/security.md').block('old secret'))![1]!
-    const pattern = new RegExp(oldEnd && !newEnd ? printed.replace('[13]', '[12]') : printed)
+    const pattern = new RegExp(printed)
     const directory = await tempDirectory(t)
     const [newFile, oldFile] = [join(directory, 'new'), join(directory, 'old')]
     await writeFile(newFile, NEW + newEnd)
@@ -41,5 +41,6 @@ for (const [newEnd, oldEnd] of [['\n', '\n'], ['', ''], ['\n', ''], ['', '\n']])
       counts.push(lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0))
     }
     t.deepEqual(counts, [0, 0, 1, 2], 'it counts both forms of the old secret, and none of the new one')
+    t.deepEqual(node.stats().secrets.map(({ connections }) => connections), [2, 2], 'each file has one number')
   })
 }

@@ -1,11 +1,14 @@
 /** The lists of secrets and the log of `quorum-level serve`. */
 import { randomBytes } from 'node:crypto'
-import { appendFile, writeFile } from 'node:fs/promises'
+import { appendFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
+import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
+import { live } from '../../../../lib/add-ons/live/index.ts'
+import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { kernelOf } from '../../../../lib/replicator/kernel/kernel.ts'
 import { AccessList, clientSecrets, dataTokens } from '../../../../lib/tools/command/serve/access-list.ts'
@@ -18,6 +21,7 @@ import { defer, errorCode, eventually, tempDirectory } from '../../../support/to
 
 const timeout = 60_000
 const [old, fresh] = ['0b7e5d1c9a3f48e2b6d0c4a8f1e3975d', '5f2a8c0e4b6d1937a5c3e1f0d8b6a492']
+const base64 = (bytes: number): string => Buffer.concat([Buffer.from('xyz'), randomBytes(bytes - 3)]).toString('base64')
 const windows = (lines: string[]): string => `\uFEFF${lines.join('\r\n')}\r\n`
 
 /** How shells and editors save lines. */
@@ -86,11 +90,9 @@ test('a list with a malformed line is refused whole', { timeout }, async (t) => 
 
 test('a list that may be correct is in force, and its doubtful lines are logged', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'clients')
-  const base64 = (bytes: number): string => randomBytes(bytes).toString('base64')
   const cases: Array<[entries: string[], doubtful: number[]]> = [
-    [[base64(48), `${base64(16)} read-only`], [1]],
-    [[base64(48), base64(48), `${base64(32)} read-only`], [1, 2]],
-    [[old, '{reporting-service-2026}'], [2]],
+    [[old, '{k3J9x_Qp7Lm2Zr8Vt}'], [2]],
+    [[base64(48), `${base64(32)} read-only`], []],
     [[old, 'correct-horse-battery: read-only'], [2]],
     [[`${old} sublevel=tenant;`], [1]],
     [[old, `${base64(32)} read-only`], []]
@@ -106,6 +108,68 @@ test('a list that may be correct is in force, and its doubtful lines are logged'
     await list.follow(() => {}, log, AbortSignal.abort())
     t.deepEqual(lines.map(({ level, event, line }) => [level, event, line]), doubtful.map(line => ['warn', 'list-doubtful', line]))
     t.notOk(words.some(word => JSON.stringify(lines).includes(word)), 'no secret is logged')
+  }
+})
+
+test('a comment, or the beginning of a wrapped secret, gets no rights', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'list')
+  const wrapped = [[64, 64], [128, 64], [256, 64], [72, 76], [96, 76], [114, 76], [128, 76]]
+    .map(([bytes, width]) => `${base64(bytes!).match(new RegExp(`.{1,${width}}`, 'g'))!.join('\n')} read-only`)
+  const comments = ['{reporting-service-2026}', '//reporting-service', ';reporting-service', 'REPORTING_SERVICE_SECRET=', `//${fresh}`, `;${fresh} read-only`]
+  for (const text of [...wrapped, ...comments]) {
+    await writeFile(file, `${old}\n${text}\n`)
+    for (const kind of [clientSecrets, dataTokens]) {
+      const [, ...others] = await new AccessList(kind, file, [], {}).read()
+      t.deepEqual(others.map(({ readOnly }) => readOnly), wrapped.includes(text) ? [true] : [], text)
+    }
+  }
+})
+
+test('a changed file revokes each secret whose line it lacks, even if it is refused', { timeout }, async (t) => {
+  const directory = await tempDirectory(t)
+  const edits: Array<[lines: string[] | null, valid: string[]]> = [
+    [null, []],
+    [[], []],
+    [[`# ${old}`, `# ${fresh}`], []],
+    [[old, 'short'], [old]],
+    [[`${old} red-only`, `${fresh} sublevel=a`], [fresh]],
+    [[`${old},read-only`, `${fresh} sublevel=a`], [fresh]],
+    [[old, `${old} read-only`, `${fresh} sublevel=a`], [fresh]],
+    [[old, `${fresh} sublevel=b`, 'short'], [old]],
+    [[`${old}0`, `${fresh} sublevel=a`, 'short'], [fresh]]
+  ]
+  const cases = [clientSecrets, dataTokens].flatMap(kind => Object.entries(savers).flatMap(saver => edits.map(edit => ({ kind, saver, edit }))))
+  await Promise.all(cases.map(async ({ kind, saver: [name, save], edit: [lines, valid] }, i) => {
+    const [file, first, stop] = [join(directory, String(i)), save(old, `${fresh} sublevel=a`), new AbortController()]
+    await writeFile(file, first)
+    const list = new AccessList(kind, file, [], {})
+    await list.read()
+    const updates: string[][] = []
+    await (lines === null ? rm(file) : writeFile(file, save(...lines)))
+    const following = list.follow(entries => updates.push(entries.map(({ secret }) => String(secret))), logOf().log, stop.signal)
+    defer(t, () => { stop.abort(); return following })
+    await eventually(() => updates.length > 0)
+    if (lines?.length === 0) t.deepEqual(await new AccessList(kind, file, [], {}).read(), [], 'a node starts with the empty file')
+    await writeFile(file, first)
+    await eventually(() => updates.length > 1)
+    t.deepEqual(updates, [valid, [old, fresh]], `${kind.option}, ${name}: ${JSON.stringify(lines)}, and back`)
+  }))
+})
+
+test('no call takes an unexpanded variable as a secret or a token', { timeout }, async (t) => {
+  const replicator = Replicator(new MemoryLevel(), { secret: old })
+  defer(t, () => replicator.db.close())
+  const names = ['{DATABASE_PASSWORD}', '(DATABASE_PASSWORD)\n', 'DATABASE_PASSWORD', '{{secrets.DATABASE}}'].map(name => `$${name}`)
+  for (const secret of [...names, ...names.map(name => Buffer.from(name)), '"%DATABASE_PASSWORD%"']) {
+    for (const call of [
+      () => Replicator(new MemoryLevel(), { secret }),
+      () => Replicator(new MemoryLevel(), { secret: [old, secret], consistency: 'eventual' }),
+      () => exchange(replicator, { db: replicator.db.sublevel('notes'), secret }),
+      () => serve(replicator, { clients: [{ secret }] }),
+      () => monitor(replicator, { adminToken: secret }),
+      () => monitor(replicator, { dataTokens: [{ token: secret }] }),
+      () => live(replicator, { secret })
+    ]) t.throws(call, /^TypeError: .* is the name of a variable/, String(call))
   }
 })
 

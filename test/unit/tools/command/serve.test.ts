@@ -53,7 +53,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
   const listeners = signals.flatMap(signal => process.listeners(signal))
   const root = await tempDirectory(t)
-  const files = { secret, short: 'short', empty: '# nobody\n', cr: `# all\r${secret}\r`, typo: `${secret}x readonly`, twice: `${secret}x\n${secret}x read-only` }
+  const files = { secret, short: 'short', variable: '$(DATABASE_PASSWORD)\r\n', cr: `# all\r${secret}\r`, typo: `${secret}x readonly`, twice: `${secret}x\n${secret}x read-only` }
   for (const [name, text] of Object.entries(files)) await writeFile(join(root, name), text)
   const peer = '127.0.0.1:1'
   const cases: Array<[string, RegExp]> = [
@@ -73,7 +73,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
     ['@data --token-file @short', /The admin token in/],
     ['@data --secret-file @secret --clients-file @secret', /must differ from the members' secret/],
     ['@data --token-file @secret --clients-file @secret', /and the admin token/],
-    ['@data --clients-file @empty', /There is no secret in/],
+    ...['secret', 'token', 'clients', 'data-tokens'].map((kind): [string, RegExp] => [`@data --${kind}-file @variable`, /name of a variable/]),
     ['@data --clients-file @cr', /not with CR alone/],
     ['@data --clients-file @typo', /line 1 of .* only read-only and sublevel=NAME/],
     ['@data --clients-file @twice', /line 2 of .* is also in line 1/],
