@@ -35,13 +35,11 @@ const Order = rowWith({
 /** Adds the sample data unless the tables have rows, and ships orders until the replicator closes. */
 export async function openShop (replicator: ReturnType<typeof Replicator>): Promise<void> {
   const customers = table(replicator, 'customers', {
-    strict: true,
     jsonSchema: Customer,
     key: ['id'],
     indexes: { byEmail: { fields: [{ path: 'email', lower: true }], unique: true } }
   })
   const orders = table(replicator, 'orders', {
-    strict: true,
     jsonSchema: Order,
     key: ['id'],
     indexes: { byStatus: ['status', 'placed'], byCustomer: ['customer'] }

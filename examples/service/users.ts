@@ -13,7 +13,7 @@ const indexes = { byName: { fields: ['lowerName'], unique: true } } as const
 export type Users = Table<z.output<typeof User>, z.input<typeof User>, undefined, typeof indexes>
 
 export function usersOf (replicator: Replicator): Users {
-  return table(replicator, 'users', { strict: true, schema: User, stamps: ['lowerName'], indexes })
+  return table(replicator, 'users', { schema: User, stamps: ['lowerName'], indexes })
 }
 
 export function isNameTaken (error: unknown): boolean {

@@ -267,7 +267,7 @@ inChromium('a wide table with a description, a search for text, exact numbers, a
     confirmationLastSentAt: z.coerce.date().nullable(),
     note: z.string().optional()
   })
-  const options = { strict: true, schema, key: ['id'], indexes: { byStart: ['start'], byStatus: ['status', 'seats'] } } as const
+  const options = { schema, key: ['id'], indexes: { byStart: ['start'], byStatus: ['status', 'seats'] } } as const
   const bookings = table(replicator, 'bookings', options)
   const payments = table(replicator, 'payments', { indexes: { byAt: ['at'] } })
   await Promise.all([bookings.ready(), payments.ready()])

@@ -65,6 +65,8 @@ export interface ArrayUpdate {
   readonly isPlain: boolean
   /** Two elements have one name, but for its spelling, or only the schema gives one its name. */
   readonly isAmbiguous: boolean
+  /** The update leaves the list alone, and the schema would drop an element. */
+  readonly isOutdated: boolean
   /** Resolves with the stored list, or with the message of a refusal. */
   run (table: (options: object) => any): Promise<any[] | string>
   isRight (list: any[]): boolean
@@ -72,7 +74,7 @@ export interface ArrayUpdate {
 
 export function arrayUpdate (seed: number): ArrayUpdate {
   const random = new Random(seed)
-  const [library, strict] = [random.pick(['zod', 'valibot']), random.chance(0.5)]
+  const library = random.pick(['zod', 'valibot'])
   const steps = [
     ['default', ''], ['trim', ''], ['lower', ''], ['upgrade', '', '', '', ''], ['filter', ''],
     ['deduplicate', 'keep the latest', '', '', ''], ['sort by name', 'sort by day', '', ''], ['last 3', 'last 3', 'first 3', '', '']
@@ -109,17 +111,17 @@ export function arrayUpdate (seed: number): ArrayUpdate {
   const find = (list: any[], element: any) => list.find(each => each[ID] === element[ID])
   const normal = (element: any) => model(steps.filter(step => !(step in arraySteps)), [element])[0]
   const isRespelled = (element: any) => 'name' in element && normal(element).name !== element.name
-  const isLeftAlone = strict && isDeepStrictEqual(json(given), json(stored))
+  const isLeftAlone = isDeepStrictEqual(json(given), json(stored))
   const hasTwin = (list: any[], element: any) =>
     list.filter(other => upgrade(other).name.trim().toLowerCase() === upgrade(element).name.trim().toLowerCase()).length > 1
   const isAmbiguous = [stored, given].some(list => list.some(each => hasTwin(list, each) || !('name' in each)))
 
   function isMadeOf (found: any, output: any): boolean {
     const input = find(given, output)
-    // A strict table may keep a spelling that the row had, and any table keeps the fields that the schema does not know.
-    const mayKeep = strict && stored.some(old => old.name === input.name &&
+    // A table may keep a spelling that the row had, and keeps the fields that the schema does not know.
+    const mayKeep = stored.some(old => old.name === input.name &&
       (old[ID] === input[ID] || find(given, old)?.name !== old.name || isDeepStrictEqual(json(normal(old)), json(normal(input)))))
-    if (strict && !isAmbiguous && find(stored, output)?.name === input.name && found.name !== input.name) return false
+    if (!isAmbiguous && find(stored, output)?.name === input.name && found.name !== input.name) return false
     // Nothing shows that a field is unknown if the schema may have dropped it with a twin.
     const mayLose = made.length < given.length && (hasTwin(given, input) || given.some(each => !('name' in each)))
     return KNOWN.every(field => found[field] === output[field] || (field === 'name' && mayKeep && found.name === input.name)) &&
@@ -137,13 +139,14 @@ export function arrayUpdate (seed: number): ArrayUpdate {
     [...KNOWN, 'badge', 'login'].every(field => list[i][field] === old[field] || (!(field in old) && list[i][field] === normal(old)[field])))
 
   return {
-    text: `seed ${seed}, ${library}, strict: ${strict}, ${steps.join(', ')}: ${JSON.stringify(stored)} becomes ${JSON.stringify(given)}`,
-    isPlain: !isLeftAlone && !stored.some(each => 'badge' in each || 'login' in each || (strict && isRespelled(each))),
+    text: `seed ${seed}, ${library}, ${steps.join(', ')}: ${JSON.stringify(stored)} becomes ${JSON.stringify(given)}`,
+    isPlain: !isLeftAlone && !stored.some(each => 'badge' in each || 'login' in each || isRespelled(each)),
     isAmbiguous,
+    isOutdated: isLeftAlone && made.length < stored.length,
     isRight: list => isOutput(list) || (isLeftAlone && isKeptWhole(list)),
     async run (table) {
       await table({ key: ['id'] }).put({ id: 1, list: json(stored) })
-      const rows = table({ key: ['id'], strict, schema: schemaOf(library, steps) })
+      const rows = table({ key: ['id'], strict: true, schema: schemaOf(library, steps) })
       try {
         await rows.update(1, (row: any) => { for (const edit of edits) edit(row.list, json) })
       } catch (error: any) {

@@ -79,7 +79,7 @@ export interface NestedUpdate {
 
 export function nestedUpdate (seed: number): NestedUpdate {
   const random = new Random(seed)
-  const [library, strict, isLoose] = [random.pick(['zod', 'valibot']), random.chance(0.5), random.chance(0.2)]
+  const [library, isLoose] = [random.pick(['zod', 'valibot']), random.chance(0.2)]
   const sync = schemaOf(library, isLoose, random.chance(0.5))
   const schema = random.chance(0.25) ? { '~standard': { validate: async (row: unknown) => sync['~standard'].validate(row) } } : sync
   const extraChance = random.pick([0, 0.5])
@@ -106,12 +106,12 @@ export function nestedUpdate (seed: number): NestedUpdate {
   change(given)
 
   return {
-    text: `seed ${seed}, ${library}, strict: ${strict}, loose: ${isLoose}: ${JSON.stringify(stored)} becomes ${JSON.stringify(given)}`,
+    text: `seed ${seed}, ${library}, loose: ${isLoose}: ${JSON.stringify(stored)} becomes ${JSON.stringify(given)}`,
     isRepair: chosen.length > 0,
     expected: json(isLoose ? given : withStoredExtras(given, stored)),
     async run (table) {
       await table({ key: ['id'] }).put(json(stored))
-      const rows = table({ key: ['id'], strict, schema })
+      const rows = table({ key: ['id'], strict: true, schema })
       try {
         await rows.update(1, change)
       } catch (error: any) {

@@ -131,7 +131,7 @@ async function timeWarnings (field: IndexField, { name, value, isTyped }: Bound,
   }
   if (unchecked === undefined || !isTyped || field.described.format === 'date-time') return []
   return [await field.warning(unchecked, row => `Only the ${decimal(limit)} times on each side of a bound were ` +
-    `checked, as far as ${row}. A time in another form beyond them may be misjudged. A strict table stores one form.`)]
+    `checked, as far as ${row}. A time in another form beyond them may be misjudged. Let the schema allow one form.`)]
 }
 
 /** The ranges that start at the values next to `text`, and at the first and the last one that begin with a digit. */

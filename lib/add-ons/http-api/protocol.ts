@@ -131,7 +131,7 @@ export interface TableReport {
   /** The key fields; null if callers supply the keys. */
   readonly key?: readonly string[] | null
   readonly indexes?: readonly IndexReport[]
-  /** The JSON Schema of its rows, if it is a strict table that has stored one. */
+  /** The JSON Schema of its rows, if the table has stored one. */
   readonly description?: Description
   /** The top-level fields of `description`, in its order. */
   readonly fields?: readonly DescribedField[]

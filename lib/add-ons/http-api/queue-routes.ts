@@ -12,7 +12,7 @@ import { getJob, listDead, listJobs } from '../queue/lookup.ts'
 import { revive as reviveOne } from '../queue/moves.ts'
 import type { LatestDeath } from '../queue/revival-order.ts'
 import { inRevivalOrder } from '../queue/revival-order.ts'
-import { listSchedules } from '../queue/schedules.ts'
+import { listSchedules, startsLate } from '../queue/schedules.ts'
 import type { Storage } from '../queue/storage.ts'
 import { BATCH_CHARS, isQueueName } from '../queue/storage.ts'
 import type { DeadJob, FoundJob, QueueOwner } from '../queue/types.ts'
@@ -77,7 +77,7 @@ export const counts: Route = ({ replicator }, request, root) => {
         root.charge(names.reduce((sum, name) => sum + prefix.length + name.length, 0))
         isPartial ||= names.length > adminLimits.items
         for (const name of names.slice(0, adminLimits.items)) {
-          const counted = await countJobs(new LimitedStorage(replicator, name, prefix, reads), false)
+          const counted = await countJobs(new LimitedStorage(replicator, name, prefix, reads), false, startsLate)
           yield [{ name, sublevel: sublevelNames(prefix.slice(root.tokenPrefixLength)), ...counted }]
         }
       }

@@ -186,7 +186,7 @@ async function toTimeText (field: IndexField, text: string, period: Period, end:
 
 /**
  * Whether the index contains the time as `text` but not as `converted`: an application may store another format, even
- * in a strict table. False for a bound in another time zone, because comparing its text would be off by hours.
+ * in a described table. False for a bound in another time zone, because comparing its text would be off by hours.
  */
 async function isStoredAsWritten (
   field: IndexField, text: string, converted: string, isEquality: boolean

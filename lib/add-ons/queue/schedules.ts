@@ -40,6 +40,15 @@ export function skipsTicks (schedule: Omit<StoredSchedule, 'payload'>, now: numb
   return next !== null && next > after && (ticksOf(schedule)(after) ?? next) < next
 }
 
+/** `skipsTicks()` for a schedule's JSON. False if this version cannot read its cron expression. */
+export function startsLate (text: string, now: number): boolean {
+  try {
+    return skipsTicks(parseSchedule(text), now)
+  } catch {
+    return false
+  }
+}
+
 /**
  * Returns a function that gives the first tick after a time, or null. The function retains about 80 KB, so callers
  * should drop it before an `await`. Throws a TypeError for an invalid cron expression or time zone.

@@ -47,16 +47,16 @@ export class LostIndexWarning {
     void this.#storage.commits(tx).then(isCommitted => {
       for (const { name, unique } of isCommitted ? changed.filter(differs) : []) {
         if (isBuilt(name)) this.onBuilt(name)
-        else this.#warn(name, unique)
+        else this.#warn(name, unique && indexNamed(definitions, name) === undefined)
       }
     })
   }
 
-  #warn (name: string, unique: boolean): void {
+  #warn (name: string, admitsDuplicates: boolean): void {
     this.#states.delete(name)
     console.warn(`quorum-level: The index ${quoted(name)} of the table ${this.#storage.name} is no longer built, ` +
       'for example after a restore, or because another program has dropped it. Writes go on, but its queries reject' +
-      `${unique ? ', and it lets duplicates in' : ''}. If the index is still wanted, call ready(), or restart the ` +
+      `${admitsDuplicates ? ', and it lets duplicates in' : ''}. If the index is still wanted, call ready(), or restart the ` +
       'application. See docs/table-changes.md#add-change-or-drop-an-index')
   }
 

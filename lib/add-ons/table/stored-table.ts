@@ -21,7 +21,7 @@ export interface StoredTable extends Declaration {
   readonly prefix: string
   readonly name: string
   readonly indexes: readonly Index[]
-  /** The rows' JSON Schema. Only strict tables have one. */
+  /** The rows' JSON Schema. A table without a schema has none. */
   readonly description: Description | undefined
 }
 

@@ -8,8 +8,6 @@ import { kernelParts } from './kernel-parts.ts'
 export interface Joining {
   /** The newest schema version that this node supports, and so the highest that it can have after joining. */
   readonly newestSchema: number
-  /** Writes a warning to the logger or console, once for each text. */
-  warn (message: string): void
 }
 
 /**
@@ -21,5 +19,5 @@ export function joiningOf (owner: object): Joining | null {
   if (parts === undefined) return null
   const { runner, settings } = parts
   if (runner.node.info.knownView !== null || runner.lifecycle.phase === 'closed') return null
-  return { newestSchema: settings.schema.newest, warn: message => { runner.notices.warn(message) } }
+  return { newestSchema: settings.schema.newest }
 }

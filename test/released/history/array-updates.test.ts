@@ -27,7 +27,8 @@ test('an update stores what its function has set, and what 0.9.0 stored rightly'
     const [older, last, now] = await Promise.all(tables.map(table => update.run(table)))
     const note = (kind: string) => (found[kind] ??= []).push(`${update.text}; 0.9.0: ${JSON.stringify(last)}; now: ${JSON.stringify(now)}`)
     const isRight = (result: unknown) => Array.isArray(result) && update.isRight(result)
-    if (Array.isArray(now) && !isRight(now)) note('wrong')
+    if (Array.isArray(now) && (update.isOutdated || !isRight(now))) note('wrong')
+    if (update.isOutdated) continue
     if (!Array.isArray(now) && (update.isPlain || !update.isAmbiguous)) note('refused without a reason')
     if (Array.isArray(last) && !isRight(last)) note('wrong in 0.9.0')
     if (isRight(last) && !isDeepStrictEqual(now, last)) note(update.isAmbiguous && !update.isPlain ? 'a lucky guess of 0.9.0' : 'changed since 0.9.0')

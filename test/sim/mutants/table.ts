@@ -80,17 +80,17 @@ export const tableMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/handle/call-order.test.ts'
   },
   {
-    name: 'table: a strict table stores undefined in an array as null',
-    file: 'lib/add-ons/table/schema/strict/losses.ts',
+    name: 'table: a table stores undefined in an array as null',
+    file: 'lib/add-ons/table/schema/losses.ts',
     find: 'inner === undefined && !isArray',
     replace: 'inner === undefined',
-    test: 'test/unit/add-ons/table/strict.test.ts'
+    test: 'test/unit/add-ons/table/validation.test.ts'
   },
   {
-    name: 'table: an update that computes NaN from a missing field gets no defaults',
-    file: 'lib/add-ons/table/schema/trial/apply-change.ts',
-    find: 'Number.isNaN(given) ? 1 : 0',
-    replace: '0',
+    name: 'table: a timestamp that is missing from stamps keeps its old value',
+    file: 'lib/add-ons/table/schema/untouched.ts',
+    find: '!isUnknown && !isRespelling(given, output)',
+    replace: 'false',
     test: 'test/unit/add-ons/table/schemas.test.ts'
   },
   {

@@ -40,24 +40,25 @@ test('a secret that is present and undefined gets one warning, and no other does
   }
 })
 
-test('a node warns once if it stores an older version only because it has not joined', { timeout }, async (t) => {
+test('a node refuses to store an older version only because it has not joined', { timeout }, async (t) => {
   const versions = { 1: {}, 2: { up: (old: object) => ({ ...old, phone: null }), down: ({ phone, ...old }: any) => old } }
-  async function warningsOf (nodes: Awaited<ReturnType<typeof cluster>>, name: string, options: ReplicatorOptions, isAwaited: boolean, given: object = versions) {
-    const { warnings, logger } = record()
-    const { db, replicator } = nodes.start(name, { role: 'observer', ...options, logger })
+  async function refusalsOf (nodes: Awaited<ReturnType<typeof cluster>>, name: string, options: ReplicatorOptions, isAwaited: boolean, given: object = versions) {
+    const { db, replicator } = nodes.start(name, { role: 'observer', ...options })
     const people = db.sublevel<string, object>('people', { valueEncoding: versioned(replicator, given as typeof versions) })
     if (isAwaited) await replicator.ready()
-    await Promise.all([1, 2].map(n => people.put(`${name} ${n}`, { phone: '555' })))
-    return warnings.map(text => /has not joined yet.*await ready\(\)/.test(text))
+    const error = await people.put(name, { phone: '555' }).catch((error: Error) => error)
+    await replicator.ready()
+    t.equal(await people.get(name) === undefined, error !== undefined, `${name} stores its value, or rejects`)
+    return error === undefined ? [] : [/has not joined yet.*await ready\(\)/.test(error.message)]
   }
   const [risen, upgrading] = [await cluster(t, { schema: 2 }), await cluster(t)]
-  t.deepEqual(await warningsOf(risen, 'observer', {}, false), [true])
-  t.deepEqual(await warningsOf(risen, 'member', { role: 'member' }, false), [true])
-  t.deepEqual(await warningsOf(risen, 'ready', {}, true), [])
-  t.deepEqual(await warningsOf(risen, 'oldest', { schema: { newest: 2, oldest: 2 } }, false), [])
-  t.deepEqual(await warningsOf(risen, 'unchanged', {}, false, { 1: {} }), [])
-  t.deepEqual(await warningsOf(upgrading, 'upgraded', { schema: 2 }, true), [], 'the members hold the schema back')
-  t.deepEqual(await warningsOf(upgrading, 'prepared', {}, false), [], 'its own option does')
+  t.deepEqual(await refusalsOf(risen, 'observer', {}, false), [true])
+  t.deepEqual(await refusalsOf(risen, 'member', { role: 'member' }, false), [true])
+  t.deepEqual(await refusalsOf(risen, 'ready', {}, true), [])
+  t.deepEqual(await refusalsOf(risen, 'oldest', { schema: { newest: 2, oldest: 2 } }, false), [])
+  t.deepEqual(await refusalsOf(risen, 'unchanged', {}, false, { 1: {} }), [])
+  t.deepEqual(await refusalsOf(upgrading, 'upgraded', { schema: 2 }, true), [], 'the members hold the schema back')
+  t.deepEqual(await refusalsOf(upgrading, 'prepared', {}, false), [], 'its own option does')
 
   const { db, replicator: r, warnings } = start(t, { schema: 2 })
   const people = await manual('docs/migrations.md').run<any>('versions', { db, r, versioned }, 'people')

@@ -73,7 +73,7 @@ for (const kind of ['node', 'client']) {
   })
 
   test(`${kind}: the promise of a function that must be synchronous is not stored`, { timeout }, async (t) => {
-    const { source, db, logged } = await open(t, kind)
+    const { source, db } = await open(t, kind)
     const copy = (value: object): object => ({ ...value })
     const sound = { up: copy, down: copy }
     const using = (versions: Parameters<typeof versioned>[1]): object =>
@@ -88,15 +88,13 @@ for (const kind of ['node', 'client']) {
       ]) t.match(String(await db.put('ann', { age: 2 }, options).catch(String)), /TypeError.*must be synchronous/)
     }
 
-    const options = using({ 1: {}, 2: { up: async value => value, down: copy } })
-    const [promise] = await db.getMany(['ann'], options)
-    t.equal(await errorCode(db.put('ann', promise, options)), 'TypeError')
-    t.deepEqual(await db.get('ann', options), { age: 1 }, 'get() still works with an async up, and nothing is lost')
-    t.equal(logged(/'up' of version 2 must be synchronous/).length, 1)
-
     const encoding = { name: 'custom', format: 'utf8', encode: String, decode: async () => ({}) } as const
-    await db.get('ann', using({ 1: { encoding }, 2: sound }))
-    t.equal(logged(/'decode' of version 1 must be synchronous/).length, 1)
+    for (const options of [using({ 1: {}, 2: { up: async value => value, down: copy } }), using({ 1: { encoding }, 2: sound })]) {
+      for (const read of [() => db.get('ann', options), () => db.getMany(['ann'], options), () => db.values({ ...options, gte: 'ann' }).all()]) {
+        const { code, cause } = await read().catch((error: unknown) => error) as any
+        t.deepEqual([code, /must be synchronous/.test(cause?.message)], ['LEVEL_DECODE_ERROR', true])
+      }
+    }
 
     const key = (async () => 'key') as never
     t.equal(await errorCode(table(source, 'rows', {}).putMany([{}], { key })), 'LEVEL_INVALID_KEY')

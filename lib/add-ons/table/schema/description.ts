@@ -1,5 +1,5 @@
 /**
- * The description of a strict table's rows: a subset of JSON Schema 2020-12, for the tools and `check()`. Any client
+ * The description of a table's rows: a subset of JSON Schema 2020-12, for the tools and `check()`. Any client
  * that may write the table can store one, so a node uses only what `readDescription()` returns. See `spec/tables.md`.
  */
 import { isObject, isTerm, parseRow } from '../keys.ts'

@@ -1,5 +1,4 @@
 /** An update keeps the fields of a stored row that the schema of this program does not know. */
-import { quoted } from '../../../base/quoted.ts'
 import { groupElements, pairOf } from './element-groups.ts'
 import type { ElementPairs, PathPair, Validate } from './element-pairs.ts'
 import { childPaths, ROOT } from './element-pairs.ts'
@@ -12,12 +11,12 @@ import { isObject } from '../keys.ts'
 import { repairedRows } from './repaired-rows.ts'
 import type { Suspect } from './replaced-values.ts'
 import { assertNotReplaced } from './replaced-values.ts'
-import { memoizeByField } from './strict/differences.ts'
+import { memoizeByField } from './differences.ts'
 import type { Issue } from '../types.ts'
 
 export interface UnknownFields {
   readonly kept: string[]
-  /** The unknown fields restored although the caller changed them. */
+  /** The unknown fields that the caller has changed, which the schema cannot validate. */
   readonly ignored: ValuePath[]
   /** The arrays whose unknown fields could not be matched to elements. */
   readonly unpaired: ValuePath[]
@@ -103,9 +102,10 @@ export function unpairedIssue (path: ValuePath): Issue {
   return { message, path }
 }
 
-export function ignoredWarning (path: ValuePath): string {
-  return `an update has set ${quoted(fieldNameOf(path))}, which the schema does not know, so the row keeps its old ` +
-    'value. Declare the field, or set it to undefined to remove it'
+export function ignoredIssue (path: ValuePath): Issue {
+  const message = 'The function has changed this field, which the schema strips. Declare the field, leave it as it ' +
+    'is, or set it to undefined to remove it'
+  return { message, path }
 }
 
 async function unknownPaths (

@@ -126,7 +126,7 @@ async function exportTo (write: Write, type: FileType, format: RowFormat, copy: 
   let { rows } = copy
   if (type === '.parquet') {
     rows = await run(`copy (${source}) to ${literal(file)} (format parquet)`)
-    await warnOfRounding(copy, source, file)
+    await assertNotRounded(copy, source, file)
   } else {
     // An analyst's tools may have an older DuckDB.
     await run(`attach ${literal(file)} as "exported file" (storage_version 'v1.0.0')`)
@@ -138,17 +138,17 @@ async function exportTo (write: Write, type: FileType, format: RowFormat, copy: 
   return rows
 }
 
-/** DuckDB writes a `HUGEINT`, such as any sum of integers, to Parquet as a `DOUBLE`. */
-async function warnOfRounding ({ connection, output }: LoadedDatabase, source: string, file: string): Promise<void> {
+/** DuckDB writes a `HUGEINT`, such as any sum of integers, to Parquet as a `DOUBLE`, exact below 2^53. */
+async function assertNotRounded ({ connection }: LoadedDatabase, source: string, file: string): Promise<void> {
   const columns = await (await connection.run(`describe ${source}`)).getRows()
   for (const [at, [name, type]] of columns.entries()) {
     if (!String(type).includes('HUGEINT')) continue
     const [long] = await (await connection.run(`
-      select min(n), count(*) from (select #${at + 1}::varchar as digits, row_number() over () as n
+      select min(n) from (select #${at + 1}::varchar as digits, row_number() over () as n
         from read_parquet(${literal(file)}, hive_partitioning = false))
-      where regexp_matches(digits, '\\d{16}|\\de\\+') having count(*) > 0`)).getRows()
+      where regexp_matches(digits, '(^|[^\\d.])(9\\d{15}|\\d{17})|\\de\\+') having count(*) > 0`)).getRows()
     if (long === undefined) continue
-    output.note(printableInLine(`${name} is a DOUBLE in Parquet, which holds 15 digits, but row ${long[0]} ` +
-      `of the result has more. Cast it to decimal(38, 0): ${counted(Number(long[1]), 'value')} may be rounded`))
+    throw new UsageError(printableInLine(`${name} is a DOUBLE in Parquet, which would round row ${long[0]} of the ` +
+      'result. Cast it to decimal(38, 0), or to double to accept that'))
   }
 }

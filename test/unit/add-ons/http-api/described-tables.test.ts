@@ -72,7 +72,7 @@ test('a write follows the description, and stores times in one form', { timeout 
 test('what the HTTP API stores in a strict table, its schema leaves as it is', { timeout }, async (t) => {
   const { create, write } = await startTableApi(t)
   const schema = z.object({ id: z.int(), start: z.coerce.date().readonly(), status: z.enum(['booked', 'cancelled']).default('booked'), note: z.string().nullish() })
-  const rows = await create('rows', { strict: true, schema }, [])
+  const rows = await create('rows', { schema }, [])
   const put = (row: object) => write({ type: 'put', table: 'rows', row: { ...good, ...row } })
   await put({ start: '2027-04-06T09:00:00+00:00' })
   t.match((await put({ status: 'lost', note: 5 })).message, /status: .*; note: It must be text or null/)

@@ -30,3 +30,31 @@ test('a first worker that comes late, over a link that stalls, adds every tick s
     t.deepEqual(wanted.filter(tick => !ticks.includes(tick)), [], `seed ${seed}: none of ${count} ticks is missing`)
   }
 })
+
+test('a schedule that a clock has left in the future counts as late, until it is made again', { timeout }, async (t) => {
+  const DAY_MS = 86_400_000
+  for (const hasTicked of [true, false]) {
+    const { cluster, a, until, pass } = await simulatedClients()
+    let aheadMs = 0
+    for (const { process } of ['a', 'b', 'c'].map(name => cluster.machine(name))) {
+      const wall = process.wall.bind(process)
+      process.wall = () => wall() + aheadMs
+    }
+    const jobs = queue(a.replicator, 'jobs')
+    const declare = () => until(jobs.schedule('daily', '0 0 * * *', 0))
+    const lateDays = async () => Math.floor((await until(jobs.counts())).oldestDueMs / DAY_MS)
+    if (hasTicked) await declare()
+    aheadMs = 7 * DAY_MS
+    await declare()
+    const worker = jobs.work(() => {}, quiet)
+    await pass(3000)
+    await until(worker.close())
+    t.equal(await lateDays(), 0, 'no clock shows the fault yet')
+    aheadMs = 0
+    await declare()
+    t.ok([6, 7].includes(await lateDays()), `late by about a week, ${hasTicked ? 'after' : 'before'} its first tick`)
+    await until(jobs.unschedule('daily'))
+    await declare()
+    t.equal((await until(jobs.counts())).oldestDueMs, 0)
+  }
+})

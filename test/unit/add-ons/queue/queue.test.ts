@@ -9,6 +9,7 @@ import { ticksOf } from '../../../../lib/add-ons/queue/schedules.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import { defer, errorCode, eventually, manual } from '../../../support/toolkit.ts'
 import { simulatedClients } from '../handle/support.ts'
+import { simulatedQueue } from './support.ts'
 
 const timeout = 60_000
 const page = manual('docs/queues.md')
@@ -194,4 +195,15 @@ test('a change of only the time zone moves the next tick', { timeout }, async (t
     await until(jobs.schedule('noon', '0 12 * * *', null, { timeZone }))
     t.deepEqual((await until(jobs.schedules())).map(({ next }) => new Date(next as number).getUTCHours()), [utcHour])
   }
+})
+
+test('a payload that JSON would spoil is refused', { timeout }, async (t) => {
+  const { jobs, until } = await simulatedQueue()
+  for (const value of [NaN, Infinity, new Set([1]), new Map(), new Date(NaN), new Error('x'), [undefined]]) {
+    for (const call of [() => jobs.add(value), () => jobs.add({ value }, { id: 'x' }), () => jobs.schedule('s', '0 0 * * *', { value })]) {
+      t.equal(await until(call().then(() => 'resolved', ({ code }) => code)), 'LEVEL_INVALID_JOB')
+    }
+  }
+  await until(jobs.add({ absent: undefined, at: new Date(0) }, { id: 'x' }))
+  t.deepEqual((await until(jobs.get('x')))?.payload, { at: '1970-01-01T00:00:00.000Z' })
 })

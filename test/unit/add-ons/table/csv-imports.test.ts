@@ -9,7 +9,7 @@ async function runImport (t: Test, name: 'import' | 'skip', file: string | Uint8
   const [warnings, skipped]: [string[], string[]] = [[], []]
   const logger = { log () {}, warn: (line: string) => warnings.push(line), error: (line: string) => skipped.push(line) }
   const { Product, importCsv, importGoodRows } = await importScope(t, file, logger)
-  const products = table(served(t).node, 'products', { strict: true, schema: Product, key: ['sku'], indexes: { byPrice: ['price'] } })
+  const products = table(served(t).node, 'products', { schema: Product, key: ['sku'], indexes: { byPrice: ['price'] } })
   await products.ready()
   const error = await caught((name === 'import' ? importCsv : importGoodRows)(products, 'products.csv'))
   return { error, warnings, skipped, rows: await products.rows.values().all() }

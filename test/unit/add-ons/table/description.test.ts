@@ -5,15 +5,14 @@ import { z } from 'zod'
 import { declarationOf } from '../../../../lib/add-ons/table/definitions.ts'
 import { DESCRIPTION_DEPTH_MAX, DESCRIPTION_LENGTH_MAX, readDescription } from '../../../../lib/add-ons/table/schema/description.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
-import { describeRows } from '../../../../lib/add-ons/table/schema/strict/describe.ts'
+import { describeRows } from '../../../../lib/add-ons/table/schema/describe.ts'
 import { descriptionKeyOf } from '../../../../lib/add-ons/table/table-prefixes.ts'
 import { secrets } from '../../../support/served.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { served, timeout } from './support.ts'
 
-const strict = true
 const time = { type: 'string', format: 'date-time' }
-const describe = (options: object): any => JSON.parse(describeRows(declarationOf({ strict, ...options }), 'users') ?? 'null')
+const describe = (options: object): any => JSON.parse(describeRows(declarationOf({ ...options }), 'users') ?? 'null')
 const read = (schema: unknown) => readDescription(JSON.stringify(schema))
 
 test('zod describes times, choices and read-only fields, without patterns and defaults', { timeout }, async (t) => {
@@ -82,17 +81,17 @@ test('a stored description is read as the input of a client', { timeout }, async
   t.equal(JSON.stringify(readDescription(nested(6000))), nested(DESCRIPTION_DEPTH_MAX + 1))
 })
 
-test('the last strict program to start wins, if it may write', { timeout }, async (t) => {
+test('the last program with a schema to start wins, if it may write', { timeout }, async (t) => {
   const { node, client } = served(t)
   await node.ready()
   const stored = async (prefix = '!users!') => readDescription(await node.db.get(descriptionKeyOf(prefix)) as any)?.required
-  const start = (db: any, field: string) => table(db, 'users', { strict, jsonSchema: { required: [field] } }).ready()
+  const start = (db: any, field: string) => table(db, 'users', { jsonSchema: { required: [field] } }).ready()
   await start(client(), 'old')
   await Promise.all([start(client(), 'new'), start(node, 'new')])
   t.deepEqual(await stored(), ['new'])
   await start(client(secrets.reading), 'old')
   await table(node, 'users').ready()
-  t.deepEqual(await stored(), ['new'], 'neither a reader nor a table without the option changes it')
+  t.deepEqual(await stored(), ['new'], 'neither a reader nor a table without a schema changes it')
   await start(node, 'old')
   t.deepEqual(await stored(), ['old'], 'a rollback')
 
@@ -100,8 +99,8 @@ test('the last strict program to start wins, if it may write', { timeout }, asyn
   node.db.on('write', () => writes++)
   await start(node, 'old')
   t.equal(writes, 0, 'the same description is not written again')
-  await table(node, 'users', { strict }).ready()
-  t.deepEqual([await stored(), writes], [undefined, 1], 'a strict table without one removes it')
+  await table(node, 'users', { jsonSchema: {} }).ready()
+  t.deepEqual([await stored(), writes], [undefined, 1], 'an empty one removes it')
 
   const limited = client(secrets.sublevel)
   await start(limited, 'own')
@@ -113,7 +112,7 @@ test('the last strict program to start wins, if it may write', { timeout }, asyn
 test('a unique index that cannot be built does not hold back the description', { timeout }, async (t) => {
   const { node } = served(t)
   await table(node, 'users', { key: ['id'] }).putMany([{ id: 1, n: 1 }, { id: 2, n: 1 }])
-  const users = table(node, 'users', { strict, jsonSchema: { type: 'object' }, key: ['id'], indexes: { byN: { fields: ['n'], unique: true } } })
+  const users = table(node, 'users', { jsonSchema: { type: 'object' }, key: ['id'], indexes: { byN: { fields: ['n'], unique: true } } })
   t.equal(await errorCode(users.ready()), 'LEVEL_CONDITION_FAILED')
   t.equal(await node.db.get(descriptionKeyOf('!users!')), '{"type":"object"}')
 })

@@ -1,10 +1,9 @@
 import test from 'tape'
-import type { Test } from 'tape'
 import { z } from 'zod'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { startTableApi } from '../../../support/table-api.ts'
-import { defer, errorCode, manual } from '../../../support/toolkit.ts'
-import { clean, onBoth, timeout } from './support.ts'
+import { errorCode, manual } from '../../../support/toolkit.ts'
+import { caught, clean, onBoth, timeout } from './support.ts'
 
 const [stored, short, offset] = ['2027-04-06T09:00:00.000Z', '2027-04-06T09:00:00Z', '2027-04-06T11:00:00+02:00']
 const time = z.iso.datetime({ offset: true })
@@ -20,64 +19,56 @@ const places: Array<[options: object, fields: (at: string) => object]> = [
   ]
 ]
 
-function warningsOf (t: Test): string[] {
-  const warnings: string[] = []
-  const { warn } = console
-  defer(t, () => { console.warn = warn })
-  console.warn = (text: string) => { warnings.push(text) }
-  return warnings
-}
-
-onBoth('each kind of write warns once of an indexed time in another form, and check() lists its row', async (t, { owner }) => {
-  const warnings = warningsOf(t)
+onBoth('each kind of write refuses a new indexed time in another form, and check() lists an old one', async (t, { owner }) => {
   const writes = [
     (rows: any, row: object) => rows.put(row), (rows: any, row: object) => rows.putMany([row]), (rows: any, row: any) => rows.upsert(row.id, () => row)
   ]
   for (const [i, [options, fields]] of places.entries()) {
     for (const [j, write] of writes.entries()) {
-      const declare = () => table(owner, `t${i}${j}`, { strict: true, key: ['id'], ...options })
+      const declare = () => table(owner, `t${i}${j}`, { key: ['id'], ...options })
       const rows = declare()
       await rows.ready()
       await write(rows, { id: 'a', ...fields(stored) })
-      t.deepEqual([warnings, await rows.check()], [[], { rows: 1, ...clean }])
-      // A table that has not called ready() warns, too.
-      await write((i + j) % 2 === 0 ? rows : declare(), { id: 'b', ...fields(short) })
-      t.match(warnings.join(), /indexed time .*at.* precision: 3/)
-      await write(declare(), { id: 'c', ...fields(offset) })
-      t.deepEqual([warnings.splice(0).length, await rows.check()], [1, { rows: 3, ...clean, otherTimeForms: ['b', 'c'] }])
+      // A table that has not called ready() refuses, too.
+      for (const [writer, at] of [[rows, short], [declare(), offset]] as const) {
+        const { code, message } = await caught(write(writer, { id: 'b', ...fields(at) }))
+        t.deepEqual([code, /at: .*toISOString/.test(message)], ['LEVEL_INVALID_ROW', true])
+      }
+      t.deepEqual(await rows.check(), { rows: 1, ...clean })
+      await table(owner, `t${i}${j}`, { key: ['id'] }).put({ id: 'b', ...fields(short) })
+      await write(rows, { id: 'b', ...fields(short) })
+      t.deepEqual(await rows.check(), { rows: 2, ...clean, otherTimeForms: ['b'] }, 'an old row stays writable')
     }
   }
 })
 
 onBoth('only the described times of a key or an index count', async (t, { owner, users }) => {
-  const warnings = warningsOf(t)
   const schema = z.object({ id, text: id, second: z.iso.datetime({ precision: 0 }), other: time })
   const indexes = { by: ['text', 'second'] }
   const jsonSchema = { const: 'x'.repeat(70_000) }
-  for (const options of [{ strict: true, schema, indexes }, { schema, indexes }, { strict: true, jsonSchema, indexes }]) {
+  for (const options of [{ schema, indexes }, { jsonSchema, indexes }]) {
     await users(options).put({ id: 'a', text: short, second: short, other: short })
   }
-  await users({ strict: true, schema, indexes }).ready()
-  t.deepEqual([warnings, await users().check()], [[], { rows: 1, ...clean }])
+  await users({ schema, indexes }).ready()
+  t.deepEqual(await users().check(), { rows: 1, ...clean })
 
-  const days = table(owner, 'days', { strict: true, schema: z.object({ at: time }), key: ['at'] })
+  const days = table(owner, 'days', { schema: z.object({ at: time }), key: ['at'] })
   await days.ready()
-  await days.put({ at: short })
-  t.deepEqual([warnings.length, (await days.check()).otherTimeForms], [1, [short]])
+  t.equal(await errorCode(days.put({ at: short })), 'LEVEL_INVALID_ROW')
 })
 
 onBoth('the schema of the manual allows one form', async (t, { owner }) => {
-  const warnings = warningsOf(t)
   await manual('docs/tables.md').run('times', { db: owner, table, z })
   const visits = table(owner, 'visits', { key: ['id'], indexes: { bySlot: { fields: ['room', 'start'], unique: true } } })
-  t.deepEqual([warnings, await errorCode(visits.insert({ id: 'v2', room: 'Oslo', start: stored }))], [[], 'LEVEL_CONDITION_FAILED'])
+  t.equal(await errorCode(visits.insert({ id: 'v2', room: 'Oslo', start: stored })), 'LEVEL_CONDITION_FAILED')
 })
 
 test('a tool refuses a time that is taken as typed or as stored', { timeout }, async (t) => {
-  warningsOf(t)
-  const { create, write, run, node } = await startTableApi(t)
+  const { create, write, run, node, replicator } = await startTableApi(t)
   for (const [i, [options, fields]] of places.entries()) {
-    const rows = await create(`t${i}`, { strict: true, ...options }, [])
+    await create(`t${i}`, options, [])
+    // A program without a schema can store any form.
+    const rows = table(replicator, `t${i}`, { key: ['id'] })
     const put = (id: string, at: string, more = {}) => write({ type: 'put', table: `t${i}`, row: { id, ...fields(at), ...more } })
     for (const [taken, typed] of [[stored, offset], [offset, offset], [short, short], [short, offset], [short, stored]] as const) {
       await rows.put({ id: 'a', ...fields(taken) })
@@ -91,7 +82,7 @@ test('a tool refuses a time that is taken as typed or as stored', { timeout }, a
     await rows.rows.del('b')
     t.ok((await put('c', short)).results, 'a stale entry takes no time')
   }
-  await create('visits', { strict: true, ...places[0]?.[0] }, [{ id: 'a', at: short }])
+  await create('visits', places[0]?.[0] as object, [{ id: 'a', at: short }])
   const { code, stderr } = await run(`tables ${node} visits --check`)
   t.equal(code, 0)
   t.match(stderr, /indexed time in another form.*"a"/)

@@ -66,7 +66,8 @@ onBoth('each kind of write warns of an index that a restore has undone, once unt
         await writer.put(row(21))
       }
       t.deepEqual([...counts, warnings.length], [0, 1, 1, 2, 2], `${kind}, ${moment}`)
-      t.match(warnings.splice(0).join(), /'byEmail'.*no longer built.*restore, or .*dropped.*duplicates.*ready\(\)/)
+      t.equal(/duplicates/.test(warnings.join()), moment === 'no index', 'a stored index stays unique')
+      t.match(warnings.splice(0).join(), /'byEmail'.*no longer built.*restore, or .*dropped.*ready\(\)/)
     }
   }
 })

@@ -61,7 +61,7 @@ test('the composite key of the manual lists the newest rows first, and has the s
   t.equal(await errorCode(reviews.update(['lamp', 9, review.id], (row: object) => ({ ...row, at: 11 }))), 'LEVEL_INVALID_ROW')
 })
 
-test('the manual makes a table strict', { timeout }, async (t) => {
+test('the manual gives a table with rows a schema', { timeout }, async (t) => {
   const { node: db } = served(t)
   const old = { tenant: 'acme', title: 'No sound', createdAt: 1 }
   await table(db, 'tickets', { key: ['tenant', 'id'] }).putMany([{ ...old, id: 'a', number: 1 }, { ...old, id: 'b', number: '2' }])

@@ -16,7 +16,7 @@ test('a recursive schema is described to the depth that fits, and the tools take
   const { create, write } = await startTableApi(t)
   for (const kinds of [6, 12, 40]) {
     const table = `pages${kinds}`
-    const pages = await create(table, { strict: true, schema: pageSchema(kinds) }, [])
+    const pages = await create(table, { schema: pageSchema(kinds) }, [])
     const put = (row: object) => write({ type: 'put', table, row: { id: 1, body: [], ...row } })
     const nested = (depth: number, leaves: object[]): object[] =>
       depth === 0 ? leaves : [{ kind: kinds - 1 - (20 - depth) % kinds, children: nested(depth - 1, leaves) }]

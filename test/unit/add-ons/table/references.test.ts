@@ -4,7 +4,7 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { declarationOf } from '../../../../lib/add-ons/table/definitions.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
-import { describeRows } from '../../../../lib/add-ons/table/schema/strict/describe.ts'
+import { describeRows } from '../../../../lib/add-ons/table/schema/describe.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { defer } from '../../../support/toolkit.ts'
 
@@ -12,7 +12,7 @@ const timeout = 60_000
 
 function describe (jsonSchema: object) {
   const warnings: string[] = []
-  const text = describeRows(declarationOf({ strict: true, jsonSchema }), 'rows', text => { warnings.push(text) })
+  const text = describeRows(declarationOf({ jsonSchema }), 'rows', text => { warnings.push(text) })
   return { description: JSON.parse(text ?? '{}'), warnings }
 }
 
@@ -81,7 +81,7 @@ test('ready() names the references that it cannot follow, once', { timeout }, as
   defer(t, () => node.close())
   const printed = t.capture(console as any, 'warn')
   const properties = { a: { $ref: 'other.json' }, b: { $ref: '#/$defs/typo' }, c: { $ref: '#' }, d: { $dynamicRef: '#node' } }
-  const rows = table(node, 'rows', { strict: true, key: ['id'], jsonSchema: { properties } })
+  const rows = table(node, 'rows', { key: ['id'], jsonSchema: { properties } })
   await rows.ready()
   await rows.ready()
   t.deepEqual(printed().map(({ args }) => /\[.*\]/.exec(String(args[0]))?.[0]), ['["other.json","#/$defs/typo","#","#node"]'])

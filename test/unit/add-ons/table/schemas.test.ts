@@ -1,18 +1,9 @@
 /** A write stores what its caller meant, or is refused. */
 import { createHash, randomBytes, randomUUID } from 'node:crypto'
-import { mock } from 'node:test'
-import type { Test } from 'tape'
 import * as v from 'valibot'
 import { z } from 'zod'
-import { defer, errorCode } from '../../../support/toolkit.ts'
+import { errorCode } from '../../../support/toolkit.ts'
 import { byEmail, caught, clean, ids, onBoth } from './support.ts'
-
-function warningsOf (t: Test): string[] {
-  const lines: string[] = []
-  const warn = mock.method(console, 'warn', (line: string) => { lines.push(line) })
-  defer(t, () => { warn.mock.restore() })
-  return lines
-}
 
 const noise = () => randomBytes(8).toString('hex')
 const hash = (text: unknown) => `${noise()}:${String(text).length}`
@@ -42,7 +33,9 @@ const spoiling = {
 } as const
 const harmless = {
   'lower case': [z.string().toLowerCase(), 'Ann'],
-  'a coerced Date': [z.coerce.date(), new Date(0)],
+  'a coerced Date': [z.coerce.date(), new Date(0)]
+} as const
+const stamped = {
   'a required time': [z.number().transform(() => ++clock), 0],
   'a required Date': [z.coerce.date().transform(() => new Date(++clock)), 0],
   'a required UUID': [z.string().transform(() => randomUUID()), ''],
@@ -52,31 +45,72 @@ const harmless = {
   'an optional random text': [z.string().optional().transform(noise), '']
 } as const
 
-onBoth('no transform is applied twice, and stamps go on, at any depth', async (t, { users }) => {
-  const warnings = warningsOf(t)
-  for (const [name, [field, value]] of Object.entries({ ...spoiling, ...harmless })) {
-    const inner = z.object({ field })
-    for (const [schema, data] of [[field, value], [inner, { field: value }], [z.array(inner), [{ field: value }, { field: value }]]] as const) {
-      const tab = users({ schema: z.object({ id: z.number(), note: z.string(), data: schema }) })
-      const before = await tab.put({ id: 1, note: '', data })
-      await tab.put({ id: 2, note: '', data })
-      const warned = warnings.splice(0).length
-      const code = await errorCode(tab.update(1, row => {
-        row.note = 'new'
-        if (Array.isArray(row.data)) row.data.reverse()
-      }))
-      if (name in spoiling) t.deepEqual([warned, code, await tab.get(1)], [1, 'LEVEL_INVALID_ROW', before], name)
-      else t.deepEqual([warned, code], [0, 'resolved'], name)
+/** A field at the top, in an object, in elements with and without ids, and as an element. */
+const placesOf = (field: z.ZodType, value: unknown) => [
+  [field, value, 'data'],
+  [z.object({ field }), { field: value }, 'data.field'],
+  [z.array(z.object({ field })), [{ field: value }, { field: value }], 'data.field'],
+  [z.array(z.object({ field, n: z.int() })), [{ field: value, n: 1 }, { field: value, n: 2 }], 'data.field'],
+  [z.array(field), [value, value], 'data']
+] as const
+const changes = [(row: any) => { row.note = 'new' }, (row: any) => { if (Array.isArray(row.data)) row.data.reverse() }]
+
+onBoth('no transform is applied twice, and no forgotten stamp keeps its value, at any depth', async (t, { users }) => {
+  for (const [name, [field, value]] of Object.entries({ ...spoiling, ...harmless, ...stamped })) {
+    for (const [data, input, stamp] of placesOf(field, value)) {
+      const schema = z.object({ id: z.number(), note: z.string(), data })
+      const given = { id: 1, note: '', data: input }
+      const expected = name in harmless ? 'resolved' : 'LEVEL_INVALID_ROW'
+      t.equal(await errorCode(users({ schema }).put(given)), expected, `a put of ${name}`)
+      // Earlier releases have stored such rows.
+      const before = await users().put(await schema.parseAsync(given))
+      for (const change of changes) {
+        t.equal(await errorCode(users({ schema }).update(1, change)), expected, `an update of ${name} in ${JSON.stringify(input)}`)
+      }
+      if (!(name in harmless)) t.deepEqual(await users().get(1), before)
+      if (!(name in stamped)) continue
+      t.notDeepEqual((await users({ schema, stamps: [stamp] }).update(1, changes[0]!)).data, before.data, 'a listed stamp is renewed')
     }
   }
-  const hashed = users({ schema: z.object({ id: z.number(), data: z.string().transform(hash) }) })
-  t.match((await hashed.update(1, () => ({ id: 1, data: 'new' }))).data, /:3$/, 'a new value is hashed once')
+})
 
-  const derived = users({ schema: z.object({ id: z.number(), n: z.number() }).transform(row => ({ ...row, twice: 2 * row.n })) })
-  await derived.put({ id: 1, n: 1 })
-  t.deepEqual(await derived.update(1, row => { row.n++ }), { id: 1, n: 2, twice: 4 })
-  const inPlace = users({ schema: { '~standard': { validate: (row: any) => ({ value: Object.assign(row, { n: row.n * 100 }) }) } } })
-  t.equal(await errorCode(inPlace.update(1, () => {})), 'LEVEL_INVALID_ROW', 'a schema that changes its input')
+onBoth('an update does not keep what the schema removes as time passes', async (t, { users }) => {
+  let now = 0
+  const schema = z.object({
+    id: z.number(),
+    token: z.number().optional().transform(until => until !== undefined && until > now ? until : undefined),
+    visits: z.array(z.object({ until: z.number() })).transform(all => all.filter(({ until }) => until > now))
+  })
+  for (const [stamp, fields] of [['token', { token: 5, visits: [] }], ['visits', { visits: [{ until: 5 }] }]] as const) {
+    now = 0
+    await users({ schema }).put({ id: 1, ...fields })
+    now = 9
+    t.match((await caught(users({ schema }).update(1, row => row))).message, new RegExp(`${stamp}: `))
+    t.deepEqual(await users({ schema, stamps: [stamp] }).update(1, row => row), { id: 1, visits: [] })
+  }
+})
+
+onBoth('a schema that fails at any one run hides no default', async (t, { users }) => {
+  for (const throws of [true, false]) {
+    for (let failing = 1; failing <= 6; failing++) {
+      let runs = 0
+      const schema = z.object({ id: z.number(), credits: z.number().default(100) }).refine(async () => {
+        if (++runs === failing && throws) throw new Error('fetch failed')
+        return runs !== failing
+      })
+      // zod runs an asynchronous schema twice, and the first run's rejection would be unhandled.
+      const validate = async (row: unknown) => {
+        const { data, error } = await schema.safeParseAsync(row)
+        return error === undefined ? { value: data } : { issues: error.issues }
+      }
+      const tab = users({ schema: { '~standard': { validate } } })
+      await users().put({ id: 1 })
+      t.equal((await tab.get(1, { defaults: true })).credits, 100, `a read, run ${failing}`)
+      runs = 0
+      const add = () => tab.update(1, row => { row.credits = (row.credits ?? 0) + 10 })
+      t.equal((await add().catch(add)).credits, 110, `an update, run ${failing}`)
+    }
+  }
 })
 
 onBoth('functions get the defaults, and reads with an option', async (t, { users }) => {
@@ -93,31 +127,6 @@ onBoth('functions get the defaults, and reads with an option', async (t, { users
     t.deepEqual([await tab.get(1), ...await tab.getMany([1]), await tab.getBy('byEmail', 'a'), ...rows, value], Array(5).fill(whole))
     t.deepEqual(await users({ schema }).update(1, row => { row.notes += 'Called' }), { ...whole, notes: 'Called' })
   }
-})
-
-onBoth('a function that fails for want of a default gets it, but never runs twice in one transaction', async (t, { users, owner }) => {
-  const warnings = warningsOf(t)
-  const schema = z.object({ id: z.number(), n: z.number().default(1), tags: z.array(z.string()).default([]) })
-  const tab = users({ schema })
-  await users().putMany([1, 2, 3, 4].map(id => ({ id })))
-  t.equal((await tab.update(1, row => { row.n++ })).n, 2)
-  t.deepEqual((await tab.update(2, row => { row.tags.push('a') })).tags, ['a'])
-  t.equal((await tab.upsert(3, row => ({ id: 3, n: row.n ?? 9 }))).n, 1)
-  const increment = (rows: typeof tab) => owner.transaction((tx: any) => rows.update(4, row => { row.n++ }, { tx }))
-  t.deepEqual([await errorCode(increment(tab)), warnings.length], ['LEVEL_INVALID_ROW', 1])
-  t.equal((await increment(users({ schema, defaults: true }))).n, 2)
-})
-
-onBoth('a value that JSON or an index would spoil is reported', async (t, { users }) => {
-  const warnings = warningsOf(t)
-  for (const fields of [{ a: new Set([1]) }, { a: [{ b: new Map() }] }, { a: /x/ }, { a: new Date(NaN) }, { at: new Date(8.64e15) }]) {
-    const tab = users({ indexes: { byAt: ['at'] } })
-    for (const id of [1, 2]) await tab.put({ id, ...fields })
-    const codes = [await errorCode(tab.putMany([{ id: 3, ...fields }])), await errorCode(tab.upsert(3, () => ({ id: 3, ...fields })))]
-    t.deepEqual([warnings.splice(0).length, codes], [1, Array(2).fill('LEVEL_INVALID_ROW')])
-  }
-  await users().put({ id: 1, a: {}, b: new Date(), c: new URL('http://localhost'), d: new (class Empty {})() })
-  t.deepEqual(warnings, [])
 })
 
 onBoth('indexes have what a hook has made of the row', async (t, { users, owner }) => {

@@ -42,16 +42,15 @@ function schemaOf (random: Random) {
   return { older: make({}), newer: make({ badge: z.int().optional() }), name: `${arrangement}, ${spelling}` }
 }
 
-test('no edit locks a row, and no update moves a field to another element', { timeout }, async (t) => {
+test('no edit of a spelling locks a row, and no update moves a field to another element', { timeout }, async (t) => {
   const { replicator, write } = await startTableApi(t)
   const faults: string[] = []
   const seen = new Set<string>()
   for (const seed of searchSeeds(80, 2)) {
     const random = new Random(seed)
     const schemas = schemaOf(random)
-    const open = (schema: z.ZodType, strict = true): any =>
-      table(replicator, `t${seed}`, { schema, key: ['id'], ...strict && { strict, stamps: ['members.cost'] } } as any)
-    const [older, newer, loose] = [open(schemas.older), open(schemas.newer), open(schemas.older, false)]
+    const open = (schema: z.ZodType): any => table(replicator, `t${seed}`, { schema, key: ['id'], stamps: ['members.cost'] } as any)
+    const [older, newer] = [open(schemas.older), open(schemas.newer)]
     await newer.ready()
     let members = 0
     const spell = (n: number) => `${random.pick(['m', 'M', ' a', 'z_', 'B_'])}${n}`
@@ -71,13 +70,13 @@ test('no edit locks a row, and no update moves a field to another element', { ti
 
     for (let step = 0; step < 12; step++) {
       const fault = (what: string) => faults.push(`seed ${seed} (${schemas.name}), step ${step}: ${what}`)
-      const [edit, editor] = [random.pick(edits), step % 2 === 0 ? 'tool' : random.pick(['older', 'older', 'newer', 'loose'])]
+      const [edit, editor] = [random.pick(edits), step % 2 === 0 ? 'tool' : random.pick(['older', 'older', 'newer'])]
       const old = await newer.get(1)
       const edited = structuredClone(old)
       if (editor === 'tool') edit(edited)
       const { code, message } = editor === 'tool'
         ? await write({ type: 'put', table: `t${seed}`, row: edited })
-        : await caught(({ older, newer, loose } as any)[editor].update(1, edit))
+        : await caught(({ older, newer } as any)[editor].update(1, edit))
       const row = await newer.get(1)
       seen.add(`${editor === 'tool' ? editor : 'program'} ${code ?? 'accepted'}`)
       if (code !== undefined && (code !== 'LEVEL_INVALID_ROW' || !isDeepStrictEqual(row, old))) fault(`${editor}: ${message}`)
@@ -94,7 +93,13 @@ test('no edit locks a row, and no update moves a field to another element', { ti
         continue
       }
       if (parsed.data.email !== row.email) seen.add('a value that the schema would change')
-      const next = await random.pick([older, newer]).update(1, (row: any) => { row.logins++ }).catch((error: Error) => { fault(`${error.message}: ${JSON.stringify(row)}`) })
+      // The schema would drop an element, which is more than a change of spelling.
+      const isOutdated = parsed.data.members.length < row.members.length || parsed.data.tags.length < row.tags.length
+      const next = await random.pick([older, newer]).update(1, (row: any) => { row.logins++ }).catch((error: Error) => {
+        if (!isOutdated) fault(`${error.message}: ${JSON.stringify(row)}`)
+      })
+      if (isOutdated && next) fault(`an update has kept an element that the schema drops: ${JSON.stringify(row)}`)
+      if (isOutdated) await newer.put({ ...parsed.data, note: '' })
       const withoutCosts = (row: any) => ({ ...row, members: row.members.map(({ cost, ...member }: any) => member) })
       if (next && !isDeepStrictEqual(withoutCosts(next), withoutCosts({ ...row, logins: row.logins + 1 }))) fault(JSON.stringify([row, next]))
       const isStale = next?.members.some(({ seats, cost }: any) => seats > 0 && cost !== seats * next.logins)
@@ -106,17 +111,15 @@ test('no edit locks a row, and no update moves a field to another element', { ti
 })
 
 onBoth('unknown fields follow their elements, or the update is refused', async (t, { users }) => {
-  for (const strict of [true, false]) {
-    const members = z.array(z.object({ name: spellings.slug! }))
-    const rename = (row: any) => { for (const [i, each] of row.members.entries()) each.name = ['z_', 'y_'][i] }
-    const update = async (members: z.ZodType) => {
-      await users().put({ id: 1, members: [{ name: 'a', role: 'admin' }, { name: 'b' }] })
-      return await users({ strict, schema: z.object({ id: z.int(), members }) }).update(1, rename)
-    }
-    t.deepEqual((await update(members)).members, [{ name: 'z-', role: 'admin' }, { name: 'y-' }], 'a schema that keeps the order')
-    const { code, message } = await caught(update(members.transform(arrangements.sorted!)))
-    t.deepEqual([code, /members: .*wrong element/.test(message)], ['LEVEL_INVALID_ROW', true], 'one that sorts what it has changed')
+  const members = z.array(z.object({ name: spellings.slug! }))
+  const rename = (row: any) => { for (const [i, each] of row.members.entries()) each.name = ['z_', 'y_'][i] }
+  const update = async (members: z.ZodType) => {
+    await users().put({ id: 1, members: [{ name: 'a', role: 'admin' }, { name: 'b' }] })
+    return await users({ schema: z.object({ id: z.int(), members }) }).update(1, rename)
   }
+  t.deepEqual((await update(members)).members, [{ name: 'z-', role: 'admin' }, { name: 'y-' }], 'a schema that keeps the order')
+  const { code, message } = await caught(update(members.transform(arrangements.sorted!)))
+  t.deepEqual([code, /members: .*wrong element/.test(message)], ['LEVEL_INVALID_ROW', true], 'one that sorts what it has changed')
 })
 
 onBoth('a value that changes only because of the update is refused, also beside an untouched one', async (t, { users }) => {
@@ -125,7 +128,7 @@ onBoth('a value that changes only because of the update is refused, also beside 
     .transform(row => ({ ...row, lines: row.lines.map(line => ({ ...line, total: row.rate })) }))
   const stored = { id: 'Ann', rate: 1, seen: 0, lines: [{ sku: 'PEN', total: 1 }] }
   await users().put(stored)
-  const tab = users({ strict: true, schema })
+  const tab = users({ schema })
   t.equal((await caught(tab.update('Ann', row => { row.rate++ }))).code, 'LEVEL_INVALID_ROW')
   t.deepEqual(await tab.update('Ann', row => { row.seen++ }), { ...stored, seen: 1 })
   const { lines } = await tab.update('Ann', row => { row.lines.unshift({ sku: 'MUG', total: 1 }) })
@@ -134,7 +137,7 @@ onBoth('a value that changes only because of the update is refused, also beside 
 
 onBoth('the refusal of a default that zod does not validate points to it', async (t, { users }) => {
   const schema = z.object({ id: z.int(), settings: z.object({ theme: z.string().default('light') }).default({} as any) })
-  t.match((await caught(users({ strict: true, schema }).insert({ id: 1 }))).message, /^(?!.*stamps).*settings\.theme: .*\.prefault\(\{\}\)/)
+  t.match((await caught(users({ schema }).insert({ id: 1 }))).message, /^(?!.*stamps).*settings\.theme: .*\.prefault\(\{\}\)/)
 })
 
 onBoth('a schema that changes elements and moves none keeps their unknown fields', async (t, { users }) => {
@@ -151,21 +154,19 @@ onBoth('a schema that changes elements and moves none keeps their unknown fields
     union: [z.array(z.union([z.object({ kind: z.literal(1), badge: z.int() }), z.object({ kind: z.int() })])), [{ kind: 2 }, { kind: 1 }, { kind: 2 }]]
   }
   for (const [name, [members, stored]] of Object.entries(cases)) {
-    for (const strict of [true, false]) {
-      await users().put({ id: 1, members: stored.map((member, badge) => ({ ...member, badge })) })
-      const row = await users({ strict, schema: z.object({ id: z.int(), members }) }).update(1, (row: any) => {
-        for (const [i, seats] of [8.2, 7.2].entries()) if ('seats' in row.members[i]) row.members[i].seats = seats
-      })
-      t.deepEqual(row.members.map(({ badge }: any) => badge), [0, 1, 2], `${name}, strict: ${strict}`)
-    }
+    await users().put({ id: 1, members: stored.map((member, badge) => ({ ...member, badge })) })
+    const row = await users({ schema: z.object({ id: z.int(), members }) }).update(1, (row: any) => {
+      for (const [i, seats] of [8.2, 7.2].entries()) if ('seats' in row.members[i]) row.members[i].seats = seats
+    })
+    t.deepEqual(row.members.map(({ badge }: any) => badge), [0, 1, 2], `${name}`)
   }
 })
 
 onBoth('untouched values do not block an update of an array', async (t, { users }) => {
-  const members = z.array(z.object({ name: z.string(), seats: z.number().transform(Math.round) })).transform(arrangements.sorted!)
-  const stored = [{ name: 'b', seats: 1.2, roles: [] }, { name: 'c', seats: 2.2, roles: [] }, { name: 'd', seats: 3, roles: [] }]
+  const members = z.array(z.object({ name: z.string(), seats: z.coerce.number() })).transform(arrangements.sorted!)
+  const stored = [{ name: 'b', seats: '1', roles: [] }, { name: 'c', seats: '2', roles: [] }, { name: 'd', seats: 3, roles: [] }]
   await users().put({ id: 1, members: stored })
-  const row = await users({ strict: true, schema: z.object({ id: z.int(), members }) })
+  const row = await users({ schema: z.object({ id: z.int(), members }) })
     .update(1, (row: any) => { row.members.push({ name: 'a', seats: 4 }) })
   t.deepEqual(row.members, [{ name: 'a', seats: 4 }, ...stored])
 })
@@ -173,7 +174,7 @@ onBoth('untouched values do not block an update of an array', async (t, { users 
 onBoth('a schema that numbers elements is not taken for one that sorts them', async (t, { users }) => {
   const lines = z.array(z.object({ sku: z.string(), at: z.int() })).transform(lines => lines.map((line, at) => ({ ...line, at })))
   await users().put({ id: 1, lines: ['cup', 'mug', 'pen', 'pen'].map((sku, at) => ({ sku, at, badge: at })) })
-  const row = await users({ schema: z.object({ id: z.int(), lines }) }).update(1, (row: any) => { row.lines.shift() })
+  const row = await users({ schema: z.object({ id: z.int(), lines }), stamps: ['lines.at'] }).update(1, (row: any) => { row.lines.shift() })
   t.deepEqual(row.lines.map(({ badge }: any) => badge), [1, 2, 3])
 })
 
@@ -181,23 +182,21 @@ onBoth('elements that differ only in a number that the schema sets swap no field
   const lines = z.array(z.object({ at: z.int() })).transform(lines => lines.map((_, at) => ({ at })))
   const stored = { id: 1, lines: [0, 1, 2].map(at => ({ at, badge: at })) }
   const schema = z.object({ id: z.int(), lines })
-  for (const options of [{}, { strict: true }]) {
-    await users().put(stored)
-    for (const move of ['reverse', 'shift']) {
-      const { code } = await caught(users({ schema, ...options }).update(1, (row: any) => { row.lines[move]() }))
-      t.deepEqual([code, await users().get(1)], ['LEVEL_INVALID_ROW', stored], move)
-    }
-    t.deepEqual((await users({ schema, ...options }).update(1, (row: any) => { row.lines.pop() })).lines, stored.lines.slice(0, 2))
-  }
   await users().put(stored)
-  const row = await users({ schema, strict: true, stamps: ['lines.at'] }).update(1, (row: any) => { row.lines.reverse() })
+  for (const move of ['reverse', 'shift']) {
+    const { code } = await caught(users({ schema }).update(1, (row: any) => { row.lines[move]() }))
+    t.deepEqual([code, await users().get(1)], ['LEVEL_INVALID_ROW', stored], move)
+  }
+  t.deepEqual((await users({ schema }).update(1, (row: any) => { row.lines.pop() })).lines, stored.lines.slice(0, 2))
+  await users().put(stored)
+  const row = await users({ schema, stamps: ['lines.at'] }).update(1, (row: any) => { row.lines.reverse() })
   t.deepEqual(row.lines.map(({ badge }: any) => badge), [2, 1, 0], 'as a stamp, the number does not count')
 })
 
 onBoth('an untouched value does not block the update of a table with a hook', async (t, { users }) => {
   await users().put({ id: 1, email: 'Ann', name: 'ann', writes: 0 })
   const lower = z.string().toLowerCase()
-  const tab = users({ strict: true, schema: z.object({ id: z.int(), email: lower, name: lower, writes: z.int() }) })
+  const tab = users({ schema: z.object({ id: z.int(), email: lower, name: lower, writes: z.int() }) })
   tab.rows.hooks.prewrite.add(({ value }: any) => {
     if (++value.writes === 2) value.name = 'Ann'
   })

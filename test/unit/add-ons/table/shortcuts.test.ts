@@ -23,7 +23,7 @@ test('tables work when the global Promise is not that of async functions, as wit
   const Native = Promise
   globalThis.Promise = class Other<T> extends Native<T> {}
   try {
-    for (const [name, options] of Object.entries({ plain: {}, strict: { strict: true } })) {
+    for (const [name, options] of Object.entries({ plain: {}, validated: { schema: { '~standard': { version: 1, vendor: '', validate: (value: any) => ({ value }) } } as const } })) {
       const rows = table(node, name, { key: ['id'], indexes: { byMail: { fields: ['mail'], unique: true } }, ...options })
       await rows.put({ id: 1, mail: 'a' })
       await rows.update(1, async row => { row.mail = await Native.resolve('b') })

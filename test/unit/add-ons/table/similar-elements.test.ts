@@ -48,7 +48,7 @@ test('elements with ids keep their unknown fields, and get their inner defaults'
   const failures: string[] = []
   for (const seed of searchSeeds(1000, 2)) {
     const random = new Random(seed)
-    const [order, strict, defaults] = [random.pick(Object.keys(arrangements)), random.chance(0.5), random.chance(0.5)]
+    const [order, defaults] = [random.pick(Object.keys(arrangements)), random.chance(0.5)]
     const schema = z.object({ id: z.int(), boxes: z.array(box).transform(arrangements[order]!) })
     const stored = ['b', 'c', 'd'].slice(0, 2 + random.below(2)).map(id => drawBox(random, id, 0.4))
     const [added, at] = [drawBox(random, random.pick(['a', 'e']), 0), random.below(stored.length)]
@@ -63,11 +63,11 @@ test('elements with ids keep their unknown fields, and get their inner defaults'
     edit(given)
 
     await open().put({ id: 1, boxes: stored })
-    const read = (await open({ schema, strict, defaults: true }).get(1)).boxes
-    const result = await open({ schema, strict, defaults }).update(1, (row: any) => { edit(row.boxes) })
+    const read = (await open({ schema, defaults: true }).get(1)).boxes
+    const result = await open({ schema, defaults }).update(1, (row: any) => { edit(row.boxes) })
       .then(async () => (await open().get(1)).boxes, (error: Error) => error.message)
     if (isDeepStrictEqual([read, result], [completed(stored), completed(arrangements[order]!(given))])) continue
-    failures.push(JSON.stringify({ seed, order, strict, defaults, stored, given, read, result }))
+    failures.push(JSON.stringify({ seed, order, defaults, stored, given, read, result }))
   }
   t.deepEqual(failures.slice(0, 3), [])
 })
@@ -114,15 +114,15 @@ test('the cells of a grid keep their unknown fields, in whatever order the schem
   const failures: string[] = []
   for (const seed of searchSeeds(500, 2)) {
     const random = new Random(seed)
-    const [arrange, strict, isUnique] = [random.pick(arrangements), random.chance(0.5), random.chance(0.5)]
+    const [arrange, isUnique] = [random.pick(arrangements), random.chance(0.5)]
     const cells = z.array(cell).refine(all => !isUnique || new Set(all.map(({ day, slot }) => day + slot)).size === all.length)
     const schema = z.object({ id: z.int(), cells: cells.transform(arrange) })
     const left = [...grid]
     const given = Array.from({ length: 3 + random.below(4) }, () => left.splice(random.below(left.length), 1)[0]!)
     await open().put({ id: 1, cells: given.slice(1) })
-    const result = await open({ schema, strict }).update(1, (row: any) => { row.cells.unshift(given[0]) })
+    const result = await open({ schema }).update(1, (row: any) => { row.cells.unshift(given[0]) })
       .then(async () => (await open().get(1)).cells, (error: Error) => error.message)
-    if (!isDeepStrictEqual(result, arrange(given))) failures.push(JSON.stringify({ seed, strict, isUnique, given, result }))
+    if (!isDeepStrictEqual(result, arrange(given))) failures.push(JSON.stringify({ seed, isUnique, given, result }))
   }
   t.deepEqual(failures.slice(0, 3), [])
 })

@@ -190,12 +190,12 @@ onBoth('check() does not count the entries of an index that is dropped meanwhile
 onBoth('update() refuses a schema that would change a field each time', async (t, { users }) => {
   let ticks = 0
   const fields = { id: z.number(), name: z.string().toLowerCase(), at: z.any().optional().transform(() => ++ticks) }
-  const steady = users({ schema: z.object(fields) })
+  const steady = users({ schema: z.object(fields), stamps: ['at'] })
   await steady.put({ id: 1, name: 'ann' })
   t.equal((await steady.update(1, row => ({ ...row, name: 'Bo' }))).name, 'bo')
 
-  const priced = users({ schema: z.object({ ...fields, cents: z.number().transform(euros => euros * 100) }) })
-  await priced.put({ id: 2, name: 'cy', cents: 1 })
+  const priced = users({ schema: z.object({ ...fields, cents: z.number().transform(euros => euros * 100) }), stamps: ['at'] })
+  await users().put({ id: 2, name: 'cy', cents: 100 })
   const error = await priced.update(2, row => row).catch(error => error)
   t.deepEqual([error.code, error.issues[0].path, (await priced.get(2)).cents], ['LEVEL_INVALID_ROW', ['cents'], 100])
 })

@@ -1,6 +1,6 @@
 import test from 'tape'
 import { subsetOf } from '../../../../lib/add-ons/table/schema/description.ts'
-import { merged } from '../../../../lib/add-ons/table/schema/strict/references.ts'
+import { merged } from '../../../../lib/add-ons/table/schema/references.ts'
 import { ColumnType } from '../../../../lib/tools/command/sql/column-type.ts'
 
 test('a column of numbers gets a type that holds them all', { timeout: 30_000 }, async (t) => {

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { cp, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -174,6 +175,9 @@ test('sql: long numbers keep their digits in each output, or get a warning', { t
   const parquet = async (query: string) => (await sql(query, '--output', join(folder, 'a.parquet'), '--yes')).stderr
   t.doesNotMatch(await parquet('select id, hash, sum(1) from paid group by all'), /DOUBLE/)
   t.match(await parquet('select 1, sum(id) total from paid'), /total is a DOUBLE in Parquet.* row 1 of the result/)
+  const rounded = await sql('select sum(id) from paid', '--output', join(folder, 'b.parquet'), '--yes')
+  t.deepEqual([rounded.code === 0, existsSync(join(folder, 'b.parquet'))], [false, false], 'a rounded sum is not exported')
+  t.doesNotMatch(await parquet('select sum(id)::decimal(38, 0), 1234567890123456::hugeint from paid'), /Parquet/)
 })
 
 test('sql: a description gives the columns, also of an empty table', { timeout }, async (t) => {

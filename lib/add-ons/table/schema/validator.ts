@@ -1,74 +1,108 @@
 /**
- * Enforces the rule of strict tables: the schema leaves each stored row unchanged, except for `stamps`. Each write
- * checks its own row, independently of earlier writes and value formats. `untouched.ts` protects old values in updates,
- * and `describe.ts` describes rows for the tools. See `spec/tables.md`.
+ * Enforces the rule of tables: the schema leaves each stored row unchanged, except for `stamps`. Each write checks its
+ * own row, independently of earlier writes and value formats. `untouched.ts` protects old values in updates, and
+ * `describe.ts` describes rows for the tools. See `spec/tables.md`.
+ *
+ * Standard Schema does not say which fields a schema knows, or which input an output comes from. An update infers both
+ * from further runs of the schema. Where that leaves a doubt, it rejects: add no heuristic.
  */
-import { quoted } from '../../../../base/quoted.ts'
-import type { Declaration } from '../../definitions.ts'
-import { ElementPairs } from '../element-pairs.ts'
-import { describeIssues, invalidRow } from '../../errors.ts'
-import type { ValuePath } from '../../json.ts'
-import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../../json.ts'
-import type { Row } from '../../keys.ts'
-import { addMissingFields } from '../missing-fields.ts'
-import type { Issue, Schema, Validation } from '../../types.ts'
-import { ignoredWarning, keepUnknownFields, unpairedIssue } from '../unknown-fields.ts'
-import type { RowUpdate, RowValidator } from '../validation.ts'
-import { andThen, tryValidate, storedRowOf } from '../validation.ts'
-import { SchemaWarnings } from '../warnings.ts'
+import { quoted } from '../../../base/quoted.ts'
+import type { WriteSlot } from '../../handle/call-order.ts'
+import type { Declaration } from '../definitions.ts'
+import { ElementPairs } from './element-pairs.ts'
+import { describeIssues, invalidRow } from '../errors.ts'
+import type { ValuePath } from '../json.ts'
+import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { addMissingFields } from './missing-fields.ts'
+import type { Issue, Schema, Validation } from '../types.ts'
+import { ignoredIssue, keepUnknownFields, unpairedIssue } from './unknown-fields.ts'
+import { andThen, tryValidate, storedRowOf } from './validation.ts'
 import type { Difference } from './differences.ts'
-import { differences, unintendedChange } from './differences.ts'
+import { differences, leftAloneIssue, unintendedChange } from './differences.ts'
 import { lossIn } from './losses.ts'
 import { UntouchedValues } from './untouched.ts'
+
+/** One attempt of `update()` or `upsert()` on a stored row. */
+interface RowUpdate {
+  /** The call's position in the transaction's write order. Await user code through its `suspend()`. */
+  readonly turn: WriteSlot
+  readonly stored: Row
+  readonly change: (row: Row) => unknown
+  /** Throws if the new row has another key. */
+  readonly assertKey: (row: Row) => void
+}
 
 /** A stored row with defaults, as the update function receives it. */
 interface Completed {
   readonly before: Row
   /** Present if the schema would change stored values. */
   readonly untouched?: UntouchedValues
+  /** Present if the schema has refused the stored row, which therefore got no defaults. */
+  readonly refusal?: { readonly issues: readonly Issue[], readonly thrown?: unknown }
 }
 
-export class StrictValidator implements RowValidator {
+/**
+ * Turns a caller's input into the stored row. Except for `update()`, methods return promises only with asynchronous
+ * schemas.
+ */
+export class RowValidator {
   readonly #declared: Declaration
-  readonly #warnings: SchemaWarnings
   readonly #stamps: readonly string[]
 
-  constructor (declared: Declaration, table: string, stamps: readonly string[]) {
+  constructor (declared: Declaration) {
     this.#declared = declared
-    this.#warnings = new SchemaWarnings(table)
-    this.#stamps = stamps
+    this.#stamps = declared.stamps ?? []
   }
 
+  /** Returns the schema's output after a JSON round trip. */
   validateNew (given: unknown): Row | Promise<Row> {
     // A schema may change its input, and a caller may do so while an asynchronous schema runs.
     return this.#validate(given, this.#declared.schema && copyOf(given))
   }
 
-  async update ({ turn, stored, change, assertKey }: RowUpdate): Promise<Row> {
+  /** Calls the function of an update, and returns the row to store. */
+  update (update: RowUpdate): Row | Promise<Row> {
     const { schema } = this.#declared
-    const completed = schema === undefined ? { before: stored } : this.#complete(schema, stored)
-    const { before, untouched } = await turn.suspend(completed)
+    if (schema !== undefined) return this.#updateBy(schema, update)
+    const { turn, stored, change, assertKey } = update
+    const draft = copyOf(stored)
+    return andThen(turn.suspend(change(draft)), returned => {
+      const row = this.#rowOf({ value: returned === undefined ? draft : returned })
+      assertKey(row)
+      return row
+    })
+  }
+
+  async #updateBy (schema: Schema, { turn, stored, change, assertKey }: RowUpdate): Promise<Row> {
+    const completed = this.#complete(schema, stored)
+    const { before, untouched, refusal } = await turn.suspend(completed)
     const draft = copyOf(before)
     const returned = await turn.suspend(change(draft))
     const result = returned === undefined ? draft : returned
-    const given = schema && copyOf(result)
+    const given = copyOf(result)
     // With untouched values, the output is checked later, after they are restored.
     const valid = this.#validate(result, given, untouched === undefined)
     const row = await turn.suspend(valid)
     if (untouched === undefined) assertKey(row)
-    if (schema === undefined) return row
+    // If the stored row gets defaults now, its refusal was a passing failure, which has hidden them from the function.
+    if (refusal !== undefined && !equalsJson(await turn.suspend(withDefaults(schema, stored, this.#stamps)), stored)) {
+      throw 'thrown' in refusal ? refusal.thrown : invalidRow(refusal.issues)
+    }
 
     const kept = this.#keepValues(schema, stored, given, row, untouched)
     // An asynchronous schema may read this table, so let other calls run.
-    const warnings = await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
+    await (completed instanceof Promise || valid instanceof Promise ? turn.suspend(kept) : kept)
     if (untouched !== undefined) assertKey(row)
     const unintended = equalsJson(given, row) ? undefined : unintendedChange(before, given, row, this.#stamps)
     if (unintended !== undefined) throw invalidRow([leftAloneIssue(unintended)])
-    for (const warning of warnings) this.#warnings.print(warning)
     return row
   }
 
-  /** A default that differs between two runs of the schema would never be stored, so a read does not return it. */
+  /**
+   * Adds the schema's defaults to a row that a read returns. A default that differs between two runs of the schema
+   * would never be stored, so it is left out.
+   */
   addDefaults (row: Row): void | Promise<void> {
     const { schema } = this.#declared
     return schema && andThen(withDefaults(schema, row, this.#stamps), first => {
@@ -82,6 +116,7 @@ export class StrictValidator implements RowValidator {
     })
   }
 
+  /** Returns the error if the schema rejects or changes `row`, ignoring changes that it also makes to `accepted`. */
   faultOf (row: Row, accepted?: Row): Error | undefined | Promise<Error | undefined> {
     const { schema } = this.#declared
     return schema && andThen(this.#issuesOf(schema, row, accepted), issues =>
@@ -112,27 +147,23 @@ export class StrictValidator implements RowValidator {
     return andThen(tryValidate(schema, copyOf(stored)), (output): Completed => {
       const result = storedFormOf(output, stored)
       const before = completedBy(result, stored, this.#stamps)
-      if (result.issues !== undefined) return { before }
-      for (const difference of differences(stored, result.value, this.#stamps)) {
-        if (difference.from === undefined || isStripped(difference, output)) continue
-        return { before, untouched: new UntouchedValues(before, result.value, this.#stamps) }
-      }
-      return { before }
+      if (result.issues !== undefined) return { before, refusal: { ...output, issues: result.issues } }
+      const changes = [...differences(stored, result.value, this.#stamps)]
+        .filter(difference => difference.from !== undefined && !isStripped(difference, output))
+      if (changes.length === 0) return { before }
+      return { before, untouched: new UntouchedValues(before, result.value, this.#stamps, changes) }
     })
   }
 
-  /**
-   * Restores unknown fields and untouched values in `row`, and revalidates the rest. Returns the warnings to print if
-   * the update succeeds.
-   */
+  /** Restores unknown fields and untouched values in `row`, and revalidates the rest. */
   async #keepValues (
     schema: Schema, stored: Row, given: unknown, row: Row, untouched: UntouchedValues | undefined
-  ): Promise<string[]> {
+  ): Promise<void> {
     const validate = (candidate: Row): ReturnType<typeof tryValidate> => tryValidate(schema, candidate)
     const pairs = new ElementPairs(validate, given, this.#stamps)
     const { kept, ignored, unpaired } = await keepUnknownFields(validate, pairs, stored, given, row)
-    const keptFields = await untouched?.restore(validate, given, row, pairs) ?? []
-    const warnings = [...ignored.map(ignoredWarning), ...keptFields.map(keptWarning)]
+    if (ignored.length > 0) throw invalidRow(ignored.map(ignoredIssue))
+    await untouched?.restore(given, row, pairs)
     const isLost = (path: ValuePath): boolean =>
       [...differences(valueAt(given, path), valueAt(row, path), this.#stamps, path)]
         .some(({ from }) => from !== undefined)
@@ -141,15 +172,14 @@ export class StrictValidator implements RowValidator {
       // A field stripped from the old row may affect the validation of the new one.
       const issues = kept.length === 0 ? [] : await this.#issuesOf(schema, row)
       if (issues.length > 0) throw invalidRow([keptFieldsIssue(kept, issues)])
-      return warnings
+      return
     }
     const output = await validate(copyOf(row))
     const second = storedFormOf(output, row)
     if (second.issues !== undefined) throw invalidRow([refusedOutputIssue(second.issues)])
-    await untouched.restore(validate, row, second.value, new ElementPairs(validate, row, this.#stamps))
+    await untouched.restore(row, second.value, new ElementPairs(validate, row, this.#stamps))
     const changed = [...differences(row, second.value, this.#stamps)].find(each => !isStripped(each, output))
     if (changed !== undefined) throw invalidRow([changedOutputIssue(changed)])
-    return warnings
   }
 
   /** The schema may change `given`, so `original` holds a copy. */
@@ -190,9 +220,11 @@ function revalidate (schema: Schema, row: Row): Validation<Row> | Promise<Valida
   return andThen(tryValidate(schema, copyOf(row)), output => storedFormOf(output, row))
 }
 
-/** `row` itself, or a copy with the fields that the schema adds to it. */
+/** `row` itself, or a copy with the fields that the schema adds to it. A refusal counts only if it repeats. */
 function withDefaults (schema: Schema, row: Row, stamps: readonly string[]): Row | Promise<Row> {
-  return andThen(revalidate(schema, row), result => completedBy(result, row, stamps))
+  const confirmed = andThen(revalidate(schema, row), first =>
+    first.issues === undefined ? first : revalidate(schema, row))
+  return andThen(confirmed, result => completedBy(result, row, stamps))
 }
 
 function completedBy (result: Validation<Row>, row: Row, stamps: readonly string[]): Row {
@@ -206,11 +238,6 @@ function completedBy (result: Validation<Row>, row: Row, stamps: readonly string
 function isStripped ({ path, to }: Difference, output: Validation<unknown>): boolean {
   const outer = valueAt((output as { value: unknown }).value, path.slice(0, -1))
   return to === undefined && !Object.hasOwn(outer ?? {}, path.at(-1) as string)
-}
-
-function keptWarning (field: string): string {
-  return `an update has kept a value of ${quoted(field)} that the schema would change. If the schema is meant to set ` +
-    "it at each write, add it to 'stamps'. Otherwise rewrite such rows with put(): check() lists them"
 }
 
 function refusedOutputIssue (issues: readonly Issue[]): Issue {
@@ -233,12 +260,4 @@ function keptFieldsIssue (names: readonly string[], issues: readonly Issue[]): I
   const message = 'An update keeps the fields that the schema strips from the stored row, and with them the new row ' +
     `is wrong (${describeIssues(issues)}). Set ${fields} to undefined in the function`
   return { message, path: issues[0]?.path }
-}
-
-function leftAloneIssue ({ path, to }: Difference): Issue {
-  const message = to === undefined
-    ? 'The schema would remove this field, which the function has left alone. Set it to undefined in the function'
-    : 'The schema would change this field, which the function has left alone. Set it in the function, rewrite the ' +
-      `row with put(), or add '${fieldNameOf(path)}' to 'stamps' if the schema is meant to set it at each write`
-  return { message, path }
 }

@@ -1,6 +1,6 @@
 /** Asks a schema library for JSON Schema, through the interface of Standard JSON Schema. */
-import type { Row } from '../../keys.ts'
-import type { Schema } from '../../types.ts'
+import type { Row } from '../keys.ts'
+import type { Schema } from '../types.ts'
 
 interface Convertible {
   readonly vendor?: string
@@ -22,7 +22,7 @@ const libraryOptions = new Map<unknown, object>([
       else if (format === 'datetime' && (precision ?? 3) !== 3) delete jsonSchema.format
     }
   }],
-  // This converter keeps the type from before a transform. In a strict table, a stored value has that type too.
+  // This converter keeps the type from before a transform. A stored value has that type too.
   ['valibot', {
     errorMode: 'ignore',
     overrideSchema: ({ valibotSchema }: { valibotSchema: Row }) => valibotSchema.type === 'date' ? { ...TIME } : null,
@@ -42,7 +42,7 @@ export function jsonSchemaOf (schema: Schema, table: string): object | undefined
     return jsonSchema?.output({ target: 'draft-2020-12', libraryOptions: libraryOptions.get(vendor) })
   } catch (cause) {
     const message = `The schema of the table ${table} cannot be converted to JSON Schema (${String(cause)}): ` +
-      "pass 'jsonSchema'"
+      "pass 'jsonSchema', or {} for none"
     throw new TypeError(message, { cause })
   }
 }

@@ -5,7 +5,6 @@ import { table } from '../../../../lib/add-ons/table/index.ts'
 import { caught, onBoth, served, timeout } from './support.ts'
 
 const id = z.number()
-const strict = true
 const refusalOf = async (call: Promise<unknown>) => {
   const { code, issues } = await caught(call)
   return [code, issues?.[0].path?.join('.')]
@@ -13,7 +12,7 @@ const refusalOf = async (call: Promise<unknown>) => {
 const refusedAt = (field: string) => ['LEVEL_INVALID_ROW', field]
 
 onBoth('a refusal names the field and the remedy, but no value', async (t, { users }) => {
-  const put = (field: z.ZodType, value: unknown) => caught(users({ strict, schema: z.object({ id, field }) }).put({ id: 1, field: value }))
+  const put = (field: z.ZodType, value: unknown) => caught(users({ schema: z.object({ id, field }) }).put({ id: 1, field: value }))
   t.match((await put(z.string().transform(text => `hash of ${text}`), 'secret')).message, /^(?!.*secret).*field: .* before the table gets it, or add 'field' to 'stamps'/)
   t.match((await put(z.date(), new Date(0))).message, /field: .*z\.coerce\.date\(\)/)
   t.match((await put(z.preprocess((text: any) => text.split(','), z.array(z.string())), 'a')).message, /refuses its own output.*split/)
@@ -21,7 +20,7 @@ onBoth('a refusal names the field and the remedy, but no value', async (t, { use
 })
 
 onBoth('values that JSON would lose are refused, also without a schema', async (t, { users }) => {
-  const tab = users({ strict })
+  const tab = users()
   await tab.put({ id: 1 })
   class Private { #n = 1; get n () { return this.#n } }
   const lost = [NaN, -Infinity, new Set([1]), new Map(), /x/, new Uint8Array(1), new Date(NaN), new Date(8e15), new Date(-8e15), () => {}, Symbol(''), new Private()]
@@ -35,7 +34,7 @@ onBoth('values that JSON would lose are refused, also without a schema', async (
 
 onBoth('a function gets the defaults at its only run, also with tx', async (t, { users, owner }) => {
   await users().put({ id: 1, unknown: 'kept' })
-  const tab = users({ strict, schema: z.object({ id, notes: z.string().default('') }) })
+  const tab = users({ schema: z.object({ id, notes: z.string().default('') }) })
   let runs = 0
   await owner.transaction((tx: any) => tab.update(1, row => { row.notes += `run ${++runs}` }, { tx }))
   t.deepEqual(await tab.get(1), { id: 1, notes: 'run 1', unknown: 'kept' })
@@ -44,7 +43,7 @@ onBoth('a function gets the defaults at its only run, also with tx', async (t, {
 onBoth('an element of an array gets its defaults beside a stamp', async (t, { users }) => {
   await users().put({ id: 1, order: { lines: [{ version: 1 }] } })
   const line = z.object({ discount: z.number().default(0), version: z.number().transform(version => version + 1) })
-  const tab = users({ strict, schema: z.object({ id, order: z.object({ lines: z.array(line) }) }), stamps: ['order.lines.version'] })
+  const tab = users({ schema: z.object({ id, order: z.object({ lines: z.array(line) }) }), stamps: ['order.lines.version'] })
   t.deepEqual((await tab.get(1, { defaults: true })).order.lines, [{ version: 1, discount: 0 }])
   t.deepEqual((await tab.update(1, row => { row.order.lines[0].discount += 5 })).order.lines, [{ version: 2, discount: 5 }])
 })
@@ -52,23 +51,23 @@ onBoth('an element of an array gets its defaults beside a stamp', async (t, { us
 onBoth('a row must pass with the unknown fields that an update keeps', async (t, { users }) => {
   await users().putMany([{ id: 1, name: 'old' }, { id: 2, by: 'cash', card: 42 }])
   const text = z.string().optional()
-  const renamed = users({ strict, schema: z.object({ id, name: text, title: text }).transform(({ name, ...row }) => ({ ...row, title: name ?? row.title })) })
+  const renamed = users({ schema: z.object({ id, name: text, title: text }).transform(({ name, ...row }) => ({ ...row, title: name ?? row.title })) })
   t.match((await caught(renamed.update(1, () => ({ id: 1, title: 'new' })))).message, /title: .*Set 'name' to undefined/)
   t.deepEqual(await renamed.update(1, row => ({ ...row, title: 'new', name: undefined })), { id: 1, title: 'new' })
 
-  const payments = users({ strict, schema: z.discriminatedUnion('by', [z.object({ id, by: z.literal('cash') }), z.object({ id, by: z.literal('card'), card: text })]) })
+  const payments = users({ schema: z.discriminatedUnion('by', [z.object({ id, by: z.literal('cash') }), z.object({ id, by: z.literal('card'), card: text })]) })
   t.deepEqual(await refusalOf(payments.update(2, () => ({ id: 2, by: 'card' }))), refusedAt('card'))
 })
 
 onBoth('an update corrects an old row for which the schema throws', async (t, { users }) => {
   await users().put({ id: 1, unknown: 'kept' })
-  const tab = users({ strict, schema: z.object({ id, name: z.preprocess((name: any) => name.trim(), z.string()) }) })
+  const tab = users({ schema: z.object({ id, name: z.preprocess((name: any) => name.trim(), z.string()) }) })
   t.deepEqual(await tab.update(1, row => ({ ...row, name: 'a' })), { id: 1, name: 'a', unknown: 'kept' })
 })
 
 onBoth('check() lists a row from which the schema would remove a value', async (t, { users }) => {
   await users().putMany([{ id: 1, note: '' }, { id: 2, note: 'a', unknown: '' }])
-  const tab = users({ strict, schema: z.object({ id, note: z.string().transform(note => note || undefined).optional() }) })
+  const tab = users({ schema: z.object({ id, note: z.string().transform(note => note || undefined).optional() }) })
   t.deepEqual([(await tab.check()).invalid, await tab.update(1, row => row)], [[tab.keyOf(1)], { id: 1, note: '' }])
 })
 
@@ -76,14 +75,14 @@ onBoth('a signal ends check() while it waits for the schema', async (t, { users 
   await users().put({ id: 1 })
   const controller = new AbortController()
   const validate = () => new Promise(() => { controller.abort() })
-  t.equal((await caught(users({ strict, schema: { '~standard': { validate } } }).check({ signal: controller.signal }))).code, 'LEVEL_ABORTED')
+  t.equal((await caught(users({ schema: { '~standard': { validate } } }).check({ signal: controller.signal }))).code, 'LEVEL_ABORTED')
 })
 
 onBoth('a read gives no default that would not be stored', async (t, { users }) => {
   await users().put({ id: 1, lines: [{}] })
   const token = z.string().default(() => randomUUID())
   const schema = z.object({ id, token, at: z.any().optional().transform(() => 1), lines: z.array(z.object({ token, count: z.number().default(1) })) })
-  const tab = users({ strict, schema, stamps: ['at'], defaults: true })
+  const tab = users({ schema, stamps: ['at'], defaults: true })
   t.deepEqual(await tab.get(1), { id: 1, lines: [{ count: 1 }] })
   let seen
   const updated = await tab.update(1, row => { seen = row.token })
@@ -92,7 +91,7 @@ onBoth('a read gives no default that would not be stored', async (t, { users }) 
 
 onBoth('an old row keeps its values until it is rewritten, and check() lists it', async (t, { users }) => {
   await users().putMany([{ id: 1, email: 'Ann@x', n: 0 }, { id: 2, email: 'b@x' }, { id: 3, email: 5 }, { id: 4, email: 'd@x', n: 0, unknown: 1 }])
-  const tab = users({ strict, schema: z.object({ id, email: z.string().toLowerCase(), n: z.number().default(0) }) })
+  const tab = users({ schema: z.object({ id, email: z.string().toLowerCase(), n: z.number().default(0) }) })
   t.deepEqual((await tab.check()).invalid, [1, 2, 3].map(id => tab.keyOf(id)))
   t.deepEqual(await tab.update(1, row => { row.n++ }), { id: 1, email: 'Ann@x', n: 1 })
   await tab.put(await tab.get(1))
@@ -102,21 +101,21 @@ onBoth('an old row keeps its values until it is rewritten, and check() lists it'
 })
 
 onBoth('an element that a function has only moved is left alone', async (t, { users }) => {
-  await users().put({ id: 1, lines: [{ isPaid: true }], tags: [] })
-  const line = z.object({ isPaid: z.any().transform(box => box === 'on') })
-  const tab = users({ strict, schema: z.object({ id, lines: z.array(line), tags: z.array(z.string()).transform(tags => tags.sort()) }) })
-  t.deepEqual((await tab.update(1, row => { row.lines.unshift({ isPaid: false }) })).lines, [{ isPaid: false }, { isPaid: true }])
+  await users().put({ id: 1, lines: [{ sku: 'PEN' }], tags: [] })
+  const line = z.object({ sku: z.string().toLowerCase() })
+  const tab = users({ schema: z.object({ id, lines: z.array(line), tags: z.array(z.string()).transform(tags => tags.sort()) }) })
+  t.deepEqual((await tab.update(1, row => { row.lines.unshift({ sku: 'INK' }) })).lines, [{ sku: 'ink' }, { sku: 'PEN' }])
   await tab.put({ id: 1, lines: [], tags: ['a', 'c'] })
   t.deepEqual((await tab.update(1, row => { row.tags.push('b') })).tags, ['a', 'b', 'c'], 'a schema may sort what the function has changed')
 })
 
 onBoth('a derived field follows only as a stamp, and no field vanishes', async (t, { users }) => {
   const schema = z.object({ id, n: z.number() }).transform(row => ({ ...row, twice: 2 * row.n }))
-  await users({ strict, schema }).put({ id: 1, n: 1 })
-  t.deepEqual(await refusalOf(users({ strict, schema }).update(1, row => { row.n = 2 })), refusedAt('twice'))
-  t.equal((await users({ strict, schema, stamps: ['twice'] }).update(1, row => { row.n = 2 })).twice, 4)
+  await users({ schema }).put({ id: 1, n: 1 })
+  t.deepEqual(await refusalOf(users({ schema }).update(1, row => { row.n = 2 })), refusedAt('twice'))
+  t.equal((await users({ schema, stamps: ['twice'] }).update(1, row => { row.n = 2 })).twice, 4)
 
-  const payments = users({ strict, schema: z.union([z.object({ id, by: z.literal('cash') }), z.object({ id, by: z.literal('card'), card: z.string() })]) })
+  const payments = users({ schema: z.union([z.object({ id, by: z.literal('cash') }), z.object({ id, by: z.literal('card'), card: z.string() })]) })
   await payments.put({ id: 1, by: 'card', card: '42' })
   t.deepEqual(await refusalOf(payments.update(1, row => ({ ...row, by: 'cash' }))), refusedAt('card'))
   t.deepEqual(await payments.update(1, row => ({ ...row, by: 'cash', card: undefined })), { id: 1, by: 'cash' })
@@ -124,7 +123,7 @@ onBoth('a derived field follows only as a stamp, and no field vanishes', async (
 
 onBoth('a schema that changes its input in place is checked, too', async (t, { users }) => {
   const validate = (row: any) => ({ value: Object.assign(row, { price: row.price * 100 }) })
-  const tab = users({ strict, schema: { '~standard': { validate } } })
+  const tab = users({ schema: { '~standard': { validate } } })
   await tab.put({ id: 1, price: 0 })
   t.deepEqual(await refusalOf(tab.put({ id: 1, price: 5 })), refusedAt('price'))
   t.deepEqual(await refusalOf(tab.update(1, row => { row.price = 5 })), refusedAt('price'))
@@ -134,14 +133,14 @@ onBoth('an asynchronous schema reads its own table, and its errors stay its own'
   await users().put({ id: 1, name: 'a', unknown: 1 })
   await owner.transaction(async (tx: any) => {
     const schema = z.object({ id, name: z.string().toLowerCase() }).refine(async row => await users().get(row.id, { tx }))
-    t.deepEqual(await users({ strict, schema }).update(1, row => { row.name = 'B' }, { tx }), { id: 1, name: 'b', unknown: 1 })
+    t.deepEqual(await users({ schema }).update(1, row => { row.name = 'B' }, { tx }), { id: 1, name: 'b', unknown: 1 })
   })
   const validate = async (row: any) => row.n === 1 ? Promise.reject(Object.assign(new Error(''), { code: 'LEVEL_TIMEOUT' })) : { value: { ...row, n: 1 } }
-  t.equal((await caught(users({ strict, schema: { '~standard': { validate } } }).put({ id: 2 }))).code, 'LEVEL_TIMEOUT')
+  t.equal((await caught(users({ schema: { '~standard': { validate } } }).put({ id: 2 }))).code, 'LEVEL_TIMEOUT')
 })
 
 onBoth('the row of a prewrite hook must pass, too', async (t, { users }) => {
-  const tab = users({ strict, schema: z.object({ id, name: z.string().toLowerCase() }) })
+  const tab = users({ schema: z.object({ id, name: z.string().toLowerCase() }) })
   tab.rows.hooks.prewrite.add((operation: any) => {
     if (operation.type === 'put') operation.value = { ...operation.value, name: operation.value.id === 1 ? 'hooked' : 'HOOKED' }
   })
@@ -153,8 +152,9 @@ onBoth('the row of a prewrite hook must pass, too', async (t, { users }) => {
 test('wrong options are refused', { timeout }, async (t) => {
   const { node } = served(t)
   const wrong: Array<[object, RegExp]> = [
-    [{ stamps: ['at'] }, /need 'strict: true'/], [{ jsonSchema: {} }, /need 'strict: true'/], [{ strict, stamps: 'at' }, /stamps/],
-    [{ strict, jsonSchema: z.object({}) }, /jsonSchema/], [{ strict, stamps: ['a'], key: ['a.id'] }, /part of the key/]
+    [{ strict: false }, /every table is strict/], [{ stamps: 'at' }, /stamps/],
+    [{ jsonSchema: z.object({}) }, /jsonSchema/], [{ stamps: ['a'], key: ['a.id'] }, /part of the key/]
   ]
+  t.doesNotThrow(() => table(node, 'users', { strict: true }))
   for (const [options, message] of wrong) t.throws(() => table(node, 'users', options), message)
 })

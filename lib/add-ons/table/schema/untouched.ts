@@ -1,17 +1,19 @@
 /**
  * Tools run no schema, so a stored row can have values that its schema would change, such as a capital in an address.
- * An update that leaves such a value alone keeps it as it is. See `spec/tables.md`, "Strict tables".
+ * An update that leaves such a value alone keeps it, if only its spelling or its position would change. Otherwise the
+ * update rejects, because the value may be a stamp that is missing from `stamps`. See `spec/tables.md`, "Schemas".
  */
-import { pairOf } from '../element-groups.ts'
-import type { ElementPairs, PathPair, Validate } from '../element-pairs.ts'
-import { childPaths, ROOT } from '../element-pairs.ts'
+import { invalidRow } from '../errors.ts'
+import { pairOf } from './element-groups.ts'
+import type { ElementPairs, PathPair } from './element-pairs.ts'
+import { childPaths, ROOT } from './element-pairs.ts'
 import {
-  asStored, equalsJson, fieldNameOf, isPlain, isLooselyEqual, leavesOf, setField, textsAt, valueAt
-} from '../../json.ts'
-import type { Row } from '../../keys.ts'
-import { isObject } from '../../keys.ts'
-import { assertNotReplaced } from '../replaced-values.ts'
-import { differences, memoizeByField } from './differences.ts'
+  asStored, equalsJson, fieldNameOf, isPlain, isLooselyEqual, leavesOf, setField, textsAt, valueAt, valuesByName
+} from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject } from '../keys.ts'
+import type { Difference } from './differences.ts'
+import { differences, leftAloneIssue, memoizeByField } from './differences.ts'
 
 /** Occurrence counts, keyed by `field=JSON`. */
 type Counts = ReadonlyMap<string, number>
@@ -20,12 +22,6 @@ interface RestoreContext {
   readonly given: unknown
   readonly counts: Counts
   readonly pairs: ElementPairs
-  /** The fields whose stored value overrides the schema's output. */
-  readonly kept: Set<string>
-  /** Kept fields that the schema would change substantially, such as a version, keyed by their parent's path. */
-  readonly outdated: Map<string, string>
-  /** The values that the update function set, and the schema reverted. */
-  readonly replaced: PathPair[]
 }
 
 export class UntouchedValues {
@@ -36,16 +32,19 @@ export class UntouchedValues {
   readonly #normalizedCounts: Counts
   /** The stored fields that the schema gives new values. Dropping an element does not count. */
   readonly #changedFields = new Set<string>()
+  /** The stored fields that the schema knows, and removes. */
+  readonly #removedFields: ReadonlySet<string>
   /** The JSON of the stored objects within arrays, by their path. */
   readonly #storedObjects = new Map<string, Set<string>>()
   /** The arrays kept unchanged. A second `restore()` would otherwise mistake their new stamps for changes. */
   readonly #wholeArrays = new Set<string>()
 
-  /** `normalized` is the schema's output for `stored`. */
-  constructor (stored: Row, normalized: Row, stamps: readonly string[]) {
+  /** `normalized` is the schema's output for `stored`, and `changes` lists the known values that differ in it. */
+  constructor (stored: Row, normalized: Row, stamps: readonly string[], changes: readonly Difference[]) {
     this.#stored = stored
     this.#normalized = normalized
     this.#stamps = stamps
+    this.#removedFields = new Set(changes.filter(({ to }) => to === undefined).map(({ path }) => fieldNameOf(path)))
     this.#storedCounts = this.#countsOf(stored, ROOT)
     this.#normalizedCounts = this.#countsOf(normalized, ROOT)
     for (const [field, text] of leavesOf(normalized, '', stamps)) {
@@ -53,20 +52,9 @@ export class UntouchedValues {
     }
   }
 
-  /**
-   * Puts the untouched values back into `row`, the schema's output for `given`, and returns their field names. Throws
-   * if one may have made the schema discard the update, as an old version number does in a migrating schema.
-   */
-  async restore (validate: Validate, given: unknown, row: Row, pairs: ElementPairs): Promise<string[]> {
-    const counts = this.#countsOf(given, ROOT)
-    const pass: RestoreContext = { given, counts, pairs, kept: new Set(), outdated: new Map(), replaced: [] }
-    await this.#restored(given, row, ROOT, pass, false)
-    await assertNotReplaced(validate, given, pass.replaced.flatMap(paths => {
-      const path = paths.input
-      const cause = path.map((_, end) => pass.outdated.get(JSON.stringify(path.slice(0, end)))).find(Boolean)
-      return cause === undefined ? [] : [{ place: paths, cause }]
-    }))
-    return [...pass.kept]
+  /** Puts the untouched values back into `row`, the schema's output for `given`. Throws if one is outdated. */
+  async restore (given: unknown, row: Row, pairs: ElementPairs): Promise<void> {
+    await this.#restored(given, row, ROOT, { given, counts: this.#countsOf(given, ROOT), pairs }, false)
   }
 
   /** Returns the value to store for `output`. `isUntouched`: the enclosing array is kept, except for stamps. */
@@ -84,14 +72,9 @@ export class UntouchedValues {
       return output
     }
     if (!Array.isArray(given) || !Array.isArray(output)) {
-      if (!isUntouched && !this.#isKept(given, output, paths, pass)) {
-        if (this.#isReplaced(given, output, paths, pass)) pass.replaced.push(paths)
-        return output
-      }
-      if (output !== undefined && !isLooselyEqual(given, output)) {
-        pass.outdated.set(JSON.stringify(paths.input.slice(0, -1)), field)
-      }
-      pass.kept.add(field)
+      if (!isUntouched && !this.#isKept(given, output, paths, pass)) return output
+      const isUnknown = output === undefined && !this.#removedFields.has(field)
+      if (!isUnknown && !isRespelling(given, output)) throw outdated(paths, output)
       return given
     }
 
@@ -99,8 +82,11 @@ export class UntouchedValues {
     if (this.#isKeptWhole(given, output, paths)) this.#wholeArrays.add(path)
     const isWhole = isUntouched || this.#wholeArrays.has(path)
     const elements = isWhole ? asStored({ given }).given as unknown[] : output
-    for (const pair of (await pass.pairs.of(given, output, paths)).map(pairOf)) {
-      if (isWhole && (pair === undefined || pair[0] !== pair[1])) pass.kept.add(field)
+    for (const group of await pass.pairs.of(given, output, paths)) {
+      const pair = pairOf(group)
+      if (isWhole && pair === undefined) {
+        this.#assertRespelled(group.inputs.map(i => given[i]), group.outputs.map(at => output[at]), paths)
+      }
       if (pair === undefined) continue
       const [i, at] = pair
       elements[isWhole ? i : at] = await this.#restored(given[i], output[at], childPaths(paths, i, at), pass, isWhole)
@@ -132,17 +118,20 @@ export class UntouchedValues {
     return (counts.get(value) ?? 0) > (this.#storedCounts.get(value) ?? 0)
   }
 
-  /**
-   * Whether the schema reverted an updated value. Normalizing its spelling does not count, unless the result may be
-   * copied from a sibling field.
-   */
-  #isReplaced (given: unknown, output: unknown, paths: PathPair, pass: RestoreContext): boolean {
-    if (output === undefined || !this.#isSetByUpdate(given, paths, pass)) return false
-    if (!isInArray(paths) && !equalsJson(output, valueAt(this.#normalized, paths.input))) return false
-    if (![...this.#countsOf(output, paths).keys()].every(value => this.#normalizedCounts.has(value))) return false
-    const outer = valueAt(pass.given, paths.input.slice(0, -1))
-    return !isLooselyEqual(given, output) ||
-      (typeof output === 'string' && output !== '' && isPlain(outer) && Object.values(outer).includes(output))
+  /** Throws unless the `outputs`, which cannot be paired with `elements`, have only their values, and defaults. */
+  #assertRespelled (elements: unknown[], outputs: unknown[], paths: PathPair): void {
+    if (elements.length !== outputs.length) throw outdated(paths, outputs)
+    const valuesOf = (array: unknown[]): Map<string, unknown[]> => valuesByName(
+      [...leavesOf(array, fieldNameOf(paths.input), this.#stamps)].map(([field, text]) => ({ [field]: text })))
+    const before = valuesOf(elements)
+    for (const [field, texts] of valuesOf(outputs)) {
+      const made = new Set(texts as string[])
+      const isRespelled = (text: string): boolean =>
+        made.has(text) || [...made].some(other => isRespelling(JSON.parse(text), JSON.parse(other)))
+      if ((before.get(field) as string[] | undefined)?.every(isRespelled) === false) {
+        throw invalidRow([leftAloneIssue({ path: field.split('.'), to: texts })])
+      }
+    }
   }
 
   /**
@@ -164,6 +153,15 @@ export class UntouchedValues {
     }
     return counts
   }
+}
+
+/** Empty text, `null` and an absent value count as spellings of one another. */
+function isRespelling (given: unknown, output: unknown): boolean {
+  return isLooselyEqual(given ?? '', output ?? '')
+}
+
+function outdated ({ input }: PathPair, output: unknown): Error {
+  return invalidRow([leftAloneIssue({ path: input, to: output })])
 }
 
 function isInArray ({ input }: PathPair): boolean {

@@ -1,7 +1,7 @@
-import type { ValuePath } from '../../json.ts'
-import { isPlain, YEAR_10000 } from '../../json.ts'
-import type { Row } from '../../keys.ts'
-import type { Issue } from '../../types.ts'
+import type { ValuePath } from '../json.ts'
+import { isPlain, YEAR_10000 } from '../json.ts'
+import type { Row } from '../keys.ts'
+import type { Issue } from '../types.ts'
 
 const YEAR_0 = -62_167_219_200_000
 

@@ -1,6 +1,6 @@
 /** Resolves the references within one document of JSON Schema. Nothing is ever fetched. */
-import type { Row } from '../../keys.ts'
-import { isObject } from '../../keys.ts'
+import type { Row } from '../keys.ts'
+import { isObject } from '../keys.ts'
 
 /** The base URI of a document without `$id`. */
 const DEFAULT_BASE = 'schema:/'

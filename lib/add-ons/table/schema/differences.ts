@@ -1,8 +1,9 @@
 /** Compares a row with the schema's output for it, ignoring the fields in `stamps` and everything within them. */
-import type { ValuePath } from '../../json.ts'
-import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../../json.ts'
-import type { Row } from '../../keys.ts'
-import { isObject, isTerm } from '../../keys.ts'
+import type { ValuePath } from '../json.ts'
+import { equalsJson, fieldNameOf, isPlain, textsAt, valueAt } from '../json.ts'
+import type { Row } from '../keys.ts'
+import { isObject, isTerm } from '../keys.ts'
+import type { Issue } from '../types.ts'
 
 /** `from` or `to` is undefined if the field is absent there. */
 export interface Difference {
@@ -53,6 +54,14 @@ export function unintendedChange (
     if (isTerm(from) && lost.has(JSON.stringify(from))) return difference
   }
   return undefined
+}
+
+export function leftAloneIssue ({ path, to }: Omit<Difference, 'from'>): Issue {
+  const message = to === undefined
+    ? 'The schema would remove this field, which the function has left alone. Set it to undefined in the function'
+    : 'The schema would change this field, which the function has left alone. Set it in the function, rewrite the ' +
+      `row with put(), or add '${fieldNameOf(path)}' to 'stamps' if the schema is meant to set it at each write`
+  return { message, path }
 }
 
 /** Computes a value once for all paths that differ only in their array positions. */

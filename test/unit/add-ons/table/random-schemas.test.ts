@@ -1,4 +1,4 @@
-/** Random schemas in zod and valibot: a strict table refuses a write, or its row survives any update of another field. */
+/** Random schemas in zod and valibot: a table refuses a write, or its row survives any update of another field. */
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
@@ -86,7 +86,7 @@ test('a write is refused, or survives any update of another field', { timeout },
     const schema = random.chance(0.25) ? { '~standard': { validate: async (row: unknown) => sync['~standard'].validate(row) } } : sync
     const stamps = fields.filter(({ kind }) => kind.isStamp).map(({ name, place }) => name + place.stamp)
     // Each call has a table of its own, as after a restart.
-    const open = (): any => table(node, `t${seed}`, { strict: true, schema, stamps, key: ['id'] })
+    const open = (): any => table(node, `t${seed}`, { schema, stamps, key: ['id'] })
     const inputOf = ({ kind, place }: typeof fields[number]) => place.wrap(random.pick(kind.inputs))
     const fault = (what: string) => faults.push(`seed ${seed}, ${library}, ${fields.map(({ name }) => name)}: ${what}`)
 
