@@ -82,7 +82,8 @@ test('a tool refuses a time that is taken as typed or as stored', { timeout }, a
     await rows.rows.del('b')
     t.ok((await put('c', short)).results, 'a stale entry takes no time')
   }
-  await create('visits', places[0]?.[0] as object, [{ id: 'a', at: short }])
+  await create('visits', places[0]?.[0] as object, [])
+  await table(replicator, 'visits', { key: ['id'] }).put({ id: 'a', at: short })
   const { code, stderr } = await run(`tables ${node} visits --check`)
   t.equal(code, 0)
   t.match(stderr, /indexed time in another form.*"a"/)
