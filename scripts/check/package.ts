@@ -163,7 +163,7 @@ function checkTypes (): void {
     export const status: string = replicator.status
     export const isError = (err: unknown): boolean => err instanceof ReplicatorError
     export const listener = monitor(overClassic, { path: '/monitor' })
-    export const sync = exchange(overClassic, { folder: 'shared', merge: (_key, values) => values.join() })
+    export const sync = exchange(overClassic, { db: overClassic.db, folder: 'shared', merge: (_key, values) => values.join() })
     export const page = table(overClassic, 'users', { key: ['id'], indexes: { byName: ['name'] } }).find('byName')
     export const eventual = Eventual(classic)
     export const picked = Replicator(classic, { consistency: 'eventual' })

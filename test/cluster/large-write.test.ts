@@ -20,7 +20,7 @@ test('a node with a small heap passes on a write of very many keys', { timeout: 
   const directory = await tempDirectory(t)
   const store = new ClassicLevel(join(directory, 'db'))
   const replicator = Replicator(store, { writeTimeoutMs: timeoutMs })
-  const sync = exchange(replicator, { folder: join(directory, 'shared') })
+  const sync = exchange(replicator, { db: replicator.db, folder: join(directory, 'shared') })
   await sync.flush()
   await sync.close()
   let since

@@ -57,7 +57,7 @@ test('sites converge, compact, heal and go quiet through rclone', { timeout: 900
     const replicator = Replicator(db)
     defer(t, () => replicator.close())
     // Only flush() starts rounds, because bisync gives up if a file is deleted while it runs.
-    const sync = exchange(replicator, { site, folder, direction, intervalMs: 3_600_000, onError: () => {} })
+    const sync = exchange(replicator, { db: replicator.db, site, folder, direction, intervalMs: 3_600_000, onError: () => {} })
     await sync.flush()
     return { db, sync, copy: () => bisync() }
   }

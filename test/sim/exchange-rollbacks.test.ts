@@ -24,7 +24,8 @@ async function run (seed: number, courier: 'streams' | 'folder', burst = 0): Pro
   const open = (site: string, isOnline = true) => {
     const route: ExchangeOptions = courier === 'folder' ? { folder } : site === 'b' ? { port: PORT } : { peers: [{ host: 'b', port: PORT }] }
     const onError = (error: Error & { code?: string }) => { errors.push(`${site} ${error.code}`) }
-    return exchange(cluster.machine(site).replicator, { site, keepMs, onError, ...isOnline && route })
+    const { replicator } = cluster.machine(site)
+    return exchange(replicator, { db: replicator.db, site, keepMs, onError, ...isOnline && route })
   }
   await cluster.run(() => cluster.ready)
   const others = [open('b'), open('c')]

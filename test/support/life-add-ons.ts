@@ -37,7 +37,7 @@ export const addOns: Record<string, (replicator: DatabaseReplicator<any>) => Add
   },
 
   exchange (replicator) {
-    const sites = exchange(replicator, { folder: new MemoryFolder(), onError: () => {} })
+    const sites = exchange(replicator, { db: replicator.db, folder: new MemoryFolder(), onError: () => {} })
     return {
       works: () => sites.flush(),
       async ended () {

@@ -255,7 +255,7 @@ function countersAndSets ({ ids }: Contents): Collection {
   return {
     needsMember: true,
     open (owner) {
-      sync ??= exchange(owner)
+      sync ??= exchange(owner, { db: owner.db })
       return { counters: sync.counters(owner.db.sublevel('counters')), sets: sync.sets(owner.db.sublevel('sets')) }
     },
     write: inTransaction((_types, tx, id, isMarked) => {

@@ -30,7 +30,7 @@ type Site = Exchange<string, string>
 export function startSite (
   { exchange }: Pick<Package, 'exchange'>, node: SceneNode, options: ExchangeOptions<string, string>
 ): Site {
-  return exchange(node, { site: node.stats().name, keepMs: 2 ** 42, ...options })
+  return exchange(node, { db: node.db, site: node.stats().name, keepMs: 2 ** 42, ...options })
 }
 
 export function largeEntries (prefix: string): Array<[string, string]> {

@@ -9,8 +9,8 @@ import { ownSublevel } from '../../base/own-sublevel.ts'
 import type { DatabaseReplicator } from '../../replicator/replicator.ts'
 import { OF_ADAPTER } from '../../replicator/transactions/call.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
-import type { AdapterKind } from '../handle/adapter-names.ts'
-import { noteAdapter } from '../handle/adapter-names.ts'
+import type { ClaimKind } from '../handle/claims.ts'
+import { claim } from '../handle/claims.ts'
 import type { Handle } from '../handle/index.ts'
 import { handleOf } from '../handle/index.ts'
 import { Availability, OUTAGE_READ_MS } from './availability.ts'
@@ -164,8 +164,8 @@ export class AdapterStorage {
     return this.#replicator.timeLeft(key, { db: this.db })
   }
 
-  /** Lets an exchange warn if two sites write one of these keys. */
-  noteKind (kind: AdapterKind): void { noteAdapter(this.handle.db, this.#name, kind) }
+  /** Keeps live copies and exchanges away from these keys. Throws if a two-way exchange covers them. */
+  claim (kind: ClaimKind): void { claim(this.handle.db, kind, `!${this.#name}!`) }
 
   /** Throws on an eventual replicator. `what` names the guarantee that would break. */
   assertStrong (what: string): void {

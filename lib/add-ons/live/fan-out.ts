@@ -54,6 +54,7 @@ export class FanOut {
       const before = this.#feeds.get(shape.rangeId)?.cursor
       const wasReplaced = await this.#catchUp(shape.range, follower)
       if (isFirst || wasReplaced) await stream.send(encodeEvent({ type: 'ready' }))
+      stream.isReady = true
       // Meanwhile, the shared feed may have passed a write that came too late for the catch-up.
       const now = this.#feeds.get(shape.rangeId)?.cursor
       if (now !== undefined && now !== before && !hasReached(follower.cursor, now)) continue

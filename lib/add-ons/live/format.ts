@@ -19,6 +19,8 @@ export type LiveEvent =
   | { type: 'changes', position: string, changes: Change[] }
   /** The copy is complete, and has every write that was acknowledged before the request. */
   | { type: 'ready' }
+  /** The stream ends as planned. The page stays live, and sends its next request immediately. */
+  | { type: 'reconnect' }
 
 export const PUSH_BYTES_MAX = 64 * 1024
 export const PUSH_MUTATIONS_MAX = 100

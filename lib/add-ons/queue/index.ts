@@ -3,6 +3,8 @@
  * `moves.ts` the state transitions, and `worker/` runs jobs. `job.ts` defines the terms.
  */
 import type { Stored } from '../table/types.ts'
+import { claim } from '../handle/claims.ts'
+import { handleOf } from '../handle/index.ts'
 import { Queue } from './queue.ts'
 import type { QueueOptions, QueueOwner } from './types.ts'
 
@@ -21,5 +23,7 @@ export type { Worker } from './worker/worker.ts'
 export function queue<Input = any, Output = Input> (
   owner: QueueOwner, name: string, options: QueueOptions<Input, Output> = {}
 ): Queue<Stored<Output>, Input> {
-  return new Queue(owner, name, options)
+  const jobs = new Queue<Stored<Output>, Input>(owner, name, options)
+  claim(handleOf(owner).db, 'queue', `!${name}!`)
+  return jobs
 }

@@ -1,4 +1,5 @@
 import type { AnyLevel } from '../../base/any-level.ts'
+import { claim, prefixWithin } from '../handle/claims.ts'
 import { declarationOf } from './definitions.ts'
 import type { TableOwner } from './storage.ts'
 import { TableStorage } from './storage.ts'
@@ -24,5 +25,8 @@ export function table<
 > (
   owner: TableOwner, where: string | AnyLevel, options: TableOptions<Input, Output, Fields, Indexes> = {}
 ): Table<Stored<Output>, Input, Fields, Indexes> {
-  return new Table(new TableStorage(owner, where, declarationOf(options)))
+  const storage = new TableStorage(owner, where, declarationOf(options))
+  const { db } = storage.handle
+  if (Object.keys(options.indexes ?? {}).length > 0) claim(db, 'table indexes', prefixWithin(db, storage.level('meta')))
+  return new Table(storage)
 }

@@ -21,14 +21,14 @@ export async function openSite (location: string) {
 export async function levelSites (location: string): Promise<Sites> {
   const source = await openSite(join(location, 'source'))
   const target = await openSite(join(location, 'target'))
-  const sending = exchange(source.replicator, { site: 'source', keepMs: 1 })
+  const sending = exchange(source.replicator, { db: source.replicator.db, site: 'source', keepMs: 1 })
   const { address: { port } } = await sending.listen({ host, port: 0 })
   const stop = new AbortController()
   let receiving: Exchange | null = null
   let following = Promise.resolve()
 
   const copy = async (): Promise<void> => {
-    receiving ??= exchange(target.replicator, { site: 'target', peers: [{ host, port }] })
+    receiving ??= exchange(target.replicator, { db: target.replicator.db, site: 'target', peers: [{ host, port }] })
     await receiving.flush(patiently)
   }
   const disconnect = async (): Promise<void> => {

@@ -30,7 +30,7 @@ const replicator = Replicator(db, config.replicator)
 replicator.on('error', onError)
 const { host, port } = config.replicator
 if (host !== undefined && port !== undefined) await replicator.listen({ host, port })
-const sync = exchange(replicator, { ...config.exchange, ...config.bucket && { folder: s3(config.bucket) }, onError })
+const sync = exchange(replicator, { db: replicator.db, ...config.exchange, ...config.bucket && { folder: s3(config.bucket) }, onError })
 if (config.listen !== undefined) await sync.listen(config.listen)
 
 const calls = {

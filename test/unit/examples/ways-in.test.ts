@@ -24,7 +24,7 @@ test('docs/exchange.md: a site prints what another has written before', { timeou
       console: { log: (keys: string[]) => printed.push(keys) },
       ClassicLevel: function (path: string) { return new ClassicLevel(join(directory, path)) },
       Replicator,
-      exchange: (replicator: any, options: any) => exchange(replicator, { ...options, folder: join(directory, options.folder) })
+      exchange: (replicator: any, options: any) => exchange(replicator, { db: replicator.db, ...options, folder: join(directory, options.folder) })
     })
   }
   t.deepEqual(printed, [['hello from lisbon'], ['hello from lisbon', 'hello from oslo']])

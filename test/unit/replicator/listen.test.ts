@@ -131,7 +131,7 @@ test('listen(port, host) listens on that host alone, and warns of what it ignore
     const logger = { debug () {}, info () {}, warn (text: string) { warnings.push(text) }, error () {} }
     const db = new MemoryLevel<string, string>()
     const replicator = kind === 'eventual replicator' ? Replicator(db, { logger, consistency: 'eventual' }) : Replicator(db, { logger })
-    const server = kind === 'exchange' ? exchange(replicator, { site: 'here' }) : replicator
+    const server = kind === 'exchange' ? exchange(replicator, { db: replicator.db, site: 'here' }) : replicator
     t.teardown(async () => { for (const part of [server, replicator, db]) await part.close() })
 
     const { address } = await server.listen(0, host)

@@ -34,7 +34,7 @@ test('a secret that is present and undefined gets one warning, and no other does
   const warning = "The option 'secret' is undefined, so peers need no secret to connect: give it a value, or leave it out"
   for (const given of [{ secret: undefined }, { secret }, {}]) {
     const [member, eventual, site] = [start(t, given), start(t, { ...given, consistency: 'eventual' }), start(t)]
-    const listeners = [member.replicator, eventual.replicator, ...['a', 'b'].map(name => exchange(site.replicator, { name, ...given }))]
+    const listeners = [member.replicator, eventual.replicator, ...['a', 'b'].map(name => exchange(site.replicator, { db: site.replicator.db, name, ...given }))]
     for (const each of listeners) await each.listen(0, '127.0.0.1')
     for (const { warnings } of [member, eventual, site]) t.deepEqual(warnings, 'secret' in given && given.secret === undefined ? [warning] : [])
   }
@@ -102,7 +102,7 @@ test('a hook gets no sync from a conditional write', { timeout }, async (t) => {
   t.deepEqual([seen, warnings.length], [[false, false], 1])
 })
 
-test('a live copy whose range has its session gets one warning, on a node and on a client', { timeout }, async (t) => {
+test('a live copy whose range has its session is refused, on a node and on a client', { timeout }, async (t) => {
   const node = start(t, { secret: 'the secret of the members' })
   serve(node.replicator, { clients: [{ secret }] })
   const { warnings, logger } = record()
@@ -120,10 +120,9 @@ test('a live copy whose range has its session gets one warning, on a node and on
     await ask(streams, { db: db.sublevel('session'), session: { db: sessions, key: 'id' } })
     await ask(streams, { db, gte: 'todos/', lt: 'todos0', session: { db, key: 'id' } })
     await ask(streams, { db, gte: 'a', session: { db: sessions, key: 'id' } })
+    for (const options of [{ db, session: { db: sessions, key: 'id' } }, { db: db.sublevel('app'), session: { db: nested, key: 'id' } }, { db, session: { db, key: 'id' } }]) {
+      t.match(await ask(streams, options).then(String, String), /^TypeError: .*include its 'session'.*stream a sublevel/)
+    }
     t.deepEqual(logged, [])
-    await ask(streams, source === client ? { db, session: { db: sessions, key: 'id' } } : { db: db.sublevel('app'), session: { db: nested, key: 'id' } })
-    t.deepEqual(logged.map(text => /includes its 'session'.*stream a sublevel/.test(text)), [true])
-    await ask(streams, { db, session: { db, key: 'id' } })
-    t.equal(logged.length, 1)
   }
 })

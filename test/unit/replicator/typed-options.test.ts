@@ -141,7 +141,7 @@ test('--ttl, --keep and "ago" have one grammar', { timeout }, async (t) => {
 
 test('listen() and addPeer() take strings, too', { timeout }, async (t) => {
   const [a, b] = [Replicator(new MemoryLevel()), Replicator(new MemoryLevel(), { role: 'observer' })]
-  const [here, there] = [exchange(Replicator(new MemoryLevel()), { site: 'here' }), exchange(a, { site: 'there' })]
+  const [here, there] = [exchange(Replicator(new MemoryLevel()), { gte: '', site: 'here' }), exchange(a, { gte: '', site: 'there' })]
   t.teardown(async () => { for (const part of [here, there, b, a]) await part.close() })
   await a.db.put('key', 'value')
   b.addPeer(`127.0.0.1:${(await a.listen('0\n')).address.port}`)

@@ -206,7 +206,8 @@ export class Leader {
       if (await isSlow(chunk, Math.min(SLOW_MS, settings.timeoutMs / 2))) return this.#detach(sending, chunk, attempt)
     }
     for (let received = nothingAfter(this.#state, answered?.answer); ; chunk = stream.next()) {
-      for (const event of (await chunk).value) {
+      const events = (await chunk).value
+      for (const event of events) {
         if (event.type === 'open') {
           [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
           const lacksProgress = this.#lacksProgress(sending, { ...answered?.answer, ...event })
@@ -221,6 +222,7 @@ export class Leader {
       }
       const update = updateOf(received, this.#state)
       if (update) received = await this.#apply(update, received, sending, asked, attempt)
+      if (events.at(-1)?.type === 'reconnect') return
     }
   }
 

@@ -86,7 +86,7 @@ test('wrong arguments', { timeout }, async (t) => {
   t.throws(() => new RateLimitStore(eventual), { code: 'LEVEL_NOT_SUPPORTED' })
   t.throws(() => new RateLimitStore(replicator, { timeoutMs: '1' as never }), /TypeError.*'timeoutMs'/)
   t.throws(() => { new RateLimitStore(replicator).init({ windowMs: NaN }) }, /TypeError.*'windowMs'/)
-  t.match(await new RateLimitStore(replicator).increment('x').catch(error => error.message), /windowMs/)
+  t.match(await new RateLimitStore(replicator, { name: 'other' }).increment('x').catch(error => error.message), /windowMs/)
 })
 
 test('@fastify/rate-limit counts on all nodes, for each route apart, with its backoff', { timeout }, async (t) => {
@@ -147,4 +147,14 @@ test('a count that has lost its TTL gets a window at its next use', { timeout },
   }
   await pass(62_000)
   t.deepEqual(await until(a.db.keys().all()), [])
+})
+
+test('only one store of a kind may lack a name', { timeout }, async t => {
+  const { a, b } = await cluster(t)
+  for (const make of [fastifyStore, (...args: Parameters<typeof fastifyStore>) => new RateLimitStore(...args)]) {
+    t.throws(() => make(a.replicator, { timeoutMs: -1 }), /'timeoutMs'/)
+    for (const { replicator } of [a, b]) make(replicator)
+    t.throws(() => make(a.replicator), /^TypeError: A second rate-limit store needs the option 'name'/)
+    t.doesNotThrow(() => make(a.replicator, { name: 'logins' }))
+  }
 })

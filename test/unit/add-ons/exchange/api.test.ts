@@ -109,7 +109,7 @@ test('the manual: its recipes lose nothing that another site writes meanwhile', 
 
 test('the manual: counters and sets', { timeout }, async t => {
   const { start, folder } = await setUp(t)
-  const sites = ['a', 'b', 'c'].map(name => start(name)).map(({ db, replicator }) => ({ db, sync: exchange(replicator, { folder }) }))
+  const sites = ['a', 'b', 'c'].map(name => start(name)).map(({ db, replicator }) => ({ db, sync: exchange(replicator, { db: replicator.db, folder }) }))
   const all = await Promise.all(sites.map(site => block('types', site, '{ likes, tags }')))
   await Promise.all(all.flatMap(({ likes }) => Array.from({ length: 300 }, () => likes.increment('post 1'))))
   await flush(...sites.map(({ sync }) => sync))
@@ -159,20 +159,20 @@ test('wrong options are refused at once, and leave nothing behind', { timeout },
   const { db, replicator } = start('a')
   const wrong = [null, { fodler: folder }, { name: '' }, { site: 1 }, { direction: 'up' }, { merge: 'max' }, { keepMs: '30d' }, { leaseMs: 0 },
     { key: 'a'.repeat(64) }, { folder, key: 'short' }, { peers: [{ host: 'a' }] }, { secret: 'short' }, { gte: 'b', lt: 'a' }, { onError: 1 }]
-  for (const options of wrong) t.throws(() => exchange(replicator, options as any), /option|argument|range|peer/, JSON.stringify(options))
-  t.throws(() => exchange(db), /replicator/)
+  for (const options of wrong) t.throws(() => exchange(replicator, (options && { db: replicator.db, ...options }) as any), /option|argument|range|peer/, JSON.stringify(options))
+  t.throws(() => exchange(db, { db }), /replicator/)
   t.throws(() => exchange(replicator, { db: new MemoryLevel() }), { code: 'LEVEL_NOT_SUPPORTED' })
-  t.throws(() => exchange(start('o', { role: 'observer', peers: [{ host: 'a', port: 1 }], transport: () => new Promise(() => {}) }).replicator), { code: 'LEVEL_NOT_SUPPORTED' })
-  const sync = exchange(replicator)
-  t.throws(() => exchange(replicator), { code: 'LEVEL_EXCHANGE_MISMATCH' })
+  t.throws(() => exchange(start('o', { role: 'observer', peers: [{ host: 'a', port: 1 }], transport: () => new Promise(() => {}) }).replicator, { gte: '' }), { code: 'LEVEL_NOT_SUPPORTED' })
+  const sync = exchange(replicator, { db: replicator.db })
+  t.throws(() => exchange(replicator, { db: replicator.db }), { code: 'LEVEL_EXCHANGE_MISMATCH' })
   await sync.close()
   t.same([await codeOf(sync.flush()), sync.stats().status, replicator.stats().exchanges], ['LEVEL_REPLICATOR_CLOSED', 'stopped', []])
-  t.equal(await codeOf(exchange(start('old', { level: 2 }).replicator, { onError () {} }).flush()), 'LEVEL_UPGRADE_NEEDED')
+  t.equal(await codeOf(exchange(start('old', { level: 2 }).replicator, { gte: '', onError () {} }).flush()), 'LEVEL_UPGRADE_NEEDED')
 })
 
 test('flush() does not succeed while a peer is out of reach, and stats() show the lag', { timeout }, async t => {
   const { db, replicator } = (await setUp(t)).start('a')
-  const sync = exchange(replicator, { peers: [{ host: 'away', port: 1 }], transport: () => { throw new Error('no route') }, onError () {} })
+  const sync = exchange(replicator, { db: replicator.db, peers: [{ host: 'away', port: 1 }], transport: () => { throw new Error('no route') }, onError () {} })
   await db.put('k', 'v')
   t.equal(await codeOf(sync.flush({ timeoutMs: 300 })), 'LEVEL_TIMEOUT')
   t.equal(await codeOf(sync.flush({ signal: AbortSignal.abort() })), 'LEVEL_ABORTED')
@@ -183,9 +183,9 @@ test('flush() does not succeed while a peer is out of reach, and stats() show th
 test('closing the database sends the last writes, and opening it resumes the exchange and its port', { timeout }, async t => {
   const { start, path } = await setUp(t)
   const [a, b] = [start('a', {}, new ClassicLevel(path('a'))), start('b')]
-  const hub = exchange(a.replicator)
+  const hub = exchange(a.replicator, { db: a.replicator.db })
   const { address: { port } } = await hub.listen((await freePorts(1))[0]!)
-  const sync = exchange(b.replicator, { peers: [{ host: '127.0.0.1', port }], onError () {} })
+  const sync = exchange(b.replicator, { db: b.replicator.db, peers: [{ host: '127.0.0.1', port }], onError () {} })
   await sync.flush()
   await a.db.put('before', 'v')
   await a.db.close()
@@ -199,8 +199,8 @@ test('closing the database sends the last writes, and opening it resumes the exc
 test('reset() gets the data back over a stream that stays up; purge() frees the range', { timeout }, async t => {
   const { start } = await setUp(t)
   const [a, b] = [start('a'), start('b')]
-  const hub = exchange(a.replicator, { direction: 'push' })
-  const sync = exchange(b.replicator, { peers: [(await hub.listen({ host: '127.0.0.1', port: 0 })).address] })
+  const hub = exchange(a.replicator, { db: a.replicator.db, direction: 'push' })
+  const sync = exchange(b.replicator, { db: b.replicator.db, peers: [(await hub.listen({ host: '127.0.0.1', port: 0 })).address] })
   await Promise.all([a.db.put('a', 'v'), b.db.put('unsent', 'v')])
   await sync.flush()
   await sync.reset()
@@ -218,7 +218,7 @@ test('reset() gets the data back over a stream that stays up; purge() frees the 
 test('the largest value, twice in conflict, and a batch of many steps, on a replicated sublevel', { timeout }, async t => {
   const { start, folder, path } = await setUp(t)
   const sites = ['a', 'b'].map(name => start(name, { durability: 'memory' }, new ClassicLevel(path(name)).sublevel(name, { valueEncoding: 'buffer' })))
-  const syncs = sites.map(({ replicator }) => exchange(replicator, { folder, intervalMs: 1e6 }))
+  const syncs = sites.map(({ replicator }) => exchange(replicator, { db: replicator.db, folder, intervalMs: 1e6 }))
   await flush(...syncs)
   const values = [1, 2].map(byte => Buffer.alloc(16 * 2 ** 20 - 16, byte))
   for (const [i, { db }] of sites.entries()) await db.put('large', values[i])
@@ -234,7 +234,7 @@ test('the largest value, twice in conflict, and a batch of many steps, on a repl
 test('a site that is restored from its archive catches up, and undoes nothing', { timeout }, async t => {
   const { start, folder, path } = await setUp(t)
   const [a, b, restored] = [start('a'), start('b'), start('restored')]
-  const syncs = [a, b].map(({ replicator }) => exchange(replicator, { folder }))
+  const syncs = [a, b].map(({ replicator }) => exchange(replicator, { db: replicator.db, folder }))
   const backup = archive(a.replicator, path('archive'))
   await a.db.batch(['kept', 'deleted', 'edited'].map(key => ({ type: 'put', key, value: 'old' })))
   await flush(...syncs)
@@ -242,7 +242,7 @@ test('a site that is restored from its archive catches up, and undoes nothing', 
   await b.db.batch([{ type: 'del', key: 'deleted' }, { type: 'put', key: 'edited', value: 'new' }])
   await a.db.close()
   await restore({ folder: path('archive'), into: restored.replicator })
-  const sync = exchange(restored.replicator, { folder })
+  const sync = exchange(restored.replicator, { db: restored.replicator.db, folder })
   await flush(syncs[1]!, sync)
   for (const { db } of [b, restored]) t.same(await db.iterator().all(), [['edited', 'new'], ['kept', 'old']])
   t.equal(sync.stats().conflicts, 0)
@@ -272,11 +272,11 @@ test('versioned() values survive an upgrade of one site after the other', { time
 
 test('a clean restart keeps its writer, and a restored copy gets another', { timeout }, async t => {
   const { start, path } = await setUp(t)
-  const hub = exchange(start('hub').replicator, { folder: path('folder') })
+  const hub = exchange(start('hub').replicator, { gte: '', folder: path('folder') })
   const session = async (db: any = new ClassicLevel(path('db'))) => {
     await db.open()
     const { replicator } = start('a', {}, db)
-    const sync = exchange(replicator, { folder: path('folder') })
+    const sync = exchange(replicator, { db: replicator.db, folder: path('folder') })
     await sync.counters(db).increment('starts')
     await flush(sync, hub)
     const result = [await sync.counters(db).get('starts'), sync.stats().writers]
@@ -311,14 +311,14 @@ test('many writers bring a warning and do not stop the exchange, and the manual 
   await deliver(old, { header, pieces: [encodePiece({ id: header.id, number: 0, isLast: true, items: [] })] })
   await old.stop()
 
-  const [first, second] = [exchange(a.replicator), exchange(b.replicator)]
+  const [first, second] = [exchange(a.replicator, { db: a.replicator.db }), exchange(b.replicator, { db: b.replicator.db })]
   second.addPeer({ host: '127.0.0.1', port: (await first.listen({ host: '127.0.0.1', port: 0 })).address.port })
   await second.flush()
   t.same([await b.db.get('kept'), second.stats().writers], ['v', 100_002])
   t.same(warnings.filter(text => /writers/.test(text)).map(text => /had 100000 writers/.test(text)), [true])
 
   await Promise.all([first.purge(), second.purge()])
-  const anew = [a, b].map(({ replicator }) => exchange(replicator, { name: 'second', folder: path('second') }))
+  const anew = [a, b].map(({ replicator }) => exchange(replicator, { db: replicator.db, name: 'second', folder: path('second') }))
   await flush(...anew)
   t.same([await b.db.get('kept'), anew[1]!.stats().writers, anew[1]!.stats().conflicts], ['v', 2, 0])
 })

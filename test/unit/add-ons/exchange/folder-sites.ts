@@ -92,7 +92,7 @@ export class SimSites {
     await cluster.until(machine.replicator.ready())
     const errors: CodedError[] = []
     const onError = (error: Error): void => { errors.push(error) }
-    const sync = exchange(machine.replicator, { name: 'test', site, folder: this.folder, intervalMs: INTERVAL_MS, onError, ...options })
+    const sync = exchange(machine.replicator, { db: machine.replicator.db, name: 'test', site, folder: this.folder, intervalMs: INTERVAL_MS, onError, ...options })
     return {
       machine,
       sync,

@@ -401,7 +401,7 @@ test('stats() tell when each other site was last heard', { timeout }, async (t) 
 test('an idle site of three nodes lists less often than one node, and is quick again at once', { timeout }, async (t) => {
   const [cluster, folder] = [new SimCluster({ seed: 1 }).start(), new WatchedFolder()]
   await cluster.run(() => cluster.ready)
-  const syncs = cluster.machines.map(({ replicator }) => exchange(replicator, { folder, intervalMs: INTERVAL_MS }))
+  const syncs = cluster.machines.map(({ replicator }) => exchange(replicator, { db: replicator.db, folder, intervalMs: INTERVAL_MS }))
   await cluster.until(Promise.all(syncs.map(sync => sync.flush())))
   await cluster.run(() => false, 10 * INTERVAL_MS)
   folder.calls.length = 0

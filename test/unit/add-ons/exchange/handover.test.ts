@@ -22,7 +22,7 @@ async function setUp (t: Test, courier: 'folder' | 'streams') {
   const [hubDb, folder, path] = [new MemoryLevel<string, string>(), join(top, 'folder'), join(top, 'db')]
   const problems: string[] = []
   const onError = ({ message }: Error) => { problems.push(message) }
-  const hub = exchange(Replicator(hubDb), { onError, ...courier === 'folder' && { folder } })
+  const hub = exchange(Replicator(hubDb), { db: hubDb, onError, ...courier === 'folder' && { folder } })
   const tickets = sharedMemoryTickets(path)!
   defer(t, async () => { await Promise.all([hubDb.close(), tickets.redeem('default')]) })
   const route: ExchangeOptions = courier === 'folder' ? { folder } : { peers: [(await hub.listen({ host: '127.0.0.1', port: 0 })).address!] }
@@ -30,7 +30,7 @@ async function setUp (t: Test, courier: 'folder' | 'streams') {
   const run = async ({ writes = true, isOnline = true, db = new ClassicLevel<string, string>(path) } = {}) => {
     await db.open()
     const replicator = Replicator(db)
-    const sync = exchange(replicator, { onError, ...isOnline && route })
+    const sync = exchange(replicator, { db: replicator.db, onError, ...isOnline && route })
     if (writes) await db.put(written[written.push(`key ${written.length + 100}`) - 1]!, 'v')
     for (const each of [sync, hub, sync]) await each.flush()
     const result = { writers: sync.stats().writers, keys: await db.keys().all() }

@@ -1,35 +1,99 @@
-/** Queues, tables, sessions and rate limits within the range of an exchange. */
+/** Queues, tables, sessions and rate limits within the range of an exchange: refused on a node, warned of on a client. */
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
-import { RateLimitStore } from '../../../../lib/add-ons/adapters/rate-limit.ts'
+import { fastifyStore, RateLimitStore } from '../../../../lib/add-ons/adapters/rate-limit.ts'
 import { SessionStore } from '../../../../lib/add-ons/adapters/session.ts'
+import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
+import { live } from '../../../../lib/add-ons/live/index.ts'
 import { queue } from '../../../../lib/add-ons/queue/index.ts'
+import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { seedsOr } from '../../../support/seeds.ts'
 import { defer, eventually, manual, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 120_000
+const secret = 'the secret of the clients'
 const indexed = { key: ['id'], indexes: { byCity: ['city'] } } as const
 
 function startNode (t: Test) {
   const warnings: string[] = []
   const logger = { debug () {}, info () {}, warn (text: string) { warnings.push(text) }, error: t.fail }
-  const replicator = Replicator(new MemoryLevel(), { logger })
-  defer(t, () => replicator.db.close())
-  return { replicator, warned: () => warnings.map(text => /covers the ([\w ]+ '.*?')/.exec(text)?.[1] ?? text).sort() }
+  const replicator = Replicator(new MemoryLevel(), { logger, secret: 'the secret of the members' })
+  serve(replicator, { clients: [{ secret }] })
+  const client = connect({ secret, transport: () => replicator.createServer(), timeoutMs: timeout })
+  defer(t, async () => {
+    await client.close()
+    await replicator.db.close()
+  })
+  return { replicator, client, warned: () => warnings.map(text => /covers the ([\w ]+ '.*?')/.exec(text)?.[1] ?? text).sort() }
 }
 
-function startSite (t: Test, site: string, folder: string, node = startNode(t)) {
-  return { ...node, sync: exchange(node.replicator, { site, folder, intervalMs: 60_000 }) }
+function startSite (t: Test, site: string, folder: string, node = startNode(t), direction?: 'push' | 'pull') {
+  return { ...node, sync: exchange(node.replicator, { db: node.replicator.db, site, folder, direction, intervalMs: 60_000 }) }
 }
 
 async function meet (...sites: Array<{ sync: { flush (): Promise<void> } }>): Promise<void> {
   for (const { sync } of [...sites, ...sites]) await sync.flush()
 }
+
+test('a two-way exchange and an add-on in its range exclude each other, in either order', { timeout }, async (t) => {
+  const addOns: Array<[covered: string, sublevel: string, make: (node: Replicator<any>) => unknown]> = [
+    ['sessions', 'sessions', node => new SessionStore(node)],
+    ['sessions', 'logins', node => new SessionStore(node, { name: 'logins' })],
+    ['rate limits', 'hits', node => new RateLimitStore(node, { name: 'hits' })],
+    ['rate limits', 'rate-limit', node => fastifyStore(node)],
+    ['devices', 'devices', node => live(node, { secret, devices: node.db.sublevel('devices') })],
+    ['queue', 'mails', node => queue(node, 'mails')],
+    ['table indexes', 'users.table', node => table(node, 'users', indexed)]
+  ]
+  for (const [covered, name, make] of addOns) {
+    const refusal = new RegExp(`^TypeError: .* covers the ${covered} '${name}', so .* narrower 'db'.*'push' or 'pull'`)
+    for (const isWrappedSublevel of [false, true]) {
+      const ranges = (db: any): Array<[options: object, isRefused: boolean]> => [
+        [{ db }, true], [{ db: db.sublevel(name) }, true], [{ db: db.sublevel(name), gte: 'a', lt: 'b' }, true], [{ lt: 'a' }, true],
+        [{ db: db.sublevel('users') }, false], [{ db: db.sublevel(`${name}2`) }, false], [{ gte: 'a' }, false],
+        [{ db, direction: 'push' }, false], [{ db, direction: 'pull' }, false]
+      ]
+      for (const isExchangeFirst of [true, false]) {
+        for (const i of ranges(new MemoryLevel()).keys()) {
+          const root = new MemoryLevel()
+          const node: Replicator<any> = Replicator<any>(isWrappedSublevel ? root.sublevel('app') : root)
+          const [options, isRefused] = ranges(node.db)[i]!
+          const calls = [() => exchange(node, options), () => make(node)]
+          const [first, second] = isExchangeFirst ? calls : calls.reverse()
+          const made = first!()
+          const what = `${name}, range ${i}, ${isExchangeFirst ? 'after' : 'before'} the exchange${isWrappedSublevel ? ', in a sublevel' : ''}`
+          if (isRefused) t.throws(second!, refusal, what)
+          else t.doesNotThrow(second!, what)
+          if (isRefused && isExchangeFirst) {
+            await (made as { close (): Promise<void> }).close()
+            t.doesNotThrow(second!, 'once the exchange is closed')
+          }
+          await node.close()
+          await root.close()
+        }
+      }
+    }
+  }
+  const { replicator } = startNode(t)
+  for (const options of [undefined, {}, { site: 'a' }]) t.throws(() => exchange(replicator, options as never), /^TypeError: The option 'db' must name/)
+})
+
+test('a standby gets the sessions and their logouts one way', { timeout }, async (t) => {
+  const folder = await tempDirectory(t)
+  const sites = [startSite(t, 'lisbon', folder, undefined, 'push'), startSite(t, 'oslo', folder, undefined, 'pull')]
+  const [active, standby] = sites.map(({ replicator }) => new SessionStore(replicator))
+  await active!.set('id', { cookie: {}, user: 'ann' })
+  await meet(...sites)
+  t.equal((await standby!.get('id'))?.user, 'ann')
+  await active!.destroy('id')
+  await meet(...sites)
+  t.equal(await standby!.get('id'), null)
+})
 
 test('a queue is warned of if two sites have added to it, in any order, and only at those sites', { timeout }, async (t) => {
   for (const seed of seedsOr(1, 8)) {
@@ -40,7 +104,7 @@ test('a queue is warned of if two sites have added to it, in any order, and only
       const site = sites[random.below(3)]!
       const action = random.below(3)
       if (action === 0) await site.sync.flush()
-      else await queue(site.replicator, action === 1 ? 'shared' : site.name).add(step)
+      else await queue(site.client, action === 1 ? 'shared' : site.name).add(step)
       site.hasAdded ||= action === 1
     }
     await meet(...sites)
@@ -56,23 +120,23 @@ test('of the tables that two sites have defined, the first with indexes is warne
   const sites = await Promise.all(['lisbon', 'oslo'].map(async name => {
     const node = startNode(t)
     for (const tenant of ['a', 'b', 'c']) {
-      const rows = node.replicator.db.sublevel([tenant, 'users'], { valueEncoding: 'json' })
-      await table(node.replicator, rows, tenant === 'a' ? { key: ['id'] } : indexed).ready()
+      const rows = node.client.sublevel([tenant, 'users'], { valueEncoding: 'json' })
+      await table(node.client, rows, tenant === 'a' ? { key: ['id'] } : indexed).ready()
     }
     return startSite(t, name, folder, node)
   }))
   await meet(...sites)
-  for (const { warned } of sites) t.deepEqual(warned(), ["table 'b/users'"])
+  for (const { warned } of sites) t.deepEqual(warned(), ["table indexes 'b/users'"])
 })
 
 test('neither a standby nor a reinstalled site is warned, until the standby runs a job', { timeout }, async (t) => {
   const folder = await tempDirectory(t)
-  const standby = startSite(t, 'oslo', folder)
+  const standby = startSite(t, 'oslo', folder, undefined, 'pull')
   for (const id of [1, 2]) {
     const active = startSite(t, 'lisbon', folder)
     await active.sync.flush()
-    await table(active.replicator, 'users', indexed).insert({ id, city: 'Porto' })
-    await queue(active.replicator, 'mails').add(id)
+    await table(active.client, 'users', indexed).insert({ id, city: 'Porto' })
+    await queue(active.client, 'mails').add(id)
     await meet(active, standby)
     const users = table(standby.replicator, 'users', indexed)
     await users.ready()
@@ -113,11 +177,11 @@ test('the manual: sites share the rows of a table, and each has its own indexes'
   }
 })
 
-test('sessions are warned of once if two sites write the same one, in any order and under any name', { timeout }, async (t) => {
-  for (const [name, atLisbon, atOslo] of [['sessions', 'destroy', 'set'], ['logins', 'set', 'destroy'], ['sessions', 'none', 'destroy'], ['logins', 'none', 'set']] as const) {
+test('sessions are warned of once if two sites write the same one, in any order', { timeout }, async (t) => {
+  for (const [name, atLisbon, atOslo] of [['sessions', 'destroy', 'set'], ['sessions', 'set', 'destroy'], ['sessions', 'none', 'destroy'], ['sessions', 'none', 'set']] as const) {
     const folder = await tempDirectory(t)
     const sites = ['lisbon', 'oslo'].map(site => startSite(t, site, folder))
-    const stores = sites.map(({ replicator }) => new SessionStore(replicator, { name }))
+    const stores = sites.map(({ client }) => new SessionStore(client, { name }))
     for (const id of ['secret 1', 'secret 2']) {
       await stores[0]!.set(id, { cookie: {}, user: 'ann' })
       await meet(...sites)
@@ -131,16 +195,16 @@ test('sessions are warned of once if two sites write the same one, in any order 
 })
 
 test('rate limits are warned of once if two sites count one key, also those of a confined client', { timeout }, async (t) => {
-  for (const name of ['login-limit', 'acme/rate-limit']) {
+  for (const name of ['rate-limit', 'acme/rate-limit']) {
     const folder = await tempDirectory(t)
     const sites = ['lisbon', 'oslo'].map(site => startSite(t, site, folder))
     for (const key of ['10.0.0.1', '10.0.0.2']) {
-      for (const { replicator } of sites) {
+      for (const { replicator, client } of sites) {
         if (name.includes('/')) {
           await replicator.db.sublevel(name.split('/')).put(key, '1', { ttlMs: timeout })
           continue
         }
-        const store = new RateLimitStore(replicator, { name })
+        const store = new RateLimitStore(client, { name })
         store.init({ windowMs: timeout })
         await store.increment(key)
       }
@@ -153,10 +217,10 @@ test('rate limits are warned of once if two sites count one key, also those of a
 test('no warning comes for a standby, for sessions that each site has alone, or for other data of that name', { timeout }, async (t) => {
   const folder = await tempDirectory(t)
   const nodes = [startNode(t), startNode(t)]
-  for (const { replicator } of nodes) await new SessionStore(replicator).set('from a backup', { cookie: {} })
+  for (const { client } of nodes) await new SessionStore(client).set('from a backup', { cookie: {} })
   const sites = ['lisbon', 'oslo'].map((site, i) => startSite(t, site, folder, nodes[i]))
   await meet(...sites)
-  const [lisbon, oslo] = sites.map(({ replicator }) => new SessionStore(replicator))
+  const [lisbon, oslo] = sites.map(({ client }) => new SessionStore(client))
   for (const id of ['from a backup', 'new']) await lisbon!.set(id, { cookie: {}, page: 2 })
   await oslo!.set('own', { cookie: {} })
   await lisbon!.db.put('short', '{}', { ttlMs: 100 })

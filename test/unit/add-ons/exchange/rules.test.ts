@@ -464,7 +464,7 @@ test('several nodes may purge at once, also a head that is damaged', { batchKeys
 tape('without a quorum, stats() has an error as soon as the node is not ready', { timeout: 60_000 }, async t => {
   const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1 } }).start()
   const { replicator } = cluster.machine('a')
-  const sync = exchange(replicator, { onError () {} })
+  const sync = exchange(replicator, { db: replicator.db, onError () {} })
   await cluster.until(sync.flush())
   t.equal(sync.stats().error, null)
   for (const name of ['b', 'c']) cluster.machine(name).kill()

@@ -37,7 +37,7 @@ interface Site {
 async function start (t: Test, site: string, options: ExchangeOptions = {}, own: ReplicatorOptions = {}): Promise<Site> {
   const db = new MemoryLevel()
   const errors: string[] = []
-  const sync = exchange(new Replicator(db, own), { site, ...options, onError: error => { errors.push(codeOf(error)) } })
+  const sync = exchange(new Replicator(db, own), { db, site, ...options, onError: error => { errors.push(codeOf(error)) } })
   t.teardown(async () => {
     await sync.close()
     await db.close()
@@ -193,8 +193,8 @@ test('stream sites: a piece that is damaged on the way changes nothing, and is s
 test('stream sites: a wrong option throws at once', { timeout }, async (t) => {
   const db = new MemoryLevel()
   const replicator = new Replicator(db)
-  t.throws(() => exchange(replicator, { secret: 'short' }), /'secret' must be/)
-  t.throws(() => exchange(replicator, { peers: [{ host: 'oslo:4000', port: 1 }] }), /'peers\[0\]\.host' must be/)
+  t.throws(() => exchange(replicator, { db: replicator.db, secret: 'short' }), /'secret' must be/)
+  t.throws(() => exchange(replicator, { db: replicator.db, peers: [{ host: 'oslo:4000', port: 1 }] }), /'peers\[0\]\.host' must be/)
   await db.close()
 })
 
@@ -204,9 +204,9 @@ test('stream sites: after close(), the process ends by itself', { timeout }, asy
     import { Replicator } from './index.ts'
     import { exchange } from './lib/add-ons/exchange/index.ts'
     const [a, b] = [new MemoryLevel(), new MemoryLevel()]
-    const first = exchange(new Replicator(a))
+    const first = exchange(new Replicator(a), { db: a })
     const { address } = await first.listen({ host: '127.0.0.1', port: 0 })
-    const second = exchange(new Replicator(b), { peers: [address], onError () {} })
+    const second = exchange(new Replicator(b), { db: b, peers: [address], onError () {} })
     await a.put('key', 'value')
     await second.flush()
     await first.close()
@@ -285,7 +285,7 @@ test('stream sites: a backlog arrives although its sender restarts and writes af
       near.on('close', () => far.destroy())
     }).listen(0, '127.0.0.1')
     await once(line, 'listening')
-    const phone = exchange(replicator, { peers: [{ host: '127.0.0.1', port: (line.address() as AddressInfo).port }], onError () {} })
+    const phone = exchange(replicator, { db: replicator.db, peers: [{ host: '127.0.0.1', port: (line.address() as AddressInfo).port }], onError () {} })
     await until(async () => bytes > 2_500_000 || await server.db.get('key 59') !== undefined)
     isCut = true
     await phone.close()

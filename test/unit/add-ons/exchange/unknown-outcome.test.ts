@@ -11,7 +11,7 @@ for (const explicitSnapshots of [true, false]) {
   test(`an increment whose commit times out is not repeated, ${store}`, { timeout: 60_000 }, async t => {
     const db = new MemoryLevel()
     Object.assign(db.supports, { explicitSnapshots })
-    const sync = exchange(Replicator(db))
+    const sync = exchange(Replicator(db), { db })
     defer(t, () => db.close())
     const counters = sync.counters(db)
     await counters.increment('n')

@@ -41,7 +41,7 @@ test('the stores of clients and of nodes share their data', { timeout }, async (
   for (const each of [db, a.replicator, db]) {
     const app = fastify()
     defer(t, () => app.close())
-    await app.register(fastifyRateLimit, { max: 2, timeWindow: 600_000, store: fastifyStore(each) as never })
+    await app.register(fastifyRateLimit, { max: 2, timeWindow: 600_000, store: fastifyStore(each, { name: 'shared' }) as never })
     statuses.push((await app.get('/', async () => '').inject('/')).statusCode)
   }
   t.deepEqual(statuses, [200, 200, 429])

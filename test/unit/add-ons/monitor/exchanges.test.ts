@@ -60,9 +60,9 @@ test('two sites with a conflict are shown, and so is the loss of one', { timeout
   const url = await serve(t, monitor(lisbon))
   t.notOk((await textOf(url)).includes('Exchanges'), 'nothing without an exchange')
   await Promise.all([lisbon.db.put('monday', 'dentist'), oslo.db.put('monday', 'skiing')])
-  const there = exchange(oslo, { site: 'oslo' })
+  const there = exchange(oslo, { db: oslo.db, site: 'oslo' })
   const { address: { port } } = await there.listen({ host: '127.0.0.1', port: 0 })
-  const here = exchange(lisbon, { site: 'lisbon', peers: [{ host: '127.0.0.1', port }], onError: () => {} })
+  const here = exchange(lisbon, { db: lisbon.db, site: 'lisbon', peers: [{ host: '127.0.0.1', port }], onError: () => {} })
   await here.flush()
 
   const { health, exchanges: [shown] } = await statusOf(url)

@@ -311,7 +311,7 @@ test('an exchange goes on after a restart', { timeout }, async t => {
   const [{ a }, folder, db] = [await cluster(t, pilot()), await tempDirectory(t), new MemoryLevel()]
   defer(t, () => db.close())
   const sites = [a.replicator, Replicator(db)].map((replicator, i) =>
-    exchange(replicator, { name: 'test', site: `site${i}`, folder, intervalMs: 50, onError: () => {} }))
+    exchange(replicator, { db: replicator.db, name: 'test', site: `site${i}`, folder, intervalMs: 50, onError: () => {} }))
   defer(t, () => Promise.all(sites.map(site => site.close())))
   await a.db.put('before', 'value')
   await eventually(() => db.has('before'))

@@ -183,7 +183,7 @@ test('an archive gets its writes first, and a feed that is behind gets the state
 
 test('the records of an exchange lose a value whose deletion it has seen', { timeout }, async t => {
   const { db, replicator, directory } = await single(t)
-  const site = exchange(replicator, { name: 'sites', folder: await tempDirectory(t) })
+  const site = exchange(replicator, { db: replicator.db, name: 'sites', folder: await tempDirectory(t) })
   defer(t, () => site.close())
   const secret = newSecret()
   await fill(db, secret, 20)

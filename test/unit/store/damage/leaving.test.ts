@@ -93,10 +93,10 @@ async function twoSites (t: Test): Promise<Sites> {
   const there = Replicator(new MemoryLevel())
   here.on('error', ignore)
   defer(t, () => Promise.all([here.db.close(), there.db.close()]))
-  const listener = await exchange(there, { ...options, site: 'there' }).listen({ host: '127.0.0.1', port: 0 })
+  const listener = await exchange(there, { db: there.db, ...options, site: 'there' }).listen({ host: '127.0.0.1', port: 0 })
   await here.db.batch(putsOf('k', 600))
   const peers = [listener.address]
-  return { here, there: there.db, start: isConnected => exchange(here, { ...options, site: 'here', ...isConnected && { peers } }) }
+  return { here, there: there.db, start: isConnected => exchange(here, { db: here.db, ...options, site: 'here', ...isConnected && { peers } }) }
 }
 
 async function runOnce (sites: Sites, isConnected: boolean): Promise<void> {

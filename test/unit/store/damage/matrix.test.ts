@@ -183,7 +183,7 @@ const spreads: Record<string, Sequel> = {
       defer(t, () => other.db.close())
       for (const [site, replicator] of [['here', scene.victim.replicator], ['there', other]] as const) {
         await replicator.ready()
-        const sync = exchange(replicator, { ...options, site, onError: () => {} })
+        const sync = exchange(replicator, { db: replicator.db, ...options, site, onError: () => {} })
         await sync.flush().finally(() => errorCode(sync.close()))
       }
       return other.db

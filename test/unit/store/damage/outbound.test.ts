@@ -78,7 +78,7 @@ tape("an exchange's first scan is done after a repair", { timeout }, async t => 
   const other = Replicator(db)
   defer(t, () => db.close())
   for (const [site, replicator] of Object.entries({ one: b.replicator, other })) {
-    const link = exchange(replicator, { folder, site, intervalMs: 100 })
+    const link = exchange(replicator, { db: replicator.db, folder, site, intervalMs: 100 })
     defer(t, () => link.close())
   }
   t.equal(await eventually(() => db.get('key')), 'right')
