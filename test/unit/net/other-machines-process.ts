@@ -39,7 +39,7 @@ async function outcome (options: ReplicatorOptions, begin?: (node: Replicator<Me
   let refusal: string | undefined
   const node = Replicator(db, { logger, reads: 'local', ...options }).on('error', (error: Error & { code?: string }) => { refusal ??= error.code })
   begin?.(node)
-  return await eventually(async () => refusal ?? await Promise.race([db.get('!notes!pin').catch(() => undefined), delay(100)]))
+  return await eventually(async () => refusal ?? await Promise.race([db.get('!notes!pin').catch(() => undefined), delay(100, null)]))
 }
 
 function waysOf (own: Protection): Record<string, () => Promise<string>> {
