@@ -1,18 +1,13 @@
 /** The duties of a machine while another one runs the program. */
-import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { sleep } from '../base/wait.ts'
 import type { Kernel } from '../replicator/kernel/kernel.ts'
 import { readCatalog } from './catalog.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
-import { STOP_MS, STOPPING_KEY } from './term.ts'
 
 /** The time between two searches for the cluster's new directories. */
 const RESERVE_MS = 5000
-/** Signals that reach the machines within this time count as one stop of all. */
-const TOGETHER_MS = 1000
-const POLL_MS = 50
 
 /** Writes a standby's placeholders. They keep the plain program from beginning empty, and make a takeover quick. */
 export class Reserver {
@@ -55,15 +50,4 @@ export class Reserver {
       this.#isPaused = false
     }
   }
-}
-
-/** If all machines are stopped together, the program's last writes still need this node. */
-export async function untilProgramHasStopped (kernel: Kernel): Promise<void> {
-  const deadline = performance.now() + TOGETHER_MS + STOP_MS
-  // A node that cannot read has no majority, and so is of no use to the program.
-  const isStopping = async (db: AnyLevel): Promise<boolean> =>
-    kernel.status === 'ready' && await db.has(STOPPING_KEY).catch(() => false)
-  if (kernel.status !== 'ready' || kernel.members <= 1) return
-  await sleep(realEnvironment, TOGETHER_MS)
-  while (performance.now() < deadline && await isStopping(kernel.db)) await sleep(realEnvironment, POLL_MS)
 }

@@ -16,11 +16,12 @@ import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { Layout } from './declarations.ts'
+import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
 import { prepareTermFolders } from './processes/term-folder.ts'
 import { SetupError } from './setup-error.ts'
-import { Reserver, untilProgramHasStopped } from './standby.ts'
+import { Reserver } from './standby.ts'
 import { runProgram } from './term.ts'
 
 /** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
@@ -81,7 +82,7 @@ async function runTerms (
     const db = term.open(BYTES)
     const reads = new LocalReads(db, kernel)
     const run = async (): Promise<string> => runProgram({ ...settings, layout: await layoutNow(), signal, db, reads })
-    const ending = await reserver.pausedFor(run).then(
+    const ending = await announcingStop(kernel, stop, () => reserver.pausedFor(run)).then(
       exit => `The program ${exit}`,
       ({ message }: Error) => `The program cannot continue on this machine. ${message}`
     )

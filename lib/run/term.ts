@@ -23,8 +23,6 @@ const CHECKED_PLACEHOLDERS = 20
 const UNOPENED_SECONDS = 60
 /** While no thread has Level, the program's processes are searched for a crash at this interval. */
 const WRAPPER_SECONDS = 3
-/** This key exists while the program stops. It is outside the catalog, which 1.2.0 would refuse with it. */
-export const STOPPING_KEY = '!quorum-level.stop!program'
 
 export interface TermSettings {
   readonly command: readonly string[]
@@ -57,7 +55,6 @@ export async function runProgram (settings: TermSettings): Promise<string> {
   const directories = await Directories.prepare(db, layout, name => {
     log.write('info', `The program has created the directory '${name}'`, { event: 'directory-created', name })
   })
-  if (await db.has(STOPPING_KEY)) await db.del(STOPPING_KEY)
   const bypasses = new Bypasses(layout, name => directories.has(name))
   const sessions = new Set<ProgramSession>()
   const connections: Connections = { sessions, hasCrashed: false }
@@ -97,8 +94,6 @@ export async function runProgram (settings: TermSettings): Promise<string> {
       })
       if (signal.aborted && !stop.aborted) shared.fail(signal.reason)
       if (!stop.aborted || done.aborted) return
-      // Standbys that are stopped at the same time wait for this key. If it cannot be written, the term ends anyway.
-      db.put(STOPPING_KEY, '').catch(() => {})
       const stopped = started.terminate(done).then(() => ended(sessions))
       const late = sleep(realEnvironment, STOP_MS, done).then(() => {
         shared.fail(new Error(`It has not stopped within ${STOP_MS / 1000} s of SIGTERM`))
@@ -113,8 +108,6 @@ export async function runProgram (settings: TermSettings): Promise<string> {
     for (const session of sessions) session.disconnect()
     await ended(sessions)
     await remove()
-    // The standbys' wait is bounded, and the next term deletes the key too.
-    if (stop.aborted) await db.del(STOPPING_KEY).catch(() => {})
   }
   failed.signal.throwIfAborted()
   await bypasses.checkAll()

@@ -141,6 +141,7 @@ released/history/tables lib/add-ons/table
 released/history/tls lib/net
 released/live lib/add-ons/live
 released/program lib/run lib/tools/command/program
+released/program-upgrade lib/run
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
 released/refusals lib/add-ons/client lib/add-ons/serve lib/add-ons/exchange lib/add-ons/live

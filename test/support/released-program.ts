@@ -5,9 +5,8 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
-import { writeProgram } from './cluster/programs.ts'
-import { root, temporaryFolder } from './folders.ts'
-import { fill, SECRETS } from './program/machines.ts'
+import { root } from './folders.ts'
+import { commandPath, fill, SECRETS } from './program/machines.ts'
 
 const declarations = ['--level', 'main=data', '--level-folder', 'dbs']
 export const programEnvironment = { ...SECRETS, NODE_PATH: join(root, 'node_modules') }
@@ -37,10 +36,7 @@ export async function runWords (code: string): Promise<string[]> {
 
 /** Runs the scene in `directory`, with the version in `source`. Resolves with the cluster's id. */
 export async function storeProgram (source: string, directory: string): Promise<string> {
-  const compiled = temporaryFolder('program-')
-  writeProgram(join(source, 'bin/quorum-level.ts'), compiled, 'command')
-  execFileSync(process.execPath, ['scripts/build/bundle-preload.js', compiled], { cwd: source })
-  const command = join(compiled, 'command.js')
+  const command = commandPath(source)
 
   const cwd = join(directory, 'app')
   mkdirSync(cwd)

@@ -2,7 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { Test } from 'tape'
@@ -28,12 +28,18 @@ const block = ms => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0,
 `
 export const APP = [process.execPath, 'app.mjs']
 const WAIT_MS = 120_000
+/** Stores a last entry some time after SIGTERM. A second SIGTERM would end it before that. */
+export const STORES_AT_SIGTERM = `const db = new ClassicLevel('db'); await db.open()
+  process.once('SIGTERM', async () => { await sleep(500); await db.put('k', 'last'); console.log('stored'); process.exit() })
+  console.log('up', process.pid); stay()`
+/** Keeps npm from the network. */
+export const QUIET_NPM = { npm_config_offline: 'true', npm_config_update_notifier: 'false' }
 
-/** The executable, with its preload. */
-export function commandPath (): string {
-  return join(sharedFolder(`run-command-${process.version}`, draft => {
-    writeProgram('bin/quorum-level.ts', draft, 'command')
-    execFileSync(process.execPath, ['scripts/build/bundle-preload.js', draft], { cwd: root })
+/** The executable, with its preload and its guard. `source` may be that of a release. */
+export function commandPath (source = root): string {
+  return join(sharedFolder(`run-command-${basename(source)}-${process.version}`, draft => {
+    writeProgram(join(source, 'bin/quorum-level.ts'), draft, 'command')
+    execFileSync(process.execPath, ['scripts/build/bundle-preload.js', draft], { cwd: source })
   }), 'command.js')
 }
 
@@ -113,6 +119,8 @@ export interface Start {
   env?: object
   /** The flags of the supervisor's Node.js. */
   nodeFlags?: readonly string[]
+  /** A command that starts the supervisor's Node.js. */
+  before?: readonly string[]
   /** Default: `commandPath()`. */
   executable?: string
 }
@@ -149,8 +157,8 @@ export class Machine {
   /** Starts a command without a supervisor. */
   plain (command: readonly string[] = APP, env: object = {}): Started { return new Started(this.#t, command, this.home, env) }
 
-  start (words: readonly string[], { cwd = this.home, env, nodeFlags = [], executable = commandPath() }: Start = {}): Started {
-    return new Started(this.#t, [process.execPath, ...nodeFlags, executable, ...words], cwd, { ...SECRETS, ...env })
+  start (words: readonly string[], { cwd = this.home, env, nodeFlags = [], before = [], executable = commandPath() }: Start = {}): Started {
+    return new Started(this.#t, [...before, process.execPath, ...nodeFlags, executable, ...words], cwd, { ...SECRETS, ...env })
   }
 
   /** Runs a command of `quorum-level` to its end. */
@@ -216,6 +224,18 @@ export async function loneMachine (t: Test, flags = ['--level', 'db'], project =
   const [machine] = (await site(t, project)).machines
   await machine.adopt([...flags, '--allow-empty'])
   return machine
+}
+
+/** The id in the program's line `up PID`. */
+export async function pidOf (supervisor: Started): Promise<number> { return Number((await supervisor.prints(/up (\d+)/))[1]) }
+
+/** Three ready machines, and the supervisor whose program has printed `up`. */
+export async function trio (t: Test, code: string, start?: Start): Promise<{ machines: Machine[], all: Started[], active: Started }> {
+  const { machines } = await site(t)
+  await machines[0].adopt()
+  const all = machines.map(machine => machine.install(code).join(start))
+  for (const machine of machines) await eventually(() => machine.isReady(), WAIT_MS)
+  return { machines, all, active: await eventually(() => all.find(({ stdout }) => stdout.includes('up')), WAIT_MS) }
 }
 
 /** Writes entries to a real LevelDB, and reopens it, so that they are in a table. */
