@@ -2,7 +2,7 @@ import { AbstractChainedBatch } from 'abstract-level'
 import type { AbstractLevel } from 'abstract-level'
 import type { Data, PrivateLevel, PrivateOperation } from './private-api.ts'
 import type { WriteSubmitter } from './submission.ts'
-import { WriteDraft } from './submission.ts'
+import { checkOperation, WriteDraft } from './submission.ts'
 import type { PutOptions, WriteOptions } from './write-options.ts'
 import { lifetimeOf } from './write-options.ts'
 
@@ -50,8 +50,10 @@ export class ReplicaChainedBatch extends AbstractChainedBatch<AnyLevel, unknown,
   }
 
   #add (op: PrivateOperation): void {
+    if (this.#writer === null) return
     try {
-      if (this.#writer !== null) this.#submission.add(this.#writer, op)
+      checkOperation(op)
+      this.#submission.add(this.#writer, op)
     } catch (error) {
       this.#error = error
       this.#writer = null

@@ -1,5 +1,4 @@
 import type { Gate, StoreGate, WriteGate } from '../../database/gate.ts'
-import { ignoredOptionWarning } from '../../database/write-options.ts'
 
 const nothing = async (): Promise<void> => {}
 
@@ -21,11 +20,11 @@ const noStore: StoreGate = {
 }
 
 /** Extends `writes` to a full `Gate`, in place so that its getters survive. */
-export function clientGate (writes: Omit<WriteGate, 'onUnknownOption' | 'warn'>, log: (warning: string) => void): Gate {
+export function clientGate (writes: Omit<WriteGate, 'warn'>, log: (warning: string) => void): Gate {
   const warned = new Set<string>()
   const warn = (warning: string): void => {
     if (!warned.has(warning)) log(warning)
     warned.add(warning)
   }
-  return Object.assign(writes, noStore, { warn, onUnknownOption: (name: string) => warn(ignoredOptionWarning(name)) })
+  return Object.assign(writes, noStore, { warn })
 }

@@ -56,7 +56,7 @@ export class Increments {
     const isPlain = idempotencyKey === undefined && signal == null && typeof timeoutMs === 'number' && timeoutMs >= 1
     if (!isKnown || !isPlain || isWatched(db)) return null
     const key = new Uint8Array(keyBytesOf(db, this.#db, given, options.keyEncoding))
-    if (isReserved(key)) return null
+    if (isReserved(key) || this.#session.leases.holds(key)) return null
 
     const name = [toHex(key), isJson, ttlMs, options.timeoutMs].join()
     const now = this.#session.env.now()

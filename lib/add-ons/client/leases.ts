@@ -107,6 +107,8 @@ export class ClientLeases {
     }
   }
 
+  holds (key: Uint8Array): boolean { return this.#leases.size > 0 && this.#leases.has(toHex(key)) }
+
   begin (): SendTime { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
 
   /** Updates the leases after a commit, whose ephemeral keys expire at `deadline`. */

@@ -23,7 +23,9 @@ export interface EventualReplicatorConstructor {
  * hold the same data. Throws like the `Replicator()` of the main entry point.
  */
 export const Replicator = function (db: AnyLevel, opts?: EventualOptions): EventualReplicator {
-  return new EventualReplicator<AnyLevel>(db, opts)
+  // Importing this entry point is a request for eventual consistency.
+  const isImplied = opts?.minConsensus === 0 && opts.consistency === undefined
+  return new EventualReplicator<AnyLevel>(db, isImplied ? { ...opts, consistency: 'eventual' } : opts)
 } as unknown as EventualReplicatorConstructor
 
 Object.defineProperty(Replicator, 'prototype', { value: EventualReplicator.prototype })

@@ -8,7 +8,7 @@ import type { PrivateEncoding } from '../../database/private-api.ts'
 import { privateApi } from '../../database/private-api.ts'
 import { transactedKeysOf } from '../../database/transacted-keys.ts'
 import type { ConditionOptions, In, PutOptions } from '../../database/write-options.ts'
-import { putOptions, writeOptions, writeOptionsWhere } from '../../database/write-options.ts'
+import { optionsIn, putOptions } from '../../database/write-options.ts'
 import type { TransactionOptions } from './call.ts'
 import { transactionOptions } from './call.ts'
 import { Transaction } from './transaction.ts'
@@ -26,8 +26,9 @@ export type ConditionalOperation<K, V> = (
 
 export type Conditional<K, V> = ConditionOptions<V> & In<K, V> & Encodings & TransactionOptions
 
-const delOptions = writeOptionsWhere(({ del, ofCall }) => del === 'use' && ofCall !== true)
-const callOptions = new Set([...writeOptions, ...Object.keys(transactionOptions)])
+// `sync` is accepted because other databases take it: here, `durability` decides.
+const delOptions = [...optionsIn('operation', 'del'), 'sync']
+const callOptions = new Set([...optionsIn('put'), 'sync', ...Object.keys(transactionOptions)])
 const allOptions = new Set(['type', 'key', 'value', ...callOptions])
 const operationOptions = {
   put: new Set(['type', 'key', 'value', ...delOptions, ...putOptions]),

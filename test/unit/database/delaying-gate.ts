@@ -52,7 +52,6 @@ export class DelayingGate implements Gate {
   lookUp (): null { return null }
 
   lookUpRange (): null { return null }
-  onUnknownOption (): void {}
   transact (): never { throw new Error('This gate has no transactions') }
   readonly age = 0
   onCloseCalled (): null { return null }

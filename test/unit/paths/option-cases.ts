@@ -1,5 +1,5 @@
 /** One call for each option of each method, on data where the option changes what the call returns or stores. */
-import { writeOptionsWhere } from '../../../lib/database/write-options.ts'
+import { optionsIn } from '../../../lib/database/write-options.ts'
 
 export interface OptionCase {
   readonly method: string
@@ -98,9 +98,8 @@ export function ephemeralCases (prefix: string): OptionCase[] {
 /** Whether this source text gives the option. */
 export const hasOption = (text: string, name: string): boolean => new RegExp(`(^|[{,] )${name}(:|,| }|$)`).test(text)
 
-/** The write options that a call uses, by the columns of `writeRules`, and that can change what it does. */
+/** The write options that a call uses, by `writeRules`, and that can change what it does. */
 export function usedWriteOptions (call: 'put' | 'del' | 'clear' | 'write'): string[] {
-  // `sync` is only accepted, and `clear()` has no value to encode.
-  const idle = call === 'clear' ? ['sync', 'valueEncoding'] : ['sync']
-  return writeOptionsWhere(rule => call === 'put' || ['use', 'default'].includes(rule[call])).filter(name => !idle.includes(name))
+  // `clear()` has no value to encode.
+  return optionsIn(call).filter(name => call !== 'clear' || name !== 'valueEncoding')
 }
