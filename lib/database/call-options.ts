@@ -2,9 +2,9 @@
  * Checks the options of abstract-level's methods. A foreign name passes, since hooks and stores may use it, unless it
  * is a near miss of one of ours. One of ours passes only where it takes effect.
  */
-import { assertNotUnset, spanOf } from '../base/options.ts'
+import { assertConfined, spanOf } from '../base/options.ts'
 import type { Place } from './write-options.ts'
-import { isAnySet, isSet, writeRules } from './write-options.ts'
+import { isSet, writeRules } from './write-options.ts'
 
 /** Why an option of ours is refused in a place, by its name. */
 type Refusals = ReadonlyMap<string, string>
@@ -79,13 +79,6 @@ function assertNoNearMiss (place: Place, name: string): void {
 function assertNoTransaction (options: any, call: any = options): void {
   if (typeof options.tx.timeLeft !== 'function' || call.snapshot?.view !== undefined) return
   throw new TypeError("A database takes no 'tx': call the method of tx instead, as in tx.put(key, value, { db })")
-}
-
-/** Throws a TypeError if a call on a range names no sublevel by mistake, and so would cover the whole database. */
-export function assertConfined (options: object): void {
-  if (isAnySet(options, ['db', 'sublevel'])) return
-  assertNotUnset(options, 'db')
-  assertNotUnset(options, 'sublevel')
 }
 
 /** Checks the options of `clear()`, which deletes everything if it ignores those that were meant to narrow it. */

@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { integer, optional, optionsOf } from '../base/options.ts'
 import type { Entry, SkipReason } from '../core/model/entry.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import { fileLog } from '../store/open-log.ts'
@@ -37,6 +38,8 @@ const ATTEMPTS_MAX = 50
 /** Required by `fileLog()`, but it limits only writers, not reads. */
 const LOG_BYTES = 2 ** 28
 
+const readOptions = optionsOf<{ from?: number }>()({ from: optional(integer({ min: 0 }), 1) })
+
 /**
  * Reads the log of the node whose database is in `directory`. It only reads files, so the node may be running; the
  * newest writes, and those truncated meanwhile, may then be missing. Rejects with LEVEL_NOT_SUPPORTED if the log is not
@@ -44,8 +47,9 @@ const LOG_BYTES = 2 ** 28
  */
 export async function * readLog (
   directory: string,
-  { from = 1 }: { from?: number } = {}
+  options: { from?: number } = {}
 ): AsyncGenerator<LogEntry, void, undefined> {
+  const { from } = readOptions(options)
   const files = await nodeFiles(join(directory, 'quorum-level'))
   if (!(await files.list()).some(name => name.endsWith('.log'))) {
     throw new ReplicatorError(

@@ -1,5 +1,5 @@
 /** Reads the argument of `connect(url)`. The errors here avoid quoting it: a secret may be in the wrong place. */
-import { hintFor } from '../../base/options.ts'
+import { assertNotUnset, assertObject, hintFor } from '../../base/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readAddress } from '../../net/read-peers.ts'
 import type { TlsOption, TlsOptions } from '../../config/tls-options.ts'
@@ -28,12 +28,14 @@ const parameters = ['tls', 'readOnly', ...numberParameters, ...Object.keys(tlsPa
 
 /** Merges `options` over those of the URL. They can enable TLS and `readOnly`, but not disable them. */
 export function withUrl (url: string | URL | undefined, options: UrlOptions = {}): UrlOptions {
-  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
+  assertObject(options)
   const read = readUrl(url === undefined ? '' : String(url))
   if (options.peers !== undefined) throw new TypeError("The URL names the peers, so the option 'peers' cannot")
   if (read.tls !== undefined && options.transport !== undefined) {
     throw new TypeError("The URL asks for TLS, which the option 'transport' would bypass")
   }
+  // An unset `tls` drops no protection if the URL has its own.
+  if (read.tls === undefined) assertNotUnset(options, 'tls')
   const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const all = { ...read, ...given, readOnly: read.readOnly === true || options.readOnly }
   if (all.secret === undefined) throw urlError('has no secret')

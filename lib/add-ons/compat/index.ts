@@ -3,6 +3,8 @@
  * calls to it. See `docs/stores.md`.
  */
 import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
+import { assertObject, hintFor } from '../../base/options.ts'
+import { checkOptions } from '../../database/call-options.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { isLevelStore, isOutdated, levelUpgradeError } from '../../base/outdated-store.ts'
@@ -39,7 +41,10 @@ export function compatLevel<K = string, V = string> (
   if (!METHODS.every(name => typeof store?.[name] === 'function')) {
     throw new TypeError("The argument 'store' must be a database of abstract-level 1 or 2, not a levelup or leveldown")
   }
-  if (typeof options !== 'object' || options === null) throw new TypeError("The argument 'options' must be an object")
+  assertObject(options)
+  checkOptions('sublevel', options)
+  const typo = Object.keys(options).find(name => name !== 'location' && hintFor(name, ['location']) !== '')
+  if (typo !== undefined) throw new TypeError(`There is no option '${typo}': did you mean 'location'?`)
   if (isLevelStore(store) && isOutdated(store)) throw levelUpgradeError()
   if ('snapshot' in store) {
     throw refusal('This store runs on abstract-level 3: pass it to Replicator() as it is, or remove the override')

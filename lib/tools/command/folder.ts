@@ -24,3 +24,9 @@ export function keyOf ({ QUORUM_LEVEL_KEY: text } = process.env): Key | undefine
   }
   return key
 }
+
+/** The option `key` of an archive's calls, which is left out if the environment has no key. */
+export function keyOptionOf (): { key?: Key } {
+  const key = keyOf()
+  return key === undefined ? {} : { key }
+}

@@ -44,7 +44,7 @@ export const restore = command({
     const directory = directoryOf(typed)
     await checkDatabaseDirectory(directory)
     const [key, folder] = [keyOf(), await checkedFolderOf(text)]
-    const archive = { folder, key, branch, allowUnencrypted: isAllowed || undefined }
+    const archive = { folder, ...key && { key }, branch, allowUnencrypted: isAllowed || undefined }
     try {
       // Check the archive's listing first, because even opening a database changes its files.
       const catalog = await new Reader(folder, readKey(key)).catalog()
@@ -61,7 +61,7 @@ export const restore = command({
 
 export interface Archive {
   readonly folder: Folder
-  readonly key: Key | undefined
+  readonly key?: Key
   readonly branch: string | undefined
 }
 
@@ -78,7 +78,8 @@ export async function momentOf (
   // A temporarily unavailable file may contain the checkpoint, so do not guess.
   if (found !== null && (moment === null || found.kind !== 'damaged')) throw found.error
   if (moment === null) {
-    const all = (await branches(folder, { key })).filter(there => branch === undefined || there.branch === branch)
+    const all = (await branches(folder, key ? { key } : {}))
+      .filter(there => branch === undefined || there.branch === branch)
     const names = [...new Set(all.flatMap(({ checkpoints }) => checkpoints.map(({ name }) => JSON.stringify(name))))]
     const shown = names.slice(-CHECKPOINTS_SHOWN).join(', ') + (names.length > CHECKPOINTS_SHOWN ? ', and older' : '')
     throw new ReplicatorError(

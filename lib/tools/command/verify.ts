@@ -4,7 +4,7 @@ import { branches, verify as verifyArchive } from '../../add-ons/archive/index.t
 import { survey } from '../../add-ons/archive/verify.ts'
 import { duration } from '../../add-ons/monitor/format.ts'
 import { command } from './command.ts'
-import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
+import { checkedFolderOf, environmentHelp, keyOptionOf } from './folder.ts'
 import { printableInLine } from './printable.ts'
 
 const SHARED = 'Nothing is missing, but the folder is shared'
@@ -22,9 +22,9 @@ export const verify = command({
     ['verify s3://shop-backup/ --quick', 'costs next to nothing']
   ],
   async run ([text = ''], { quick, 'allow-unencrypted': allowUnencrypted }, output) {
-    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
+    const [key, folder] = [keyOptionOf(), await checkedFolderOf(text)]
     if (quick) {
-      const { branches: found, sharing } = await survey(folder, { key })
+      const { branches: found, sharing } = await survey(folder, key)
       const shared = sharing.length > 0
       const [whole, problems] = [hasNoGaps(found) && !shared, [...found.flatMap(gapsOf), ...sharing]]
       const verdict = whole ? 'Nothing is missing' : hasNoGaps(found) ? SHARED : verdictOf(found)
@@ -32,12 +32,12 @@ export const verify = command({
       await output.print({ branches: found, damaged: [], whole, shared, problems, quick }, lines.join('\n'))
       return whole
     }
-    const found = await verifyArchive(folder, { key, allowUnencrypted })
+    const found = await verifyArchive(folder, { ...key, allowUnencrypted })
     const { whole, problems, damaged, unavailable, unencrypted } = found
     const isUnencrypted = unencrypted.length > 0 && !allowUnencrypted
     // Files in cold storage, or behind a bad connection, may be sound.
     const isUnknown = unavailable.length > 0 && damaged.length === 0 && !isUnencrypted && !found.shared &&
-      hasNoGaps(await branches(folder, { key }))
+      hasNoGaps(await branches(folder, key))
     const lines = [...linesOf(found.branches), ...problems]
     if (isUnencrypted) lines.push('If the archive got its key later, add --allow-unencrypted')
     const conclude = (verdict: string): void => { lines.push(verdict + ageOf(found.branches)) }

@@ -3,6 +3,7 @@
  * replicators over them.
  */
 import type { Duplex } from 'node:stream'
+import { assertOptions } from '../../base/options.ts'
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { Address } from '../../net/network.ts'
 import type { Transport } from '../../net/transport.ts'
@@ -65,6 +66,7 @@ const sizes = [1, 2, 0, 3, 1000, 0, 0, 16383, 16384, 16385, 65535, 1, 65536, 655
 
 /** Tests what a replicator needs of a transport. */
 export function suite (options: TransportTestOptions): void {
+  assertOptions(options, new Set(['test', 'listen', 'transport', 'database', 'name', 'bufferBytesMax', 'timeout']))
   const {
     listen,
     transport,

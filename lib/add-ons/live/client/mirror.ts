@@ -164,8 +164,8 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
   }
 
   /** Resolves when the copy is complete and has every write that was acknowledged before the call, on any node. */
-  async sync ({ signal }: { signal?: AbortSignal | undefined } = {}): Promise<void> {
-    assertSignal(signal)
+  async sync (options: { signal?: AbortSignal | undefined } = {}): Promise<void> {
+    const signal = signalIn(options)
     this.#stop.signal.throwIfAborted()
     const id = String(Math.random())
     const done = new Promise<void>((resolve, reject) => { this.#syncs.set(id, [resolve, reject]) })
@@ -202,8 +202,8 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
    *
    * @example if (!await copy.cancel(id)) tell('Too late')
    */
-  async cancel (id: string, { signal }: { signal?: AbortSignal | undefined } = {}): Promise<boolean> {
-    assertSignal(signal)
+  async cancel (id: string, options: { signal?: AbortSignal | undefined } = {}): Promise<boolean> {
+    const signal = signalIn(options)
     for (let isFirst = true; ; isFirst = false) {
       this.#stop.signal.throwIfAborted()
       const changed = new Promise(resolve => { this.addEventListener('change', resolve, { once: true }) })
@@ -407,3 +407,9 @@ export async function purge (db: AnyLevel): Promise<void> {
 }
 
 export type { Copy }
+
+function signalIn (options: { signal?: AbortSignal | undefined }): AbortSignal | undefined {
+  assertOptions(options, new Set(['signal']))
+  assertSignal(options.signal)
+  return options.signal
+}

@@ -1,6 +1,6 @@
 import type { AbstractIteratorOptions } from 'abstract-level'
 import type { AnyLevel } from '../../../base/any-level.ts'
-import { assertOptions } from '../../../base/options.ts'
+import { assertNotUnset, assertOptions } from '../../../base/options.ts'
 import type { Codec } from './draft.ts'
 import { fromBytes, toBinary } from './store.ts'
 
@@ -30,9 +30,9 @@ export class Range<K, V> {
   readonly #lt: string | undefined
 
   constructor (view: AnyLevel, range: CollectionRange<K, V>) {
-    if (typeof range !== 'object' || range === null) throw new TypeError("The argument 'range' must be an object")
     const bounds = ['gt', 'gte', 'lt', 'lte'] as const
     assertOptions(range, new Set([...bounds, 'db', 'keyEncoding', 'valueEncoding']))
+    assertNotUnset(range, 'db')
     const { db = view } = range
     for (let each: unknown = db; each !== view; each = (each as { parent?: unknown }).parent) {
       if (each == null) throw new TypeError("The option 'db' must be a sublevel of copy.db")
@@ -42,8 +42,8 @@ export class Range<K, V> {
     this.#values = db.valueEncoding(range.valueEncoding as any).createViewTranscoder()
     const [gt, gte, lt, lte] = bounds.map(name => {
       if (!(name in range)) return undefined
-      if (range[name] == null) throw new TypeError(`The option '${name}' cannot be null or undefined`)
-      return this.idOf(range[name])
+      assertNotUnset(range, name)
+      return this.idOf(range[name] as K)
     })
     const end = prefix.replace(/.$/s, separator => String.fromCharCode(separator.charCodeAt(0) + 1))
     this.#gte = gte ?? (gt === undefined ? prefix : gt + '\0')

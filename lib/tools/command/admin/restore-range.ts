@@ -9,7 +9,7 @@ import { quoted } from '../../../base/quoted.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
 import { isAddress } from '../ask-monitor.ts'
 import { command, UsageError } from '../command.ts'
-import { checkedFolderOf, environmentHelp, keyOf } from '../folder.ts'
+import { checkedFolderOf, environmentHelp, keyOptionOf } from '../folder.ts'
 import { printableInLine } from '../printable.ts'
 import { momentOf, restore, withFlags } from '../restore.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
@@ -50,8 +50,8 @@ export const restoreRange = command({
     const { to, branch, overwrite, yes } = options
     const client = await AdminClient.forChange(node, options)
     assertSelection(options)
-    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
-    const archive = { folder, key, branch, allowUnencrypted: options['allow-unencrypted'] || undefined }
+    const [key, folder] = [keyOptionOf(), await checkedFolderOf(text)]
+    const archive = { folder, ...key, branch, allowUnencrypted: options['allow-unencrypted'] || undefined }
     // Detect a wrong address or token before reading the archive.
     await client.call('members', {})
 
