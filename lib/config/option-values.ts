@@ -12,7 +12,7 @@ export function readPort (name: string, port: unknown, min = 1): number {
   throw new TypeError(`The option '${name}' must be an integer from ${min} to 65535, not ${quotedAddress(port)}`)
 }
 
-/** Only warns, because earlier releases accepted any text. */
+/** Only warns: a member keeps the name with which it joined, and a custom transport defines its own hosts. */
 export function warnOfWhitespace (name: string, text: string, warn: Warn, quote = quoted): void {
   if (/^[\s\p{Cf}]|[\s\p{Cf}]$|\p{Cc}/u.test(text)) {
     warn(`The option '${name}' has stray whitespace, which counts as part of it: ${quote(text)}`)

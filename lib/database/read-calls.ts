@@ -2,13 +2,8 @@
 import { checkArguments, refusalOf } from './call-options.ts'
 import type { OwnProperties } from './own-properties.ts'
 
-/**
- * Adds these checks to the non-writing methods of `level`. With `isBelowRoot`, the wrapped root already checks
- * `getSync()`. `isIntercepted` returns false after release.
- */
-export function checkReadCalls (
-  level: object, isBelowRoot: boolean, properties: OwnProperties, isIntercepted: () => boolean
-): void {
+/** Adds these checks to the non-writing methods of `level`. `isIntercepted` returns false after release. */
+export function checkReadCalls (level: object, properties: OwnProperties, isIntercepted: () => boolean): void {
   const refusal = (place: 'read' | null, options: unknown, last?: unknown): Promise<never> | null =>
     (options === undefined && last === undefined) || !isIntercepted() ? null : refusalOf(place, options, last)
   // Each wrapper keeps the `length` of its method, from which memoizers take the number of arguments to compare.
@@ -35,7 +30,6 @@ export function checkReadCalls (
   properties.wrap('get', function (_key, options) {
     return refusal('read', options, arguments.length > 2 ? arguments[2] : undefined) ?? ofGet.get.apply(level, arguments)
   })
-  if (isBelowRoot) return
   properties.wrap('getSync', function (_key, options) {
     if (options !== undefined && isIntercepted()) checkArguments('read', options)
     return ofGetSync.getSync.apply(level, arguments)

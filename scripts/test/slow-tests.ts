@@ -312,6 +312,7 @@ unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas
 unit/add-ons/table/shared-edits
 unit/add-ons/table/random-schemas
+unit/base/option-rule lib/database index.ts
 unit/bench/counts lib/add-ons/table lib/add-ons/queue lib/add-ons/client lib/database lib/replicator/transactions
 unit/bench/targets
 unit/browser/duplex

@@ -23,7 +23,7 @@ function fieldsLike (pinned: unknown, value: unknown): unknown {
 async function assertRestores (t: Test, folder: string, key: string | undefined, moments: readonly Moment[]): Promise<void> {
   for (const moment of moments) {
     const into = new MemoryLevel()
-    const restored = await restore({ folder, key, into, to: targetOf(moment) })
+    const restored = await restore({ folder, ...key && { key }, into, to: targetOf(moment) })
     t.deepEqual(await into.iterator().all(), moment.entries, `the data at ${JSON.stringify(moment.to)}`)
     t.deepEqual([restored.position, restored.time], [moment.restored.position, new Date(moment.restored.time)], 'its position and time')
   }
@@ -35,14 +35,14 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
       const { scene, facts } = unpack<ArchivingFacts>(t, release, 'archiving')
       const { verified, moments } = facts.archives[name] as ArchivingFacts['archives'][string]
       const folder = join(scene.directory, name)
-      const found = await verify(folder, { key })
+      const found = await verify(folder, key ? { key } : {})
       t.ok(found.whole, 'it is whole')
       t.deepEqual(fieldsLike(verified, found), verified, 'verify() finds what the release found')
       await assertRestores(t, folder, key, moments)
 
       const into = Replicator(new MemoryLevel())
       t.teardown(() => into.close())
-      await restore({ folder, key, into })
+      await restore({ folder, ...key && { key }, into })
       for (const lasting of ['long', '!texts!ttl/fourth']) t.ok((await into.timeLeft(lasting) ?? 0) > LONG_TTL_MS / 2, `a replicator gets back the TTL of ${lasting}`)
       await into.put('once/fourth', 'changed')
       await into.put('once/fourth', 'fourth', { idempotencyKey: 'fourth' })
@@ -63,16 +63,16 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
         void backup.close()
       }
       // However old the fixture is, no snapshot is due.
-      const backup = archive(b, folder, { key, stateEveryMs: LONG_TTL_MS, onError })
+      const backup = archive(b, folder, { ...key && { key }, stateEveryMs: LONG_TTL_MS, onError })
       await scene.write('continued', b, 5)
       await backup.flush()
       await backup.close()
 
-      const { whole, branches } = await verify(folder, { key })
+      const { whole, branches } = await verify(folder, key ? { key } : {})
       t.deepEqual([whole, branches.length], [true, 1], 'it is one history without a gap')
       t.deepEqual(snapshots(), before, 'it goes on from the log, without a new snapshot')
       const into = new MemoryLevel()
-      await restore({ folder, key, into })
+      await restore({ folder, ...key && { key }, into })
       t.deepEqual(await into.iterator().all(), await userEntries(b.db), 'the newest state is that of the cluster')
       t.deepEqual(await into.hasMany(['unarchived-4', 'continued-4']), [true, true], 'with the writes that the release had not archived yet')
       await assertRestores(t, folder, key, moments.filter((moment) => targetOf(moment) !== undefined))

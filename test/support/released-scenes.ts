@@ -130,7 +130,7 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     const { archive, restore, verify } = await importEntry<typeof import('../../lib/add-ons/archive/index.ts')>(root, 'quorum-level/archive')
     const [, b] = await scene.startAll() as [SceneNode, SceneNode]
     const start = (): Archive[] => archives.map(({ name, key }) => {
-      return archive(scene.nodes.get('a') as SceneNode, join(scene.directory, name), { key, delayMs: 3_600_000 })
+      return archive(scene.nodes.get('a') as SceneNode, join(scene.directory, name), { ...key && { key }, delayMs: 3_600_000 })
     })
     const moments: Array<Omit<Moment, 'restored'>> = []
     const note = async (to: Moment['to']): Promise<void> => { moments.push({ to, entries: await userEntries(b.db) }) }
@@ -164,11 +164,11 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
       const checked: Moment[] = []
       for (const moment of moments) {
         const into = new MemoryLevel()
-        const restored = await restore({ folder, key, into, to: targetOf(moment) })
+        const restored = await restore({ folder, ...key && { key }, into, to: targetOf(moment) })
         assert.deepEqual(await userEntries(into), moment.entries, 'the release restores what the database held')
         checked.push({ ...moment, restored })
       }
-      facts.archives[name] = { verified: await verify(folder, { key }), moments: checked }
+      facts.archives[name] = { verified: await verify(folder, key ? { key } : {}), moments: checked }
     }
     scene.die(b, facts)
   },

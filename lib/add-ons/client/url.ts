@@ -1,5 +1,5 @@
 /** Reads the argument of `connect(url)`. The errors here avoid quoting it: a secret may be in the wrong place. */
-import { assertNotUnset, assertObject, hintFor } from '../../base/options.ts'
+import { assertObject, hintFor } from '../../base/options.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readAddress } from '../../net/read-peers.ts'
 import type { TlsOption, TlsOptions } from '../../config/tls-options.ts'
@@ -34,9 +34,9 @@ export function withUrl (url: string | URL | undefined, options: UrlOptions = {}
   if (read.tls !== undefined && options.transport !== undefined) {
     throw new TypeError("The URL asks for TLS, which the option 'transport' would bypass")
   }
-  // An unset `tls` drops no protection if the URL has its own.
-  if (read.tls === undefined) assertNotUnset(options, 'tls')
-  const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+  // An unset option leaves the URL's setting in place.
+  const given = Object.fromEntries(Object.entries(options)
+    .filter(([name, value]) => value !== undefined || !(name in read)))
   const all = { ...read, ...given, readOnly: read.readOnly === true || options.readOnly }
   if (all.secret === undefined) throw urlError('has no secret')
   return read.tls === undefined ? all : { ...all, tls: mergeTls(read.tls, options.tls) }

@@ -1,3 +1,4 @@
+import { withDefaults } from '../../base/options.ts'
 import { Random } from './random.ts'
 
 interface Event {
@@ -33,8 +34,8 @@ export class World {
   #events = 0
   #hash = 0x811c9dc5
 
-  constructor (seed: number, { skipIdleTime = false }: { skipIdleTime?: boolean | undefined } = {}) {
-    this.#skipsIdleTime = skipIdleTime
+  constructor (seed: number, options: { skipIdleTime?: boolean | undefined } = {}) {
+    this.#skipsIdleTime = withDefaults({ skipIdleTime: false }, options as object).skipIdleTime
     this.random = new Random(seed)
   }
 

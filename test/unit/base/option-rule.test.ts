@@ -1,12 +1,13 @@
 /** Every public call treats its options by one rule: see "Options" in docs/reference/README.md. The types list the calls. */
 import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
-import { entryPoints, importEntry } from '../../support/entry-points.ts'
 import { listOptionCalls } from '../../support/option-calls.ts'
 import { cluster, defer, tempDirectory } from '../../support/toolkit.ts'
+import { wholeApi } from '../../support/whole-api.ts'
 
 type Options = Record<string, unknown>
 
@@ -65,8 +66,7 @@ const ofBoth = { transaction: [nothing], increment: ['n', 1], timeLeft: ['k'], c
 
 /** A way to make each call. A title may occur several times, as for a node and an observer. */
 async function callsOf (t: Test): Promise<Array<[string, Call]>> {
-  const modules = await Promise.all([...entryPoints('.').keys()].map(name => importEntry<any>('.', name)))
-  const api = Object.assign({}, ...modules.toReversed())
+  const api = await wholeApi()
   const nodes = await cluster(t, { ...memberOptions, minConsensus: 1 })
   const [{ replicator, db }, observer] = [nodes.a, nodes.start('d', { role: 'observer', minConsensus: undefined })]
   const folder = await tempDirectory(t)
@@ -78,9 +78,10 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
   const stream = { user: 'ann', db: db.sublevel('todos') }
   const fetch = (url: string, init: RequestInit) => streams.response(new Request(url, init), stream)
   const mirror = (options: object) => api.mirror(new MemoryLevel(), 'http://127.0.0.1/live', options)
-  const copy = await mirror({ user: 'ann', fetch })
+  const copy = await mirror({ user: 'ann', fetch, mutators: {} })
   const [rows, jobs] = [api.table(replicator, 'rows', { key: ['id'], indexes: { name: { fields: ['name'], unique: true } } }), api.queue(replicator, 'jobs')]
   await Promise.all([rows.ready(), observer.replicator.ready()])
+  const { position } = (await replicator.changes({ live: false }).next()).value
   let closeTerm = nothing
   const term = await new Promise<any>(resolve => {
     void api.runActive(replicator, 'active', (_: unknown, term: unknown) => new Promise<void>(end => { closeTerm = end; resolve(term) }))
@@ -102,6 +103,13 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
   }
   const exchange = (options: object): any => closing(api.exchange(alone(), options))
   const sim = (): any => new api.SimCluster({ seed: 1, names: ['a'] })
+  const started = (): any => {
+    const [machine] = sim().machines
+    machine.start()
+    return machine
+  }
+  /** Simulated time stands still, so only a refusal settles. */
+  const refusalOnly = (call: Promise<unknown>) => Promise.race([call, setImmediate()])
   const eventual = alone({ minConsensus: 0, consistency: 'eventual', logger })
   const listening = { required: { port: 0, host: '127.0.0.1' } }
   const databases = [db, db.sublevel('a').sublevel('b'), observer.db, client, client.sublevel('a')]
@@ -119,7 +127,7 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
         isLate: true
       }])),
     ...[replicator, observer.replicator].flatMap(each => methodsOf('DatabaseReplicator', each, {
-      ...ofBoth, put: ['k', '1'], del: ['k'], batch: [[put]], log: [''], removePeer: ['nobody']
+      ...ofBoth, put: ['k', '1'], del: ['k'], batch: [[put]], log: [position], removePeer: ['nobody']
     })),
     ...['leave', 'release', 'scrub', 'erase'].map((name): [string, Call] => [`DatabaseReplicator.${name}`, of(o => alone()[name](o))]),
     ...methodsOf('EventualReplicator', eventual, { transaction: [nothing] }),
@@ -128,7 +136,7 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
       ready: [], insert: [{ id: 1 }], put: [{ id: 1 }], update: [1, nothing], upsert: [1, () => ({ id: 1 })], putMany: [[]], del: [1],
       get: [1], getMany: [[1]], getBy: ['name', 'ann'], find: ['name'], iterate: ['name'], count: ['name'], drop: ['none'], check: []
     }),
-    ...methodsOf('Table', rows, { delMany: ['name'] }, { required: { eq: 'ann' } }),
+    ...methodsOf('Table', rows, { delMany: ['name'] }, { required: { eq: ['ann'] } }),
     ...methodsOf('Queue', jobs, {
       add: [1], schedule: ['s', '0 0 1 1 *', 1], unschedule: ['s'], counts: [], list: ['waiting'], pause: [], resume: [], dead: [],
       revive: ['id'], deleteDead: ['id'], cancel: ['id'], runNow: ['id']
@@ -180,9 +188,9 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
       webSocketTransport: of(api.webSocketTransport, { WebSocket: class {} }),
       suite: of(api.suite, { test: Object.assign(() => {}, { skip: nothing }), listen: nothing, transport: nothing, database: nothing }),
       'new SimCluster': of(o => new api.SimCluster(o), { seed: 1, names: ['a'] }),
-      'SimCluster.addMachine': of(o => sim().addMachine('b', ['a'], o)),
-      'SimMachine.leave': of(o => sim().machines[0].leave(o)),
-      'SimMachine.removePeer': of(o => sim().machines[0].removePeer('b', o)),
+      'SimCluster.addMachine': of(o => sim().addMachine('b', ['a'], o).start()),
+      'SimMachine.leave': of(o => refusalOnly(started().leave(o))),
+      'SimMachine.removePeer': of(o => refusalOnly(started().removePeer('b', o))),
       'new World': of(o => new api.World(1, o)),
       'new Fabric': of(o => new api.Fabric(new api.World(1), o))
     })
@@ -233,8 +241,7 @@ test('each public call refuses the options that it cannot honour', { timeout: 30
 
     await expect({}, null)
     await expect({ zebra: 1 }, passesForeign ? null : 'zebra')
-    // These methods of abstract-level have never taken a callback.
-    if (!/\.(sublevel|getSync)$/.test(title) || title.endsWith('getSync')) await expect(nothing, '^(?!thrown)')
+    if (title !== 'AbstractLevel.sublevel') await expect(nothing, '^(?!thrown)')
     for (const name of isOfLevel ? [...ours, 'keyEncoding', 'valueEncoding'] : names) {
       for (const typo of nearMissesOf(name)) await expect({ [typo]: 1 }, `'${typo}'`)
     }

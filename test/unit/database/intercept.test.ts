@@ -351,9 +351,6 @@ test('the storage works while the database closes', timeout, async (t) => {
     await root.close()
     t.same(gate.calls, ['open', 'closing', 'drained'], name)
     t.is(await codeOf(async () => { for await (const chunk of store.entries({})) t.fail(`${chunk.length}`) }), 'LEVEL_REPLICATOR_CLOSED')
-    await root.open()
-    await root.clear()
-    await root.close()
     if (name === 'root') {
       const plain = new ClassicLevel(directory)
       await plain.clear()

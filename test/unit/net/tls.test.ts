@@ -265,10 +265,8 @@ test('the monitor: HTTPS, open probes, metrics, and a certificate that expires s
 test('tls beside a transport, and without a certificate', { timeout }, async (t) => {
   const { attempt, r } = await served(t, undefined)
   t.notOk('tls' in r.stats())
-  const warnings: string[] = []
-  const logger = { debug () {}, error () {}, info () {}, warn (text: string) { warnings.push(text) } }
-  t.equal(await attempt({ tls: { own: 'option' } as TlsOptions, transport: () => r.createServer(), logger }), 'ok', 'as in 0.5.0')
-  t.match(warnings.join(), /'tls' of connect\(\) has no effect/)
+  const logger = { debug () {}, error () {}, info () {}, warn () {} }
+  t.throws(() => connect({ secret: clientSecret, tls: true, transport: () => r.createServer() }), /TypeError.*exclude each other/)
   t.throws(() => start(t, { tls: good, transport: () => r.createServer() }), /TypeError.*exclude each other/)
   t.equal(await errorCode(start(t, { tls: { ca } }).r.listen(0, host)), 'TypeError')
   t.match(await attempt({ logger, tls: async () => { throw new Error('the vault is sealed') } }), /^LEVEL_TLS .*the vault is sealed/)

@@ -125,13 +125,11 @@ test('listen() rejects as a server fails, and takes only what a server takes', {
   await db.close()
 })
 
-test('listen(port, host) listens on that host alone, and warns of what it ignores', { timeout }, async (t) => {
+test('listen(port, host) listens on that host alone, and refuses a callback', { timeout }, async (t) => {
   for (const kind of ['replicator', 'eventual replicator', 'exchange']) {
-    const warnings: string[] = []
-    const logger = { debug () {}, info () {}, warn (text: string) { warnings.push(text) }, error () {} }
     const db = new MemoryLevel<string, string>()
-    const replicator = kind === 'eventual replicator' ? Replicator(db, { logger, consistency: 'eventual' }) : Replicator(db, { logger })
-    const server = kind === 'exchange' ? exchange(replicator, { db: replicator.db, site: 'here' }) : replicator
+    const replicator = kind === 'eventual replicator' ? Replicator(db, { consistency: 'eventual' }) : Replicator(db)
+    const server = kind === 'exchange' ? exchange(replicator, { db, site: 'here' }) : replicator
     t.teardown(async () => { for (const part of [server, replicator, db]) await part.close() })
 
     const { address } = await server.listen(0, host)
@@ -140,10 +138,8 @@ test('listen(port, host) listens on that host alone, and warns of what it ignore
     t.equal((await server.listen('0', host, 16)).address.host, host, 'with digits and a backlog')
     t.equal((await server.listen({ port: 0, host }, undefined)).address.host, host)
     t.equal((await rejection(server.listen(address.port, host)))?.code, 'EADDRINUSE')
-    t.deepEqual(warnings.filter(text => text.includes('listen()')), [])
 
     // @ts-expect-error there is no callback
-    t.equal((await server.listen(0, host, () => {})).address.host, host)
-    t.equal(warnings.filter(text => text.includes('listen() ignores an argument')).length, 1)
+    t.match(String(await rejection(server.listen(0, host, () => {}))), /TypeError.*no callback/)
   }
 })

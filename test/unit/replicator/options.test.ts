@@ -142,7 +142,6 @@ test('right options at their limits', { timeout }, async (t) => {
       consistency: undefined,
       failAfter: undefined,
       transport: undefined,
-      secret: undefined,
       durability: undefined,
       reads: undefined,
       logBytesMax: undefined,

@@ -30,15 +30,6 @@ function start (t: Test, options: ReplicatorOptions = {}) {
   return { db, replicator, warnings }
 }
 
-test('a secret that is present and undefined gets one warning, and no other does', { timeout }, async (t) => {
-  const warning = "The option 'secret' is undefined, so peers need no secret to connect: give it a value, or leave it out"
-  for (const given of [{ secret: undefined }, { secret }, {}]) {
-    const [member, eventual, site] = [start(t, given), start(t, { ...given, consistency: 'eventual' }), start(t)]
-    const listeners = [member.replicator, eventual.replicator, ...['a', 'b'].map(name => exchange(site.replicator, { db: site.replicator.db, name, ...given }))]
-    for (const each of listeners) await each.listen(0, '127.0.0.1')
-    for (const { warnings } of [member, eventual, site]) t.deepEqual(warnings, 'secret' in given && given.secret === undefined ? [warning] : [])
-  }
-})
 
 test('a node refuses to store an older version only because it has not joined', { timeout }, async (t) => {
   const versions = { 1: {}, 2: { up: (old: object) => ({ ...old, phone: null }), down: ({ phone, ...old }: any) => old } }

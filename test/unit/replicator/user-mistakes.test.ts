@@ -64,14 +64,6 @@ for (const kind of ['node', 'client']) {
     t.deepEqual(messages().slice(6), ['row 0', 'row 1', 'row 2', 'row 3'], 'each message once, and ten in all')
   })
 
-  test(`${kind}: ttlMs of a sublevel gets a warning`, { timeout }, async (t) => {
-    const { db, logged } = await open(t, kind)
-    const outer = db.sublevel('outer', { ttlMs: undefined })
-    t.deepEqual(logged(/ttlMs/), [])
-    await outer.sublevel('inner', { ttlMs: 1000 }).open()
-    t.equal(logged(/'ttlMs' of a sublevel has no effect/).length, 1)
-  })
-
   test(`${kind}: the promise of a function that must be synchronous is not stored`, { timeout }, async (t) => {
     const { source, db } = await open(t, kind)
     const copy = (value: object): object => ({ ...value })

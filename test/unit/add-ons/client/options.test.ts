@@ -1,4 +1,3 @@
-import { mock } from 'node:test'
 import test from 'tape'
 import { connect } from '../../../../lib/add-ons/client/index.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
@@ -8,36 +7,25 @@ import { defer, errorCode } from '../../../support/toolkit.ts'
 const timeout = 60_000
 const required = { secret: secrets.all, transport: (): never => { throw new Error('This client does not connect') } }
 
-test('an option that would protect the caller is refused, unless a transport or hook may use it', { timeout }, async (t) => {
-  const warn = mock.method(console, 'warn', () => {})
-  defer(t, () => { warn.mock.restore() })
+test('an option that would protect the caller is refused, unless a transport may use it', { timeout }, async (t) => {
   const plain = { secret: secrets.all, peers: ['127.0.0.1:1'] }
   const url = `quorum-level://:${encodeURIComponent(secrets.all)}@127.0.0.1:1`
   const remedies = {
-    tls: ['TLS', 'ssl', 'ca', 'rejectUnauthorized'],
+    tls: ['ssl', 'ca', 'rejectUnauthorized'],
     sublevel: ['sublevel', 'keyPrefix', 'namespace'],
     readOnly: ['readonly', 'read_only'],
     secret: ['cluster']
   }
   for (const [remedy, names] of Object.entries(remedies)) {
     for (const name of names) {
-      for (const value of [true, 'text', {}]) {
+      for (const value of [true, 'text', {}, undefined]) {
         const refusal = new RegExp(`TypeError.*'${name}': .*${remedy}`)
         t.throws(() => connect(url, { [name]: value }), refusal, name)
-        t.throws(() => connect({ ...plain, tls: true, [name]: value }), refusal, name)
-        if (remedy === 'tls') t.throws(() => connect({ ...plain, [name]: value }), refusal, name)
-        for (const options of remedy === 'tls' ? [required] : [plain, required]) {
-          const db = connect({ ...options, [name]: value })
-          db.hooks.postopen.add(async (seen: any) => { t.equal(seen[name], value) })
-          await db.open()
-          await db.close()
-          const expected = options === required && remedy === 'tls' ? /^$/ : new RegExp(`'${name}' .* no effect: .*${remedy}`)
-          t.match(warn.mock.calls.map(call => call.arguments[0]).join(), expected)
-          warn.mock.resetCalls()
-        }
+        t.throws(() => connect({ ...plain, [name]: value }), refusal, name)
+        if (remedy === 'tls') await connect({ ...required, [name]: value }).close()
+        else t.throws(() => connect({ ...required, [name]: value }), refusal, name)
       }
-      for (const value of [false, undefined, null, '']) await connect({ ...plain, [name]: value }).close()
-      t.equal(warn.mock.callCount(), 0)
+      if (remedy !== 'readOnly') await connect({ ...plain, [name]: false }).close()
     }
   }
 })
@@ -61,16 +49,19 @@ test('with readOnly, a client reads, and no kind of write reaches the cluster', 
   t.deepEqual([await db.transaction(tx => tx.get('n')), await db.iterator().all()], ['1', [['n', '1']]])
 })
 
-test('another unknown option gets a warning, and still reaches the hooks', { timeout }, async (t) => {
-  const warn = mock.method(console, 'warn', () => {})
-  defer(t, () => { warn.mock.restore() })
-  const db = connect({ ...required, colour: 'red', loger: console, unset: undefined } as typeof required)
+test('a foreign option reaches the hooks', { timeout }, async (t) => {
+  const db = connect({ ...required, colour: 'red', unset: undefined } as typeof required)
   defer(t, () => db.close())
   const seen = await new Promise<any>(resolve => { db.hooks.postopen.add(async options => { resolve(options) }) })
   t.equal(seen.colour, 'red')
-  t.deepEqual(warn.mock.calls.map(call => call.arguments[0]), [
-    "quorum-level: The option 'colour' of connect() has no effect",
-    "quorum-level: The option 'loger' of connect() has no effect: did you mean 'logger'?"
-  ])
   t.throws(() => connect({ ...required, timeout: 5 } as typeof required), /TypeError.*did you mean 'timeoutMs'/)
+})
+
+test('a peer that asks for protection is refused, and its other properties pass', { timeout }, async (t) => {
+  for (const peer of [{ host: '127.0.0.1', port: 1 }, { dns: 'localhost', port: 1 }]) {
+    for (const name of ['tls', 'ssl', 'secret']) {
+      t.throws(() => connect({ ...required, peers: [{ ...peer, [name]: true }] }), new RegExp(`TypeError.*'peers\\[0\\].${name}'`))
+    }
+    await connect({ ...required, peers: [{ ...peer, family: 4, weight: 1, tls: false } as typeof peer] }).close()
+  }
 })

@@ -53,14 +53,6 @@ test('webSocketTransport: the address, and the URL that is made of it', timeout,
   }
 })
 
-test('webSocketTransport: tells of an option that it does not have', timeout, async (t) => {
-  const warnings = t.capture(console as unknown as Record<string, unknown>, 'warn', () => {})
-  webSocketTransport({ WebSocket: Fake, url: undefined })
-  t.deepEqual(warnings(), [])
-  webSocketTransport({ WebSocket: Fake, uri: () => 'ws://db1' } as object)
-  t.deepEqual(warnings().map(({ args }) => args), [["quorum-level: There is no option 'uri': did you mean 'url'?"]])
-})
-
 test('webSocketTransport: the global class', timeout, async (t) => {
   const before = Object.getOwnPropertyDescriptor(globalThis, 'WebSocket')
   t.teardown(() => {

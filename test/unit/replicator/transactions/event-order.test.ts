@@ -1,6 +1,9 @@
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
+import { connect } from '../../../../lib/add-ons/client/index.ts'
+import { serve } from '../../../../lib/add-ons/serve/index.ts'
+import { clients, secrets } from '../../../support/served.ts'
 import { defer } from '../../../support/toolkit.ts'
 
 test("a transaction's writes emit their events in order, whichever of them read first", { timeout: 120_000 }, async t => {
@@ -59,3 +62,35 @@ test('writes that read outside a transaction emit their events in commit order',
   }
   t.deepEqual(wrong, [])
 })
+
+for (const place of ['node', 'wrapped sublevel', 'client']) {
+  test(`${place}: the events of clears keep their place among those of writes`, { timeout: 120_000 }, async t => {
+    const root = new MemoryLevel()
+    defer(t, () => root.close())
+    const node = Replicator<any>(place === 'wrapped sublevel' ? root.sublevel('whole') : root, { secret: secrets.members })
+    serve(node, { clients })
+    const client: any = place === 'client' ? connect({ secret: secrets.all, transport: () => node.createServer() }) : null
+    defer(t, () => client?.close())
+    const [owner, whole] = [client ?? node, client ?? node.db]
+    const wrong: string[] = []
+    for (const db of [whole, whole.sublevel('a'), whole.sublevel('b').sublevel('c').sublevel('d')]) {
+      let emitted = ''
+      db.on('write', () => { emitted += 'w' }).on('clear', () => { emitted += 'c' })
+      await db.open()
+      // Each of three calls is a clear, a plain put, or a put that reads. One more bit decides whether they are awaited.
+      for (let digits = 0; digits < 54; digits++) {
+        const kinds = [1, 3, 9].map(unit => Math.floor(digits / unit) % 3)
+        emitted = ''
+        await owner.transaction(async (tx: any) => {
+          for (const kind of kinds) {
+            const call = kind === 0 ? tx.clear({ db }) : tx.put('key', '', { db, keepTtl: kind === 2 })
+            if (digits >= 27) await call
+          }
+        })
+        if (emitted !== kinds.map(kind => kind === 0 ? 'c' : 'w').join('')) wrong.push(`${db.prefix} ${digits}: ${emitted}`)
+      }
+      db.removeAllListeners()
+    }
+    t.deepEqual(wrong, [])
+  })
+}

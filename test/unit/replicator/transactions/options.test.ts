@@ -1,4 +1,4 @@
-/** Each way to write with each option: the option is honoured, refused or warned of, never ignored. */
+/** Each way to write with each option: the option is honoured or refused, never ignored. */
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -12,16 +12,14 @@ async function scene (t: Test, place: string): Promise<any> {
   const root: any = new MemoryLevel({ valueEncoding: place === 'root' ? 'json' : 'utf8' })
   const early = root.sublevel('early', { valueEncoding: 'json' })
   const whole = place === 'wrapped sublevel' ? root.sublevel('whole', { valueEncoding: 'json' }) : root
-  const warnings: string[] = []
-  const logger = { debug () {}, info () {}, warn: (text: string) => { warnings.push(text) }, error () {} }
-  const replicator: any = Replicator(whole, { logger })
+  const replicator: any = Replicator(whole)
   const at = place === 'nested sublevel'
     ? root.sublevel('a').sublevel('b', { valueEncoding: 'json' })
     : place === 'sublevel made before' ? early : whole
   const other = at.sublevel('other')
   t.teardown(async () => { await replicator.close(); await root.close() })
   await other.open()
-  return { root, whole, replicator, at, other, warnings }
+  return { root, whole, replicator, at, other }
 }
 
 const allPlaces = ['nested sublevel', 'root', 'sublevel made before', 'wrapped sublevel']
@@ -126,15 +124,15 @@ const lifetimes = ['ttlMs', 'keepTtl', 'ephemeral']
 /** Null: there is nothing to see. */
 function expected (way: string, type: string, option: string) {
   if (type === 'del' && option === 'valueEncoding') return null
-  if (option === 'idempotencyKey' && way.includes('on an operation')) return way.startsWith('replicator') ? 'refused' : 'warned of'
+  if (option === 'idempotencyKey' && way.includes('on an operation')) return 'refused'
   if (option === 'idempotencyKey') return way.startsWith('tx') ? 'refused' : 'honoured'
   if (type === 'del' && lifetimes.includes(option)) {
     // On a batch, it is the default of the puts.
     if (/on the call|on write/.test(way)) return null
-    return way.startsWith('replicator') ? 'refused' : 'warned of'
+    return 'refused'
   }
   if (way !== 'chained, on write()' || option === 'ttlMs' || option === 'ephemeral') return 'honoured'
-  return /^(key|value)Encoding/.test(option) ? 'warned of' : 'refused'
+  return 'refused'
 }
 
 for (const place of places) {
@@ -152,9 +150,7 @@ for (const place of places) {
           const timeLeft = () => s.replicator.timeLeft(key, { sublevel: s.at })
           wanted[key] = expected(way, type, option)
           got[key] = await check({ s, key, type, write, isWritten, timeLeft }).then(
-            isHonoured => s.warnings.some((text: string) => text.includes(`'${option}'`))
-              ? 'warned of'
-              : isHonoured ? 'honoured' : 'ignored',
+            isHonoured => isHonoured ? 'honoured' : 'ignored',
             async error => error instanceof TypeError && await s.at.get(key) === 'old' ? 'refused' : String(error)
           )
         }
@@ -171,12 +167,9 @@ for (const place of places) {
         await clear({ [name]: s.other, keyEncoding: 'hex', gte: '61', lte: '61' })
         t.deepEqual([await s.at.get('a'), await s.other.get('a')], ['old', undefined], name)
       }
-      for (const [name, value] of Object.entries({ ifAbsent: true, ifValue: 'old' })) t.equal(await outcomeOf(clear({ [name]: value })), 'refused', name)
+      for (const [name, value] of Object.entries({ ifAbsent: true, ifValue: 'old', ttlMs: 1, ephemeral: true, keepTtl: true, idempotencyKey: 'a' })) t.equal(await outcomeOf(clear({ [name]: value })), 'refused', name)
       t.equal(await s.at.get('a'), 'old')
     }
-    const meaningless = { ttlMs: 1, ephemeral: true, keepTtl: true, idempotencyKey: 'a' }
-    await s.at.clear(meaningless)
-    t.deepEqual(Object.keys(meaningless).filter(name => !s.warnings.some((text: string) => text.includes(`'${name}'`))), [], 'warned of')
   })
 
   test(`hooks and events run once, and see only the caller's options: ${place}`, { timeout }, async (t) => {
