@@ -1,4 +1,4 @@
-/** Refuses the arguments of reads that abstract-level would silently ignore, although the application relies on them. */
+/** Refuses the arguments of reads that abstract-level would silently ignore. */
 import { checkArguments, refusalOf } from './call-options.ts'
 import type { OwnProperties } from './own-properties.ts'
 
@@ -28,7 +28,8 @@ export function checkReadCalls (level: object, properties: OwnProperties, isInte
   properties.wrap('close', (...args) => refusal(null, args[0]) ?? ofClose.close.apply(level, args))
   // `get` and `getSync` have separate wrappers, because a dynamic method lookup slows them by a tenth.
   properties.wrap('get', function (_key, options) {
-    return refusal('read', options, arguments.length > 2 ? arguments[2] : undefined) ?? ofGet.get.apply(level, arguments)
+    const last = arguments.length > 2 ? arguments[2] : undefined
+    return refusal('read', options, last) ?? ofGet.get.apply(level, arguments)
   })
   properties.wrap('getSync', function (_key, options) {
     if (options !== undefined && isIntercepted()) checkArguments('read', options)

@@ -1,4 +1,5 @@
 /** Every public call treats its options by one rule: see "Options" in docs/reference/README.md. The types list the calls. */
+import { once } from 'node:events'
 import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
@@ -82,14 +83,13 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
   const [rows, jobs] = [api.table(replicator, 'rows', { key: ['id'], indexes: { name: { fields: ['name'], unique: true } } }), api.queue(replicator, 'jobs')]
   await Promise.all([rows.ready(), observer.replicator.ready()])
   const { position } = (await replicator.changes({ live: false }).next()).value
-  let closeTerm = nothing
   const term = await new Promise<any>(resolve => {
-    void api.runActive(replicator, 'active', (_: unknown, term: unknown) => new Promise<void>(end => { closeTerm = end; resolve(term) }))
+    api.runActive(replicator, 'active', (signal: AbortSignal, term: unknown) => {
+      resolve(term)
+      return once(signal, 'abort')
+    }, { onClose: 'resolve' })
   })
-  defer(t, async () => {
-    closeTerm()
-    await Promise.all([client.close(), copy.close(), streams.close()])
-  })
+  defer(t, () => Promise.all([client.close(), copy.close(), streams.close()]))
 
   /** A node of its own, for a call that changes it. */
   function alone (options: object = memberOptions): any {
@@ -132,15 +132,12 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
     ...['leave', 'release', 'scrub', 'erase'].map((name): [string, Call] => [`DatabaseReplicator.${name}`, of(o => alone()[name](o))]),
     ...methodsOf('EventualReplicator', eventual, { transaction: [nothing] }),
     ...methodsOf('Client', client, ofBoth),
-    ...methodsOf('Table', rows, {
-      ready: [], insert: [{ id: 1 }], put: [{ id: 1 }], update: [1, nothing], upsert: [1, () => ({ id: 1 })], putMany: [[]], del: [1],
-      get: [1], getMany: [[1]], getBy: ['name', 'ann'], find: ['name'], iterate: ['name'], count: ['name'], drop: ['none'], check: []
-    }),
+    ...methodsOf('Table', rows, { insert: [{ id: 1 }], put: [{ id: 1 }], update: [1, nothing], upsert: [1, () => ({ id: 1 })], putMany: [[]] }),
+    ...methodsOf('Table', rows, { get: [1], getMany: [[1]], getBy: ['name', 'ann'], find: ['name'], iterate: ['name'], count: ['name'] }),
+    ...methodsOf('Table', rows, { ready: [], del: [1], drop: ['none'], check: [] }),
     ...methodsOf('Table', rows, { delMany: ['name'] }, { required: { eq: ['ann'] } }),
-    ...methodsOf('Queue', jobs, {
-      add: [1], schedule: ['s', '0 0 1 1 *', 1], unschedule: ['s'], counts: [], list: ['waiting'], pause: [], resume: [], dead: [],
-      revive: ['id'], deleteDead: ['id'], cancel: ['id'], runNow: ['id']
-    }),
+    ...methodsOf('Queue', jobs, { add: [1], schedule: ['s', '0 0 1 1 *', 1], unschedule: ['s'], counts: [], list: ['waiting'], dead: [] }),
+    ...methodsOf('Queue', jobs, { pause: [], resume: [], revive: ['id'], deleteDead: ['id'], cancel: ['id'], runNow: ['id'] }),
     ...methodsOf('Copy', copy, { sync: [], cancel: ['id'] }),
     ...Object.entries({
       Replicator: of(alone),

@@ -5,7 +5,6 @@ import test from 'tape'
 import type { ReplicatorOptions } from '../../../index.ts'
 import { Replicator } from '../../../index.ts'
 import { connect } from '../../../lib/add-ons/client/index.ts'
-import { exchange } from '../../../lib/add-ons/exchange/index.ts'
 import type { StreamOptions } from '../../../lib/add-ons/live/index.ts'
 import { live } from '../../../lib/add-ons/live/index.ts'
 import { versioned } from '../../../lib/add-ons/schema.ts'
@@ -29,7 +28,6 @@ function start (t: Test, options: ReplicatorOptions = {}) {
   defer(t, () => db.close())
   return { db, replicator, warnings }
 }
-
 
 test('a node refuses to store an older version only because it has not joined', { timeout }, async (t) => {
   const versions = { 1: {}, 2: { up: (old: object) => ({ ...old, phone: null }), down: ({ phone, ...old }: any) => old } }

@@ -62,6 +62,6 @@ test('a peer that asks for protection is refused, and its other properties pass'
     for (const name of ['tls', 'ssl', 'secret']) {
       t.throws(() => connect({ ...required, peers: [{ ...peer, [name]: true }] }), new RegExp(`TypeError.*'peers\\[0\\].${name}'`))
     }
-    await connect({ ...required, peers: [{ ...peer, family: 4, weight: 1, tls: false } as typeof peer] }).close()
+    await connect({ ...required, peers: [{ ...peer, family: 4, weight: 1, tls: false } as never] }).close()
   }
 })

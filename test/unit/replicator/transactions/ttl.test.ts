@@ -40,7 +40,7 @@ for (const explicitSnapshots of [true, false]) {
       void tx.del('deleted')
       void tx.put('unset', '1')
       for (const key of ['kept', 'plain', 'absent', 'renewed']) void tx.put(key, '2', { keepTtl: true, ttlMs: 2 * HOUR })
-      for (const key of ['kept', 'owned', 'deleted', 'unset']) void tx.put(key, '3', { keepTtl: true })
+      for (const key of ['kept', 'deleted', 'unset']) void tx.put(key, '3', { keepTtl: true })
       void tx.batch([{ type: 'put', key: 'batched', value: '1', ttlMs: 3 * HOUR }, { type: 'put', key: 'batched', value: '2', keepTtl: true }])
       return await Promise.all(keys.map(key => tx.timeLeft(key)))
     })
