@@ -89,10 +89,16 @@ export function checkClearOptions (options: object): void {
   if (name !== undefined) throw new TypeError(`clear() has no option '${name}': use 'gte' and 'lt', or a sublevel`)
 }
 
+const NO_CALLBACK = 'A callback is never called: await the promise that the method returns'
+
+/** `close()` goes ahead despite a callback, as the test suite of abstract-level expects. */
+export function warnOfCallback (logger: { warn (warning: string): void } | undefined, argument: unknown): void {
+  if (typeof argument === 'function') logger?.warn(NO_CALLBACK)
+}
+
 /** Throws a TypeError if one of the last arguments of a method is a levelup-style callback. */
 export function assertNoCallback (options: unknown, last?: unknown): void {
-  if (typeof options !== 'function' && typeof last !== 'function') return
-  throw new TypeError('A callback would never be called: await the promise that the method returns')
+  if (typeof options === 'function' || typeof last === 'function') throw new TypeError(NO_CALLBACK)
 }
 
 /** Checks the last arguments of a method of abstract-level, which ignores options that are not an object. */

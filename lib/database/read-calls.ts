@@ -1,9 +1,11 @@
 /** Refuses the arguments of reads that abstract-level would silently ignore. */
-import { checkArguments, refusalOf } from './call-options.ts'
+import { checkArguments, refusalOf, warnOfCallback } from './call-options.ts'
+import type { WriteGate } from './gate.ts'
 import type { OwnProperties } from './own-properties.ts'
 
-/** Adds these checks to the non-writing methods of `level`. `isIntercepted` returns false after release. */
-export function checkReadCalls (level: object, properties: OwnProperties, isIntercepted: () => boolean): void {
+/** Adds these checks to the non-writing methods of `level`. `gateOf` returns undefined after release. */
+export function checkReadCalls (level: object, properties: OwnProperties, gateOf: () => WriteGate | undefined): void {
+  const isIntercepted = (): boolean => gateOf() !== undefined
   const refusal = (place: 'read' | null, options: unknown, last?: unknown): Promise<never> | null =>
     (options === undefined && last === undefined) || !isIntercepted() ? null : refusalOf(place, options, last)
   // Each wrapper keeps the `length` of its method, from which memoizers take the number of arguments to compare.
@@ -25,7 +27,10 @@ export function checkReadCalls (level: object, properties: OwnProperties, isInte
   properties.wrap('open', function (options) {
     return refusal(null, options, arguments[1]) ?? ofOpen.open.apply(level, arguments)
   })
-  properties.wrap('close', (...args) => refusal(null, args[0]) ?? ofClose.close.apply(level, args))
+  properties.wrap('close', (...args) => {
+    warnOfCallback(gateOf(), args[0])
+    return ofClose.close.apply(level, args)
+  })
   // `get` and `getSync` have separate wrappers, because a dynamic method lookup slows them by a tenth.
   properties.wrap('get', function (_key, options) {
     const last = arguments.length > 2 ? arguments[2] : undefined

@@ -55,7 +55,7 @@ for (const place of ['node', 'wrapped sublevel', 'observer', 'client']) {
     for (const db of databases) {
       const calls = [
         ...Object.entries(argumentsOf).flatMap(([name, args]) => [db[name](...args, done), db[name](...args, {}, done)]),
-        db.batch().put('a', 'new').write(done), db.open(done), db.close(done), owner.ready(done)
+        db.batch().put('a', 'new').write(done), db.open(done), owner.ready(done)
       ]
       for (const result of await Promise.allSettled(calls)) t.match(String((result as any).reason), /TypeError.*callback.*await/)
       t.deepEqual(await Promise.all(['a'].map(db.get, db)), ['old'])
@@ -129,4 +129,12 @@ test('the wrapped methods keep their lengths', { timeout }, async t => {
   const names = [...Object.keys(argumentsOf), 'getSync', 'iterator', 'keys', 'values', 'open', 'close'].filter(name => name !== 'batch')
   const lengthsOf = (db: any) => names.map(name => `${name} ${db[name].length}`)
   for (const db of (await open(t, 'node')).databases) t.deepEqual(lengthsOf(db), lengthsOf(new MemoryLevel()))
+})
+
+test('close() warns of a callback, and closes', { timeout }, async t => {
+  const warnings: string[] = []
+  const db: any = new MemoryLevel()
+  Replicator(db, { logger: { debug () {}, info () {}, error () {}, warn (text: string) { warnings.push(text) } } })
+  await db.close(done)
+  t.deepEqual([db.status, warnings.filter(text => text.includes('callback')).length], ['closed', 1])
 })
