@@ -533,6 +533,49 @@ inChromium('keys do not wait for the list of tables; long keys wrap, and JSON is
   t.equal(await page.getByText('Listing tables and queues').count(), 0)
 })
 
+inChromium("a program's keys: found in their sublevel, told apart, shown with their spaces, and kept in place", async (t) => {
+  const { db, node } = await startNode(t)
+  const long = ['1', '2'].map(end => `long/${'x'.repeat(300)}${end}`)
+  const stored = ['!', '!cache!user:2', '!data!user:1', '!data!user:10', '!dbs/a!!users!user:1', '!unclosed', ' two  spaces ', ...long]
+  await db.batch(stored.map(key => ({ type: 'put', key, value: 'a value' })))
+  await fill(db, 'doc/', 120, 'a document')
+  const { page, shows, follow, enter } = await newPage(t)
+  await page.goto(`http://${node}/admin/`)
+  await enter('Token', TOKEN)
+  await enter('Prefix', 'user:1')
+  await shows('No key has this prefix')
+  await page.getByText('Searching the sublevels').waitFor({ state: 'detached' })
+  t.deepEqual(await page.locator('main a').allTextContents(), ['!data!user:1', '!dbs/a!!users!user:1'])
+  await fitsScreens(t, page, 'offers')
+  await follow('!data!user:1')
+  await shows('2 keys on this page')
+
+  await enter('Prefix', 'long/')
+  await shows('long/x')
+  t.deepEqual((await page.locator('td > a').allInnerTexts()).map(text => text.slice(-2)), ['x1', 'x2'])
+  await fitsScreens(t, page, 'shortened')
+  await enter('Prefix', ' two')
+  await follow('two spaces')
+  await shows('7 bytes')
+  t.equal(await page.locator('h1').innerText(), 'Keys ›  two  spaces ')
+  await fitsScreens(t, page, 'spaces')
+
+  await follow('Keys')
+  await enter('Prefix', 'doc/')
+  await shows('doc/00049')
+  await follow('Next page')
+  const link = page.getByRole('link', { name: 'doc/00090' })
+  for (const goBack of [() => page.goBack(), () => page.locator('h1 a').click()]) {
+    await link.scrollIntoViewIfNeeded()
+    const top = await page.evaluate(() => scrollY)
+    await link.click()
+    await shows('10 bytes')
+    await goBack()
+    await link.waitFor()
+    t.deepEqual(await page.evaluate(() => [scrollY > 0, scrollY, document.activeElement?.textContent]), [true, top, 'doc/00090'])
+  }
+})
+
 inChromium('plain keys of an eventual node, which has no tables or queues', async (t) => {
   const { db, node } = await startNode(t, { consistency: 'eventual', minConsensus: 0 })
   await db.put('color', 'red')

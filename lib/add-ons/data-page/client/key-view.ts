@@ -4,8 +4,10 @@ import { counted, duration, size } from '../../monitor/format.ts'
 import { call } from './api.ts'
 import { byteLength, escapeBytes, hexDump, parseBytes, startOf } from './byte-text.ts'
 import type { Content } from './dom.ts'
-import { box, button, element, form, grid, heading, labelled, note, submit, textInput } from './dom.ts'
+import { box, button, element, fill, form, grid, heading, labelled, note, submit, textInput } from './dom.ts'
 import { indentJson } from './indent-json.ts'
+import { shortenKeys } from './shorten-keys.ts'
+import { sublevelsWith } from './sublevel-search.ts'
 import type { View } from './view.ts'
 import { CELL_CHARS, cellOf, PAGE_SIZE, pager } from './view.ts'
 
@@ -16,6 +18,12 @@ const VALUE_LENGTH = 2 ** 16
 
 function keysAddress (prefix: string, more: Record<string, string> = {}): string {
   return `#${new URLSearchParams({ keys: prefix, ...more })}`
+}
+
+/** The parameter that selects a later page of the list. A value's address keeps it, for the way back. */
+function pageOf (params: URLSearchParams): Record<string, string> {
+  const after = params.get('after')
+  return after === null ? {} : { after }
 }
 
 function previewOf (bytes: Bytes): ReturnType<typeof cellOf> {
@@ -29,8 +37,10 @@ export async function keysView (view: View): Promise<Content> {
     'scan', { ...range, limit: PAGE_SIZE + 1 }, view.signal, PAGE_BYTES)
   const entries = lines.slice(0, PAGE_SIZE)
   const cursor = end.isCut === true || lines.length > PAGE_SIZE ? escapeBytes(entries.at(-1)!.key) : null
-  const rows = entries.map(({ key, value }) => [
-    element('a', { ...previewOf(key === '' ? '""' : key), href: keysAddress(prefix, { key: escapeBytes(key) }) }),
+  const keys = entries.map(({ key }) => escapeBytes(key))
+  const labels = shortenKeys(keys)
+  const rows = entries.map(({ value }, i) => [
+    element('a', { href: keysAddress(prefix, { ...pageOf(view.params), key: keys[i]! }) }, labels[i] || '""'),
     element('span', previewOf(value)),
     size(byteLength(value))
   ])
@@ -48,8 +58,25 @@ export async function keysView (view: View): Promise<Content> {
       note('The keys of a sublevel begin with !name!. Write a byte like \\xff, and a backslash as \\\\.')),
     end.warning !== undefined && note(`▲ ${end.warning}`, 'card fair'),
     rows.length === 0 ? note(none, 'card soft') : grid(['Key', 'Value', 'Size'], rows, 'keys'),
+    rows.length === 0 && after === null && prefix !== '' && offers(prefix, view.signal),
     pager(view, `${counted(rows.length, 'key')} on this page`, cursor)
   ]
+}
+
+/** An element that gets a link for each sublevel in which the prefix has keys. */
+function offers (prefix: string, signal: AbortSignal): Content {
+  const [links, status] = [box('stack'), box('contents', note('Searching the sublevels…'))]
+  async function search (): Promise<Content> {
+    for await (const sublevel of sublevelsWith(prefix, signal)) {
+      if (sublevel === null) return note('Further sublevels were not searched.')
+      if (links.childElementCount === 0) links.append(note('Found in a sublevel:'))
+      links.append(element('a', { className: 'key', href: keysAddress(sublevel + prefix) }, sublevel + prefix))
+    }
+    return false
+  }
+  void search().catch(({ message }: Error) => note(`The sublevels could not be searched: ${message}`))
+    .then(content => { fill(status, content) })
+  return [links, status]
 }
 
 export async function valueView ({ params, signal, show }: View): Promise<Content> {
@@ -65,9 +92,10 @@ export async function valueView ({ params, signal, show }: View): Promise<Conten
   const json = isText && shownBytes === total ? indentJson(shown) : null
   const format = params.get('as') ?? (json !== null ? 'json' : isText ? 'text' : 'bytes')
   const tab = (as: string, label: string): Content =>
-    element('a', { href: keysAddress(prefix, { key, as }), ariaCurrent: as === format ? 'page' : null }, label)
+    element('a', { href: keysAddress(prefix, { ...pageOf(params), key, as }), ariaCurrent: as === format ? 'page' : null }, label)
+  const back = element('a', { href: keysAddress(prefix, pageOf(params)) }, 'Keys')
   return [
-    heading([element('a', { href: keysAddress(prefix) }, 'Keys'), ' › ', key], button('Refresh', show)),
+    heading([back, ' › ', element('span', { className: 'key' }, key === '' ? '""' : key)], button('Refresh', show)),
     note(counted(total, 'byte') + (end.ttlMs === undefined ? '' : ` · expires in ${duration(end.ttlMs)}`)),
     box('tabs', json !== null && tab('json', 'JSON'), tab('text', 'Text'), tab('bytes', 'Bytes')),
     shownBytes < total &&

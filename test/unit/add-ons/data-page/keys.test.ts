@@ -3,6 +3,7 @@ import test from 'tape'
 import { escapeBytes, parseBytes } from '../../../../lib/add-ons/data-page/client/byte-text.ts'
 import { indentJson } from '../../../../lib/add-ons/data-page/client/indent-json.ts'
 import { readLines } from '../../../../lib/add-ons/data-page/client/read-lines.ts'
+import { shortenKeys } from '../../../../lib/add-ons/data-page/client/shorten-keys.ts'
 
 const timeout = 20_000
 
@@ -15,6 +16,15 @@ test('the text of any key is printable, and leads back to its bytes', { timeout 
     return !/^[ -~ö😀]*$/u.test(text) || parseBytes(text).base64 !== base64
   }), [])
   for (const text of ['\\', 'a\\n', '\\x4']) t.throws(() => parseBytes(text), /Write a byte like/, text)
+})
+
+test('long keys are shortened, and still differ', { timeout }, async (t) => {
+  const run = '😀'.repeat(300)
+  const keys = [run, `${run}a`, `${run}a${run}`, `${run}a${run}1${run}`, `${run}a${run}2${run}`, `${run}b${run}`, 'short'].sort()
+  const labels = shortenKeys(keys)
+  t.equal(new Set(labels).size, keys.length)
+  t.ok(labels.every(label => [...label].length <= 200 && !/\p{Surrogate}/u.test(label)))
+  t.equal(labels[0], 'short')
 })
 
 test('a reply is cancelled after a whole line, and a broken one is never taken for a page', { timeout }, async (t) => {
