@@ -61,8 +61,8 @@ export class Bypasses {
       for (const { kind, path } of layout.replicated) if (kind === 'folder') unlisted.push(path)
     }
     for (let count = 0, path; count < FOLDERS_PER_CHECK && (path = unlisted.pop()) !== undefined; count++) {
-      const entries = await unless(['ENOENT', 'ENOTDIR'], readdir(path, { withFileTypes: true })) ?? []
-      if (entries.some(({ name }) => name === 'CURRENT') && await contentsOf(path) === 'database') throw made(path)
+      const entries = await unless(['ENOENT', 'ENOTDIR', 'ENAMETOOLONG'], readdir(path, { withFileTypes: true })) ?? []
+      if (entries.some(({ name }) => name === 'CURRENT') && contentsOf(path) === 'database') throw made(path)
       const owner = layout.ownerOf(path)
       for (const entry of entries) {
         const child = join(path, entry.name)

@@ -15,6 +15,9 @@ export interface Declaration {
   readonly path: string
 }
 
+/** A path leads through a link in a replicated folder. */
+export class LinkError extends SetupError {}
+
 /** The declarations with their links resolved. A deployment may change those, so each term resolves them again. */
 export class Layout {
   /** The longest path first, since the innermost declaration decides. */
@@ -65,7 +68,7 @@ export class Layout {
     if (await realPathOf(path) === path) return
     const own = await ownPathOf(path)
     if (this.ownerOf(dirname(own))?.kind === 'folder' && !this.#ownPaths.has(own) && await realPathOf(own) !== own) {
-      throw new SetupError(
+      throw new LinkError(
         `${own} is a link in a replicated folder, which other machines would lack. Remove it, or declare the link's ` +
           'own path, which also declares its target: with --level or --level-folder to replicate that, or with --local'
       )
@@ -91,6 +94,6 @@ async function ownPathOf (path: string): Promise<string> {
   return join(await realPathOf(dirname(path)), basename(path))
 }
 
-function isWithin (parent: string, path: string): boolean {
+export function isWithin (parent: string, path: string): boolean {
   return path === parent || path.startsWith(join(parent, '/'))
 }

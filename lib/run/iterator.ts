@@ -1,3 +1,4 @@
+/** Reads the pages of the program's iterators. Their positions are kept by the preload. */
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Item, RangeItems } from './protocol.ts'
@@ -5,8 +6,10 @@ import type { Item, RangeItems } from './protocol.ts'
 /** One reply has at most this many bytes and one more entry, whatever the program's high-water mark. */
 const REPLY_BYTES = 2 ** 20
 /** Empty entries have no bytes, so a reply also needs this limit. */
-const REPLY_ENTRIES = 2 ** 18
+const REPLY_ENTRIES = 10_000
 const READ_ENTRIES = 1000
+/** A term keeps this many idle cursors, and none whose last read has exceeded this size. */
+const IDLE_MAX = { cursors: 64, bytes: 128 * 2 ** 10 }
 
 type Entry = [key: Buffer, value: Buffer | undefined]
 
@@ -32,87 +35,75 @@ export function boundsOf (whole: { gte: Buffer, lt: Buffer }, range: RangeItems<
   }
 }
 
-export interface IteratorRequest {
+export interface PageRequest {
+  /** Identifies the program's iterator within the term. */
+  readonly id: string
+  /** Whether the page follows that iterator's last one, without a seek. */
+  readonly continues: boolean
   readonly prefix: Buffer
+  /** Its limit is the number of entries to read. */
   readonly bounds: Bounds
-  readonly snapshot: AbstractSnapshot | undefined
   readonly keys: boolean
   readonly values: boolean
   readonly highWaterMark: number
 }
 
-/**
- * An iterator of the program. It hands out entries in the portions of the real addon, because those decide how much of
- * a `limit` is left after a seek. Its calls run one after the other.
- */
-export class ProgramIterator {
-  readonly #settings: IteratorRequest
-  /** A node may open an iterator later than it was asked to, so a snapshot keeps later writes out. */
-  readonly #ownSnapshot: AbstractSnapshot | undefined
-  readonly #iterator: AbstractIterator<any, Buffer, Buffer | undefined>
+/** An iterator of the node, which stands behind the last page. */
+interface Cursor {
+  readonly iterator: AbstractIterator<any, Buffer, Buffer | undefined>
   /** The entries that were read but not handed out, last first. */
-  #ahead: Entry[] = []
-  #left: number
-  #isBarred: Bounds['isBarred']
-  #hasEnded = false
-  #lastCall: Promise<unknown> = Promise.resolve()
+  ahead: Entry[]
+  lastReadBytes: number
+}
 
-  constructor (db: AnyLevel, settings: IteratorRequest) {
-    const { bounds, snapshot, values } = settings
-    this.#settings = settings
-    this.#ownSnapshot = snapshot === undefined ? db.snapshot() : undefined
-    this.#iterator = db.iterator({ ...bounds.options, values, snapshot: snapshot ?? this.#ownSnapshot })
-    this.#left = bounds.limit
-    this.#isBarred = bounds.isBarred
+/** Any page can be read with a new cursor. Keeping those of the latest pages only saves a seek. */
+export class Cursors {
+  readonly #db: AnyLevel
+  /** The least recently used is first. */
+  readonly #idle = new Map<string, Cursor>()
+
+  constructor (db: AnyLevel) { this.#db = db }
+
+  /** Resolves with the reply to `calls.page`. If the iterator was closed meanwhile, call `close()` again. */
+  async page (request: PageRequest, snapshot: AbstractSnapshot): Promise<Item[]> {
+    const { id, continues, bounds, values } = request
+    if (!continues) await this.close(id)
+    const cursor = this.#idle.get(id) ??
+      { iterator: this.#db.iterator({ ...bounds.options, values, snapshot }), ahead: [], lastReadBytes: 0 }
+    this.#idle.delete(id)
+    let items: Item[] = []
+    try {
+      items = await readPage(cursor, request)
+    } finally {
+      if (items[0] === undefined || cursor.lastReadBytes > IDLE_MAX.bytes) await cursor.iterator.close()
+      else this.#idle.set(id, cursor)
+    }
+    if (this.#idle.size > IDLE_MAX.cursors) await this.close(this.#idle.keys().next().value as string)
+    return items
   }
 
-  /** Resolves with whether the iterator has ended, and then with the keys and values. */
-  next (wanted: number): Promise<Item[]> {
-    const count = Math.min(wanted, REPLY_ENTRIES)
-    return this.#afterLastCall(async () => {
-      const { prefix, keys, highWaterMark } = this.#settings
-      const items: Item[] = []
-      for (let bytes = 0; items.length < 2 * count && bytes <= Math.min(highWaterMark, REPLY_BYTES);) {
-        if (this.#ahead.length === 0) await this.#read(count - items.length / 2)
-        const [stored, value] = this.#ahead.pop() ?? []
-        if (stored === undefined) return [true, ...items]
-        const key = keys ? stored.subarray(prefix.length) : undefined
-        items.push(key, value)
-        this.#left--
-        bytes += (key?.length ?? 0) + (value?.length ?? 0)
-      }
-      return [false, ...items]
-    })
+  async close (id: string): Promise<void> {
+    const cursor = this.#idle.get(id)
+    this.#idle.delete(id)
+    await cursor?.iterator.close()
   }
+}
 
-  seek (target: Buffer | undefined): Promise<void> {
-    return this.#afterLastCall(async () => {
-      this.#ahead = []
-      this.#isBarred = undefined
-      this.#hasEnded = target === undefined
-      if (target !== undefined) this.#iterator.seek(Buffer.concat([this.#settings.prefix, target]))
-    })
+/** Ends a page where the real addon does, because that decides how much of a `limit` is left after a seek. */
+async function readPage (cursor: Cursor, { prefix, bounds, keys, highWaterMark }: PageRequest): Promise<Item[]> {
+  const items: Item[] = [undefined]
+  let [left, room] = [Math.min(bounds.limit, REPLY_ENTRIES), Math.min(highWaterMark, REPLY_BYTES)]
+  for (let isFirst = true; left > 0 && room >= 0; left--, isFirst = false) {
+    if (cursor.ahead.length === 0) {
+      cursor.ahead = (await cursor.iterator.nextv(Math.min(left, READ_ENTRIES))).reverse()
+      cursor.lastReadBytes = cursor.ahead.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0)
+    }
+    const [stored, value] = cursor.ahead.pop() ?? []
+    const key = isFirst && stored && bounds.isBarred?.(stored) === true ? undefined : stored?.subarray(prefix.length)
+    items[0] = key
+    if (key === undefined) break
+    items.push(keys ? key : undefined, value)
+    room -= (keys ? key.length : 0) + (value?.length ?? 0)
   }
-
-  close (): Promise<void> {
-    return this.#afterLastCall(async () => {
-      await this.#iterator.close()
-      await this.#ownSnapshot?.close()
-    })
-  }
-
-  async #read (count: number): Promise<void> {
-    if (this.#hasEnded || this.#left === 0) return
-    const entries = await this.#iterator.nextv(Math.min(count, this.#left, READ_ENTRIES))
-    const [first] = entries[0] ?? []
-    this.#hasEnded = first === undefined || this.#isBarred?.(first) === true
-    this.#isBarred = undefined
-    if (!this.#hasEnded) this.#ahead = entries.reverse()
-  }
-
-  #afterLastCall<Result> (call: () => Promise<Result>): Promise<Result> {
-    const result = this.#lastCall.then(call)
-    this.#lastCall = result
-    return result
-  }
+  return items
 }

@@ -1,20 +1,32 @@
 /**
  * On disk, a replicated directory is a placeholder: its file CURRENT names a MANIFEST that does not exist. So the
- * program finds its directory, and a real LevelDB refuses it without touching the tables.
+ * program finds its directory, and a real LevelDB refuses it. See "Records" in spec/run.md.
  */
-import { constants, existsSync } from 'node:fs'
-import { access, lstat, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { constants, existsSync, readdirSync, readFileSync } from 'node:fs'
+import type { Dirent } from 'node:fs'
+import { access, lstat, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { makeDirectory, removeIfEmpty, syncDirectory, unless, writeSynced } from '../store/system-files.ts'
 import type { Layout } from './declarations.ts'
 import { SetupError } from './setup-error.ts'
 
-/** The copy of an adopted directory's CURRENT. Renaming it back restores the database of the day of adoption. */
+/** The copy of an adopted directory's CURRENT. */
 export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
+/** The subfolder with an adopted directory's files. Beside the placeholder, LevelDB's `repair()` would use them. */
+export const OLD_TABLES = 'tables-before-adoption'
+/** LevelDB needs a file of this name to create or repair a database, so a folder keeps it from both. */
+const BARRIER = '000001.dbtmp'
 /** LevelDB's error quotes this text. */
 const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-run'
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
-const DATA_FILE = /^\d+\.(ldb|sst)$/
+const TABLE = /^\d+\.(ldb|sst)$/
+const DATA_FILE = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+)$/
+const OTHER_FILE = /^(CURRENT(\.before-adoption)?(\.draft)?|LOCK|LOG(\.old)?|\d+\.dbtmp)$/
+/** The errors of a path that leads to nothing. */
+const ABSENT = ['ENOENT', 'ENOTDIR', 'EISDIR', 'ENAMETOOLONG', 'ELOOP']
+/** A listing lets the event loop turn after this long. Its calls are synchronous, since a takeover waits for it. */
+const SLICE_MS = 10
 /** A folder may be the program's own, whose packages are large, or a volume, whose `lost+found` only root can read. */
 export const NOT_SEARCHED = new Set(['node_modules', '.git', 'lost+found'])
 
@@ -27,15 +39,39 @@ export interface Placeholder {
 /** `'database'` stands for any files of a LevelDB, even a damaged one. Null if there are none. */
 export type Contents = Placeholder | 'database' | null
 
-export async function contentsOf (path: string): Promise<Contents> {
-  const current = await unless(['ENOENT', 'ENOTDIR', 'EISDIR'], readFile(join(path, 'CURRENT'), 'latin1'))
-  if (current === undefined) {
-    const names = await unless(['ENOENT', 'ENOTDIR'], readdir(path)) ?? []
-    const hasLog = names.includes('LOCK') && names.some(name => /^\d+\.log$/.test(name))
-    return hasLog || names.some(name => DATA_FILE.test(name)) ? 'database' : null
-  }
+/** Whether LevelDB or a placeholder may need this name in its directory. */
+export function isOwnEntry (name: string): boolean {
+  return DATA_FILE.test(name) || OTHER_FILE.test(name) || name === OLD_TABLES
+}
+
+export function contentsOf (path: string): Contents {
+  const current = unlessAbsent(() => readFileSync(join(path, 'CURRENT'), 'latin1')) ?? ''
   const [, id, name] = PLACEHOLDER.exec(current) ?? []
-  return id === undefined || name === undefined ? 'database' : { id, name }
+  if (id !== undefined && name !== undefined) return { id, name }
+  // A crash can leave a new placeholder blank.
+  if (current.replaceAll('\0', '') !== '') return 'database'
+  const names = filesIn(path)
+  const hasLog = names.includes('LOCK') && names.some(name => /^\d+\.log$/.test(name))
+  return hasLog || names.some(name => TABLE.test(name)) ? 'database' : null
+}
+
+/** Throws if the path holds data, or stands for other data than `name`. Without an `id`, any adoption will do. */
+export function assertUnused (path: string, name: string, contents: Contents, id?: string): void {
+  if (contents === 'database') {
+    throw new SetupError(
+      `${path} holds a real LevelDB, whose writes the cluster may lack. Stop the program that uses it. Then ` +
+        'move it away if the cluster has the right data, or declare it with --local'
+    )
+  }
+  if (contents !== null && contents.id !== (id ?? contents.id)) {
+    throw new SetupError(`${path} was adopted into another cluster. Check --cluster, or move that directory away`)
+  }
+  if (contents !== null && contents.name !== name) {
+    throw new SetupError(
+      `${path} stands for '${contents.name}', but is declared as '${name}'. Correct the declaration. If the ` +
+        'directory was moved or copied as files, or is left from a wrong declaration, move it out of the way'
+    )
+  }
 }
 
 export interface Found {
@@ -47,13 +83,16 @@ export interface Found {
 /** Lists the databases and placeholders at the declared paths. The links within a folder only go into `links`. */
 export async function listDirectories (layout: Layout, links: string[] = []): Promise<Found[]> {
   const found: Found[] = []
+  let sliceEnd = performance.now() + SLICE_MS
   for (const declaration of layout.replicated) {
     const paths = [declaration.path]
     for (const path of paths) {
-      const contents = await contentsOf(path)
+      if (performance.now() > sliceEnd) sliceEnd = await nextTurn().then(() => performance.now() + SLICE_MS)
+      const contents = contentsOf(path)
       if (contents !== null) found.push({ name: layout.nameAt(path) as string, path, contents })
       if (declaration.kind !== 'folder') break
-      for (const entry of await unless(['ENOENT'], readdir(path, { withFileTypes: true })) ?? []) {
+      for (const entry of entriesOf(path)) {
+        if (entry.isFile() || (contents !== null && (entry.name === BARRIER || entry.name === OLD_TABLES))) continue
         const child = join(path, entry.name)
         if (NOT_SEARCHED.has(entry.name) || layout.ownerOf(child) !== declaration) continue
         if (entry.isDirectory()) paths.push(child)
@@ -74,31 +113,70 @@ export async function assertWritable (path: string): Promise<void> {
   })
 }
 
-export async function writePlaceholder (path: string, { id, name }: Placeholder): Promise<void> {
-  await makeDirectory(path)
-  await replaceFile(path, 'CURRENT', `${MARK}--${id}--${name}\n`)
+/** Needs no sync, because a supervisor writes the placeholders that it lacks. The path must hold no database. */
+export async function writePlaceholder (path: string, placeholder: Placeholder): Promise<void> {
+  await mkdir(join(path, BARRIER), { recursive: true })
+  await writeFile(join(path, 'CURRENT'), textOf(placeholder))
 }
 
-/** Turns a database into a placeholder. The caller holds its lock. */
+/** Turns a database into a placeholder, which `completePlaceholders()` finishes. The caller holds its lock. */
 export async function retireDatabase (path: string, placeholder: Placeholder): Promise<void> {
   await replaceFile(path, ORIGINAL_CURRENT, await readFile(join(path, 'CURRENT')))
-  await writePlaceholder(path, placeholder)
+  await replaceFile(path, 'CURRENT', textOf(placeholder))
 }
 
-/** The reverse of `retireDatabase()`. */
+/**
+ * Moves the files of adopted directories into their subfolders, and adds the barriers. Each step can be repeated after
+ * a crash, and the last ones remove the reasons to repeat it.
+ */
+export async function completePlaceholders (found: readonly Found[]): Promise<void> {
+  for (const { path, contents } of found) {
+    if (contents === 'database' || (existsSync(join(path, BARRIER)) && !hasOriginal(path))) continue
+    const [folder, files] = [join(path, OLD_TABLES), filesIn(path).filter(name => DATA_FILE.test(name))]
+    if (hasOriginal(path)) files.push(ORIGINAL_CURRENT)
+    if (files.length > 0) {
+      // The subfolder is a placeholder too, so that neither the program nor 1.2.0 takes it for a database.
+      await makeDirectory(folder)
+      await replaceFile(folder, 'CURRENT', textOf({ id: contents.id, name: `${contents.name}/${OLD_TABLES}` }))
+      await syncDirectory(folder, async () => { for (const name of files) await rename(join(path, name), join(folder, name)) })
+    }
+    await syncDirectory(path, async () => { await mkdir(join(path, BARRIER), { recursive: true }) })
+  }
+}
+
+/** The reverse of `retireDatabase()`, until the placeholder is completed. */
 export async function reviveDatabase (path: string): Promise<void> {
   await syncDirectory(path, () => rename(join(path, ORIGINAL_CURRENT), join(path, 'CURRENT')))
 }
 
-/** An adopted directory keeps its placeholder, because LevelDB deletes the tables of a directory without CURRENT. */
+/** An adopted directory keeps its placeholder, as it keeps its old tables. */
 export async function removePlaceholder (path: string, layout: Layout): Promise<void> {
-  if ((await readdir(path)).some(name => name === ORIGINAL_CURRENT || DATA_FILE.test(name))) return
-  await rm(join(path, 'CURRENT'))
+  if (hasOldTables(path) || filesIn(path).some(name => name === ORIGINAL_CURRENT || TABLE.test(name))) return
+  await rm(join(path, 'CURRENT'), { force: true })
+  await removeIfEmpty(join(path, BARRIER))
   // LevelDB cannot remove a directory through a link either, and the link would then lead to nothing.
   if (!layout.isLinkTarget(path)) await removeIfEmpty(path)
 }
 
 export function hasOriginal (path: string): boolean { return existsSync(join(path, ORIGINAL_CURRENT)) }
+
+export function hasOldTables (path: string): boolean { return filesIn(join(path, OLD_TABLES)).length > 0 }
+
+function textOf ({ id, name }: Placeholder): string { return `${MARK}--${id}--${name}\n` }
+
+function entriesOf (path: string): Dirent[] { return unlessAbsent(() => readdirSync(path, { withFileTypes: true })) ?? [] }
+
+/** Leaves out the folders, since a caller of the program can give a directory any name. */
+function filesIn (path: string): string[] { return entriesOf(path).flatMap(entry => entry.isDirectory() ? [] : entry.name) }
+
+function unlessAbsent<Result> (read: () => Result): Result | undefined {
+  try {
+    return read()
+  } catch (error) {
+    if (ABSENT.includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
+    throw error
+  }
+}
 
 /** Even after a power cut, the file has either its old or its new contents. */
 async function replaceFile (directory: string, name: string, contents: string | Uint8Array): Promise<void> {

@@ -5,7 +5,7 @@
 
 /** The environment variable that gives the preload the version of this protocol, a colon, and the socket's path. */
 export const CHANNEL_VARIABLE = 'QUORUM_LEVEL_CHANNEL'
-export const PROTOCOL_VERSION = 1
+export const PROTOCOL_VERSION = 2
 
 /** The types of calls, each with its items. A handle is a number that the preload has chosen. */
 export const calls = {
@@ -20,7 +20,7 @@ export const calls = {
   destroy: 4,
   /** absolute path → whether local */
   repair: 5,
-  /** the handle of a database, snapshot or iterator */
+  /** database, and a snapshot if only that is to close */
   close: 6,
   /** database, then a key and a value for each operation. A deletion has no value. */
   write: 7,
@@ -30,14 +30,15 @@ export const calls = {
   get: 9,
   /** database, snapshot, keys → whether each exists */
   has: 10,
-  /** database, new handle */
+  /** database, new handle, a snapshot to copy, the range to be read. An iterator is a snapshot and a position. */
   snapshot: 11,
-  /** database, snapshot, range, new handle, whether to read keys, whether to read values, high-water mark */
-  iterator: 12,
-  /** iterator, target. Without a target, the iterator ends. */
-  seek: 13,
-  /** iterator, count → whether the iterator has ended, then a key and a value for each entry */
-  next: 14,
+  /** the size of a write that exceeds `CALL_BYTES_MAX`. The reply is an error. */
+  oversized: 12,
+  /**
+   * database, snapshot, range, whether the range begins behind that snapshot's last page, whether to read keys, whether
+   * to read values, high-water mark → the last key, unless the range has ended; then a key and a value for each entry
+   */
+  page: 14,
   /** database, start, end → bytes */
   size: 15,
   /** database, start, end */
@@ -53,8 +54,17 @@ export const replies = { result: 0, part: 1, error: 2, ping: 3 } as const
 
 /** The preload waits while its unanswered calls exceed either limit, so the supervisor can always read its socket. */
 export const WINDOW = { calls: 2048, bytes: 4 * 2 ** 20 } as const
-/** The preload refuses a larger call, so that the supervisor never has to hold it. */
-export const CALL_BYTES_MAX = 64 * 2 ** 20
+/** The preload never sends a larger call, so that the supervisor never has to hold it. */
+export const CALL_BYTES_MAX = 32 * 2 ** 20
+
+/** The largest key and value that the program can store. */
+export const ENTRY_MAX = { keyBytes: 64 * 2 ** 10, valueBytes: 16 * 2 ** 20 } as const
+/** The limits of the node, which leave room for a directory's name in front of the key. */
+export const NODE_LIMITS = {
+  keyBytesMax: ENTRY_MAX.keyBytes + 16 * 2 ** 10,
+  valueBytesMax: ENTRY_MAX.valueBytes,
+  writeBytesMax: ENTRY_MAX.valueBytes + 2 ** 20
+} as const
 
 export type Data = string | Uint8Array
 /** A string arrives as its UTF-8 bytes, and a boolean as 0 or 1. */
@@ -109,13 +119,10 @@ export function encodeFrame (type: number, id: number, items: readonly Item[], l
   return frame
 }
 
-/** The bytes among the items are views of `frame`. */
+/** The bytes among the items are views of `frame`. Stops once it has more than `itemsMax` items. */
 export function decodeFrame (frame: Buffer, itemsMax = Infinity): Frame {
   const items: DecodedItem[] = []
-  for (let at = HEADER_BYTES; at < frame.length;) {
-    if (items.length > itemsMax) {
-      throw new Error("A batch has too many operations for the supervisor's heap. Raise that with --max-old-space-size")
-    }
+  for (let at = HEADER_BYTES; at < frame.length && items.length <= itemsMax;) {
     const size = frame.readInt32LE(at)
     at += 4
     if (size === UNDEFINED) items.push(undefined)

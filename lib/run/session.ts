@@ -5,29 +5,29 @@
  * start. See `spec/run.md`.
  */
 import type { Duplex } from 'node:stream'
-import { getHeapStatistics } from 'node:v8'
 import { realEnvironment } from '../base/env.ts'
 import { Conditions } from '../base/wait.ts'
-import { LevelError } from './directories.ts'
+import { LevelError, Refusal } from './level-error.ts'
+import type { Log } from './log.ts'
 import type { Frame, Item } from './protocol.ts'
 import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from './protocol.ts'
 import type { Backend, Step } from './steps.ts'
 import { Steps } from './steps.ts'
+import { ITEMS_MAX } from './writes.ts'
 
 /** Concurrent steps that load values, on one connection. */
 const LOADS_MAX = 8
 /** No step loads values while the program has this many bytes of replies to read. */
 const UNREAD_BYTES_MAX = 2 ** 20
-/** A call with more items could exhaust the heap before the node refuses it. An operation has two. */
-const ITEMS_MAX = getHeapStatistics().heap_size_limit / 1024
-/** No write starts while those of all connections exceed either, because the node would refuse it, unlike LevelDB. */
-const WRITES_MAX = { count: 20_000, bytes: 16 * 2 ** 20 }
+/** No write starts while those of all connections weigh this much, since the node would refuse it, unlike LevelDB. */
+const WRITES_WEIGHT_MAX = 16 * 2 ** 20
 
 /** The state that the sessions of a term share. */
 export class SharedState {
   /** Checked whenever a step has settled, or a socket has drained. */
   readonly progress = new Conditions(realEnvironment)
-  readonly writes = { count: 0, bytes: 0 }
+  /** The sum of the running writes' weights. */
+  writesWeight = 0
   /** Once a call has failed, no other starts. */
   failure: Error | null = null
   readonly #onFailure: (error: Error) => void
@@ -53,6 +53,7 @@ export class ProgramSession {
   readonly #socket: Duplex
   readonly #shared: SharedState
   readonly #steps: Steps
+  readonly #log: Log
   readonly #queue: Buffer[] = []
   #isStarting = false
   /** The numbers of running steps: all, those that read or write, and those that load values. */
@@ -68,6 +69,8 @@ export class ProgramSession {
   constructor (socket: Duplex, backend: Backend, shared: SharedState) {
     this.#socket = socket
     this.#shared = shared
+    this.#log = backend.log
+    ignoreWriteErrors(socket)
     this.#steps = new Steps({ ...backend, released: async () => this.isConnected && await backend.released() })
     socket.on('data', frameSplitter(frame => { this.#onFrame(frame) })).on('drain', () => { shared.progress.check() })
     // A process that is killed resets its connection.
@@ -104,6 +107,10 @@ export class ProgramSession {
     const shared = this.#shared
     this.#isStarting = true
     for (let frame; shared.failure === null && (frame = this.#queue.shift()) !== undefined;) {
+      // A decoded batch takes many times the memory of its frame.
+      while (frame[4] === calls.write && shared.failure === null && !this.#mayWrite()) {
+        await shared.until(() => this.#mayWrite())
+      }
       const call = decodeFrame(frame, ITEMS_MAX)
       const step = this.#stepOf(call)
       const [read, written] = [Array.isArray(step.reads) ? step.reads.map(textOf) : [], step.writes?.map(textOf) ?? []]
@@ -111,7 +118,7 @@ export class ProgramSession {
       // Another session may take the room between the check and this task's turn.
       while (shared.failure === null && !mayStart()) await shared.until(mayStart)
       if (shared.failure !== null) break
-      const running = this.#run(call.id, step, read, written, frame.length)
+      const running = this.#run(call.id, step, read, written)
       if (step.isBarrier === true) await running
     }
     this.#isStarting = false
@@ -136,26 +143,25 @@ export class ProgramSession {
 
   /** No later step starts while this one waits, so each of these conditions stays true once it is. */
   #conditionOf ({ reads, writes, isBarrier, loads }: Step, read: string[], written: string[]): () => boolean {
-    const [running, keys, all] = [this.#running, this.#keys, this.#shared.writes]
+    const [running, keys] = [this.#running, this.#keys]
     const followsReads = isBarrier === true || written.some(key => keys.read.has(key))
     const followsWrites = running.writes > 0 && reads !== undefined &&
       (Array.isArray(reads) ? read.some(key => keys.written.has(key)) : keys.written.hasAnyIn(reads as KeyRange))
     return () => !(followsReads && running.ordered > 0) && !(followsWrites && running.writes > 0) &&
       (loads !== true || (running.loads < LOADS_MAX && this.#hasRoom())) &&
-      (writes === undefined || (all.count < WRITES_MAX.count && all.bytes < WRITES_MAX.bytes))
+      (writes === undefined || this.#mayWrite())
   }
 
-  async #run (id: number, step: Step, read: string[], written: string[], bytes: number): Promise<void> {
+  #mayWrite (): boolean { return this.#shared.writesWeight < WRITES_WEIGHT_MAX }
+
+  async #run (id: number, step: Step, read: string[], written: string[]): Promise<void> {
     const count = (change: 1 | -1): void => {
-      const [running, all, isWrite] = [this.#running, this.#shared.writes, step.writes !== undefined]
+      const [running, isWrite] = [this.#running, step.writes !== undefined]
       if (step.isDetached !== true) running.all += change
       if (isWrite || step.loads === true) running.ordered += change
       if (step.loads === true) running.loads += change
-      if (isWrite) {
-        running.writes += change
-        all.count += change
-        all.bytes += change * bytes
-      }
+      if (isWrite) running.writes += change
+      this.#shared.writesWeight += change * (step.weight ?? 0)
       this.#keys.read.add(read, change)
       this.#keys.written.add(written, change)
     }
@@ -168,6 +174,10 @@ export class ProgramSession {
       const result = await step.run(sendPart)
       if (id !== 0) this.#send(replies.result, id, result ?? [])
     } catch (error) {
+      if (error instanceof Refusal) {
+        const { message, code } = error
+        this.#log.write('error', `A call of the program is refused. ${message}`, { event: 'call-refused', code }, code)
+      }
       // Programs do not expect LevelDB to fail, and many would ignore it.
       if (!(error instanceof LevelError)) this.#shared.fail(error as Error)
       else if (id !== 0) this.#send(replies.error, id, [error.message, error.code])
@@ -196,8 +206,19 @@ export class ProgramSession {
     this.#socket.destroy()
     shared.progress.check()
     await shared.until(() => !this.#isStarting && this.#running.all === 0)
-    if (shared.failure === null) await this.#steps.closeAll().catch((error: Error) => { shared.fail(error) })
+    // Even after a failure, because the term's database would close all snapshots at once, and exhaust the heap.
+    await this.#steps.closeAll().catch((error: Error) => { shared.fail(error) })
   }
+}
+
+/**
+ * A reply to a thread that has ended fails, and a stream that fails stops reading. That would lose the thread's last
+ * calls, so only the reading side may end the connection.
+ */
+function ignoreWriteErrors (socket: Duplex): void {
+  const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)]
+  socket._write = (chunk, encoding, done) => { write(chunk, encoding, () => { done() }) }
+  if (writev !== undefined) socket._writev = (chunks, done) => { writev(chunks, () => { done() }) }
 }
 
 type KeyRange = Partial<Record<'gt' | 'gte' | 'lt' | 'lte', Buffer>>

@@ -5,12 +5,14 @@ import type { Kernel } from '../replicator/kernel/kernel.ts'
 import { readCatalog } from './catalog.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
+import type { Log } from './log.ts'
 
 /** The time between two searches for the cluster's new directories. */
 const RESERVE_MS = 5000
 
 /** Writes a standby's placeholders. They keep the plain program from beginning empty, and make a takeover quick. */
 export class Reserver {
+  readonly #log: Log
   readonly #kernel: Kernel
   readonly #layoutNow: () => Promise<Layout>
   /** The log position and the catalog's directories at the last search. */
@@ -18,7 +20,8 @@ export class Reserver {
   #running: Promise<unknown> = Promise.resolve()
   #isPaused = false
 
-  constructor (kernel: Kernel, layoutNow: () => Promise<Layout>) {
+  constructor (kernel: Kernel, layoutNow: () => Promise<Layout>, log: Log) {
+    this.#log = log
     this.#kernel = kernel
     this.#layoutNow = layoutNow
   }
@@ -27,7 +30,7 @@ export class Reserver {
   async reserve (): Promise<void> {
     const { db, currentPosition: position } = this.#kernel
     const names = JSON.stringify([...(await readCatalog(db))?.directories.keys() ?? []])
-    if (names !== this.#seen.names) await Directories.reserve(db, await this.#layoutNow())
+    if (names !== this.#seen.names) await Directories.reserve(db, await this.#layoutNow(), this.#log)
     this.#seen = { position, names }
   }
 

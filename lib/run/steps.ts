@@ -1,20 +1,24 @@
 /** Turns the calls of one connection into steps: what each touches, and how it runs. `session.ts` orders them. */
-import type { AbstractSnapshot } from 'abstract-level'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ClassicLevel } from 'classic-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import { BYTES, rangeOf } from './catalog.ts'
-import type { Bounds } from './iterator.ts'
-import { boundsOf, ProgramIterator } from './iterator.ts'
 import type { Directories } from './directories.ts'
-import { LevelError } from './directories.ts'
+import type { Bounds } from './iterator.ts'
+import { boundsOf } from './iterator.ts'
+import { LevelError, nameErrorOf } from './level-error.ts'
 import type { LocalReads } from './local-reads.ts'
+import type { Log } from './log.ts'
 import type { DecodedItem, Item, RangeItems } from './protocol.ts'
 import { calls, RANGE_ITEMS } from './protocol.ts'
+import type { SharedSnapshot } from './snapshots.ts'
+import { ValueLists } from './value-lists.ts'
+import { readWrite, rethrowRefusal, tooLarge } from './writes.ts'
 
-/** The keys of one read. The sizes of their values are unknown, so a longer list is read and sent in parts. */
-const READ_KEYS = 16
-/** A write within these bounds is far below the node's limits. */
-const ORDINARY = { operations: 2000, bytes: 4 * 2 ** 20, keyBytes: 16 * 2 ** 10 }
+/** A larger write runs alone, so that the session need not track its keys. */
+const ORDINARY = { operations: 2000, bytes: 4 * 2 ** 20 }
+/** The snapshots that are closed in one turn of the event loop. */
+const CLOSED_PER_TURN = 2000
 
 export interface Step {
   /**
@@ -23,6 +27,8 @@ export interface Step {
    */
   readonly reads?: readonly Buffer[] | Bounds['options']
   readonly writes?: readonly Buffer[]
+  /** The estimated memory that a write takes until it has committed. */
+  readonly weight?: number
   /** Whether it runs after all earlier reads and writes have settled, and before any later call starts. */
   readonly isBarrier?: boolean
   /** Whether its reply can be large, so that only a few such steps may run at once. */
@@ -41,44 +47,50 @@ export interface Backend {
   readonly store: Pick<ClassicLevel<any, any>, 'approximateSize' | 'compactRange' | 'getProperty'>
   readonly reads: LocalReads
   readonly directories: Directories
+  readonly log: Log
   /** Resolves when the connections that have ended have released their directories. */
   released (): Promise<unknown>
 }
 
 interface OpenDatabase {
   readonly range: ReturnType<typeof rangeOf>
-  readonly unlock: () => void
+  readonly unlock: () => Promise<void>
+  /** The program's snapshots and iterators, by their handles. */
+  readonly snapshots: Map<number, SharedSnapshot>
 }
+
+let lastConnection = 0
 
 export class Steps {
   pid = 0
   readonly #backend: Backend
   readonly #databases = new Map<number, OpenDatabase>()
-  readonly #resources = new Map<number, { db: number, resource: ProgramIterator | AbstractSnapshot }>()
+  readonly #connection = ++lastConnection
+  readonly #lists = new ValueLists()
   /** Compactions take turns, because each occupies one of the node's few threads. */
   #lastCompaction: Promise<void> = Promise.resolve()
 
   constructor (backend: Backend) { this.#backend = backend }
 
-  /** Throws a `LevelError` for a handle that is not open. */
+  /** Throws a `LevelError` for a handle that is not open, or a write that is too large. */
   stepOf (type: number, items: DecodedItem[]): Step {
-    const [handle, second] = items as [number, number]
-    const target = items[1] as Buffer | undefined
-    const { db, store, reads } = this.#backend
+    const [handle, second] = items as [number, number | undefined]
+    const { store, reads } = this.#backend
     switch (type) {
       case calls.write: return this.#write(items)
-      case calls.get: return this.#read(items, (keys, options) => keys.length === 1
-        ? reads.get(keys[0] as Buffer, options).then(value => [value])
-        : db.getMany(keys, options))
-      case calls.has: return this.#read(items, (keys, options) => db.hasMany(keys, options))
-      case calls.iterator: return this.#iterator(items)
-      case calls.next: return { loads: true, run: () => this.#next(handle, second) }
-      case calls.seek: return { run: () => this.#resource<ProgramIterator>(handle).seek(target) }
+      case calls.oversized: throw tooLarge('write', handle)
+      case calls.get:
+      case calls.has: return this.#read(type, items)
+      case calls.page: return this.#page(items)
       case calls.clear: return this.#clear(items)
-      case calls.close: return { isBarrier: this.#databases.has(handle), run: () => this.#close(handle) }
-      case calls.snapshot: return {
-        reads: { ...this.#database(handle).range, reverse: false },
-        run: () => { this.#resources.set(second, { db: handle, resource: db.snapshot() }) }
+      case calls.close: return second === undefined
+        ? { isBarrier: true, run: () => this.#close(handle) }
+        : { run: () => this.#closeSnapshot(this.#database(handle), second) }
+      case calls.snapshot: {
+        const [{ range, snapshots }, given] = [this.#database(handle), this.#snapshot(handle, items[2])]
+        const { options } = boundsOf(range, items.slice(3) as RangeItems<Buffer, number>)
+        const run = (): void => { snapshots.set(second as number, reads.snapshots.hold(given)) }
+        return { reads: given === undefined ? options : [], run }
       }
       case calls.size: return {
         run: async () => [await store.approximateSize(...this.#keys(items, 1) as [Buffer, Buffer], BYTES)]
@@ -91,7 +103,9 @@ export class Steps {
       case calls.property: return { run: async () => [store.getProperty(String(items[1]))] }
       case calls.open:
       case calls.destroy:
-      case calls.repair: return { run: () => this.#onDirectory(type, items) }
+      case calls.repair: return {
+        run: () => this.#onDirectory(type, items).catch(error => answerBadName(type, String(items[1]), error))
+      }
       default: throw new Error(`The program has made an unknown call (${type})`)
     }
   }
@@ -110,97 +124,100 @@ export class Steps {
     if (type === calls.open) {
       const [createIfMissing, errorIfExists, multithreading] = flags.map(Boolean) as [boolean, boolean, boolean]
       const unlock = await directories.open(name, { location, pid, createIfMissing, errorIfExists, multithreading })
-      this.#databases.set(handle as number, { range: rangeOf(name), unlock })
+      this.#databases.set(handle as number, { range: rangeOf(name), unlock, snapshots: new Map() })
     }
     return [false]
   }
 
-  /** A write that the node might refuse is a barrier, so that no later write commits without it. */
   #write (items: DecodedItem[]): Step {
-    const prefix = this.#database(items[0]).range.gte
-    const operations: Array<{ type: 'put', key: Buffer, value: Buffer } | { type: 'del', key: Buffer }> = []
-    let [bytes, hasLongKey] = [0, false]
-    for (let i = 1; i < items.length; i += 2) {
-      const [key, value] = [Buffer.concat([prefix, items[i] as Buffer]), items[i + 1] as Buffer | undefined]
-      operations.push(value === undefined ? { type: 'del', key } : { type: 'put', key, value })
-      bytes += key.length + (value?.length ?? 0)
-      hasLongKey ||= key.length > ORDINARY.keyBytes
+    const { db, reads } = this.#backend
+    const { operations, bytes, weight } = readWrite(this.#database(items[0]).range.gte, items)
+    const isBarrier = bytes > ORDINARY.bytes || operations.length > ORDINARY.operations
+    const run = (): Promise<void> => {
+      reads.snapshots.beforeWrite()
+      return db.batch(operations).catch(rethrowRefusal)
     }
-    const isBarrier = hasLongKey || bytes > ORDINARY.bytes || operations.length > ORDINARY.operations
-    const writes = isBarrier ? [] : operations.map(({ key }) => key)
-    return { writes, isBarrier, run: () => this.#backend.db.batch(operations) }
+    return { writes: isBarrier ? [] : operations.map(({ key }) => key), weight, isBarrier, run }
   }
 
-  #read (items: DecodedItem[], read: (keys: Buffer[], options: object) => Promise<Item[]>): Step {
-    const [keys, given] = [this.#keys(items, 2), this.#snapshot(items[1])]
-    return {
-      reads: given === undefined ? keys : [],
-      loads: true,
-      run: async sendPart => {
-        const own = given === undefined && keys.length > READ_KEYS ? this.#backend.db.snapshot() : undefined
-        const options = { snapshot: given ?? own }
-        let at = 0
-        while (at + READ_KEYS < keys.length) await sendPart(await read(keys.slice(at, at += READ_KEYS), options))
-        const last = await read(keys.slice(at), options)
-        if (own !== undefined) await own.close()
-        if (options.snapshot !== undefined) await this.#backend.reads.untilCurrent()
-        return last
-      }
+  #read (type: number, items: DecodedItem[]): Step {
+    const [{ db, reads }, keys, given] = [this.#backend, this.#keys(items, 2), this.#snapshot(items[0], items[1])]
+    const run: Step['run'] = async sendPart => {
+      if (given === undefined && type === calls.has) return await db.hasMany(keys)
+      if (given === undefined && keys.length === 1) return [await reads.get(keys[0] as Buffer)]
+      return await reads.snapshots.read(given, async snapshot => {
+        const getMany = async (some: Buffer[]): Promise<Item[]> => {
+          const found = await (type === calls.has ? db.hasMany(some, { snapshot }) : db.getMany(some, { snapshot }))
+          await reads.untilCurrent()
+          return found
+        }
+        return await (type === calls.has || keys.length <= 1 ? getMany(keys) : this.#lists.send(keys, getMany, sendPart))
+      })
     }
+    return { reads: given === undefined ? keys : [], loads: true, run }
   }
 
-  #iterator (items: DecodedItem[]): Step {
-    const [handle, keys, values, highWaterMark] = items.slice(2 + RANGE_ITEMS) as [number, number, number, number]
-    const [db, bounds, snapshot] = [items[0] as number, this.#bounds(items), this.#snapshot(items[1])]
-    const prefix = this.#database(db).range.gte
-    const settings = { prefix, bounds, snapshot, keys: keys === 1, values: values === 1, highWaterMark }
-    return {
-      reads: snapshot === undefined ? bounds.options : [],
-      run: () => { this.#resources.set(handle, { db, resource: new ProgramIterator(this.#backend.db, settings) }) }
+  #page (items: DecodedItem[]): Step {
+    const [continues, keys, values, highWaterMark] = items.slice(2 + RANGE_ITEMS) as [number, number, number, number]
+    const [{ reads }, { range, snapshots }, handle] = [this.#backend, this.#database(items[0]), items[1] as number]
+    const [id, shared, bounds] = [this.#idOf(handle), this.#snapshot(items[0], handle), this.#bounds(items)]
+    const request = {
+      id, continues: continues === 1, prefix: range.gte, bounds, keys: keys === 1, values: values === 1, highWaterMark
     }
-  }
-
-  async #next (handle: number, count: number): Promise<Item[]> {
-    const items = await this.#resource<ProgramIterator>(handle).next(count)
-    await this.#backend.reads.untilCurrent()
-    return items
+    const run = (): Promise<Item[]> => reads.snapshots.read(shared, async snapshot => {
+      const page = await reads.cursors.page(request, snapshot)
+      if (!snapshots.has(handle)) await reads.cursors.close(id)
+      await reads.untilCurrent()
+      return page
+    })
+    return { loads: true, run }
   }
 
   /** A `clear()` is several writes, so only a barrier keeps it from deleting a later one. */
   #clear (items: DecodedItem[]): Step {
     const [{ db }, { options, limit, isBarred }] = [this.#backend, this.#bounds(items)]
-    const range = { ...options, snapshot: this.#snapshot(items[1]) }
+    const given = this.#snapshot(items[0], items[1])
+    const clear = async (snapshot?: object): Promise<void> => {
+      const range = { ...options, snapshot } as object
+      if (isBarred !== undefined && (await db.keys<Buffer>({ ...range, limit: 1 }).all()).some(isBarred)) return
+      await db.clear({ ...range, limit })
+    }
     return {
       writes: [],
       isBarrier: true,
-      async run () {
-        if (isBarred !== undefined && (await db.keys<Buffer>({ ...range, limit: 1 }).all()).some(isBarred)) return
-        await db.clear({ ...range, limit })
-      }
+      run: () => given === undefined ? clear() : this.#backend.reads.snapshots.read(given, clear)
     }
   }
 
   /** leveldown closes a database whose iterators are still open. */
   async #close (handle: number): Promise<void> {
-    const [database, entry] = [this.#databases.get(handle), this.#resources.get(handle)]
+    const database = this.#databases.get(handle)
+    if (database === undefined) return
     this.#databases.delete(handle)
-    this.#resources.delete(handle)
-    if (database === undefined) return await entry?.resource.close()
-    database.unlock()
-    // An iterator must close before its snapshot.
-    for (const [other, { db }] of [...this.#resources].reverse()) if (db === handle) await this.#close(other)
+    await database.unlock()
+    for (const snapshot of database.snapshots.keys()) {
+      await this.#closeSnapshot(database, snapshot)
+      if ((database.snapshots.size + 1) % CLOSED_PER_TURN === 0) await nextTurn()
+    }
   }
+
+  async #closeSnapshot ({ snapshots }: OpenDatabase, handle: number): Promise<void> {
+    const [{ reads }, shared] = [this.#backend, snapshots.get(handle)]
+    if (shared === undefined) return
+    snapshots.delete(handle)
+    await reads.cursors.close(this.#idOf(handle))
+    await reads.snapshots.release(shared)
+  }
+
+  #idOf (handle: number): string { return `${this.#connection} ${handle}` }
 
   #database (handle: DecodedItem): OpenDatabase {
     return this.#databases.get(handle as number) ?? notOpen('Database')
   }
 
-  #resource<Resource> (handle: DecodedItem): Resource {
-    return (this.#resources.get(handle as number)?.resource ?? notOpen('Iterator or snapshot')) as Resource
-  }
-
-  #snapshot (handle: DecodedItem): AbstractSnapshot | undefined {
-    return handle === undefined ? undefined : this.#resource(handle)
+  #snapshot (database: DecodedItem, handle: DecodedItem): SharedSnapshot | undefined {
+    if (handle === undefined) return undefined
+    return this.#database(database).snapshots.get(handle as number) ?? notOpen('Iterator or snapshot')
   }
 
   /** The stored form of the items from `start` on, in the database of the first item. */
@@ -212,6 +229,14 @@ export class Steps {
   #bounds (items: DecodedItem[]): Bounds {
     return boundsOf(this.#database(items[0]).range, items.slice(2, 2 + RANGE_ITEMS) as RangeItems<Buffer, number>)
   }
+}
+
+/** Turns an error that the name of a directory has caused into the answer of LevelDB. */
+function answerBadName (type: number, location: string, error: NodeJS.ErrnoException): Item[] {
+  const text = nameErrorOf(error)
+  if (text === undefined) throw error
+  if (type === calls.destroy && error.code !== 'EACCES') return [false]
+  throw new LevelError(`IO error: ${location}${type === calls.repair ? '' : '/LOCK'}: ${text}`, 'LEVEL_IO_ERROR')
 }
 
 function notOpen (subject: string): never {

@@ -62,7 +62,7 @@ async function runTerms (
   await prepareTermFolders(directory)
   await untilReadyIn(cluster, replicator, ended)
   if (command === null) return
-  const reserver = new Reserver(kernel, layoutNow)
+  const reserver = new Reserver(kernel, layoutNow, log)
   const report = (error: Error): void => {
     if (!ended.aborted) log.write('error', `The check of the directories: ${error.message}`, { event: 'error' })
   }

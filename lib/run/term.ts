@@ -52,14 +52,12 @@ interface Connections {
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
 export async function runProgram (settings: TermSettings): Promise<string> {
   const { command, directory, silentSeconds, layout, db, store, reads, log, signal, stop } = settings
-  const directories = await Directories.prepare(db, layout, name => {
-    log.write('info', `The program has created the directory '${name}'`, { event: 'directory-created', name })
-  })
+  const directories = await Directories.prepare(db, layout, log)
   const bypasses = new Bypasses(layout, name => directories.has(name))
   const sessions = new Set<ProgramSession>()
   const connections: Connections = { sessions, hasCrashed: false }
   const released = (): Promise<unknown> => ended([...sessions].filter(session => !session.isConnected))
-  const backend = { db, store, reads, directories, released }
+  const backend = { db, store, reads, directories, log, released }
   let program: Program | undefined
   const failed = new AbortController()
   // The term's signal aborts before any call rejects, so the program never sees an error of the fence.

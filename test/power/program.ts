@@ -36,8 +36,11 @@ export async function judgeProgram ({ name: job, scenario }: Job, payload: strin
     const filesOf = (path: string): string[] => readdirSync(path).filter(file => DATA_FILE.test(file)).sort()
     const original = `${payload}/existing-${job}`
     for (const path of NAMES.map(name => `${sources}/${name}`)) {
-      const changed = [...filesOf(original), ...filesOf(path)].find(file =>
-        [original, path].some(folder => !existsSync(`${folder}/${file}`)) || !readFileSync(`${original}/${file}`).equals(readFileSync(`${path}/${file}`)))
+      // A cut can interrupt the move of the files into their subfolder.
+      const folders = [path, `${path}/tables-before-adoption`].filter(existsSync)
+      const isIntact = (file: string): boolean => existsSync(`${original}/${file}`) &&
+        folders.some(folder => existsSync(`${folder}/${file}`) && readFileSync(`${original}/${file}`).equals(readFileSync(`${folder}/${file}`)))
+      const changed = [original, ...folders].flatMap(filesOf).find(file => !isIntact(file))
       if (changed !== undefined) throw new Error(`${path}/${changed} has changed`)
     }
   }

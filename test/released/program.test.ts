@@ -1,5 +1,7 @@
 /** The node and the placeholders of a program that ran under `quorum-level run` when its machine was killed. */
+import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
 import type { Test } from 'tape'
 import test from 'tape'
 import { root } from '../support/folders.ts'
@@ -7,7 +9,8 @@ import { commandPath, plainEntries, Started } from '../support/program/machines.
 import { unpack } from '../support/released-fixtures.ts'
 import { programEnvironment, runWords, storedDirectories, storeProgram } from '../support/released-program.ts'
 import { scenesOf } from '../support/released-scenes.ts'
-import { releases } from '../support/releases.ts'
+import { releasedSource } from '../support/released.ts'
+import { OLDEST_MIXED, releaseNamed, releases } from '../support/releases.ts'
 import { tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 120_000
@@ -22,15 +25,29 @@ const READER = `
 
 async function assertGoesOn (t: Test, directory: string, cluster: string) {
   const cwd = join(directory, 'app')
-  const start = (words: string[]) => new Started(t, [process.execPath, commandPath(), ...words], cwd, programEnvironment)
+  const start = (words: string[], command = commandPath()) => new Started(t, [process.execPath, command, ...words], cwd, programEnvironment)
   for (const path of Object.keys(storedDirectories)) t.match(String(await plainEntries(join(cwd, path))), /is-replicated/, `a plain LevelDB refuses ${path}`)
 
   const adopt = start(['adopt', '../a', '--name', 'a', '--json'])
   t.equal(await adopt.exited, 0, adopt.stderr)
   t.equal(JSON.parse(adopt.stdout).cluster, cluster, 'the adoption counts as finished')
 
-  const [line] = await start(await runWords(READER)).prints(/^\{.*\}$/m)
-  t.deepEqual(JSON.parse(line), { ...storedDirectories, 'dbs/destroyed': 'missing' })
+  const assertReads = async (version: string, command?: string): Promise<void> => {
+    const supervisor = start(await runWords(READER), command)
+    const [line] = await supervisor.prints(/^\{.*\}$/m)
+    t.deepEqual(JSON.parse(line), { ...storedDirectories, 'dbs/destroyed': 'missing' }, `${version} has the data`)
+    await supervisor.stop()
+  }
+  await assertReads('this version')
+  for (const path of ['data', 'dbs/old']) t.ok(readdirSync(join(cwd, path, 'tables-before-adoption')).some(name => name.endsWith('.ldb')))
+  for (const path of Object.keys(storedDirectories)) {
+    const copy = join(directory, 'copies', path)
+    cpSync(join(cwd, path), copy, { recursive: true })
+    await ClassicLevel.repair(copy).catch(() => {})
+    t.match(String(await plainEntries(copy)), /is-replicated/, `a plain LevelDB cannot repair ${path}`)
+  }
+  await assertReads(OLDEST_MIXED, commandPath(releasedSource(releaseNamed(OLDEST_MIXED))))
+  await assertReads('this version, again,')
 }
 
 for (const release of releases.filter(release => scenesOf(release).includes('program'))) {

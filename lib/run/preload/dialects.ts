@@ -5,7 +5,7 @@
 import { calls } from '../protocol.ts'
 import type { Channel } from './channel.ts'
 import type { Options, Range } from './ranges.ts'
-import { classicRange, dataOf, legacyRange, leveldownRange } from './ranges.ts'
+import { classicRange, dataOf, keyOf, legacyRange, leveldownRange } from './ranges.ts'
 import { BatchProxy, DatabaseProxy, IteratorProxy, pathsOf, SnapshotProxy } from './proxies.ts'
 
 /** The result of a call on a directory of `--local`, which the real addon has to repeat. */
@@ -83,11 +83,12 @@ function commonFunctions (channel: Channel): Common {
     return isLocal === 1 ? LOCAL : undefined
   })
   const onRange = (type: number): AddonFunction => fn('db data data', async (db: Db, start: unknown, end: unknown) =>
-    (await channel.ask(type, [db.handle, dataOf(start), dataOf(end)]))[0])
+    (await channel.ask(type, [db.handle, keyOf(start), keyOf(end)]))[0])
   return {
     sync: {
       db_init: fn('', () => new DatabaseProxy(channel)),
-      db_get_property: fn('db text', (db: Db, name) => String(channel.askSync(calls.property, [db.handle, name]))),
+      db_get_property: fn('db text', (db: Db, name) =>
+        String(channel.askSync(calls.property, [db.handle, keyOf(name)]))),
       iterator_seek: fn('iterator data', (iterator: IteratorProxy, target) => { iterator.seek(dataOf(target)) }),
       batch_init: fn('db', (db: Db) => new BatchProxy(db)),
       batch_put: fn('batch data data', (batch: BatchProxy, key, value) => { batch.add(dataOf(key), dataOf(value)) }),

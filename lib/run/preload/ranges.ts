@@ -1,5 +1,6 @@
 /** How each addon reads the options of a range. abstract-level and abstract-leveldown pass them almost unchanged. */
 import type { Data, RangeItems } from '../protocol.ts'
+import { NODE_LIMITS } from '../protocol.ts'
 
 export type Options = Readonly<Record<string, unknown>>
 
@@ -22,6 +23,13 @@ const EMPTY = Buffer.alloc(0)
 export function dataOf (value: unknown): Data {
   if (typeof value === 'string' || Buffer.isBuffer(value)) return value
   return ArrayBuffer.isView(value) ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength) : EMPTY
+}
+
+/** Cuts a key that is too long to be stored. The rest is still too long, and compares alike with all stored keys. */
+export function keyOf (value: unknown): Data {
+  const [key, bytesMax] = [dataOf(value), NODE_LIMITS.keyBytesMax + 1]
+  if (typeof key !== 'string') return key.length > bytesMax ? key.subarray(0, bytesMax) : key
+  return 3 * key.length > bytesMax ? Buffer.from(key.slice(0, bytesMax + 1)).subarray(0, bytesMax) : key
 }
 
 /** In classic-level, `gte` and `lte` take precedence, and an empty bound counts. */
@@ -62,9 +70,10 @@ function rangeOf (
     bounds.every(bound => bound === undefined || side * compare(target, bound.key) >= (bound.isIncluded ? 0 : 1))
   return {
     items: [
-      lower?.key, lower?.isIncluded === true, upper?.key, upper?.isIncluded === true, reverse === true,
+      lower && keyOf(lower.key), lower?.isIncluded === true, upper && keyOf(upper.key), upper?.isIncluded === true,
+      reverse === true,
       // The addons convert the limit to 32 bits.
-      typeof limit === 'number' ? limit | 0 : -1, guard?.key
+      typeof limit === 'number' ? limit | 0 : -1, guard && keyOf(guard.key)
     ],
     admits: target => admit(lowers, LOWER, target) && admit(uppers, UPPER, target)
   }

@@ -1,9 +1,11 @@
 /** `adopt` and `export` change no table, survive kills, and let no mistake start the program on the wrong data. */
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
+import { root } from '../../support/folders.ts'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { fill, plainEntries, site } from '../../support/program/machines.ts'
 import { sampler } from '../../support/tier.ts'
@@ -20,6 +22,7 @@ function tablesOf (path: string): Record<string, string> {
     .map(name => [name, createHash('sha256').update(readFileSync(join(path, name))).digest('hex')]))
 }
 
+const OLD = 'tables-before-adoption'
 const valuesOf = (all: readonly Started[]): string[] => all.flatMap(({ stdout }) => stdout.match(/(?<=value ).*/g) ?? [])
 
 /** Kills the command before its Nth change of a file, or opening of a database. */
@@ -55,10 +58,15 @@ test('adopt copies only what is declared, changes no table, and bars the plain p
     await ClassicLevel.destroy('db')`, { flags })
   t.equal(stdout, 'value ../volume/db\nonly in the log dbs/a\n')
   t.match(String(await plainEntries(at('db'))), /start-the-program-with-quorum-level-run/)
-  t.same(tablesOf(at('db')), before, 'neither destroy() nor the plain program has changed the tables')
+  t.same(tablesOf(at(`db/${OLD}`)), before, 'neither destroy() nor the plain program has changed the tables')
   t.equal((await machine.once(show(), { flags })).stdout, 'value undefined\n')
   for (const path of ['backups/monday', 'dbs/cache']) t.same(await plainEntries(at(path)), { k: path })
-  renameSync(at('dbs/a/CURRENT.before-adoption'), at('dbs/a/CURRENT'))
+  for (const call of [ClassicLevel.repair, ClassicLevel.destroy]) {
+    await call(at('db')).catch(() => {})
+    t.equal(typeof await plainEntries(at('db')), 'string', `the plain program is barred after ${call.name}()`)
+  }
+  const [, steps = ''] = /<!-- runs: unadopt -->\n```sh\n([^`]+)/.exec(readFileSync(join(root, 'docs/reference/run.md'), 'utf8')) ?? []
+  execFileSync('sh', ['-c', steps], { cwd: at('dbs/a') })
   t.same(await plainEntries(at('dbs/a')), { k: 'dbs/a' }, 'the day of adoption can be restored')
 })
 
@@ -72,6 +80,8 @@ test('adopt refuses a directory that is in use, missing, damaged, too large or r
   }
   t.match(await refusal(), /db holds no LevelDB.*--allow-empty/)
   await fill(db, { k: 'v'.repeat(100) })
+  t.match(await refusal([...DB, '--name', ' ']), /--name is empty/)
+  t.match(await refusal([...DB, '--name', 'n'.repeat(65)]), /at most 64 characters/)
   await fill(join(machine.home, 'dbs/a'), { k: 'v' })
   symlinkSync('../db', join(machine.home, 'dbs/linked'))
   for (const flags of [DBS, [...DB, ...DBS]]) t.match(await refusal(flags), /dbs\/linked is a link in a replicated folder/)
@@ -124,6 +134,7 @@ test('after a kill of adopt, the plain program has its data or is refused, and i
     await machine.adopt(DBS)
     const { stdout } = await machine.once("console.log(await new ClassicLevel('dbs/a').get('k'), await new ClassicLevel('dbs/b').get('k'))", { flags: DBS })
     t.equal(stdout, `${expected.join(' ')}\n`, `killed at step ${step}`)
+    for (const path of paths) t.same([tablesOf(path), existsSync(join(path, OLD, 'CURRENT.before-adoption'))], [{}, true], 'the old files have moved')
     if (code === 0) break
   }
   t.ok(outcomes.has('new,new') && outcomes.has('old,old'), [...outcomes].join(' and '))
@@ -177,16 +188,17 @@ test('a new path has the data under its name, or the program does not start', { 
     return String(supervisor.events('exit')[0]?.message)
   }
   t.match(await refusal('5', [...DB, '--local', 'dbs']), /Declare all that was adopted/)
-  t.match((await inRelease('8', show('dbs/a'), [...DB, '--level-folder', 'dbs=dbs/a'])).ending, /would begin with an empty/)
-  const shifted = await inRelease('6', show('var/dbs/a'), [...DB, '--level-folder', 'dbs=var'])
-  t.match(shifted.ending, /would begin with an empty .* but the cluster has 'dbs\/a'/)
+  t.match((await inRelease('8', show('dbs/a'), [...DB, '--level-folder', 'dbs=dbs/a'])).supervisor.stderr, /would begin with an empty/)
+  const { supervisor } = await inRelease('6', show('var/dbs/a'), [...DB, '--level-folder', 'dbs=var'])
+  const shifted = String(supervisor.events('call-refused')[0]?.message)
+  t.match(shifted, /would begin with an empty .* but the cluster has 'dbs\/a'/)
   const reopened = `const own = new ClassicLevel('var/dbs/new'); await own.open(); await own.close(); await own.open(); ${show('var/dbs/a')}`
-  t.match((await inRelease('9', reopened, [...DB, '--level-folder', 'dbs=var'])).ending, /would begin with an empty/)
+  t.match((await inRelease('9', reopened, [...DB, '--level-folder', 'dbs=var'])).supervisor.stderr, /would begin with an empty/)
   t.match(await refusal('1', [...DB, '--level-folder', 'dbs=.']), /stands for 'dbs\/a', but is declared as 'dbs\/dbs\/a'/)
-  t.same(tablesOf(join(release('1'), 'dbs/a')), before)
+  t.same(tablesOf(join(release('1'), 'dbs/a', OLD)), before)
 
   const more = [...DB, ...DBS, '--level', 'more']
-  const advice = [await refusal('7', more), shifted.ending].map(message => /run: quorum-level (put NODE .*?run)\b/.exec(message)?.[1] ?? '')
+  const advice = [await refusal('7', more), shifted].map(message => /run: quorum-level (put NODE .*?run)\b/.exec(message)?.[1] ?? '')
   const node = machine.alone({ flags: [...DB, ...DBS, '--node-only'], cwd: release('7') })
   await eventually(() => machine.isReady(), timeout)
   for (const line of advice) t.equal((await machine.command(line.replace('NODE', machine.monitor).replaceAll("'", '').split(' '))).code, 0, line)
@@ -205,8 +217,8 @@ test('a link in a folder has the same data on a machine without it, or is refuse
   rmSync(at('dbs/current'))
   await machine.adopt(flags)
   for (const cwd of [machine.home, at('../without-links')]) t.equal((await machine.once(show('dbs/big'), { flags, cwd })).stdout, 'value stored\n')
-  const { ending, stdout } = await machine.once(`fs.symlinkSync('.', 'dbs/later'); ${show('dbs/later/v2')}`, { flags })
-  t.match(ending, /dbs\/later is a link in a replicated folder/)
+  const { supervisor, stdout } = await machine.once(`fs.symlinkSync('.', 'dbs/later'); ${show('dbs/later/v2')}`, { flags })
+  t.match(String(supervisor.events('call-refused')[0]?.message), /dbs\/later is a link in a replicated folder/)
   t.equal(stdout, '')
 })
 

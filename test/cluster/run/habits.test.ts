@@ -79,20 +79,57 @@ test('very many keys in one call do not end the supervisor', { timeout }, async 
     const values = db.getMany(keys)
     db.del('k399999')
     console.log((await values).indexOf('last'))
-    await db.batch(keys.map(key => ({ type: 'del', key })))`, { nodeFlags: ['--max-old-space-size=256'] })
-  t.equal(stdout, '399999\n')
-  t.match(ending, /too many operations for the supervisor's heap/)
+    await db.batch(keys.map(key => ({ type: 'del', key }))).catch(({ message }) => console.log(message))`, { nodeFlags: ['--max-old-space-size=256'] })
+  t.match(stdout, /^399999\n.*too many operations for the supervisor's heap/)
+  t.match(ending, OK)
 })
 
-test('a write that the node refuses ends the program, and no later write commits', { timeout }, async t => {
+test('a write beyond the limits gets an error, has no effect, and is logged', { timeout }, async t => {
+  const { ending, stdout, supervisor } = await (await loneMachine(t)).once(`${OPEN}
+    const put = (key, bytes) => ({ type: 'put', key, value: 'v'.repeat(bytes) })
+    for (const batch of [[put('k'.repeat(65_537), 0)], [put('k'.repeat(70e6), 0)], [put('a', 2 ** 24 + 1)], [put('a', 70e6)], [put('a', 9e6), put('b', 9e6)]]) {
+      const writes = [db.put('before', ''), db.batch([put('part', 0), ...batch]), db.put('after', '')]
+      console.log((await Promise.allSettled(writes)).map(({ reason }) => reason?.code ?? 'stored').join())
+    }
+    await db.put('k'.repeat(65_536), 'v'.repeat(2 ** 24))
+    console.log((await db.iterator().all()).map(entry => entry.map(({ length }) => length).join(':')).join())`)
+  t.match(ending, OK)
+  t.equal(stdout, 'stored,LEVEL_TOO_LARGE,stored\n'.repeat(5) + '5:0,6:0,65536:16777216\n')
+  t.match(String(supervisor.events('call-refused')[0]?.message), /key of 65537 bytes.*the limit is 64 KiB/)
+})
+
+test('the last writes of a worker that is ended from outside are stored', { timeout }, async t => {
+  const worker = JSON.stringify(`
+    const { parentPort, workerData } = require('node:worker_threads')
+    const db = new (require('classic-level').ClassicLevel)('db', { multithreading: true })
+    db.open().then(() => {
+      for (let i = 0; i < 1500; i++) db.put(workerData + ':' + i, 'v'.repeat(200))
+      parentPort.postMessage('written')
+    })`)
   const machine = await loneMachine(t)
-  for (const refused of ["'blob', 'v'.repeat(17e6)", "'k'.repeat(70_000), ''", "'blob', Buffer.alloc(70e6), { valueEncoding: 'buffer' }"]) {
-    const { ending, stdout } = await machine.once(`${OPEN}
-      db.put('before', ''); db.put(${refused}).catch(() => {}); await db.put('index', 'blob'); console.log('acknowledged')`)
-    t.match(ending, /bytes/)
-    t.equal(stdout, '')
-  }
-  t.equal((await machine.once(LIST)).stdout, '[["before",""]]\n')
+  await machine.once(`
+    fs.writeFileSync('worker.cjs', ${worker})
+    for (let round = 0; round < 30; round++) {
+      const worker = new Worker('./worker.cjs', { workerData: round })
+      await once(worker, 'message')
+      await worker.terminate()
+    }`)
+  t.equal((await machine.once(`${OPEN}console.log((await db.keys().all()).length)`)).stdout, '45000\n')
+})
+
+test('a page has the size that the program asks for, and a read outlasts the closing of its snapshot', { timeout }, async t => {
+  await assertSame(t, [`${OPEN}
+    const keys = Array.from({ length: 250 }, (_, i) => String(1000 + i))
+    await db.batch(keys.map(key => ({ type: 'put', key, value: 'v'.repeat(20_000) })))
+    for (const highWaterMarkBytes of [2 ** 26, 1_500_000]) console.log((await db.iterator({ highWaterMarkBytes }).nextv(100)).length)
+    const snapshot = db.snapshot()
+    const reads = [db.getMany(keys, { snapshot }), db.getMany([...keys, ...Array(5000).fill('none')])]
+    await snapshot.close()
+    console.log((await Promise.all(reads)).map(values => values.filter(Boolean).length).join())
+    await db.close()
+    const options = { multithreading: true, errorIfExists: true }
+    await ClassicLevel.destroy('db')
+    for (const shared of [1, 2]) console.log(await new ClassicLevel('db', options).open().then(() => shared))`], /^100\n75\n250,250\n1\n2\n$/)
 })
 
 test("opening follows LevelDB's rules, for any spelling of the path", { timeout }, async t => {

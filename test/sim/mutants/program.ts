@@ -27,10 +27,10 @@ export const programMutants: readonly Mutant[] = [
     test
   },
   {
-    name: 'program: a write commits after one that was refused',
+    name: 'program: a write that the node refuses ends the program',
     file: `${folder}/steps.ts`,
-    find: 'const isBarrier = hasLongKey || ',
-    replace: 'const isBarrier = ',
+    find: '.catch(rethrowRefusal)',
+    replace: '',
     test
   },
   {
@@ -43,8 +43,8 @@ export const programMutants: readonly Mutant[] = [
   {
     name: 'program: a machine without a lease answers from an iterator',
     file: `${folder}/steps.ts`,
-    find: '.next(count)\n    await this.#backend.reads.untilCurrent()',
-    replace: '.next(count)',
+    find: 'await reads.untilCurrent()\n      return page',
+    replace: 'return page',
     test
   },
   {
@@ -57,8 +57,8 @@ export const programMutants: readonly Mutant[] = [
   {
     name: 'program: an adopted directory loses its CURRENT',
     file: `${folder}/placeholder.ts`,
-    find: 'name === ORIGINAL_CURRENT || DATA_FILE.test(name))) return',
-    replace: 'DATA_FILE.test(name))) return',
+    find: 'name === ORIGINAL_CURRENT || TABLE.test(name))) return',
+    replace: 'TABLE.test(name))) return',
     test
   },
   {

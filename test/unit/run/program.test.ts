@@ -28,6 +28,7 @@ import { cluster, defer, eventually, tempDirectory } from '../../support/toolkit
 const timeout = 60_000
 const ID = '0123456789abcdef'
 const DB = 1
+const log = { write () {} }
 
 /** Makes `db` a cluster that has adopted the empty folder `dbs`. */
 async function adopted (t: Test, db: AnyLevel): Promise<{ folder: string, prepare: (db: AnyLevel) => Promise<Directories> }> {
@@ -35,7 +36,7 @@ async function adopted (t: Test, db: AnyLevel): Promise<{ folder: string, prepar
   const folder = join(home, 'dbs')
   const layout = await Layout.resolve(readDeclarations({ level: [], 'level-folder': [folder], local: [] }), join(home, 'node'))
   await db.batch([{ type: 'put', key: catalogKeys.id, value: ID }, { type: 'put', key: catalogKeys.declared('dbs'), value: 'folder' }])
-  return { folder, prepare: db => Directories.prepare(db, layout, () => {}) }
+  return { folder, prepare: db => Directories.prepare(db, layout, log) }
 }
 
 /** A session on a term of three nodes, with the directory `dbs/a` open. */
@@ -62,8 +63,8 @@ async function openSession (t: Test, options = {}) {
   const kernel = requireKernel(a.replicator)
   // Every other get takes the path of a node without a lease.
   let asked = 0
-  const reads = new LocalReads(db, { get hasLease () { return asked++ % 2 === 0 && kernel.hasLease } })
-  const session = new ProgramSession(socket, { db, store: a.db as never, reads, directories: await prepare(db), released: async () => {} }, shared)
+  const reads = new LocalReads(db, { get hasLease () { return asked++ % 2 === 0 && kernel.hasLease }, get visibleLog () { return kernel.visibleLog } })
+  const session = new ProgramSession(socket, { db, store: a.db as never, reads, directories: await prepare(db), log, released: async () => {} }, shared)
   defer(t, () => { session.disconnect() })
   const call = (type: number, ...items: Item[]): Promise<string[]> => new Promise(resolve => {
     socket.push(encodeFrame(type, waiting.set(waiting.size + 1, { items: [], resolve }).size, items))
@@ -112,8 +113,8 @@ test('calls that nobody awaits give the results of calls in turn', { timeout }, 
         for (const one of keys) if (one >= key) model.delete(one)
       } else if (kind === 'iterate') {
         const iterator = ++handle
-        results.push(call(calls.iterator, DB, undefined, ...items, iterator, true, true, 1e6).then(() => call(calls.next, iterator, 10)))
-        expected.push(['1', ...[...model].filter(([one]) => one >= key).sort().flat()])
+        results.push(call(calls.snapshot, DB, iterator, undefined, ...items).then(() => call(calls.page, DB, iterator, ...items, false, true, true, 1e6)))
+        expected.push(['undefined', ...[...model].filter(([one]) => one >= key).sort().flat()])
       } else {
         await nextTurn()
       }
@@ -123,34 +124,34 @@ test('calls that nobody awaits give the results of calls in turn', { timeout }, 
   t.equal(shared.failure, null)
 })
 
-test('no write commits after one that the node refuses', { timeout }, async t => {
-  const { call, shared, root } = await openSession(t)
-  for (const key of ['before', 'k'.repeat(70_000), 'after']) void call(calls.write, DB, key, '')
-  await eventually(() => shared.failure)
-  await root.put('a later write', '')
-  t.equal((shared.failure as { code?: string } | null)?.code, 'LEVEL_TOO_LARGE')
-  t.same(await root.sublevel('dbs/a').keys().all(), ['before'])
+test('a write that the node refuses gets an error, and has no effect', { timeout }, async t => {
+  const { call, shared, root } = await openSession(t, { writeBytesMax: 1000 })
+  const answers = await Promise.all([['before', ''], ['a', '', 'b', 'v'.repeat(1000)], ['after', '']].map(items => call(calls.write, DB, ...items)))
+  t.same(answers.map(([, code]) => code), [undefined, 'LEVEL_TOO_LARGE', undefined])
+  t.equal(shared.failure, null)
+  t.same(await root.sublevel('dbs/a').keys().all(), ['after', 'before'])
 })
 
 test('a machine that is cut off answers no read', { timeout }, async t => {
   const { call, shared, cutOff } = await openSession(t, { readTimeoutMs: 200 })
-  await call(calls.iterator, DB, undefined, ...classicRange({}).items, 2, true, true, 0)
+  const { items } = classicRange({})
+  await call(calls.snapshot, DB, 2, undefined, ...items)
   await cutOff()
   const answered: string[] = []
   for (const name of ['get', 'another get']) void call(calls.get, DB, undefined, 'k').then(() => answered.push(name))
-  void call(calls.next, 2, 1).then(() => answered.push('next'))
+  void call(calls.page, DB, 2, ...items, false, true, true, 0).then(() => answered.push('page'))
+  void call(calls.get, DB, 2, 'k').then(() => answered.push('a get from a snapshot'))
   await eventually(() => shared.failure)
   t.same(answered, [])
 })
 
 test('a get from a snapshot waits, since getSync() can fail there', { timeout }, async t => {
-  const db: AnyLevel = new MemoryLevel(BYTES)
-  const key = Buffer.from('k')
-  await db.put(key, 'old')
-  const snapshot = db.snapshot()
-  await db.put(key, 'new')
-  db.getSync = () => { throw Object.assign(new Error('a split key'), { code: 'LEVEL_INCOMPLETE' }) }
-  t.equal(String(await new LocalReads(db, { hasLease: true }).get(key, { snapshot }).catch(({ code }) => code)), 'old')
+  const { call, root } = await openSession(t)
+  await call(calls.write, DB, 'k', 'old')
+  await call(calls.snapshot, DB, 2, undefined, ...classicRange({}).items)
+  await call(calls.write, DB, 'k', 'new')
+  root.getSync = () => { throw Object.assign(new Error('a split key'), { code: 'LEVEL_INCOMPLETE' }) }
+  t.same(await call(calls.get, DB, 2, 'k'), ['old'])
 })
 
 test('in classic-level, gte takes precedence over gt', { timeout }, async t => {
@@ -182,7 +183,7 @@ test('if the process dies in destroy(), the directory is whole or gone, and adop
     t.same(readdirSync(join(folder, 'a')), files)
     await next.open('dbs/a', opening)
     t.same(await db.sublevel('dbs/a').keys().all(), entries, `it dies in ${diesIn}()`)
-    t.same(await contentsOf(join(folder, 'a')), { id: ID, name: 'dbs/a' })
+    t.same(contentsOf(join(folder, 'a')), { id: ID, name: 'dbs/a' })
   }
 })
 

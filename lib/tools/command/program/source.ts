@@ -3,9 +3,9 @@ import { mkdtemp, stat, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { quoted } from '../../../base/quoted.ts'
-import { optionLimits } from '../../../config/limits.ts'
 import { BYTES, rangeOf } from '../../../run/catalog.ts'
 import { listProcesses, openFilesOf } from '../../../run/open-files.ts'
+import { ENTRY_MAX } from '../../../run/protocol.ts'
 import { TableChecker } from '../../../store/leveldb/checker.ts'
 import { diagnoseDirectory } from '../../../store/leveldb/diagnosis.ts'
 import { assertReadableLogs } from '../../../store/leveldb/readable-logs.ts'
@@ -16,7 +16,6 @@ import { loadClassicLevel } from '../load-classic-level.ts'
 import type { Output } from '../output.ts'
 import type { DurableCopy } from './durable-copy.ts'
 
-const { keyBytesMax, valueBytesMax } = optionLimits
 const READ = { entries: 10_000, bytes: 2 ** 20 }
 
 /**
@@ -63,7 +62,7 @@ export async function copySource (name: string, path: string, copy: DurableCopy,
     let count = 0
     for (let entries; (entries = await iterator.nextv(READ.entries)).length > 0; count += entries.length) {
       for (const [key, value] of entries) {
-        if (prefix.length + key.length > keyBytesMax.value || value.length > valueBytesMax.value) {
+        if (key.length > ENTRY_MAX.keyBytes || value.length > ENTRY_MAX.valueBytes) {
           throw new Error(
             `The entry ${quoted(key.toString('utf8', 0, 40))} of ${path} is too large to replicate: its key has ` +
               `${key.length} bytes, and its value ${value.length}. The limits are 64 KiB and 16 MiB`

@@ -1,0 +1,112 @@
+/**
+ * The snapshots of a term. Some programs never close their iterators, so an idle iterator costs the supervisor only a
+ * reference to a snapshot, and all that begin between two writes share one.
+ */
+import { getHeapStatistics } from 'node:v8'
+import type { AbstractSnapshot } from 'abstract-level'
+import type { AnyLevel } from '../base/any-level.ts'
+import type { Group } from '../core/model/entry.ts'
+import { operationsOf } from '../wire/operations.ts'
+
+/** The estimated memory of a reference, of a snapshot, and of each unapplied write and operation that it retains. */
+const BYTES = { reference: 64, snapshot: 700, write: 2000, operation: 400 }
+const BYTES_MAX = Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30)
+
+/** The state that a snapshot would have now. */
+export interface VisibleLog {
+  readonly position: number
+  /** The writes that the store lacks, which a snapshot therefore keeps in memory. */
+  readonly unapplied: readonly Group[]
+}
+
+export interface SharedSnapshot {
+  readonly position: number
+  snapshot: AbstractSnapshot
+  bytes: number
+  /** The program's snapshots and iterators, and the running reads. */
+  holders: number
+  readers: number
+}
+
+export class Snapshots {
+  readonly #db: AnyLevel
+  readonly #node: { readonly visibleLog: VisibleLog }
+  readonly #bytesMax: number
+  #newest: SharedSnapshot | undefined
+  #bytes = 0
+
+  constructor (db: AnyLevel, node: { readonly visibleLog: VisibleLog }, bytesMax = BYTES_MAX) {
+    this.#db = db
+    this.#node = node
+    this.#bytesMax = bytesMax
+  }
+
+  /** Takes a reference to a snapshot, by default to one of the present. Throws if they use too much memory. */
+  hold (given?: SharedSnapshot): SharedSnapshot {
+    if (this.#bytes > this.#bytesMax) {
+      throw new Error(
+        `Its open iterators and snapshots take ${Math.round(this.#bytes / 2 ** 20)} MiB of the supervisor's memory. ` +
+          'The program has to close them'
+      )
+    }
+    const shared = given ?? this.#present()
+    shared.holders++
+    this.#bytes += BYTES.reference
+    return shared
+  }
+
+  async release (shared: SharedSnapshot): Promise<void> {
+    this.#bytes -= BYTES.reference
+    if (--shared.holders > 0) return
+    this.#bytes -= shared.bytes
+    if (this.#newest === shared) this.#newest = undefined
+    await shared.snapshot.close()
+  }
+
+  /** Keeps the snapshot open until `read` has settled, even if the program closes it meanwhile. */
+  async read<Result> (
+    given: SharedSnapshot | undefined, read: (snapshot: AbstractSnapshot) => Promise<Result>
+  ): Promise<Result> {
+    const shared = this.hold(given)
+    shared.readers++
+    try {
+      return await read(shared.snapshot)
+    } finally {
+      shared.readers--
+      await this.release(shared)
+    }
+  }
+
+  /** Replaces the newest snapshot by an equal one that retains no writes, if the store has applied those by now. */
+  beforeWrite (): void {
+    const shared = this.#newest
+    if (shared === undefined || shared.bytes === BYTES.snapshot || shared.readers > 0) return
+    const { position, unapplied } = this.#node.visibleLog
+    if (position !== shared.position || unapplied.length > 0) return
+    // This resolves only when the cursors of the old snapshot have closed.
+    void shared.snapshot.close()
+    shared.snapshot = this.#db.snapshot()
+    this.#bytes -= shared.bytes - BYTES.snapshot
+    shared.bytes = BYTES.snapshot
+  }
+
+  #present (): SharedSnapshot {
+    const { position, unapplied } = this.#node.visibleLog
+    if (this.#newest?.position === position) return this.#newest
+    const bytes = BYTES.snapshot + bytesOf(unapplied)
+    this.#newest = { position, snapshot: this.#db.snapshot(), bytes, holders: 0, readers: 0 }
+    this.#bytes += bytes
+    return this.#newest
+  }
+}
+
+function bytesOf (groups: readonly Group[]): number {
+  let bytes = 0
+  for (const entry of groups.flatMap(({ entries }) => entries)) {
+    if (entry.kind !== 'write') continue
+    bytes += BYTES.write + entry.body.length
+    // The overlay of a snapshot also has each key as text.
+    for (const { key } of operationsOf(entry.body)) bytes += BYTES.operation + 2 * key.length
+  }
+  return bytes
+}

@@ -1,0 +1,82 @@
+/** No name that a caller chooses stops the program, and each machine's disk shows the cluster's directories. */
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'tape'
+import { dialectProject } from '../../support/program/dialects.ts'
+import { fill, loneMachine, plainEntries, site } from '../../support/program/machines.ts'
+import { eventually } from '../../support/toolkit.ts'
+
+const timeout = 600_000
+const OK = /exited with code 0/
+const flags = ['--level-folder', 'dbs']
+const ATTEMPT = `const attempt = async name => {
+  const db = new ClassicLevel('dbs/' + name)
+  return await db.open().then(() => db.get('k').finally(() => db.close()), ({ cause }) => cause.code)
+}\n`
+
+test('a name that cannot be replicated gets an error, and the program starts again afterwards', { timeout }, async t => {
+  const machine = await loneMachine(t, flags, dialectProject())
+  const { ending, stdout, supervisor } = await machine.once(`${ATTEMPT}
+    fs.symlinkSync('..', 'dbs/link')
+    await attempt('inner/LOCK')
+    for (const name of ['..', '../outside', 'link/x', 'inner']) console.log(await attempt(name))
+    await attempt('a')
+    for (const name of ['a/tables-before-adoption', 'a/CURRENT.draft', 'a/000009.ldb']) console.log(await attempt(name))
+    // The relative path is short enough for mkdir(), and the absolute one is not.
+    console.log(await attempt(('d'.repeat(200) + '/').repeat(20) + 'd'.repeat(60)))
+    const { default: leveldown } = await import('leveldown-6')
+    for (const name of ['n'.repeat(70e6), 'a/CURRENT']) console.log(await new Promise(resolve => leveldown('dbs/' + name).open(error => resolve(error.message.slice(0, 8)))))
+    await attempt('plain/000009.ldb')
+    await sleep(4500)
+    // Node.js cannot delete it by its absolute path.
+    childProcess.execSync('mv dbs/ddd*/* dbs/shorter')`, { flags })
+  t.match(ending, OK)
+  t.equal(stdout, 'LEVEL_IO_ERROR\n'.repeat(8) + 'IO error\n'.repeat(2))
+  t.match(String(supervisor.events('call-refused')[0]?.message), /which is not declared/)
+  t.match((await machine.once(`${ATTEMPT}await attempt('a')`, { flags })).ending, OK)
+})
+
+test('a standby bars the plain program, says which directory it cannot have, and still takes over', { timeout }, async t => {
+  const { machines: [first, second, third] } = await site(t)
+  await fill(join(first.home, 'dbs/adopted'), { k: 'adopted' })
+  await first.adopt(flags)
+  mkdirSync(join(second.home, 'dbs'))
+  writeFileSync(join(second.home, 'dbs/log.txt'), 'a line')
+  const active = first.install(`
+    while (!fs.existsSync('../go')) await sleep(20)
+    for (const name of ['log.txt', 'later']) await new ClassicLevel('dbs/' + name).put('k', name)
+    stay()`).join({ flags })
+  third.join({ flags: [...flags, '--node-only'] })
+  await active.until(() => active.program)
+  const standby = second.install(`${ATTEMPT}
+    console.log(await attempt('adopted'), await attempt('later'), await attempt('log.txt'))
+    await sleep(1500)
+    fs.renameSync('dbs/log.txt', 'dbs/moved.txt')
+    console.log(await attempt('log.txt'), 'done')
+    stay()`).join({ flags: [...flags, '--local', 'dbs/moved.txt'] })
+  await eventually(() => existsSync(join(second.home, 'dbs/adopted/CURRENT')), timeout)
+  writeFileSync(join(first.home, '../go'), '')
+  await eventually(() => existsSync(join(second.home, 'dbs/later/CURRENT')), timeout)
+  t.match((await standby.until(() => standby.events('directory-blocked')[0])).message, /cannot have .*dbs\/log\.txt \(Not a directory\)/)
+  for (const name of ['adopted', 'later']) t.match(String(await plainEntries(join(second.home, 'dbs', name))), /quorum-level-run/)
+  await eventually(async () => await third.isReady(), timeout)
+  await active.stop()
+  await standby.prints(/done/)
+  t.equal(standby.stdout, 'adopted later EEXIST\nlog.txt done\n')
+})
+
+test('a placeholder that a crash has left blank or without a record is replaced or removed', { timeout }, async t => {
+  const machine = await loneMachine(t, flags)
+  await machine.once("for (const name of 'ab') await new ClassicLevel('dbs/' + name).put('k', name)", { flags })
+  writeFileSync(join(machine.home, 'dbs/a/CURRENT'), '')
+  writeFileSync(join(machine.home, 'dbs/b/CURRENT'), Buffer.alloc(90))
+  t.equal((await machine.once(`${ATTEMPT}console.log(await attempt('a'), await attempt('b'))`, { flags })).stdout, 'a b\n')
+  const node = machine.alone({ flags: [...flags, '--node-only'] })
+  await eventually(() => machine.isReady(), timeout)
+  await machine.command(['del', machine.monitor, 'directory/dbs/b', '--sublevel', 'quorum-level.run'])
+  await node.stop()
+  await machine.once('', { flags })
+  t.same(readdirSync(join(machine.home, 'dbs')), ['a'])
+  rmSync(join(machine.home, 'dbs'), { recursive: true })
+  t.equal((await machine.once(`${ATTEMPT}console.log(await attempt('a'))`, { flags })).stdout, 'a\n', 'a lost disk deletes nothing')
+})
