@@ -31,7 +31,7 @@ const keyOf = (n: number): string => String(n).padStart(9, '0')
 const required = ({ installed }: Scene, name: string): any => createRequire(join(installed, 'package.json'))(name)
 const example = ({ installed }: Scene, file: string): Promise<any> => import(pathToFileURL(join(installed, 'example', file)).href)
 
-/** leveldown and each version of classic-level take their options at these positions. */
+/** Each version of classic-level takes its options at these positions. */
 function withSync ({ sync }: Scene, store: any): any {
   if (!sync) return store
   const patch = (object: any, method: string, at: number): any => {
@@ -71,14 +71,6 @@ export const libraries = {
       async call (caller) { counts[caller] = (await store.storeUpdate(`document ${caller}`, update) ?? NaN) + 1 },
       count: async () => counts.reduce((a, b) => a + b, 0)
     }
-  },
-
-  async pouchdb (scene: Scene): Promise<Library> {
-    const PouchDB = scene.term === null
-      ? required(scene, 'pouchdb').defaults({ db: (name: string) => withSync(scene, required(scene, 'leveldown')(name)), migrate: false })
-      : (await example(scene, 'pouch.js')).pouchOf(scene.term)
-    const db = new PouchDB(scene.location)
-    return { call: (_, n) => db.put({ _id: keyOf(n), text: valueOf(VALUE_BYTES) }), count: async () => (await db.info()).doc_count }
   },
 
   async aedes (scene: Scene): Promise<Library> {

@@ -18,7 +18,6 @@ const CALLERS = [1, 32] as const
 const titles: Record<LibraryName, string> = {
   put: 'put',
   'y-leveldb': 'y-leveldb, storeUpdate()',
-  pouchdb: 'PouchDB, put()',
   aedes: 'Aedes, a message with QoS 2',
   'search-index': 'search-index, PUT()'
 }

@@ -8,7 +8,7 @@ import { temporaryFolder } from '../folders.ts'
 import { installFromNpm } from '../from-npm.ts'
 
 /** The libraries that the tests need in addition, in the versions that docs/existing-programs.md names. */
-export const testedLibraries: readonly string[] = ['pouchdb@9.0.0', 'abstract-leveldown@6.3.0', 'y-leveldb@0.2.0', 'yjs@13']
+export const testedLibraries: readonly string[] = ['y-leveldb@0.2.0', 'yjs@13']
 
 export function exampleLibraries (): string[] {
   const { dependencies } = JSON.parse(readFileSync('examples/standby/package.json', 'utf8'))
