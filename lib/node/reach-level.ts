@@ -50,7 +50,7 @@ function upgradeError (node: Node, what: string, level: number): ReplicatorError
 
 function remedyOf ({ core, info }: Node, level: number): string {
   const knownView = core?.knownView ?? null
-  if (info.isObserver && level > AUTOMATIC_LEVEL) return `give a member the option level: ${level}`
+  if (info.isObserver && level > AUTOMATIC_LEVEL) return "upgrade the members, and remove their option 'level'"
   const names = knownView === null ? [] : core?.agreement.holdingBack.map(id => nameOf(knownView, id) || id) ?? []
   if (names.length === 0) return 'it rises as soon as all members are connected'
   const isAway = level > AUTOMATIC_LEVEL && core?.agreement.tooOld.length === 0

@@ -86,8 +86,8 @@ export interface ReplicatorStats {
   /** The level of the protocol at which the cluster works; 0 if there is none. */
   level: number
   /**
-   * The members that keep `level` below 2, or below the level that a member has requested, because they run an older
-   * release or are away. Each is given by its name, or else its id.
+   * The members that keep `level` from rising, because they have a lower option `level`, run an older release or are
+   * away. Each is given by its name, or else its id.
    */
   heldBackBy: string[]
   /** The version of the application's data that all members read; 0 if there is no cluster. */

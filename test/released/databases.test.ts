@@ -7,9 +7,8 @@ import type { Test } from 'tape'
 import { acquire } from '../../lib/add-ons/lock/index.ts'
 import type { ExpiringFacts } from '../support/released-fixtures.ts'
 import { LONG_TTL_MS, unpack, whenGone } from '../support/released-fixtures.ts'
-import { AUTOMATIC_LEVEL } from '../../lib/core/model/level.ts'
+import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
 import { viewKey } from '../../lib/store/layout.ts'
-import type { Release } from '../support/releases.ts'
 import { releases } from '../support/releases.ts'
 import type { Scene, SceneNode } from '../support/scene.ts'
 import { errorCode } from '../support/toolkit.ts'
@@ -36,12 +35,12 @@ async function assertWhole (t: Test, { facts, nodes }: Scene, names: readonly st
 
 /** Resolves when the cluster works at the level to which it rises by itself. */
 async function whenRisen (node: SceneNode): Promise<void> {
-  while (node.stats().level < AUTOMATIC_LEVEL) await new Promise<void>((resolve) => { node.once('view', () => { resolve() }) })
+  while (node.stats().level < NEWEST_LEVEL) await new Promise<void>((resolve) => { node.once('view', () => { resolve() }) })
 }
 
 /** Opens them, uses them, writes on, and opens them again. `settle`: waits until keys have stopped expiring. */
 async function reopen (
-  t: Test, release: Release, scene: Scene, names: readonly string[], use: () => Promise<void>, settle?: () => Promise<void>
+  t: Test, scene: Scene, names: readonly string[], use: () => Promise<void>, settle?: () => Promise<void>
 ): Promise<void> {
   for (const time of ['first', 'second']) {
     await scene.startAll()
@@ -52,7 +51,7 @@ async function reopen (
     await whenRisen(a)
     for (const name of names) await scene.write(`${time}-${name}`, scene.nodes.get(name) as SceneNode, 10)
     await assertWhole(t, scene, names)
-    t.equal(a.stats().level, Math.max(release.level, AUTOMATIC_LEVEL), 'the level rises no further by itself')
+    t.equal(a.stats().level, NEWEST_LEVEL, 'the level has risen by itself')
     await scene.closeAll()
   }
 }
@@ -66,7 +65,7 @@ function membersOf (node: SceneNode): string[] {
 for (const release of releases) {
   test(`databases of ${release.name}: all were killed while writing`, { timeout }, async (t) => {
     const { scene } = unpack(t, release, 'writing')
-    await reopen(t, release, scene, ['a', 'b', 'o'], async () => {
+    await reopen(t, scene, ['a', 'b', 'o'], async () => {
       const [a, b, p] = ['a', 'b', 'p'].map((name) => scene.nodes.get(name)) as [SceneNode, SceneNode, SceneNode]
       t.deepEqual([membersOf(a), a.stats().witnesses.length], [['a', 'b', 'w'], 1])
       t.deepEqual([a.stats().logPlace, b.stats().logPlace], ['files', 'store'])
@@ -81,7 +80,7 @@ for (const release of releases) {
 
   test(`databases of ${release.name}: a member has half a copy`, { timeout }, async (t) => {
     const { scene } = unpack(t, release, 'copying')
-    await reopen(t, release, scene, ['a', 'b', 'c'], async () => {
+    await reopen(t, scene, ['a', 'b', 'c'], async () => {
       const c = scene.nodes.get('c') as SceneNode
       t.deepEqual(membersOf(c), ['a', 'b', 'c'])
       t.equal(await c.db.get('large-299'), '9'.repeat(10_000))
@@ -90,14 +89,14 @@ for (const release of releases) {
 
   test(`databases of ${release.name}: the members are changing`, { timeout }, async (t) => {
     const { scene } = unpack(t, release, 'joining')
-    await reopen(t, release, scene, ['a', 'b', 'c', 'd'], async () => {
+    await reopen(t, scene, ['a', 'b', 'c', 'd'], async () => {
       t.deepEqual(membersOf(scene.nodes.get('a') as SceneNode), ['a', 'b', 'c', 'd'])
     })
   })
 
   test(`databases of ${release.name}: a sublevel is replicated`, { timeout }, async (t) => {
     const { scene } = unpack(t, release, 'sublevel')
-    await reopen(t, release, scene, ['a', 'b'], async () => {
+    await reopen(t, scene, ['a', 'b'], async () => {
       for (const [name, db] of scene.databases) t.deepEqual(await db.getMany(['local', '!shop!b-0']), [name, 'b-0'], `${name} keeps what is outside of it`)
     })
   })
@@ -110,7 +109,7 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
     const settle = async (): Promise<void> => {
       for (const node of scene.nodes.values()) await whenGone(node, names.flatMap((name) => [`short/${name}`, `ephemeral/${name}`]))
     }
-    await reopen(t, release, scene, names, async () => {
+    await reopen(t, scene, names, async () => {
       for (const [name, node] of scene.nodes) {
         t.deepEqual(await node.db.getMany([`long/${name}`, `kept/${name}`]), [name, name], `${name}: keys that are not due are there`)
         const left = await node.timeLeft(`long/${name}`) ?? 0

@@ -56,24 +56,24 @@ tape('a new cluster starts at the newest level, or at what its oldest founder kn
   const mixed = new SimCluster({ seed: 1, replicators: { b: { level: 2 } } }).start()
   await mixed.run(() => mixed.ready)
   t.deepEqual(levels(mixed), [2, 2, 2])
-  t.deepEqual(mixed.machines.map(({ replicator }) => replicator.stats().heldBackBy), [[], [], []])
+  t.deepEqual(mixed.machines.map(({ replicator }) => replicator.stats().heldBackBy), [['b'], [], ['b']])
 })
 
-tape('an upgraded cluster rises to 2 by itself, and to 3 when the operator asks one member', { timeout }, async (t) => {
+tape('a cluster rises to the newest level by itself, as far as each option allows', { timeout }, async (t) => {
   const [cluster, a, b, c] = await started({ level: 1 })
-  for (const machine of [a, b, c]) await restart(cluster, machine)
-  t.deepEqual(levels(cluster), [2, 2, 2])
-  t.deepEqual(a.replicator.stats().heldBackBy, [])
-  await restart(cluster, c, 2)
+  await restart(cluster, a)
   await restart(cluster, b, 3)
-  t.deepEqual(levels(cluster), [2, 2, 2], 'the option still caps')
-  t.deepEqual([a, b].map(({ replicator }) => replicator.stats().heldBackBy), [['c'], ['c']])
+  t.deepEqual(levels(cluster), [1, 1, 1])
+  await restart(cluster, c, 2)
+  t.deepEqual([levels(cluster), a.replicator.stats().heldBackBy.sort()], [[2, 2, 2], ['b', 'c']])
   await restart(cluster, c)
-  t.deepEqual(levels(cluster), [3, 3, 3])
+  t.deepEqual([levels(cluster), a.replicator.stats().heldBackBy], [[3, 3, 3], ['b']])
+  await restart(cluster, b)
+  t.deepEqual([levels(cluster), a.replicator.stats().heldBackBy], [[4, 4, 4], []])
 })
 
 for (const name of 'abc') {
-  tape(`a feature on ${name} makes the cluster rise, or names who holds it back`, { timeout }, async (t) => {
+  tape(`a feature on ${name} names who holds the cluster back`, { timeout }, async (t) => {
     const [cluster] = await started({ level: 2 })
     const asking = cluster.machine(name)
     const [old, away] = cluster.machines.filter(machine => machine !== asking) as [SimMachine, SimMachine]
@@ -83,18 +83,15 @@ for (const name of 'abc') {
     t.match(await ask(), new RegExp(`^LEVEL_UPGRADE_NEEDED Tests need level 3, .* level 2: upgrade ${name}$`))
     for (const machine of [asking, away]) await restart(cluster, machine)
     t.match(await ask(), new RegExp(`^LEVEL_UPGRADE_NEEDED .*: upgrade ${old.name}$`))
-    // A node asks until it stops.
-    for (const machine of [asking, old]) await restart(cluster, machine)
-    t.deepEqual(levels(cluster), [2, 2, 2])
     away.kill()
     await cluster.run(() => false, 10_000)
+    old.kill()
+    old.options = { ...old.options, level: undefined }
+    old.start()
+    await cluster.run(() => false, 10_000)
     t.match(await ask(), new RegExp(`^LEVEL_UPGRADE_NEEDED .* connected, also ${away.name}$`))
-    asking.kill()
-    asking.start()
     await restart(cluster, away)
-    t.deepEqual(levels(cluster), [2, 2, 2])
-    t.equal(await ask(), 'reached')
-    t.equal(asking.replicator.stats().level, 3)
+    t.deepEqual([await ask(), levels(cluster)], ['reached', [4, 4, 4]])
   })
 }
 

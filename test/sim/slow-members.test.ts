@@ -246,21 +246,16 @@ tape('members join and leave, and the level rises, beside a learner', { timeout 
   t.equal(coordinator.replicator.stats().members.length, 2, 'the learner leaves')
 
   const old = await startCluster({ options: { level: 2 } })
+  const [first, , slow] = old.cluster.machines as [SimMachine, SimMachine, SimMachine]
   for (const machine of old.cluster.machines) {
     machine.kill()
     machine.options = { minConsensus: 1 }
   }
-  await old.cluster.start().run(() => old.cluster.ready)
-  const [first, , slow] = old.cluster.machines as [SimMachine, SimMachine, SimMachine]
+  stutters(200, 1000, 1000)(slow, old.cluster.start())
+  t.ok(await old.cluster.run(() => first.replicator.stats().level === 4, 8000), 'a slow member does not hold the level back')
   const load = new Load(old.cluster, [first], EVERY_MS)
-  stutters(200, 1000, 1000)(slow, old.cluster)
   t.ok(await old.cluster.run(() => isLearner(slow), 8000), 'an upgraded cluster has learners')
-  t.equal(first.replicator.stats().level, 2, 'without a rise')
   load.stop()
-  first.kill()
-  first.options = { minConsensus: 1, level: 4 }
-  first.start()
-  t.ok(await old.cluster.run(() => first.replicator.stats().level === 4, 3000), 'which a learner does not hold back')
 })
 
 tape('a member is waited for if demotion is off, or minConsensus or an older release needs it', { timeout }, async (t) => {

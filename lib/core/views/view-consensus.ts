@@ -208,9 +208,11 @@ export class ViewConsensus {
     this.evaluate()
   }
 
+  /** Sends RISE if the known view is below the wanted level. A node that knows no view waits for `onLearned()`. */
   #sendWantedLevel (peer: MemberId): void {
-    const level = this.proposer.wantedLevel
-    if (level > AUTOMATIC_LEVEL && this.#peers.level(peer) >= level) this.#host.send(peer, { type: 'rise', level })
+    const [level, { knownView }] = [this.proposer.wantedLevel, this.#viewState]
+    if (this.#isObserver || knownView === null || level <= Math.max(AUTOMATIC_LEVEL, knownView.level)) return
+    if (this.#peers.level(peer) >= level) this.#host.send(peer, { type: 'rise', level })
   }
 
   onStatus (from: MemberId, status: StatusMessage): void {
@@ -255,6 +257,7 @@ export class ViewConsensus {
         ? paceReports.isLearner
         : failureDetector.isReachable(id) && failureDetector.slowness.isDemotable(id))
     failureDetector.slowness.onView(before?.live.map(({ id }) => id).filter(isDemoted) ?? [])
+    if (before?.level !== view.level) for (const peer of this.#peers.connected) this.#sendWantedLevel(peer)
     this.proposer.onLearned(view)
     this.#trigger.onLearned(before, view)
   }

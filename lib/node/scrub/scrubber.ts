@@ -432,7 +432,7 @@ function whyIncomplete (
   }
   if (view.level < SCRUB_LEVEL && holders(view).length > 1 && holders(view).includes(core.self)) {
     return `the cluster works at level ${view.level}, and members compare their data from level ${SCRUB_LEVEL} on: ` +
-      `give a member the option level: ${SCRUB_LEVEL}`
+      "upgrade the members, and remove their option 'level'"
   }
   return members.flatMap(({ id, name, compared, tables, damagedKeys, repairedKeys }) => {
     const label = name || id

@@ -1,6 +1,5 @@
 import type { SimCluster, SimMachine } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
-import { nodeOf } from '../../support/hidden.ts'
 import { GoingKeys, TTL_MAX_MS } from '../checkers/going-keys.ts'
 import { Groups } from '../checkers/groups.ts'
 import { Locks } from './locks.ts'
@@ -42,9 +41,10 @@ export async function runLocks (cluster: SimCluster, settings: SimSettings): Pro
     errors.watch(machine, false)
   }
 
-  // A quarter stay at level 2, a quarter rise from there, and the others begin at level 3.
+  // A quarter stay at level 2, a quarter rise from there, and the others begin at the newest level.
   const kind = settings.seed % 4
-  if (kind < 2) await foundAtLevel2(cluster)
+  const pinned = machines.find(machine => !isObserver(machine)) as SimMachine
+  if (kind < 2) await foundAtLevel2(cluster, pinned)
   for (const machine of machines) order.onDown(machine)
   cluster.start()
   nemesis.start()
@@ -57,11 +57,9 @@ export async function runLocks (cluster: SimCluster, settings: SimSettings): Pro
       locks.add(machine)
       keys.add(machine)
     }
-    for (const machine of world.now < riseAt ? [] : machines) {
-      if (!machine.up || isObserver(machine) || machine.replicator.status !== 'ready') continue
-      nodeOf(machine.replicator).input({ type: 'rise', level: 3 })
-      riseAt = world.now + 5000
-      break
+    if (world.now >= riseAt) {
+      riseAt = Infinity
+      nemesis.restart(pinned, () => { pinned.options = { ...pinned.options, level: undefined } })
     }
     locks.check()
     world.schedule(LOOK_MS, 'looks at the locks', look)
@@ -78,13 +76,13 @@ export async function runLocks (cluster: SimCluster, settings: SimSettings): Pro
   return { ...resultOf(settings, problems), held: locks.held, events: world.events, virtualMs: Math.round(world.now), faults: nemesis.injected, traceHash: world.traceHash }
 }
 
-/** Leaves all machines down, with the disks of a cluster that was founded by an earlier version. */
-async function foundAtLevel2 (cluster: SimCluster): Promise<void> {
+/** Leaves all machines down, with the disks of a cluster at level 2. Only `pinned` keeps that level as its option. */
+async function foundAtLevel2 (cluster: SimCluster, pinned: SimMachine): Promise<void> {
   for (const machine of cluster.machines) machine.options = { ...machine.options, level: 2 }
   await cluster.start().run(() => cluster.ready)
   for (const machine of cluster.machines) {
     machine.kill()
-    machine.options = { ...machine.options, level: undefined }
+    if (machine !== pinned) machine.options = { ...machine.options, level: undefined }
   }
 }
 

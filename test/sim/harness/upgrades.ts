@@ -17,7 +17,7 @@ import type { SimSettings } from './settings.ts'
 type Terms = Pick<View, 'level' | 'schema'>
 /**
  * What runs on a machine: always this code, held by its options to level 1 (as 0.1.0), to level 2 (as 0.2.0), with data of
- * another shape and the default level, or asking for the newest. The released code itself runs in `test/cluster/upgrade.test.ts`.
+ * another shape and the default level, or with the newest level named. The released code itself runs in `test/cluster/upgrade.test.ts`.
  */
 const options = [{ level: 1, schema: 1 }, { level: 2, schema: 1 }, { level: undefined, schema: 2 }, { level: NEWEST_LEVEL, schema: 2 }]
 const programs: readonly Terms[] = options.map(({ level = NEWEST_LEVEL, schema }) => ({ level, schema }))

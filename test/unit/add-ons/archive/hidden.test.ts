@@ -1,15 +1,13 @@
-import { MemoryLevel } from 'memory-level'
 import test from 'tape'
-import { Replicator } from '../../../../index.ts'
 import { archive, branches, dump, restore, restoreRange, verify } from '../../../../lib/add-ons/archive/index.ts'
 import { hiddenKey, HiddenSpace } from '../../../../lib/replicator/kernel/hidden.ts'
 import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
 import type { Operation } from '../../../../lib/wire/operations.ts'
 import { hiddenKeys } from '../../../support/hidden.ts'
-import { allReady, createTrio, next, verdict } from '../../replicator/trio.ts'
+import { eventually } from '../../../support/toolkit.ts'
+import { allReady, createMember, createTrio, next, Switchboard, verdict } from '../../replicator/trio.ts'
 import { MemoryFolder } from './memory-folder.ts'
-import type { Texts } from './one-node.ts'
 import { alone, contents, restored, round } from './one-node.ts'
 
 // Archives and the hidden key space.
@@ -65,27 +63,22 @@ test("at level 3, an archive leaves nothing among the user's keys", { timeout },
 })
 
 test('after the rise, the archive moves its lock and deletes its old checkpoints, which keep their moments', { timeout }, async (t) => {
-  const db: Texts = new MemoryLevel()
-  const founder = Replicator(db, { level: 2 })
-  await founder.ready()
-  await founder.release()
-  const replicator = Replicator(db)
-  t.teardown(() => replicator.close())
-  // As in a cluster, where it takes the lock.
-  const stats = replicator.stats.bind(replicator)
-  replicator.stats = () => ({ ...stats(), members: ['a', 'b'], lease: 'valid' })
+  const board = new Switchboard()
+  const start = (port: number, options: object = {}) =>
+    createMember(t, board, port, [1, 2, 3].filter(other => other !== port), { minConsensus: 1, ...options })
+  const [{ db, replicator }, , pinned] = [start(1), start(2), start(3, { level: 2 })]
+  await replicator.ready()
   const folder = new MemoryFolder()
   const backup = archive(replicator, folder, { delayMs: 10 })
   await db.put('a', '1')
   await backup.flush()
   await backup.checkpoint('old')
   await db.put('a', '2')
-  const until = async (count: number): Promise<void> => {
-    while ((await db.keys().all()).length !== count) await new Promise(resolve => setTimeout(resolve, 5))
-  }
+  const until = (count: number) => eventually(async () => (await db.keys().all()).length === count)
   await until(3)
-  t.equal(replicator.stats().level, 2, 'an archive does not ask for level 3')
-  await requireKernel(replicator).hidden.create('Tests')
+  t.equal(replicator.stats().level, 2)
+  await pinned.replicator.release()
+  start(3, { db: pinned.db })
   await until(1)
   await backup.checkpoint('new')
   await db.put('a', '3')

@@ -3,18 +3,17 @@ import { acquire, runOnOne, tryAcquire } from '../../../../lib/add-ons/lock/inde
 import type { Lock } from '../../../../lib/add-ons/lock/index.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import type { MachineOptions, SimMachine } from '../../../../lib/tools/sim/index.ts'
-import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
 import { hiddenKeys, placesOf } from '../../../support/hidden.ts'
 
 // Locks move into the hidden space when the cluster rises to level 3.
 
 const timeout = 60_000
 
-/** A cluster at level 2 whose members know level 3, and an observer. */
-async function upgraded (observer: MachineOptions, seed = 3): Promise<[SimCluster, SimMachine, SimMachine, SimMachine]> {
-  const cluster = new SimCluster({ seed, replicator: { minConsensus: 1, level: 2 } }).start()
+/** A cluster at level 2 that only c holds back, and an observer. */
+async function upgraded (observer: MachineOptions): Promise<[SimCluster, SimMachine, SimMachine, SimMachine]> {
+  const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1, level: 2 } }).start()
   await cluster.run(() => cluster.ready)
-  for (const machine of cluster.machines) {
+  for (const machine of ['a', 'b'].map(name => cluster.machine(name))) {
     machine.kill()
     machine.options = { minConsensus: 1 }
     machine.start()
@@ -26,8 +25,14 @@ async function upgraded (observer: MachineOptions, seed = 3): Promise<[SimCluste
   return [cluster, cluster.machine('a'), cluster.machine('b'), tab]
 }
 
-function rise (cluster: SimCluster, { replicator }: SimMachine): Promise<void> {
-  return cluster.until(requireKernel(replicator).hidden.create('Tests'))
+async function rise (cluster: SimCluster, { replicator }: SimMachine): Promise<void> {
+  const pinned = cluster.machine('c')
+  await cluster.until(pinned.replicator.close())
+  pinned.kill()
+  pinned.options = { minConsensus: 1 }
+  pinned.start()
+  await cluster.run(() => replicator.stats().level > 2)
+  await cluster.until(replicator.sync())
 }
 
 test('an old observer that is locked out by the rise keeps its lock until it knows that it is over', { timeout }, async (t) => {
