@@ -213,23 +213,30 @@ tape('a burst of gets does not restart an upload that has no time for that', { t
   t.equal(await codeOf(Promise.all([db.put('key', text(1e6)), gets])), 'ok')
 })
 
-tape('the time for which a client is blocked does not count against its unfinished put', { timeout }, async t => {
-  for (const seed of seedsOr(1, 4)) {
+tape('a frozen client finishes its upload within the timeout, or never', { timeout }, async t => {
+  for (const seed of seedsOr(1, 12)) {
     const random = new Random(seed)
-    const [bandwidth, uploadMs] = ([[20 * MBIT, 600], [3 * MBIT, 2500], [MBIT, 4000]] as const)[seed % 3]!
+    const [bandwidth, uploadMs] = ([[20 * MBIT, 600], [3 * MBIT, 1500], [MBIT, 2000]] as const)[seed % 3]!
     const { codeOf, db, lines, node, sleep } = await scene(bandwidth, {}, random.pick(transports))
     const value = text(bandwidth * (uploadMs + random.below(uploadMs)))
-    const put = db.put('key', value)
-    await lines.until(sleep(1 + random.below(uploadMs / 2)))
-    lines.blockClients(5000 + random.below(15_000))
-    t.equal(await codeOf(put), 'ok', `seed ${seed}`)
-    t.ok(await lines.until(node.db.get('key')) === value && lines.up.bytes < 1.03 * value.length, 'it is sent once')
-
-    lines.line = { bandwidth: MBIT, delayMs: 20 }
     const began = lines.world.now
-    // The code depends on whether the client is just moving to another node at the deadline.
-    t.match(await codeOf(db.put('key', text(3e6))), /^LEVEL_(TIMEOUT|CONNECTION_LOST)$/)
-    t.ok(lines.world.now - began < 11_000, 'a later write gets no extra time')
+    const put = db.put('key', value).then(() => 'ok', error => error.code)
+    await lines.until(sleep(1 + random.below(uploadMs / 4)))
+    // Each freeze of the last kind is shorter than the timeout.
+    const freezes = [[1000 + random.below(3000)], [10_000 + random.below(40_000)], [6000, 6000]][seed % 4 === 0 ? 0 : 1 + seed % 2]!
+    let isOverwritten = false
+    for (const ms of freezes) {
+      lines.blockClients(ms)
+      await lines.until(sleep(ms - 1))
+      isOverwritten = lines.world.now - began > 10_000
+      if (isOverwritten) await lines.until(node.db.put('key', 'newer'))
+      await lines.until(sleep(5))
+    }
+    const code = await lines.until(put, 200_000)
+    t.equal(await codeOf(db.put('next', text(50_000))), 'ok', `seed ${seed}: the client continues`)
+    await lines.until(sleep(30_000))
+    t.ok(await lines.until(node.db.get('key')) === (isOverwritten ? 'newer' : value), `the value after freezes of ${freezes} ms`)
+    t.match(code, isOverwritten ? /^LEVEL_(TIMEOUT|CONNECTION_LOST)$/ : /^ok$/)
   }
 })
 

@@ -125,7 +125,7 @@ export class Pipeline {
     // The node gets the latest deadline, and `#watch()` enforces the earlier ones.
     const deadline = this.#deadlineOf(batch.at(-1) as Write)
     const { idempotencyKey } = batch.at(-1) as Write
-    this.#watch(connection, connection.blockedMs)
+    this.#watch()
     try {
       const opening = this.#session.writeBarrier()
       if (opening !== null) await opening
@@ -198,16 +198,13 @@ export class Pipeline {
 
   #deadlineOf (write: Write): number { return deadlineBehind(write, this.#progress) }
 
-  /**
-   * Rejects overdue writes during an attempt. A sent write's deadline is extended by the time for which a blocked event
-   * loop has held up uploads since the attempt began.
-   */
-  #watch (connection: Connection, blockedMsBefore: number): void {
+  /** Rejects overdue writes during an attempt. */
+  #watch (): void {
     const { env, connector } = this.#session
     const first = this.#batch[0] ?? this.#queue[0]
     const expire = (time: number): void => {
       this.#expire(time)
-      this.#watch(connection, blockedMsBefore)
+      this.#watch()
     }
     // A write that is called from now on has a later deadline than this one.
     const deadline = first === undefined ? connector.deadline() : this.#deadlineOf(first)
@@ -216,7 +213,7 @@ export class Pipeline {
       // Wait briefly before rejecting a sent write: its answer may be on its way, or unread after a freeze.
       if (first?.isInDoubt !== true) return expire(time)
       const graceMs = connector.settings.failureTimeoutMs / 4
-      this.#timer = env.setTimer(() => { expire(time - (connection.blockedMs - blockedMsBefore)) }, graceMs)
+      this.#timer = env.setTimer(() => { expire(time) }, graceMs)
     }, Math.max(0, deadline - env.now()))
   }
 
