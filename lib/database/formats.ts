@@ -74,13 +74,23 @@ export function nativeFormat (root: PrivateLevel): NativeFormat {
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
+/** Precedes the version number of a value of `versioned()`. No UTF-8 text begins with this byte. */
+export const VERSION_MARK = 0xff
+export const CHECK_VERSION = Symbol('checkVersion')
+
+/** A root that throws if bytes with this version must not be read as text. */
+interface ChecksVersions { [CHECK_VERSION] (version: number): void }
+
 /** Returns a function that copies bytes into a format, as the store would return them. Strings pass unchanged. */
 export function dataOf (root: PrivateLevel): (bytes: Data, format: Format | undefined) => Data {
   // A store that has both binary formats, like classic-level, gives a Buffer for either.
   const givesBuffers = binaryFormat(root) === 'buffer'
   return (bytes, format) => {
     if (typeof bytes === 'string') return bytes
-    if (format === 'utf8') return decoder.decode(bytes)
+    if (format === 'utf8') {
+      if (bytes[0] === VERSION_MARK) (root as Partial<ChecksVersions>)[CHECK_VERSION]?.(bytes[1] ?? 0)
+      return decoder.decode(bytes)
+    }
     const copy = new Uint8Array(bytes)
     return givesBuffers ? root.valueEncoding('buffer').encode(copy) : copy
   }

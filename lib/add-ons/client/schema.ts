@@ -39,6 +39,14 @@ export class ClientSchema {
     this.#wrap(this.#db)
   }
 
+  /** The cluster refuses an outdated node, but not a client, which would read a newer value as garbled text. */
+  refuseAsText (version: number): void {
+    if (version < 2 || version > this.value) return
+    const message = `This value has version ${version} of the cluster's schema, and is no text: ` +
+      "upgrade this program, and read it with versioned() of 'quorum-level/schema'"
+    throw Object.assign(new Error(message), { code: 'LEVEL_DECODE_ERROR' })
+  }
+
   /** Whether writes are still deferred, so that a later one must be, too. First starts them if the schema is known. */
   holdsWrites (): boolean {
     if (this.#deferred.size > 0 && this.value > 0) this.#flush()

@@ -84,3 +84,29 @@ test('a connected client follows the schema through a rolling upgrade', { timeou
   await people.put('ada', ada)
   t.deepEqual([await people.get('ada'), wires.length], [ada, connections], 'on the same connection')
 })
+
+test('a client of an outdated program gets no newer value as text', { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t, { schema: 2 })
+  const valueEncoding = versioned(a.replicator, { 1: { encoding: 'utf8' }, 2: { encoding: 'utf8', up: String, down: String } })
+  await a.db.sublevel('people', { valueEncoding }).put('ada', 'Ada')
+  const binary = Buffer.of(0xff, 3, 65)
+  await a.db.put('binary', binary, { valueEncoding: 'buffer' })
+  const reads: Array<(db: any, people: any) => Promise<unknown>> = [
+    (_, people) => people.get('ada'),
+    (_, people) => people.getMany(['ada']),
+    (_, people) => people.iterator().all(),
+    (_, people) => people.values().next(),
+    (db, people) => db.transaction(async (tx: any) => tx.put('ada', `${await tx.get('ada', { db: people })}!`, { db: people })),
+    (db, people) => db.transaction((tx: any) => tx.getMany(['ada'], { db: people })),
+    (db, people) => db.transaction((tx: any) => tx.iterator({ db: people }).all()),
+    async (db, people) => { for await (const item of db.changes({ db: people, live: false })) t.fail(item.entries) }
+  ]
+  for (const read of reads) {
+    const db = client()
+    t.equal(await errorCode(read(db, db.sublevel('people'))), 'LEVEL_DECODE_ERROR', String(read))
+  }
+  const db = client()
+  t.deepEqual(await db.sublevel('people').keys().all(), ['ada'])
+  t.deepEqual(await db.get('!people!ada', { valueEncoding: 'buffer' }), Buffer.from('\xff\x02Ada', 'latin1'), 'the value is unchanged')
+  t.equal(await db.get('binary'), binary.toString(), 'other bytes are read as on any database')
+})
