@@ -52,6 +52,12 @@ export function compatLevel<K = string, V = string> (
   if (typeof (store as { prefix?: unknown }).prefix === 'string') {
     throw refusal('This is a sublevel: pass the whole store to compatLevel(), and take the sublevel of the result')
   }
+  if ((store as { type?: unknown }).type === 'many-level') {
+    throw refusal(
+      "many-level and rave-level drop the option 'sync', so a power cut can lose acknowledged writes, and two nodes " +
+        'on one such store lose updates. Give each node its own store, and use quorum-level/client in other processes'
+    )
+  }
   const format = binaryFormatOf(store)
   if ((databases.get(store)?.status ?? 'closed') !== 'closed') {
     throw new ReplicatorError(codes.alreadyWrapped, 'compatLevel() already wraps this store: use its first result')
@@ -59,12 +65,6 @@ export function compatLevel<K = string, V = string> (
   const { keyEncoding = copyOf(store.keyEncoding()), valueEncoding = copyOf(store.valueEncoding()) } = options
   const location = locationOf(store, options.location)
   const db = new CompatDatabase<K, V>(store, format, { ...options, keyEncoding, valueEncoding }, location)
-  if ((store as { type?: unknown }).type === 'many-level') {
-    warn(
-      "many-level and rave-level drop the option 'sync', so a power cut can lose acknowledged writes, and two nodes " +
-        'on one such store lose updates. Give each node its own store, and use quorum-level/client in other processes'
-    )
-  }
   databases.set(store, db)
   return db as AnyLevel<K, V>
 }

@@ -121,17 +121,16 @@ test('RocksDB keeps no batch of a finished write', { timeout }, async (t) => {
   t.equal(attached.size, 0)
 })
 
-test("many-level, and a store in memory with 'location', get a warning and work", { timeout }, async (t) => {
+test("many-level is refused, and a store in memory with 'location' gets a warning", { timeout }, async (t) => {
   const [{ MemoryLevel1 }, location] = await Promise.all([oldStores(), tempDirectory(t)])
   // The guest of many-level has this type, and rave-level inherits it.
   const guest = Object.assign(new MemoryLevel1(), { type: 'many-level' })
-  for (const [store, options, expected] of [[guest, {}, /rave-level drop the option 'sync'/], [new MemoryLevel1(), { location }, /'location'/]] as const) {
-    const warning = once(process, 'warning')
-    const db = compatLevel(store, options)
-    defer(t, () => db.close())
-    await Replicator(db).ready()
-    t.match((await warning)[0].message, expected)
-  }
+  t.match(refusalOf(() => compatLevel(guest)), /^LEVEL_NOT_SUPPORTED.*rave-level drop the option 'sync'/)
+  const warning = once(process, 'warning')
+  const db = compatLevel(new MemoryLevel1(), { location })
+  defer(t, () => db.close())
+  await Replicator(db).ready()
+  t.match((await warning)[0].message, /'location'/)
   t.deepEqual(readdirSync(location), [])
   for (const location of ['', true]) t.match(refusalOf(() => compatLevel(new MemoryLevel1(), { location } as any)), /^TypeError: The option 'location'/)
 })
