@@ -10,7 +10,7 @@ export const alwaysSelected: readonly string[] = [
   // Chromium
   'browser/servers',
   // The last release: in a mixed cluster, and compared with this version
-  'cluster/upgrade', 'released/compare/last-interfaces', 'released/compare/last-release',
+  'cluster/upgrade', 'cluster/upgrade-deployment', 'released/compare/last-interfaces', 'released/compare/last-release',
   // The stored data of every release
   ...['adapters', 'archives', 'autopilot', 'databases', 'exchanges', 'feeds', 'live', 'program', 'queues', 'tables', 'transfers']
     .map(name => `released/${name}`),

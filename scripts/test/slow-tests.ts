@@ -73,6 +73,7 @@ cluster/tls lib/net
 cluster/tour examples/cluster docs/command.md
 cluster/typescript index.ts README.md docs/install.md docs/guarantees.md
 cluster/upgrade lib/wire lib/core/model
+cluster/upgrade-deployment lib/wire lib/add-ons/client lib/add-ons/live lib/add-ons/exchange lib/add-ons/archive
 cluster/workers lib/add-ons/client/index.ts lib/add-ons/lock docs/workers.md
 fuzz/connection lib/net
 fuzz/decoders lib/wire

@@ -2,7 +2,7 @@
 import test from 'tape'
 import type { Test } from 'tape'
 import type { SyncProgress } from '../../index.ts'
-import { AUTOMATIC_LEVEL, NEWEST_LEVEL } from '../../lib/core/model/level.ts'
+import { NEWEST_LEVEL } from '../../lib/core/model/level.ts'
 import { version as thisVersion } from '../../lib/base/version.ts'
 import { Random } from '../support/check/random.ts'
 import { assertEqualDigests, audit } from '../support/cluster/audit.ts'
@@ -41,9 +41,6 @@ function assertOthersWentOn (t: Test, load: Load): void {
 
 for (const release of mixedReleases) {
   const old = { entry: releasedEntry(release) }
-  /** The level rises with the last upgrade. Otherwise a node can go back at any time. */
-  const rises = release.level < AUTOMATIC_LEVEL
-  const finalLevel = Math.max(release.level, AUTOMATIC_LEVEL)
 
   for (const order of partOf(['followers', 'coordinator'], 2)) {
     test(`upgrade from ${release.name}: the ${order} first, with kills in the middle`, { timeout }, async (t) => {
@@ -65,7 +62,7 @@ for (const release of mixedReleases) {
       await restart(second, 'close')
       await restart(third, 'kill', old)
       const { level, heldBackBy } = await first.call('stats')
-      t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: rises ? [third.name] : [] }, 'the cluster works as its oldest member does')
+      t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: [] })
       const versions = await Promise.all([first, second, third].map(async (node) => (await node.call('stats')).version))
       t.deepEqual(versions, [thisVersion, thisVersion, release.version], 'each node tells its version')
       await load.stop()
@@ -73,7 +70,7 @@ for (const release of mixedReleases) {
       load.start()
 
       await restart(third, 'close')
-      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === finalLevel)
+      for (const node of cluster.nodes) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
       await load.operations(50)
       await load.stop()
       assertOthersWentOn(t, load)
@@ -102,7 +99,7 @@ for (const release of mixedReleases) {
     t.deepEqual(await third.leave(), { code: 0, signal: null }, 'it accepts the view without it')
     await cluster.forget(third)
     for (const node of [first, second]) {
-      const { members } = await node.whenStats(({ level }) => level === finalLevel)
+      const { members } = await node.whenStats(({ level }) => level === NEWEST_LEVEL)
       t.equal(members.length, 2)
     }
     await first.call('put', 'after', 'it')
@@ -150,50 +147,49 @@ for (const release of mixedReleases) {
     const oldObserver = await observe('old-observer', old)
     await writeOn(oldObserver, 'at old and new members')
 
-    b.config.replicator.level = release.level
     await restart(b)
-    t.deepEqual((await a.call('stats')).heldBackBy, rises ? ['b'] : [])
-    await writeOn(oldObserver, 'at new members that hold their level')
-    delete b.config.replicator.level
+    await writeOn(oldObserver, 'at new members')
     await restart(b, old)
     await writeOn(newObserver, 'with a member that went back')
-
-    await restart(b)
-    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === finalLevel)
-    if (!rises) {
-      await writeOn(oldObserver, 'at new members')
-      const { level, heldBackBy } = await a.call('stats')
-      t.deepEqual({ level, heldBackBy }, { level: release.level, heldBackBy: [] }, 'a plain upgrade changes no level')
-    }
-    // Without a higher level, nothing shuts this release out.
-    if (release.level === NEWEST_LEVEL) {
-      await load.stop()
-      assertOthersWentOn(t, load)
-      await audit(t, cluster, load, { bulks })
-      return
-    }
-    if (!rises) {
-      await restart(b, old)
-      b.config.replicator.level = release.level + 1
-      await restart(b)
-      delete b.config.replicator.level
-      for (const node of [a, b, c]) await node.whenStats(({ level }) => level === release.level + 1)
-    }
-    await oldObserver.whenNotReady()
-    // Before that, it may have found nobody.
-    await oldObserver.whenStats(({ lastError, waitingFor }) => /LEVEL_PROTOCOL_VERSION|too old/.test(`${String(lastError)} ${waitingFor}`))
-    t.pass('an observer that is too old is told so')
-    await cluster.forget(oldObserver)
-    await writeOn(newObserver, 'at new members')
     await load.stop()
     assertOthersWentOn(t, load)
-
-    await b.close()
-    await b.start(old)
-    await b.call('ready').then(() => { t.fail('there is no way back') }, ({ code }) => { t.equal(code, 'LEVEL_LOG_FORMAT', 'there is no way back') })
-    await b.kill()
-    await b.start()
-    await cluster.whenLive(['b'], a)
     await audit(t, cluster, load, { bulks })
+  })
+
+  test(`upgrade from ${release.name}: a cluster at level 2 rises with its first new member, which can go back`, { timeout }, async (t) => {
+    const { cluster, load } = await released(t, old, { level: 2 })
+    const [a, b, c] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
+    const restart = async (node: ClusterNode, version: { entry?: string }, level?: number): Promise<void> => {
+      await node.close()
+      if (level === undefined) delete node.config.replicator.level
+      else node.config.replicator.level = level
+      await node.start(version)
+      await node.call('ready')
+      await cluster.whenLive([node.name], node === a ? c : a)
+      await load.operations(30)
+    }
+    const observer = await cluster.add({ name: 'pinned', knows: [b], replicator: { ...patience, role: 'observer', level: 2 } })
+    await observer.start(old)
+    await observer.call('ready')
+    for (const node of [a, b]) await restart(node, old)
+    await restart(a, {})
+    const { level, heldBackBy } = await a.call('stats')
+    t.deepEqual({ level, heldBackBy }, { level: 2, heldBackBy: [c.name] }, 'a member with the option holds the cluster back')
+    await restart(a, old)
+    await restart(c, old)
+    t.equal((await a.call('stats')).level, 2, 'the release stays at its level')
+
+    await restart(a, {})
+    for (const node of [a, b, c]) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
+    await observer.whenNotReady()
+    // Before that, it may have found nobody.
+    await observer.whenStats(({ lastError, waitingFor }) => /LEVEL_PROTOCOL_VERSION|too old/.test(`${String(lastError)} ${waitingFor}`))
+    t.pass('an observer with the option is told why it is cut off')
+    await cluster.forget(observer)
+    await restart(a, old)
+    t.equal((await a.call('stats')).level, NEWEST_LEVEL, 'the member has gone back, and the level has not')
+    await load.stop()
+    assertOthersWentOn(t, load)
+    await audit(t, cluster, load)
   })
 }
