@@ -29,7 +29,7 @@ export function startExchanges (
   { exchange }: Pick<Package, 'exchange'>, node: SceneNode, { site, directory, onError }: SiteOptions
 ): Array<Exchange<string, string>> {
   return archives.map(({ name, key }) => exchange(node, {
-    name, site, db: node.db.sublevel(name), folder: join(directory, name), key, keepMs: 2 ** 42, intervalMs: 100, onError
+    name, site, db: node.db.sublevel(name), folder: join(directory, name), ...key && { key }, keepMs: 2 ** 42, intervalMs: 100, onError
   }))
 }
 

@@ -78,7 +78,7 @@ export function unpack<More = object> (t: Test, release: Release, name: SceneNam
 /** All that a feed gives now, without the items that only advance its position. */
 export async function readFeed (node: SceneNode, { sublevel, ...bounds }: FeedRange, since?: string): Promise<FeedItem[]> {
   await node.sync()
-  const db = sublevel === undefined ? undefined : node.db.sublevel(sublevel)
+  const db = sublevel === undefined ? node.db : node.db.sublevel(sublevel)
   const items: FeedItem[] = []
   for await (const item of node.changes<string, string>({ ...bounds, db, since, live: false })) if (item.changes?.length !== 0) items.push(item)
   return items

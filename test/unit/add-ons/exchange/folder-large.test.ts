@@ -150,7 +150,7 @@ async function useBriefly (db: MemoryLevel, folder: WatchedFolder, write: () => 
     }
     if (isCut) throw systemError('ENOTCONN')
   }
-  const sync = exchange(replicator, { db: replicator.db, name: 'test', site: 'a', folder, key, intervalMs: 10, onError: () => {} })
+  const sync = exchange(replicator, { db: replicator.db, name: 'test', site: 'a', folder, ...key && { key }, intervalMs: 10, onError: () => {} })
   let isFlushed = null as boolean | null
   const flushed = sync.flush({ timeoutMs: 10_000 }).then(() => { isFlushed = true }, () => { isFlushed = false })
   await until(() => isFlushed !== null || (isCut && linkErrorOf(sync) !== null))
