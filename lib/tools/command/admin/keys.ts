@@ -88,13 +88,12 @@ export class KeySpace {
   constructor (options: ParsedOptions<typeof sublevelOption> & Partial<ParsedOptions<typeof keyOptions>>) {
     const { sublevel: names, 'key-encoding': encoding } = options
     this.encoding = new Encoding('key-encoding', encoding)
-    // Strip surrounding separators, as abstract-level does.
-    this.#names = names.map(name => name.replace(/^!+|!+$/g, ''))
+    this.#names = names
     const wrong = this.#names.find(name => sublevelPrefix(name) === null)
     if (wrong !== undefined) {
       throw new UsageError(
         `The name of a sublevel has the ASCII characters from # to ~, not '${wrong}'. ` +
-          'For a nested one, repeat --sublevel'
+          "Write 'a' for '!a!'. For a nested one, repeat --sublevel"
       )
     }
     this.#prefix = sublevelPrefix(this.#names) ?? ''

@@ -81,6 +81,7 @@ test('wrong words change nothing', { timeout }, async (t) => {
     [['del', node, '--gt', '0x', '--key-encoding', 'hex', '-y'], /--gt is empty/],
     [['del', node, '--all', '--sublevel', '', '-y'], /The name of a sublevel/],
     [['get', node, 'k', '--sublevel', 'a!b'], /repeat --sublevel/],
+    [['del', node, '--all', '--sublevel', 'ann!', '-y'], /Write 'a' for '!a!'/],
     [['get', node, '0g', '--key-encoding', 'hex'], /'0g' is not hex/],
     [['get', node, '0', '--key-encoding', 'hex'], /'0' is not hex/],
     [['get', node, 'k', '--key-encoding', 'json'], /takes utf8, hex or base64/],
