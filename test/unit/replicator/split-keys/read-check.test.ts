@@ -58,3 +58,35 @@ test('a scrub steps over a run of deleted keys once', { timeout }, async t => {
   await replicator.scrub()
   t.equal(seeks.calls.filter(({ arguments: [, { gte }] }) => gte?.[0] === '1'.charCodeAt(0)).length, 1)
 })
+
+for (const newest of ['new', undefined]) {
+  test(`get() returns the newest values of a directory that was repaired: ${newest ?? 'a deletion'}`, { timeout }, async t => {
+    const location = await tempDirectory(t)
+    const [low, key, high] = ['a', 'k', 'm']
+    const plain = new ClassicLevel(location)
+    for (const entries of [{ [low]: '1', [key]: 'old' }, { [low]: '2', [high]: '1' }]) {
+      await plain.batch(Object.entries(entries).map(([key, value]) => ({ type: 'put', key, value })))
+      // This only writes the memtable to a table.
+      await plain.compactRange('z', 'z')
+    }
+    await (newest === undefined ? plain.del(key) : plain.put(key, newest))
+    await plain.compactRange('z', 'z')
+    // The output of this compaction has the highest file number, and the old value.
+    await plain.compactRange(low, low)
+    await plain.close()
+    await ClassicLevel.repair(location)
+    await plain.open()
+    t.equal(await plain.get(key), 'old', 'LevelDB is wrong')
+    await plain.close()
+
+    const db = new ClassicLevel(location)
+    defer(t, () => db.close())
+    const replicator = Replicator(db)
+    t.equal(await db.get(key), newest, 'the first read')
+    await replicator.scrub()
+    await db.close()
+    await plain.open()
+    t.deepEqual(await plain.getMany([low, key, high]), ['2', newest, '1'], 'the tables are in order')
+    await plain.close()
+  })
+}
