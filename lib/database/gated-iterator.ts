@@ -23,7 +23,7 @@ export interface GatedOptions {
   wait: Promise<void> | null
   /** Opens the inner iterator. Called at most once, as soon as the wait ends. */
   open: () => InnerIterator
-  /** Converts each item of the inner iterator. */
+  /** Converts each item of the inner iterator. `open` may change it. */
   map: ((item: unknown) => unknown) | null
   signal: AbortSignal | null | undefined
   /** Called if the wait ends without a call of `open`. */
@@ -32,19 +32,15 @@ export interface GatedOptions {
 
 /** Waits until a range may be read, then opens an inner iterator and forwards to it. */
 export class GatedIterator {
-  readonly #open: () => InnerIterator
-  readonly #map: ((item: unknown) => unknown) | null
-  readonly #onAbandoned: (() => void) | undefined
+  readonly #options: GatedOptions
   #inner: InnerIterator | null = null
   #opened: Promise<InnerIterator> | null = null
   #settle: { resolve: (inner: InnerIterator) => void, reject: (error: unknown) => void } | null = null
   #seek: { target: Data, options: object } | null = null
   #unlisten: (() => void) | null = null
 
-  constructor ({ wait, open, map, signal, onAbandoned }: GatedOptions) {
-    this.#onAbandoned = onAbandoned
-    this.#open = open
-    this.#map = map
+  constructor (options: GatedOptions) {
+    const { wait, open, signal } = this.#options = options
 
     if (wait === null) {
       this.#inner = open()
@@ -61,7 +57,8 @@ export class GatedIterator {
   async next (): Promise<unknown> {
     const inner = this.#inner ?? await (this.#opened as Promise<InnerIterator>)
     const item = await inner.next()
-    return item === undefined || this.#map === null ? item : this.#map(item)
+    const { map } = this.#options
+    return item === undefined || map === null ? item : map(item)
   }
 
   async nextv (size: number, options: object): Promise<unknown[]> {
@@ -97,7 +94,7 @@ export class GatedIterator {
     this.#settled()
 
     try {
-      const inner = this.#open()
+      const inner = this.#options.open()
       this.#inner = inner
       if (this.#seek !== null) inner.seek(this.#seek.target, this.#seek.options)
       settle.resolve(inner)
@@ -111,7 +108,7 @@ export class GatedIterator {
     if (settle === null) return
     this.#settled()
     settle.reject(error)
-    this.#onAbandoned?.()
+    this.#options.onAbandoned?.()
   }
 
   #settled (): void {
@@ -128,7 +125,7 @@ export class GatedIterator {
   }
 
   #mapAll (items: unknown[]): unknown[] {
-    const map = this.#map
+    const { map } = this.#options
     if (map !== null) for (let i = 0; i < items.length; i++) items[i] = map(items[i])
     return items
   }

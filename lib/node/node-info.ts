@@ -1,3 +1,4 @@
+import { RecentWrites } from '../core/commit/recent-writes.ts'
 import type { Core } from '../core/core.ts'
 import type { LeaseState } from '../core/members/heartbeats.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
@@ -7,7 +8,12 @@ import type { Environment } from '../base/env.ts'
 import type { LinkOwner } from '../net/links/owner.ts'
 import type { Settings } from '../config/options.ts'
 import type { Lifetime } from '../wire/operations.ts'
+import { encodeOperations } from '../wire/operations.ts'
 import type { Disk } from './disk.ts'
+
+/** A key is overdue, and hidden from reads, this long after its deadline. Usually its deletion commits long before. */
+const OVERDUE_MS = 1000
+const [HIDDEN_BYTES_MAX, HIDDEN_KEYS_MAX] = [2 ** 20, 2 ** 14]
 
 /** A node's identity and current abilities, derived from its settings, disk and core. */
 export class NodeInfo implements LinkOwner {
@@ -15,6 +21,8 @@ export class NodeInfo implements LinkOwner {
   core: Core | null = null
   /** Reads at or before this position may have seen entries that a scrub has since repaired. */
   repairedAt = -1
+  /** The keys that reads have hidden lately, each as if it were deleted after the position that was then visible. */
+  hidden: RecentWrites | null = null
   readonly #settings: Settings
   readonly #env: Environment
 
@@ -75,10 +83,25 @@ export class NodeInfo implements LinkOwner {
   /** How many more milliseconds this node certainly owns its ephemeral keys; 0 if they may have expired. */
   get ownedMs (): number { return this.core?.ownership.remainingMs(this.#env.now(), this.#env.wall()) ?? 0 }
 
-  /** Returns the milliseconds until this key expires; null if it has no TTL. */
+  /** Returns the milliseconds until this key expires; null if it has no TTL, or is overdue. */
   async timeLeft (key: Uint8Array): Promise<number | null> {
     const at = (await this.disk?.expiresAt(key)) ?? null
-    return at === null ? null : Math.max(0, at - (this.core?.clock.age ?? 0))
+    return at === null || at <= (this.expiryCutoff ?? -1) ? null : Math.max(0, at - (this.core?.clock.age ?? 0))
+  }
+
+  /** See `ExpiryClock`. */
+  get expiryCutoff (): number | null {
+    const { core, disk } = this
+    if (core === null || disk?.hasExpiringKeys !== true) return null
+    const cutoff = core.clock.estimateAge(this.#env.now(), this.#env.wall()) - OVERDUE_MS
+    return cutoff >= disk.earliestDeadline ? cutoff : null
+  }
+
+  onHidden (keys: readonly Uint8Array[]): void {
+    if (keys.length === 0 || this.core === null) return
+    const body = encodeOperations(keys.map(key => ({ type: 'del', key })))
+    this.hidden ??= new RecentWrites(0, [], HIDDEN_BYTES_MAX, HIDDEN_KEYS_MAX)
+    this.hidden.add(this.core.visible + 1, { kind: 'write', origin: 0, number: 0, key: '', body })
   }
 
   /** Returns the lifetimes of a range's TTL and ephemeral keys at the applied position, by hex-encoded key. */

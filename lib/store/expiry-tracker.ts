@@ -61,6 +61,8 @@ export class ExpiryTracker {
    */
   swept = { to: 0 }
 
+  get hasAllKeys (): boolean { return this.#hasAllKeys }
+
   /** Whether any key may expire. If not, writes skip the expiry records. */
   get mayHaveKeys (): boolean {
     return this.#bits !== null || !this.#hasAllKeys

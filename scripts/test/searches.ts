@@ -160,6 +160,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/database/key-index': ['short reads of a transaction see its snapshot', 'an index has the keys of the store, however its'],
   'unit/net/links/flow': ['flow control: all data arrive, once and in'],
   'unit/node/expiry-sweeper': ['a key expires also if a slow disk stores it'],
+  'unit/node/overdue-keys': ['in an outage, each read returns exactly'],
   'unit/concurrent/search': ['random pairs and triples'],
   'unit/paths/database': ALL,
   'unit/paths/lagging-observer': ALL,

@@ -335,6 +335,7 @@ unit/node/image-interruptions
 unit/node/image-log
 unit/node/images
 unit/node/large-data
+unit/node/overdue-keys lib/database
 unit/paths lib/database lib/replicator/transactions lib/add-ons/client lib/add-ons/table
 unit/replicator/autopilot/stores
 unit/replicator/close

@@ -49,5 +49,26 @@ export const storeMutants: readonly Mutant[] = [
     find: 'this.#pendingDeadline = Math.min(this.#pendingDeadline, going.at)',
     replace: 'this.#pendingDeadline = going.at',
     test: 'test/unit/store/expiry-tracker.test.ts'
+  },
+  {
+    name: 'store: a transaction that has missed an overdue key commits',
+    file: 'lib/node/requests.ts',
+    find: ' || hidden?.hasChanged(reads) === true',
+    replace: '',
+    test: 'test/unit/node/overdue-keys.test.ts'
+  },
+  {
+    name: 'store: a restarted node returns overdue keys',
+    file: 'lib/core/members/log-clock.ts',
+    find: 'Math.max(0, wall - time)',
+    replace: '0',
+    test: 'test/unit/node/overdue-keys.test.ts'
+  },
+  {
+    name: 'store: the tables of a repaired directory stay misordered',
+    file: 'lib/replicator/split-keys/store-check.ts',
+    find: 'if (holders.length < 2) continue',
+    replace: 'if (holders.length < 99) continue',
+    test: 'test/unit/replicator/split-keys/read-check.test.ts'
   }
 ]
