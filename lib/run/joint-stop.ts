@@ -17,17 +17,17 @@ const POLL_MS = 50
 export async function announcingStop<Result> (
   kernel: Kernel, stop: AbortSignal, term: () => Promise<Result>
 ): Promise<Result> {
-  let announced: Promise<boolean> | undefined
+  let announced: Promise<void> | undefined
   const unlisten = onAbort(stop, () => {
     // A cluster that cannot write this key cannot take the program's writes either, which the term reports.
-    if (kernel.members > 1) announced = kernel.db.put(STOPPING_KEY, '', { ephemeral: true }).then(() => true, () => false)
+    if (kernel.members > 1) announced = kernel.db.put(STOPPING_KEY, '', { ephemeral: true }).catch(() => {})
   })
   try {
     return await term()
   } finally {
     unlisten()
-    // If this fails, the key ends with the node.
-    if (await announced === true) await kernel.db.del(STOPPING_KEY).catch(() => {})
+    // The release of the lock does not wait for this. If it fails, the key ends with the node.
+    announced?.then(() => kernel.db.del(STOPPING_KEY)).catch(() => {})
   }
 }
 

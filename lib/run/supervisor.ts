@@ -19,7 +19,7 @@ import { Layout } from './declarations.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
-import { prepareTermFolders } from './processes/term-folder.ts'
+import { assertSocketWorks, endEarlierTerms } from './processes/term-folder.ts'
 import { SetupError } from './setup-error.ts'
 import { Reserver } from './standby.ts'
 import { runProgram } from './term.ts'
@@ -58,8 +58,10 @@ async function runTerms (
   const kernel = requireKernel(replicator)
   const layoutNow = (): Promise<Layout> => Layout.resolve(declarations, directory)
   programExits.set(replicator.db, 0)
-  await replicator.db.open({ passive: true })
-  await prepareTermFolders(directory)
+  // Until the database is open, its directory may be another supervisor's.
+  while (replicator.db.status !== 'open') await sleep(realEnvironment, POLL_MS, ended)
+  await endEarlierTerms(directory)
+  if (command !== null) await assertSocketWorks(directory)
   await untilReadyIn(cluster, replicator, ended)
   if (command === null) return
   const reserver = new Reserver(kernel, layoutNow, log)

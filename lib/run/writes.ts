@@ -17,7 +17,10 @@ export function readWrite (
   prefix: Buffer, items: readonly DecodedItem[]
 ): { operations: Operation[], bytes: number, weight: number } {
   if (items.length > ITEMS_MAX) {
-    throw refusal("A batch has too many operations for the supervisor's heap: split it, or raise --max-old-space-size")
+    throw refusal(
+      "A batch has too many operations for the supervisor's heap: split it, or start the supervisor with " +
+        "'node --max-old-space-size=MB'"
+    )
   }
   const operations: Operation[] = []
   let bytes = 0

@@ -47,16 +47,17 @@ export class Processes {
     try {
       for (const killed = new Set<string>(); ;) {
         const rest = this.list().filter(({ id }) => !killed.has(id))
-        if (rest.length === 0) return
+        if (rest.length === 0) break
         for (const { id, pid } of rest) {
           killed.add(id)
           send(pid, 'SIGKILL')
         }
       }
     } catch {
-      // The list needs a free descriptor, which the group does not.
-      if (this.session !== undefined) send(-this.session, 'SIGKILL')
+      // The list needs a free descriptor, and the kill of the group does not.
     }
+    // This also reaches a child whose parent has forked it and ended during the last list.
+    if (this.session !== undefined) send(-this.session, 'SIGKILL')
   }
 
   #includes (first: Process | undefined, lookup: Lookup): boolean {

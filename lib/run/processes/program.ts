@@ -61,6 +61,7 @@ export class Program {
     await rm(join(this.#folder, termFiles.running), { force: true })
     const signalled = new Set<string>()
     for (let isFirst = true; ; isFirst = false) {
+      const began = performance.now()
       const all = this.processes.list()
       if (all.length === 0) return
       const due = all.filter(({ id, parent }) => {
@@ -71,7 +72,8 @@ export class Program {
         signalled.add(id)
         send(pid, 'SIGTERM')
       }
-      await sleep(realEnvironment, POLL_MS, done)
+      // A list blocks the node, for long on a machine with thousands of processes.
+      await sleep(realEnvironment, Math.max(POLL_MS, 4 * (performance.now() - began)), done)
     }
   }
 

@@ -3,6 +3,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
+import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import type { Started } from '../../support/program/machines.ts'
 import { isAlive, loneMachine, pidOf, trio } from '../../support/program/machines.ts'
 import { defer, eventually } from '../../support/toolkit.ts'
@@ -76,6 +77,18 @@ test('a detached job ends with the guard, with the supervisor, and after a kill 
   await start()
   t.ok(await eventually(() => !isAlive(third.job)), 'the next supervisor ends it')
   t.equal(termFolders().length, 1)
+})
+
+test("a second supervisor on the node's directory leaves the program alone", { timeout }, async t => {
+  const machine = await loneMachine(t)
+  const first = machine.install(`${OPEN}${UP}stay()`).alone()
+  const pid = await pidOf(first)
+  const [port] = await freePorts(1)
+  const node = ['--name', machine.name, '--bind', '127.0.0.1', '--port', String(port), '--monitor', 'off']
+  const { code, stderr } = await machine.command(['run', machine.directory, ...node, '--level', 'db', '--', 'true'])
+  t.equal(code, 2)
+  t.match(stderr, /lock|in use/i)
+  t.ok(isAlive(pid))
 })
 
 test('a hung server in a session of its own is killed', { timeout }, async t => {
