@@ -288,6 +288,7 @@ unit/add-ons/lock/lock
 unit/add-ons/lock/two-members
 unit/add-ons/monitor/incident
 unit/add-ons/monitor/others
+unit/add-ons/queue/call-line
 unit/add-ons/queue/dead-letters
 unit/add-ons/queue/group-sequences
 unit/add-ons/queue/large-jobs
@@ -309,10 +310,11 @@ unit/add-ons/table/indexed-times
 unit/add-ons/table/large-pages
 unit/add-ons/table/large-rows
 unit/add-ons/table/manual
+unit/add-ons/table/random-schemas
 unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas
 unit/add-ons/table/shared-edits
-unit/add-ons/table/random-schemas
+unit/add-ons/table/unbuilt-unique
 unit/base/option-rule lib/database index.ts
 unit/bench/counts lib/add-ons/table lib/add-ons/queue lib/add-ons/client lib/database lib/replicator/transactions
 unit/bench/targets

@@ -72,6 +72,8 @@ export interface NestedUpdate {
   readonly text: string
   /** The schema refuses the stored row. */
   readonly isRepair: boolean
+  /** The function changes a stored field that the schema strips, so the update must reject. */
+  readonly setsUnknown: boolean
   readonly expected: any
   /** Resolves with the stored row, or with the message of a refusal. */
   readonly run: (table: (options: object) => any) => Promise<any>
@@ -108,6 +110,7 @@ export function nestedUpdate (seed: number): NestedUpdate {
   return {
     text: `seed ${seed}, ${library}, loose: ${isLoose}: ${JSON.stringify(stored)} becomes ${JSON.stringify(given)}`,
     isRepair: chosen.length > 0,
+    setsUnknown: !isLoose && given.address.extra === 'sent again' && 'extra' in (stored as any).address,
     expected: json(isLoose ? given : withStoredExtras(given, stored)),
     async run (table) {
       await table({ key: ['id'] }).put(json(stored))

@@ -61,7 +61,7 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
     })
   })
   const plain = declare(() => ({}))
-  const strict = library === undefined ? declare(schema => ({ strict: true, schema })) : undefined
+  const strict = library === undefined ? declare(schema => ({ schema })) : undefined
   const { customers, products, orders } = plain
   const payments = queue(db, 'payments')
   const sessions = table(db, 'sessions', { key: ['id'] })

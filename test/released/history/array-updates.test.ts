@@ -45,10 +45,11 @@ test('an update that repairs a row removes known fields, and keeps unknown ones'
   const wrong: string[] = []
   const seen = new Set<string>()
   for (const seed of searchSeeds(400, 4)) {
-    const { text, expected, isRepair, run } = nestedUpdate(seed)
+    const { text, expected, isRepair, setsUnknown, run } = nestedUpdate(seed)
     const [older, last, now] = await Promise.all(tables.map(run))
-    if (!isDeepStrictEqual(now, expected)) wrong.push(`${text}; now: ${JSON.stringify(now)}`)
-    if (!isRepair && !isDeepStrictEqual(now, older)) wrong.push(`${text}; 0.9.0: ${JSON.stringify(older)}`)
+    const isRight = setsUnknown ? /address\.extra: .*strips/.test(String(now)) : isDeepStrictEqual(now, expected)
+    if (!isRight) wrong.push(`${text}; now: ${JSON.stringify(now)}`)
+    if (!isRepair && !setsUnknown && !isDeepStrictEqual(now, older)) wrong.push(`${text}; 0.9.0: ${JSON.stringify(older)}`)
     if (typeof last === 'string') seen.add('a refusal')
     if (last.roles?.bo && !expected.roles.bo) seen.add('a removed role')
     if (last.pay?.card && !expected.pay.card) seen.add('a replaced variant')

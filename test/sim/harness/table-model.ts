@@ -201,7 +201,7 @@ async function runSeed (seed: number, seen: Set<string>, released: Package | und
         return db.transaction((tx: any) => Promise.all([tab.del([owner, other], { tx }), tab.put(row, { tx })]))
       })
       const exists = kind === 'insert' && old !== undefined
-      const isRefused = (exists && ending.code === 'LEVEL_CONDITION_FAILED') || (isReleased && ending.code === 'LEVEL_TABLE_MISMATCH')
+      const isRefused = exists && ending.code === 'LEVEL_CONDITION_FAILED'
       allow(ending, isReleased ? 'released' : kind, isTaken(ending) || isRefused)
       const done = ending === 'ok' ? Infinity : ending.done ?? 0
       for (const row of kind === 'putMany' ? many.slice(0, done) : []) model.set(row.id, known(row))
@@ -291,7 +291,8 @@ async function runSeed (seed: number, seen: Set<string>, released: Package | und
       same(await allPages(tab, name, {}, 50), wanted, `all of ${name}`)
       entries += wanted.length
     }
-    same((await db.sublevel('t.table').keys().all()).length, entries + 1, 'the number of keys beside the rows')
+    const keys: string[] = await db.sublevel('t.table').keys().all()
+    same(keys.filter(key => key !== 'description').length, entries + 1, 'the number of keys beside the rows')
     same(await tab.check({ repair: false }), { rows: rows.size, missing: 0, stale: 0, duplicates: [], invalid: [] }, 'check()')
     await Promise.all([...clients, releasedDb].map(client => client?.close()))
   })())
@@ -302,7 +303,7 @@ async function runSeed (seed: number, seen: Set<string>, released: Package | und
 export async function compareWithModel (t: Test, seeds: number, released?: Package): Promise<string[]> {
   const seen = new Set<string>()
   const wanted = ['ready ok', 'drop ok', 'query ok', 'query LEVEL_INDEX_NOT_READY', 'putMany LEVEL_CONDITION_FAILED', 'putMany ok', 'delMany ok', 'upsert ok']
-  wanted.push(...released === undefined ? ['put LEVEL_CONDITION_FAILED'] : ['released ok', 'released LEVEL_TABLE_MISMATCH'])
+  wanted.push(...released === undefined ? ['put LEVEL_CONDITION_FAILED'] : ['released ok'])
   const isKillSeen = (): boolean => [...seen].some(ending => ending.endsWith('ABANDONED'))
   const needsMore = (): boolean => seeds > 1 && !(isKillSeen() && wanted.every(ending => seen.has(ending)))
   // Any change in the protocol's timing changes what a seed reaches, so a few more may follow.

@@ -69,7 +69,7 @@ test('a write follows the description, and stores times in one form', { timeout 
   ])
 })
 
-test('what the HTTP API stores in a strict table, its schema leaves as it is', { timeout }, async (t) => {
+test('what the HTTP API stores in a described table, its schema leaves as it is', { timeout }, async (t) => {
   const { create, write } = await startTableApi(t)
   const schema = z.object({ id: z.int(), start: z.coerce.date().readonly(), status: z.enum(['booked', 'cancelled']).default('booked'), note: z.string().nullish() })
   const rows = await create('rows', { schema }, [])

@@ -105,17 +105,13 @@ test('rows takes negative numbers, prints warnings, and shows and keeps all digi
   t.match((await run(`${rows} --lte 17::number`)).stderr, /^Warning: The bound is a number, but 'id' is text in the row "a"/)
 })
 
-test('rows changes a row once through a proxy that repeats requests, and on a node without typed fields', { timeout }, async (t) => {
+test('rows changes a row once through a proxy that repeats requests', { timeout }, async (t) => {
   const { run, node, orders } = await start(t)
   const ends: string[] = []
   const proxy = await serve(t, async (request, response) => {
     const body = await text(request)
     const send = async () => (await fetch(`http://${node}${request.url}`, { method: 'POST', headers: { [TOKEN_HEADER]: TOKEN }, body })).text()
     response.setHeader('content-type', CONTENT_TYPE)
-    if (body.includes('"typed":[')) {
-      response.writeHead(400).end(`${JSON.stringify({ error: { code: 'LEVEL_PROTOCOL_ERROR', message: 'This node knows no field "typed"' } })}\n`)
-      return
-    }
     if (body.includes('"log":true')) ends.push(...await Promise.all([send(), send(), send()]))
     response.end(await send())
   })
