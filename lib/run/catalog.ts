@@ -2,10 +2,10 @@
  * The records that say which directories a cluster has. Each directory's entries are in the sublevel of its name. See
  * `spec/run.md`.
  */
+import { programKeys } from '../add-ons/monitor/program-records.ts'
 
+export { PROGRAM_LOCK as LOCK } from '../add-ons/monitor/program-records.ts'
 export const CATALOG = 'quorum-level.run'
-/** The lock that the active supervisor holds. It is the same in every version. */
-export const LOCK = 'quorum-level run'
 /** This file is in the directory of the node that `adopt` has made, and holds that node's name. */
 export const FOUNDER_FILE = 'quorum-level-founder'
 export const BYTES = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const
@@ -20,11 +20,14 @@ export interface Catalog {
   readonly id: string
   readonly declared: ReadonlyMap<string, Kind>
   readonly directories: Map<string, State>
+  /** The contents of each `--file`; null while it does not exist. */
+  readonly files: ReadonlyMap<string, Buffer | null>
 }
 
 export const catalogKeys = {
   id: `!${CATALOG}!id`,
   declared: (name: string): string => `!${CATALOG}!declared/${name}`,
+  file: (name: string): string => `!${CATALOG}!file/${name}`,
   directory: (name: string): string => `!${CATALOG}!directory/${name}`
 }
 
@@ -35,16 +38,20 @@ export function rangeOf (name: string): { gte: Buffer, lt: Buffer } {
 /** Takes the entries in the range of `CATALOG`. Null if nothing was adopted. */
 export function parseCatalog (entries: Iterable<readonly [key: Uint8Array, value: Uint8Array]>): Catalog | null {
   const [declared, directories] = [new Map<string, Kind>(), new Map<string, State>()]
+  const files = new Map<string, Buffer | null>()
   let id: string | undefined
   for (const entry of entries) {
     const [key = '', value = ''] = entry.map(bytes => Buffer.from(bytes).toString())
-    const [, type, name = ''] = /^![^!]+!(declared|directory)\/([#-~]+)$/.exec(key) ?? []
+    const [, type, name = ''] = /^![^!]+!(declared|directory|file)\/([#-~]+)$/.exec(key) ?? []
     if (key === catalogKeys.id) id = value
+    else if (key === programKeys.pin) continue
+    else if (type === 'file') files.set(name, Buffer.from(entry[1]))
+    else if (type === 'declared' && value === 'file') files.set(name, files.get(name) ?? null)
     else if (type === 'declared' && (value === 'directory' || value === 'folder')) declared.set(name, value)
     else if (type === 'directory' && (value === 'present' || value === 'destroyed')) directories.set(name, value)
     else throw new Error(`The record ${key} is invalid, or from a later version of quorum-level`)
   }
-  return id === undefined ? null : { id, declared, directories }
+  return id === undefined ? null : { id, declared, directories, files }
 }
 
 interface Iterating {

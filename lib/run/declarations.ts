@@ -1,15 +1,17 @@
-/** The declarations of a program's directories: which are replicated, and under which names. */
+/** The declarations of a program's directories and files: which are replicated, and under which names. */
 import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { unless } from '../store/system-files.ts'
 import type { Kind } from './catalog.ts'
 import { componentsOf, nameIn } from './catalog.ts'
+import { isWithin } from './preload/file-rules.ts'
 import { SetupError } from './setup-error.ts'
 
-export const flagOf: Readonly<Record<Kind, string>> = { directory: '--level', folder: '--level-folder' }
+export const flagOf: Readonly<Record<Kind | 'file', string>> =
+  { directory: '--level', folder: '--level-folder', file: '--file' }
 
 export interface Declaration {
-  readonly kind: Kind | 'local'
+  readonly kind: Kind | 'file' | 'local'
   /** Empty for a local one. */
   readonly name: string
   readonly path: string
@@ -20,6 +22,8 @@ export class LinkError extends SetupError {}
 
 /** The declarations with their links resolved. A deployment may change those, so each term resolves them again. */
 export class Layout {
+  /** The real path of the node's directory. */
+  readonly node: string
   /** The longest path first, since the innermost declaration decides. */
   readonly #declarations: readonly Declaration[]
   /** The declared paths, with all links resolved but a last one. */
@@ -36,19 +40,24 @@ export class Layout {
       }
     }
     const ownPaths = await Promise.all(declarations.map(({ path }) => ownPathOf(path)))
-    return new Layout(all.sort((a, b) => b.path.length - a.path.length), new Set(ownPaths))
+    return new Layout(all.sort((a, b) => b.path.length - a.path.length), new Set(ownPaths), node)
   }
 
-  private constructor (declarations: readonly Declaration[], ownPaths: ReadonlySet<string>) {
+  private constructor (declarations: readonly Declaration[], ownPaths: ReadonlySet<string>, node: string) {
+    this.node = node
     this.#declarations = declarations
     this.#ownPaths = ownPaths
   }
 
-  get replicated (): Declaration[] { return this.#declarations.filter(({ kind }) => kind !== 'local') }
+  get all (): readonly Declaration[] { return this.#declarations }
+  get files (): Declaration[] { return this.all.filter(({ kind }) => kind === 'file') }
+  /** The replicated directories and folders. */
+  get replicated (): Declaration[] { return this.all.filter(({ kind }) => kind === 'directory' || kind === 'folder') }
 
-  /** The declaration that covers a real path. */
+  /** The declaration that covers a Level directory's real path. No pattern does, since a caller may choose the name. */
   ownerOf (path: string): Declaration | undefined {
-    return this.#declarations.find(one => one.kind === 'directory' ? one.path === path : isWithin(one.path, path))
+    return this.#declarations.find(one =>
+      one.kind === 'directory' ? one.path === path : one.kind !== 'file' && isWithin(one.path, path))
   }
 
   /** Whether a declaration is a link to this real path. */
@@ -79,7 +88,7 @@ export class Layout {
   /** Undefined if the name is not declared. */
   pathOf (name: string): string | undefined {
     const [declared, ...components] = componentsOf(name)
-    const owner = this.#declarations.find(one => one.name === declared)
+    const owner = this.replicated.find(one => one.name === declared)
     return owner && join(owner.path, ...components)
   }
 }
@@ -92,8 +101,4 @@ export async function realPathOf (path: string): Promise<string> {
 /** Resolves the links of a path's parent. */
 async function ownPathOf (path: string): Promise<string> {
   return join(await realPathOf(dirname(path)), basename(path))
-}
-
-export function isWithin (parent: string, path: string): boolean {
-  return path === parent || path.startsWith(join(parent, '/'))
 }

@@ -46,7 +46,13 @@ export const calls = {
   /** database, name → text */
   property: 17,
   /** the exit code of the thread */
-  exit: 18
+  exit: 18,
+  /** the real path of an undeclared file that is about to change, whether it is written whole → the pin's entry */
+  pin: 30,
+  /** the real path of a `--file` that has changed, whether it may have been deleted */
+  file: 31,
+  /** the real path of a file or folder that is about to be deleted, whether with all that it holds */
+  remove: 32
 } as const
 
 /** The supervisor's frames. A `part` has the first items of a result, and an `error` has a message and a code. */

@@ -4,6 +4,7 @@ import type { ClassicLevel } from 'classic-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import { BYTES, rangeOf } from './catalog.ts'
 import type { Directories } from './directories.ts'
+import type { ProgramFiles } from './files.ts'
 import type { Bounds } from './iterator.ts'
 import { boundsOf } from './iterator.ts'
 import { LevelError, nameErrorOf } from './level-error.ts'
@@ -48,6 +49,9 @@ export interface Backend {
   readonly reads: LocalReads
   readonly directories: Directories
   readonly log: Log
+  readonly files: ProgramFiles
+  /** Called when the program has opened a replicated directory. */
+  readonly onOpened: () => void
   /** Resolves when the connections that have ended have released their directories. */
   released (): Promise<unknown>
 }
@@ -75,7 +79,7 @@ export class Steps {
   /** Throws a `LevelError` for a handle that is not open, or a write that is too large. */
   stepOf (type: number, items: DecodedItem[]): Step {
     const [handle, second] = items as [number, number | undefined]
-    const { store, reads } = this.#backend
+    const { store, reads, files, directories } = this.#backend
     switch (type) {
       case calls.write: return this.#write(items)
       case calls.oversized: throw tooLarge('write', handle)
@@ -101,6 +105,9 @@ export class Steps {
         return { isDetached: true, run: () => (this.#lastCompaction = this.#lastCompaction.then(compact)) }
       }
       case calls.property: return { run: async () => [store.getProperty(String(items[1]))] }
+      case calls.pin: return { run: async () => [await files.pin(String(items[0]), second === 1)] }
+      case calls.file: return { isBarrier: true, run: async () => { await files.commit(String(items[0]), second === 1) } }
+      case calls.remove: return { isBarrier: true, run: () => files.beforeRemoval(String(items[0])) }
       case calls.open:
       case calls.destroy:
       case calls.repair: return {
@@ -125,6 +132,7 @@ export class Steps {
       const [createIfMissing, errorIfExists, multithreading] = flags.map(Boolean) as [boolean, boolean, boolean]
       const unlock = await directories.open(name, { location, pid, createIfMissing, errorIfExists, multithreading })
       this.#databases.set(handle as number, { range: rangeOf(name), unlock, snapshots: new Map() })
+      this.#backend.onOpened()
     }
     return [false]
   }

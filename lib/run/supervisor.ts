@@ -3,19 +3,24 @@
  *
  * `term.ts` starts the program with the code of `preload/`, which replaces LevelDB's addon by calls over a local socket
  * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
- * maps paths to sublevels. `processes/` starts, finds and ends the program's processes. See `spec/run.md`.
+ * maps paths to sublevels, and `files.ts` handles all other files. `processes/` starts, finds and ends the program's
+ * processes. `term-reporter.ts` feeds the status. See `spec/run.md`.
  */
 import { once } from 'node:events'
 import type { Term } from '../add-ons/lock/index.ts'
 import { runActive } from '../add-ons/lock/index.ts'
-import { programExits } from '../add-ons/monitor/program-exits.ts'
+import type { ActiveJob } from '../add-ons/lock/term.ts'
+import { ownPrograms } from '../add-ons/monitor/program.ts'
+import { readProgramRecords } from '../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../base/env.ts'
-import { sleep } from '../base/wait.ts'
+import { onAbort, sleep, withSignal } from '../base/wait.ts'
 import type { Replicator } from '../factory.ts'
 import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { Layout } from './declarations.ts'
+import { Eligibility } from './eligibility.ts'
+import { ProgramFiles } from './files.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
@@ -23,9 +28,10 @@ import { assertSocketWorks, endEarlierTerms } from './processes/term-folder.ts'
 import { SetupError } from './setup-error.ts'
 import { Reserver } from './standby.ts'
 import { runProgram } from './term.ts'
+import { STABLE_MS, TermReporter } from './term-reporter.ts'
 
 /** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
-const [PAUSE_MIN_MS, PAUSE_MAX_MS, STABLE_MS] = [1000, 30_000, 60_000]
+const [PAUSE_MIN_MS, PAUSE_MAX_MS] = [1000, 30_000]
 const POLL_MS = 50
 /** This long after the failure timeout, another machine has taken the role of a silent one. */
 const TAKEOVER_MARGIN_SECONDS = 2
@@ -40,6 +46,11 @@ export interface Supervision {
   readonly command: readonly string[] | null
   readonly hangSeconds: number
   readonly stop: AbortSignal
+}
+
+interface Ending {
+  readonly message: string
+  readonly ranMs: number
 }
 
 /** Resolves once `ended` has aborted, and the node may close. */
@@ -57,7 +68,8 @@ async function runTerms (
   const { directory, cluster, declarations, command, hangSeconds, stop } = supervision
   const kernel = requireKernel(replicator)
   const layoutNow = (): Promise<Layout> => Layout.resolve(declarations, directory)
-  programExits.set(replicator.db, 0)
+  const own = { exits: 0, isRunning: false }
+  ownPrograms.set(replicator.db, own)
   // Until the database is open, its directory may be another supervisor's.
   while (replicator.db.status !== 'open') await sleep(realEnvironment, POLL_MS, ended)
   await endEarlierTerms(directory)
@@ -78,29 +90,64 @@ async function runTerms (
   const takeoverSeconds = Math.ceil(kernel.settings.failureTimeoutMs / 1000) + TAKEOVER_MARGIN_SECONDS
   const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
   const settings = { command, directory, silentSeconds, hangSeconds, store: replicator.db, log, stop }
-  let ranMs = 0
-  async function runTerm (signal: AbortSignal, term: Term): Promise<string> {
+  const eligibility = new Eligibility(replicator, declarations, log)
+
+  /** Resolves with null if this machine may not run the program after all. */
+  async function runTerm (signal: AbortSignal, term: Term): Promise<Ending | null> {
     const began = performance.now()
     const db = term.open(BYTES)
-    const reads = new LocalReads(db, kernel)
-    const run = async (): Promise<string> => runProgram({ ...settings, layout: await layoutNow(), signal, db, reads })
-    const ending = await announcingStop(kernel, stop, () => reserver.pausedFor(run)).then(
-      exit => `The program ${exit}`,
-      ({ message }: Error) => `The program cannot continue on this machine. ${message}`
+    const records = await readProgramRecords(db)
+    if (!eligibility.allows(records)) return null
+    const { id, name } = replicator.stats()
+    const reporter = new TermReporter({ db, own, timers: realEnvironment }, records.term, { id, name, token: term.token })
+    const unlisten = onAbort(signal, () => { reporter.onStopping() })
+    async function start (): Promise<string> {
+      const layout = await layoutNow()
+      const files = new ProgramFiles(db, layout, { id, name }, log)
+      await files.prepare(records)
+      const reads = new LocalReads(db, kernel)
+      return await runProgram({ ...settings, layout, signal, db, reads, files, onOpened: () => { reporter.onOpened() } })
+    }
+    // The status needs no token, so it gets no message that could name a path or a key.
+    const { message, summary } = await announcingStop(kernel, stop, () => reserver.pausedFor(start)).then(
+      exit => ({ message: `The program ${exit}`, summary: `it ${exit.replace(/ \(.*/s, '')}` }),
+      (error: Error) =>
+        ({ message: `The program cannot continue on this machine. ${error.message}`, summary: 'its log has the reason' })
     )
-    ranMs = performance.now() - began
-    if (signal.aborted) log.write('info', ending, { event: 'program-stopped' })
-    return ending
+    unlisten()
+    await reporter.end(signal.aborted ? null : summary)
+    if (signal.aborted) log.write('info', message, { event: 'program-stopped' })
+    return { message, ranMs: performance.now() - began }
   }
 
-  for (let [exits, pauseMs] = [1, 0]; ; exits++) {
-    const ending = await runActive(replicator, LOCK, runTerm, { signal: ended })
-    programExits.set(replicator.db, exits)
-    pauseMs = ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
-    const message = `${ending}. This machine is a standby again in ${pauseMs / 1000} s`
+  for (let pauseMs = 0; ;) {
+    await eligibility.until(true, ended)
+    const ending = await runWhileEligible(replicator, eligibility, runTerm, ended)
+    if (ending === null) continue
+    own.exits++
+    pauseMs = ending.ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
+    const message = `${ending.message}. This machine is a standby again in ${pauseMs / 1000} s`
     log.write('error', message, { event: 'program-ended' }, null)
     await sleep(realEnvironment, pauseMs, ended)
   }
+}
+
+/** Waits for the lock, and runs a term. Leaves the queue, and resolves with null, if this machine may not run it. */
+async function runWhileEligible (
+  replicator: Replicator<any>, eligibility: Eligibility, runTerm: ActiveJob<Ending | null>, ended: AbortSignal
+): Promise<Ending | null> {
+  const leaving = new AbortController()
+  let isActive = false
+  return await withSignal([ended, leaving.signal], async signal => {
+    eligibility.until(false, signal, () => isActive).then(() => { leaving.abort() }, () => {})
+    return await runActive(replicator, LOCK, async (...term) => {
+      isActive = true
+      return await runTerm(...term).finally(() => { isActive = false })
+    }, { signal, queue: true })
+  }).catch((error: unknown) => {
+    if (ended.aborted || !leaving.signal.aborted) throw error
+    return null
+  })
 }
 
 /** Unlike `serve`, refuses a node of another cluster: it may hold a stale copy that was adopted by mistake. */

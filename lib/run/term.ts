@@ -1,5 +1,7 @@
 /** One run of the program: from the start of a term until its processes have ended, and its writes have settled. */
+import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
+import { join } from 'node:path'
 import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
@@ -7,6 +9,7 @@ import { Bypasses } from './bypasses.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
+import { RULES_FILE } from './preload/file-rules.ts'
 import { Program } from './processes/program.ts'
 import { openTermFolder } from './processes/term-folder.ts'
 import { isOnlyWrappers } from './processes/wrappers.ts'
@@ -23,6 +26,8 @@ const CHECKED_PLACEHOLDERS = 20
 const UNOPENED_SECONDS = 60
 /** While no thread has Level, the program's processes are searched for a crash at this interval. */
 const WRAPPER_SECONDS = 3
+/** The search of all descriptors, with the sockets, is costly. It is more frequent only while the program starts. */
+const OPEN_FILES_SECONDS = 30
 
 export interface TermSettings {
   readonly command: readonly string[]
@@ -36,6 +41,8 @@ export interface TermSettings {
   readonly db: AnyLevel
   readonly store: Backend['store']
   readonly reads: Backend['reads']
+  readonly files: Backend['files']
+  readonly onOpened: Backend['onOpened']
   readonly log: Log
   /** Aborts when the term ends. */
   readonly signal: AbortSignal
@@ -51,13 +58,13 @@ interface Connections {
 
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
 export async function runProgram (settings: TermSettings): Promise<string> {
-  const { command, directory, silentSeconds, layout, db, store, reads, log, signal, stop } = settings
+  const { command, directory, silentSeconds, layout, db, store, reads, files, onOpened, log, signal, stop } = settings
   const directories = await Directories.prepare(db, layout, log)
   const bypasses = new Bypasses(layout, name => directories.has(name))
   const sessions = new Set<ProgramSession>()
   const connections: Connections = { sessions, hasCrashed: false }
   const released = (): Promise<unknown> => ended([...sessions].filter(session => !session.isConnected))
-  const backend = { db, store, reads, directories, log, released }
+  const backend = { db, store, reads, directories, files, onOpened, log, released }
   let program: Program | undefined
   const failed = new AbortController()
   // The term's signal aborts before any call rejects, so the program never sees an error of the fence.
@@ -77,6 +84,7 @@ export async function runProgram (settings: TermSettings): Promise<string> {
   const { carrier, remove } = await openTermFolder(directory, server)
   let exit = ''
   try {
+    await writeFile(join(carrier.folder, RULES_FILE), JSON.stringify(files.rules))
     server.on('error', error => { shared.fail(error) })
     signal.throwIfAborted()
     const started = program = new Program(command, carrier, silentSeconds)
@@ -92,6 +100,7 @@ export async function runProgram (settings: TermSettings): Promise<string> {
       })
       if (signal.aborted && !stop.aborted) shared.fail(signal.reason)
       if (!stop.aborted || done.aborted) return
+      await checkOpenFiles(files, started).catch((error: Error) => { shared.fail(error) })
       const stopped = started.terminate(done).then(() => ended(sessions))
       const late = sleep(realEnvironment, STOP_MS, done).then(() => {
         shared.fail(new Error(`It has not stopped within ${STOP_MS / 1000} s of SIGTERM`))
@@ -113,13 +122,17 @@ export async function runProgram (settings: TermSettings): Promise<string> {
   return exit
 }
 
+function checkOpenFiles (files: Backend['files'], program: Program): Promise<void> {
+  return files.checkOpenFiles(program.processes.list().map(({ pid }) => pid))
+}
+
 function ended (sessions: Iterable<ProgramSession>): Promise<unknown> {
   return Promise.all(Array.from(sessions, session => session.ended))
 }
 
 /** Rejects if the program hangs, or bypasses the supervisor. Time is counted in ticks, so a freeze is no hang. */
 async function watch (
-  { layout, hangSeconds, log }: TermSettings, program: Program, connections: Connections,
+  { files, hangSeconds, log }: TermSettings, program: Program, connections: Connections,
   directories: Directories, bypasses: Bypasses, done: AbortSignal
 ): Promise<never> {
   const reported = new Set<string>()
@@ -137,6 +150,7 @@ async function watch (
       log.write('warn', 'The program has opened no declared directory, so nothing is replicated', { event: 'no-level' })
     }
     await bypasses.check(program.processes)
+    if (seconds % OPEN_FILES_SECONDS === 0 || Number.isInteger(Math.log2(seconds))) await checkOpenFiles(files, program)
     for (const warning of await directories.findVanished(CHECKED_PLACEHOLDERS)) {
       if (!reported.has(warning)) log.write('warn', warning, { event: 'directory-vanished' })
       reported.add(warning)

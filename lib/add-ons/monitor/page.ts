@@ -11,6 +11,7 @@ import type { Health, Remark } from './health.ts'
 import { worstOf } from './health.ts'
 import { Html, html } from './html.ts'
 import { describeObservers } from './observers.ts'
+import type { ProgramReport } from './program.ts'
 import type { QueueReport } from './queues.ts'
 import { OVERDUE_MS } from './queues.ts'
 import type { NodeReport, Status } from './report.ts'
@@ -138,6 +139,7 @@ ${hasDataPage ? html`<a id="data" href="admin/">Browse data</a>` : null}<main>
 <p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>
 ${remarks.map(one => html`<p>${remark(one)}</p>`)}
 <p class="soft">Reported by node "${name}" at ${timeOf(at)} UTC</p></header>
+${status.program == null ? null : programSection(status.program, nodes)}
 <section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>
 ${observerLags.length === 0 ? null : html`<p>${describeObservers(observerLags, 'connected observer')}</p>`}
 </section>
@@ -172,7 +174,7 @@ function eventList (events: readonly Told[], now: number): Html {
 
 /** A long reason goes below the heading. */
 function headline ({ health, text }: Remark): Html {
-  const end = text.length > HEADLINE_MAX ? text.indexOf(': ') : -1
+  const end = text.length > HEADLINE_MAX ? text.search(text.startsWith('The program') ? /\. / : /: /) : -1
   const [heading, reason] = end === -1 ? [text, ''] : [text.slice(0, end + 1), text.slice(end + 2)]
   return html`<h1>${remark({ health, text: heading })}</h1><p>${reason}</p>`
 }
@@ -209,23 +211,42 @@ function facts (self: Self): Html[] {
   ]
 }
 
-function activeSection ({ locks, warning }: ActiveLocks, status: Status): Html | null {
-  if (locks.length === 0 && warning === '') return null
+/** Has a card for each member, so that one which could not take over stands out. */
+function programSection (program: ProgramReport, nodes: readonly NodeReport[]): Html {
+  return html`<section><h2>Program</h2><div class="cards">${nodes.filter(({ role }) => role === 'member').map(({ name }) => {
+    const { health, text } = roleOf(name, program)
+    return html`<article data-program="${name}"><h3><span class="${health}">${signs[health]}</span> ${name}</h3>
+<p class="${health === 'good' ? 'soft' : health}">${text}</p></article>`
+  })}</div></section>`
+}
+
+function roleOf (name: string, { state, machine, standbys, pinnedTo }: ProgramReport): Remark {
+  const role = name !== machine ? 'not running' : state === 'assigned' ? 'active' : `active, ${state}`
+  if (name === pinnedTo) return { health: 'bad', text: `${role}, pinned here` }
+  if (name === machine) return { health: state === 'running' || state === 'assigned' ? 'good' : 'fair', text: role }
+  return standbys.includes(name) ? { health: 'good', text: 'standby' } : { health: 'fair', text: 'would not take over' }
+}
+
+function activeSection ({ locks: all, warning, isStale = false, program }: ActiveLocks, status: Status): Html | null {
+  const hasProgram = status.program !== undefined
+  const locks = hasProgram ? all.filter(lock => lock !== program) : all
+  if (locks.length === 0 && (warning === '' || hasProgram)) return null
   return html`<section><h2>Active processes</h2>
 <p>${warning === '' ? null : remark({ health: 'fair', text: warning })}</p>
-<div class="cards">${locks.map(lock => activeCard(lock, status))}</div>
+<div class="cards">${locks.map(lock => activeCard(lock, status, isStale))}</div>
 <p class="note soft">Each card is one lock of runActive(). To see the locks' names, use the admin token with
 quorum-level locks or the data page.</p></section>`
 }
 
-function activeCard ({ holder, standbys }: ActiveLock, status: Status): Html {
+function activeCard ({ holder, standbys }: ActiveLock, status: Status, isStale: boolean): Html {
   const known = [...status.nodes, ...status.observerLags ?? [], status].find(({ id }) => id === holder)
   const name = holder === null ? 'a client' : known?.name ?? holder.slice(0, 8)
   const unwell = status.nodes.find(({ id, health }) => id === holder && health !== 'good')
-  const tag = unwell?.health === 'bad' ? 'last known holder' : 'active'
+  const tag = isStale || unwell?.health === 'bad' ? 'last known holder' : 'active'
+  const waiting = isStale ? 'standbys unknown' : standbys === 0 ? 'no standby' : counted(standbys, 'standby')
   return html`<article data-active="${name}"><h3>${name} <span class="tag">${tag}</span></h3>
 <p>${unwell === undefined ? null : remark({ health: unwell.health, text: describeState(unwell) })}</p>
-<p class="${standbys === 0 ? 'fair' : 'soft'}">${standbys === 0 ? 'no standby' : counted(standbys, 'standby')}</p>
+<p class="${isStale || standbys === 0 ? 'fair' : 'soft'}">${waiting}</p>
 </article>`
 }
 

@@ -41,12 +41,12 @@ export class Channel {
   #lastHandle = 0
   #isExiting = false
 
-  constructor (path: string) {
+  constructor (path: string, usesLevel = true) {
     const onread = { buffer: this.#buffer, callback: (length: number) => this.#onData(length) }
     // A connection to a local socket is established, or has failed, when `connect()` returns.
     this.#socket = connect({ path, onread }).on('error', loseSupervisor).on('end', loseSupervisor).unref()
     this.#pipe = (this.#socket as unknown as { _handle: PipeHandle })._handle
-    this.tell(calls.hello, [process.pid, isMainThread])
+    this.tell(calls.hello, [process.pid, isMainThread && usesLevel])
     // LevelDB's threads finish the queued writes before the process ends, so from here on each call waits for all.
     process.on('exit', code => {
       this.#isExiting = true

@@ -1,0 +1,79 @@
+/** Whether this machine may run the program. One that may not stays out of the lock's queue, so it is no standby. */
+import type { ProgramRecords } from '../add-ons/monitor/program-records.ts'
+import { programKeys, readProgramRecords, UTF8 } from '../add-ons/monitor/program-records.ts'
+import { realEnvironment } from '../base/env.ts'
+import { sleep } from '../base/wait.ts'
+import type { Replicator } from '../factory.ts'
+import { CATALOG } from './catalog.ts'
+import type { Declaration } from './declarations.ts'
+import type { Log } from './log.ts'
+
+/** The records are polled, because a feed would add to the cost of each write. */
+const POLL_MS = 1000
+
+/** Returns why a member may not run the program, or null. */
+export function obstacleIn (
+  { term, pin, files }: ProgramRecords, declarations: readonly Declaration[], id: string, isAlone: boolean
+): string | null {
+  if (pin !== null && pin.id !== id) {
+    return `The program is pinned to ${pin.name}, whose log names the flags that it needs. If that machine is lost, ` +
+      "run 'quorum-level program unpin'"
+  }
+  const declared = declarations.filter(({ kind }) => kind === 'file')
+  const lacking = files.find(name => !declared.some(one => one.name === name))
+  if (lacking !== undefined) return `The cluster replicates a file that is not declared here: add --file ${lacking}=PATH`
+  // A standby's copy of a new file may be stale, or the one that came with the code.
+  const added = declared.find(({ name }) => !files.includes(name))
+  if (added === undefined || isAlone || (pin ?? term)?.id === id) return null
+  return `The cluster has no file '${added.name}' yet. ` +
+    (term === null ? 'Publish' : `Restart ${term.name}, which ran the program last, with the same --file. Or publish`) +
+    ` the right copy: quorum-level put NODE file/${added.name} - --sublevel ${CATALOG} < ${added.path}`
+}
+
+export class Eligibility {
+  readonly #replicator: Replicator<any>
+  readonly #declarations: readonly Declaration[]
+  readonly #log: Log
+  #obstacle: string | null = null
+
+  constructor (replicator: Replicator<any>, declarations: readonly Declaration[], log: Log) {
+    this.#replicator = replicator
+    this.#declarations = declarations
+    this.#log = log
+  }
+
+  /** Logs each new obstacle once. */
+  allows (records: ProgramRecords): boolean {
+    const { id, members } = this.#replicator.stats()
+    const obstacle = obstacleIn(records, this.#declarations, id, members.length === 1)
+    if (obstacle !== null && obstacle !== this.#obstacle) {
+      this.#log.write('warn', `This machine is no standby. ${obstacle}`, { event: 'no-standby' }, null)
+    }
+    return (this.#obstacle = obstacle) === null
+  }
+
+  /**
+   * Resolves once this node's records give that answer, but never during a term. That decides by what it reads through
+   * the fence.
+   */
+  async until (isEligible: boolean, signal: AbortSignal, isActive = () => false): Promise<void> {
+    for (let checked = -1; ; await sleep(realEnvironment, POLL_MS, signal)) {
+      if (isActive()) continue
+      const { status, applied, id } = this.#replicator.stats()
+      if (status !== 'ready' || applied === checked) continue
+      // An outage fails the check, and the next poll repeats it.
+      const answer = await this.#check(id).catch(() => null)
+      if (answer === isEligible && !isActive()) return
+      if (answer === !isEligible) checked = applied
+    }
+  }
+
+  async #check (id: string): Promise<boolean> {
+    const { db } = this.#replicator
+    const mark = programKeys.supervisor(id)
+    if (!this.allows(await readProgramRecords(db))) return false
+    // The mark is lost in an outage, like a ticket of the lock.
+    if (await db.get(mark, UTF8) === undefined) await db.put(mark, '', { ...UTF8, ephemeral: true })
+    return true
+  }
+}
