@@ -4,7 +4,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path'
 import { unless } from '../store/system-files.ts'
 import type { Kind } from './catalog.ts'
 import { componentsOf, nameIn } from './catalog.ts'
-import { isWithin } from './preload/file-rules.ts'
+import { isWithin } from './file-rules.ts'
 import { SetupError } from './setup-error.ts'
 
 export const flagOf: Readonly<Record<Kind | 'file', string>> =

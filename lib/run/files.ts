@@ -15,8 +15,8 @@ import { catalogKeys } from './catalog.ts'
 import type { Declaration, Layout } from './declarations.ts'
 import type { Log } from './log.ts'
 import { withPath } from './pinned-paths.ts'
-import type { FileRules } from './preload/file-rules.ts'
-import { entryFor, kindOf } from './preload/file-rules.ts'
+import type { FileRules } from './file-rules.ts'
+import { entryFor, kindOf } from './file-rules.ts'
 import { adviceOn, rulesOf, straysAt, writtenFilesOf } from './stray-files.ts'
 
 export const FILE_BYTES_MAX = 2 ** 20

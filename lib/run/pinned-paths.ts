@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path'
-import { entryFor, isWithin } from './preload/file-rules.ts'
+import { entryFor, isWithin } from './file-rules.ts'
 
 /** Callers of the program may choose the names, so the pin is bounded. */
 const [IN_FOLDER_MAX, PATHS_MAX] = [20, 200]

@@ -143,7 +143,7 @@ async function runWhileEligible (
     return await runActive(replicator, LOCK, async (...term) => {
       isActive = true
       return await runTerm(...term).finally(() => { isActive = false })
-    }, { signal, queue: true })
+    }, { signal, queue: true }) ?? null
   }).catch((error: unknown) => {
     if (ended.aborted || !leaving.signal.aborted) throw error
     return null

@@ -30,7 +30,7 @@ const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
   [/^lib\/add-ons\/live\/client\//, /^(?!lib\/(add-ons\/live\/(client\/|(format|transaction)\.ts)|base\/)|abstract-level$)/, 'it runs in pages, without a replicator'],
   [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!delta-transport\.ts|model\/|folder\/|stream\/)/, 'a transport sees only delta-transport.ts of its site'],
   [/^lib\/(core|wire|add-ons\/exchange\/model)\//, /^(?!lib\/(core|wire|add-ons\/exchange\/model|base)\/|@noble\/hashes\/)/, 'it is pure'],
-  [/^lib\/run\/(preload\/|(protocol|carrier)\.ts)/, /^(?!lib\/run\/(preload\/|(protocol|carrier)\.ts)|node:)/, "it runs in the user's program"],
+  [/^lib\/run\/(preload\/|(protocol|carrier|file-rules)\.ts)/, /^(?!lib\/run\/(preload\/|(protocol|carrier|file-rules)\.ts)|node:)/, "it runs in the user's program"],
   [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search)\.ts)/, 'it is pure'],
   [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']
 ]

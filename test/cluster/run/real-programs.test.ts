@@ -79,13 +79,13 @@ class Ledger {
 /** A machine, with its latest supervisor and its program's port. */
 interface Host { readonly machine: Machine, readonly port: number, supervisor: Started }
 
-async function survives (t: Test, { project, declaration, start, client }: RealProgram): Promise<void> {
+async function survives (t: Test, { project, declaration, files = [], start, client }: RealProgram): Promise<void> {
   const { machines, folder } = await site(t, project)
   const ports = await freePorts(3)
   const hosts = machines.map((machine, i) => ({ machine, port: ports[i] })) as [Host, Host, Host]
   const [first] = hosts
   const supervisors: Started[] = []
-  const declared = [declaration, 'data']
+  const declared = [declaration, 'data', ...files]
   const archive = join(folder, 'archive')
   let flags = [...declared, '--archive', archive]
   let isPlain = true

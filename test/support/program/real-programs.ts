@@ -96,6 +96,7 @@ export function pouchdbServer (): RealProgram {
   return {
     project,
     declaration: '--level-folder',
+    files: ['--file', 'config.json', '--local', 'log.txt'],
     start: port => ({
       command: [join(project, 'node_modules/.bin/pouchdb-server'), '--host', host, '--port', String(port), '--dir', 'data', '--no-stdout-logs']
     }),

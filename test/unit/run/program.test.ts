@@ -34,7 +34,7 @@ const log = { write () {} }
 async function adopted (t: Test, db: AnyLevel): Promise<{ folder: string, prepare: (db: AnyLevel) => Promise<Directories> }> {
   const home = await tempDirectory(t)
   const folder = join(home, 'dbs')
-  const layout = await Layout.resolve(readDeclarations({ level: [], 'level-folder': [folder], local: [] }), join(home, 'node'))
+  const layout = await Layout.resolve(readDeclarations({ level: [], 'level-folder': [folder], file: [], local: [] }), join(home, 'node'))
   await db.batch([{ type: 'put', key: catalogKeys.id, value: ID }, { type: 'put', key: catalogKeys.declared('dbs'), value: 'folder' }])
   return { folder, prepare: db => Directories.prepare(db, layout, log) }
 }
@@ -64,7 +64,7 @@ async function openSession (t: Test, options = {}) {
   // Every other get takes the path of a node without a lease.
   let asked = 0
   const reads = new LocalReads(db, { get hasLease () { return asked++ % 2 === 0 && kernel.hasLease }, get visibleLog () { return kernel.visibleLog } })
-  const session = new ProgramSession(socket, { db, store: a.db as never, reads, directories: await prepare(db), log, released: async () => {} }, shared)
+  const session = new ProgramSession(socket, { db, store: a.db as never, reads, directories: await prepare(db), log, released: async () => {}, files: null as never, onOpened () {} }, shared)
   defer(t, () => { session.disconnect() })
   const call = (type: number, ...items: Item[]): Promise<string[]> => new Promise(resolve => {
     socket.push(encodeFrame(type, waiting.set(waiting.size + 1, { items: [], resolve }).size, items))
