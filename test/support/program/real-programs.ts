@@ -25,6 +25,8 @@ export interface Client {
 export interface RealProgram {
   /** The flag that declares `data`. */
   readonly declaration: string
+  /** The flags for its files beside Level. */
+  readonly files?: readonly string[]
   readonly project: string
   start (port: number): { command: string[], env?: object }
   readonly client: Client

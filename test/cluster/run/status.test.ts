@@ -1,0 +1,76 @@
+/** The status says where the program runs, and whether it would survive that machine. */
+import test from 'tape'
+import type { Machine, Started } from '../../support/program/machines.ts'
+import { loneMachine, site } from '../../support/program/machines.ts'
+import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
+import { eventually } from '../../support/toolkit.ts'
+
+const timeout = 600_000
+const OPEN = "await new ClassicLevel('db').open()\n"
+
+const gaugesOf = async (machine: Machine): Promise<string[]> =>
+  (await textAt(machine, '/metrics')).match(/(?<=^quorum_level_program_)(running|standbys|pinned) .*/gm) ?? []
+const probe = async ({ monitor }: Machine): Promise<number> => (await fetch(`http://${monitor}/activez`, { method: 'HEAD' })).status
+
+test('every member follows the program through a takeover, until the last one has lost the others', { timeout }, async t => {
+  const { machines, machines: [db1, db2, db3] } = await site(t)
+  await db1.adopt()
+  for (const machine of machines) machine.install(`${OPEN}console.log('up'); stay()`)
+  const start = (machine: Machine, ...more: string[]): Started =>
+    machine.join({ flags: ['--level', 'db', '--monitors', machines.map(({ monitor }) => monitor).join(), ...more] })
+
+  const idle = machines.map(machine => start(machine, '--node-only'))
+  const nowhere = await statusWhen(db2, ({ nodes, program }) => nodes.filter(({ live }) => live).length === 3 && program)
+  t.same([nowhere.health, nowhere.program?.state], ['bad', 'nowhere'], '--node-only everywhere is not green')
+  t.match(await textAt(db2, '/'), /<title>■ db2: The program runs nowhere/)
+
+  const restart = async (i: number): Promise<Started> => await idle[i]!.stop().then(() => start(machines[i]!))
+  const first = await restart(0)
+  const alone = await untilStandbys(db2, 0)
+  t.same([alone.health, alone.program?.machine, alone.program?.canFailOver], ['fair', 'db1', false], 'without a standby')
+  const second = await restart(1)
+  await untilStandbys(db1, 1)
+  const third = await restart(2)
+  for (const machine of machines) {
+    const { program } = await statusWhen(machine, ({ health, program }) => health === 'good' && program?.standbys.length === 2)
+    t.same({ ...program, term: 0 }, {
+      state: 'running', machine: 'db1', term: 0, standbys: ['db2', 'db3'], canFailOver: true, pinnedTo: null, isUnused: false, failures: 0, exit: ''
+    })
+  }
+  const { code, stdout } = await db3.command(['status', db3.monitor])
+  t.same([code, /^The program.*/m.exec(stdout)?.[0]], [0, 'The program runs on db1. Standbys: db2, db3'])
+  t.same(await Promise.all(machines.map(probe)), [200, 503, 503])
+  t.same(await gaugesOf(db1), ['running 1', 'standbys 2', 'pinned 0'])
+  t.same(await gaugesOf(db2), ['running 0', 'standbys 2', 'pinned 0'])
+  t.match(await textAt(db3, '/'), /data-program="db1".*\n.*active, running.*data-program="db2".*\n.*standby/)
+
+  await first.kill()
+  await second.prints(/up/)
+  const moved = await statusWhen(db3, ({ program }) => program?.machine === 'db2' && program.state === 'running')
+  t.same([moved.health, moved.program?.standbys, moved.program?.canFailOver], ['fair', ['db3'], false], 'two members need each other')
+  t.match(await textAt(db3, '/'), /Recent events.*db2 took the program over from db1.*The program started on db1/s)
+
+  await third.kill()
+  await second.until(() => second.events('program-stopped')[0])
+  const [last, page] = [await statusWhen(db2, () => true), await textAt(db2, '/')]
+  t.same([last.health, last.program, await probe(db2), await gaugesOf(db2)], ['bad', null, 503, ['running 0']])
+  t.match(page, /The program does not run on this machine/)
+  t.doesNotMatch(page, />active\b|standby/i)
+})
+
+test('a crash loop is bad even while the program holds the lock, and the status has no path', { timeout }, async t => {
+  const machine = await loneMachine(t)
+  const supervisor = machine.install(`${OPEN}
+    const db = new ClassicLevel('db'), count = Number(fs.existsSync('count') && fs.readFileSync('count'))
+    fs.writeFileSync('count', String(count + 1))
+    if (count === 0) await new ClassicLevel('private-name').open()
+    if (count < 3) process.exit(7)
+    stay()`).alone({ flags: ['--level', 'db', '--local', 'count'] })
+  const { health, summary, events } = await statusWhen(machine, ({ program }) => program?.failures === 3 && program.state === 'running')
+  t.equal(health, 'bad')
+  t.match(summary.text, /^The program runs on db1\. It has failed 3 times in a row, last on db1: it has exited with code 7/)
+  t.equal(events.filter(({ text }) => text.startsWith('The program failed on db1')).length, 3)
+  t.equal((await machine.command(['status', machine.monitor])).code, 1)
+  await eventually(() => supervisor.stderr.includes('private-name'))
+  t.doesNotMatch(await textAt(machine, '/status.json'), /private-name/)
+})

@@ -1,0 +1,69 @@
+/** The states of a term over time, and the health that each gives. */
+import test from 'tape'
+import type { ProgramReport } from '../../../lib/add-ons/monitor/program.ts'
+import { remarkOnProgram } from '../../../lib/add-ons/monitor/program.ts'
+import type { TermRecord } from '../../../lib/add-ons/monitor/program-records.ts'
+import { noTerm, readProgramRecords } from '../../../lib/add-ons/monitor/program-records.ts'
+import { TermReporter } from '../../../lib/run/term-reporter.ts'
+import { MemoryLevel } from 'memory-level'
+
+const timeout = 30_000
+
+function begin (last: TermRecord | null) {
+  const [db, own] = [new MemoryLevel(), { exits: 0, isRunning: false }]
+  const due = new Map<() => void, number>()
+  const timers = { setTimer: (fn: () => void, ms: number) => due.set(fn, ms) && { cancel: () => { due.delete(fn) } } }
+  const reporter = new TermReporter({ db, own, timers }, last, { id: 'b', name: 'db2', token: 9 })
+  async function at (seconds: number): Promise<TermRecord> {
+    for (const [fn, ms] of due) if (ms <= seconds * 1000 && due.delete(fn)) fn()
+    await db.open()
+    return (await readProgramRecords(db)).term as TermRecord
+  }
+  return { db, reporter, own, at }
+}
+
+test('a program that opens nothing counts as running, and then as unused', { timeout }, async t => {
+  const { reporter, own, at } = begin({ ...noTerm, name: 'db1', state: 'failed', failures: 2, exit: 'db1: it exited with code 1' })
+  const seen = async (seconds: number) => await at(seconds).then(({ state, failures, isUnused }) => [state, failures, isUnused, own.isRunning])
+  t.same(await seen(9), ['starting', 2, false, false])
+  t.same(await seen(10), ['running', 2, false, true])
+  t.same(await seen(60), ['running', 0, true, true], 'a minute of running resets the failures')
+  reporter.onOpened()
+  t.same(await seen(61), ['running', 0, false, true])
+  reporter.onStopping()
+  reporter.onOpened()
+  t.same(await seen(62), ['stopping', 0, false, false])
+})
+
+test('failures add up over terms, and the events stay bounded', { timeout }, async t => {
+  let last: TermRecord | null = null
+  for (let i = 0; i < 50; i++) {
+    const { reporter, at } = begin(last)
+    await reporter.end('it exited with code 1')
+    last = await at(60)
+  }
+  t.same([last?.failures, last?.events.length], [50, 30])
+})
+
+test('records that were overwritten by hand are read without an error, and a pin still holds', { timeout }, async t => {
+  const db = new MemoryLevel()
+  for (const text of ['', 'null', '7', '{"events":[null],"paths":3,"failures":"x"}']) {
+    for (const key of ['!quorum-level.program!term', '!quorum-level.run!pin']) await db.put(key, text)
+    const { term, pin } = await readProgramRecords(db)
+    t.same([term?.failures, pin?.id, pin?.paths], [0, '', []])
+  }
+})
+
+test('the health of each state', { timeout }, async t => {
+  const well: ProgramReport = {
+    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, failures: 0, exit: ''
+  }
+  const expected: Record<string, Array<Partial<ProgramReport>>> = {
+    good: [{}, { state: 'assigned' }],
+    fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
+    bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }]
+  }
+  for (const [health, changes] of Object.entries(expected)) {
+    t.same(changes.filter(one => remarkOnProgram({ report: { ...well, ...one }, events: [], isHere: false }, 3).health !== health), [], health)
+  }
+})
