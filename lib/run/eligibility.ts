@@ -21,7 +21,7 @@ export function obstacleIn (
   }
   const declared = declarations.filter(({ kind }) => kind === 'file')
   const lacking = files.find(name => !declared.some(one => one.name === name))
-  if (lacking !== undefined) return `The cluster replicates a file that is not declared here: add --file ${lacking}=PATH`
+  if (lacking !== undefined) return `The cluster has a file that is not declared here: add --file ${lacking}=PATH`
   // A standby's copy of a new file may be stale, or the one that came with the code.
   const added = declared.find(({ name }) => !files.includes(name))
   if (added === undefined || isAlone || (pin ?? term)?.id === id) return null
@@ -30,7 +30,7 @@ export function obstacleIn (
     ` the right copy: quorum-level put NODE file/${added.name} - --sublevel ${CATALOG} < ${added.path}`
 }
 
-export class Eligibility {
+export class EligibilityCheck {
   readonly #replicator: Replicator<any>
   readonly #declarations: readonly Declaration[]
   readonly #log: Log

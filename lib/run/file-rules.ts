@@ -19,8 +19,8 @@ export function kindOf (rules: FileRules, path: string): FileKind {
   const files = rules.flatMap(([one, kind]) => kind === 'file' ? [one] : [])
   if (files.includes(path)) return 'file'
   if (PACKAGE_CACHE.test(path) || files.some(file => isDraft(path, file))) return 'local'
-  return rules.find(([one, kind]) => kind === 'local' ? covers(one, path) : kind !== 'file' && isWithin(one, path))?.[1] ??
-    'undeclared'
+  const rule = rules.find(([one, kind]) => kind !== 'file' && (kind === 'local' ? covers : isWithin)(one, path))
+  return rule?.[1] ?? 'undeclared'
 }
 
 function isDraft (path: string, file: string): boolean {
@@ -41,8 +41,12 @@ function matches (pattern: string, name: string): boolean {
   const [first = '', ...middle] = pattern.split('*')
   const last = middle.pop()
   if (last === undefined) return name === first
-  let at = name.startsWith(first) ? first.length : Infinity
-  for (const piece of middle) at = name.includes(piece, at) ? Math.max(at, name.indexOf(piece, at)) + piece.length : Infinity
+  if (!name.startsWith(first)) return false
+  let at = first.length
+  for (const piece of middle) {
+    if (!name.includes(piece, at)) return false
+    at = name.indexOf(piece, at) + piece.length
+  }
   return at <= name.length - last.length && name.endsWith(last)
 }
 

@@ -51,7 +51,7 @@ export const calls = {
   pin: 30,
   /** the real path of a `--file` that has changed, whether it may have been deleted */
   file: 31,
-  /** the real path of a file or folder that is about to be deleted, whether with all that it holds */
+  /** the real path of a file or folder that is about to be deleted */
   remove: 32
 } as const
 

@@ -106,8 +106,11 @@ export class Steps {
       }
       case calls.property: return { run: async () => [store.getProperty(String(items[1]))] }
       case calls.pin: return { run: async () => [await files.pin(String(items[0]), second === 1)] }
-      case calls.file: return { isBarrier: true, run: async () => { await files.commit(String(items[0]), second === 1) } }
-      case calls.remove: return { isBarrier: true, run: () => files.beforeRemoval(String(items[0])) }
+      case calls.file: return { isBarrier: true, run: async () => [await files.commit(String(items[0]), second === 1)] }
+      case calls.remove: return {
+        isBarrier: true,
+        run: () => files.beforeRemoval(String(items[0])).then(() => directories.beforeRemoval(String(items[0])))
+      }
       case calls.open:
       case calls.destroy:
       case calls.repair: return {

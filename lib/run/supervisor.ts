@@ -19,7 +19,7 @@ import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { Layout } from './declarations.ts'
-import { Eligibility } from './eligibility.ts'
+import { EligibilityCheck } from './eligibility.ts'
 import { ProgramFiles } from './files.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { LocalReads } from './local-reads.ts'
@@ -90,7 +90,7 @@ async function runTerms (
   const takeoverSeconds = Math.ceil(kernel.settings.failureTimeoutMs / 1000) + TAKEOVER_MARGIN_SECONDS
   const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
   const settings = { command, directory, silentSeconds, hangSeconds, store: replicator.db, log, stop }
-  const eligibility = new Eligibility(replicator, declarations, log)
+  const eligibility = new EligibilityCheck(replicator, declarations, log)
 
   /** Resolves with null if this machine may not run the program after all. */
   async function runTerm (signal: AbortSignal, term: Term): Promise<Ending | null> {
@@ -99,20 +99,22 @@ async function runTerms (
     const records = await readProgramRecords(db)
     if (!eligibility.allows(records)) return null
     const { id, name } = replicator.stats()
-    const reporter = new TermReporter({ db, own, timers: realEnvironment }, records.term, { id, name, token: term.token })
+    const reporting = { db, own, timers: realEnvironment }
+    const reporter = new TermReporter(reporting, records.term, { id, name, token: term.token })
     const unlisten = onAbort(signal, () => { reporter.onStopping() })
     async function start (): Promise<string> {
       const layout = await layoutNow()
       const files = new ProgramFiles(db, layout, { id, name }, log)
       await files.prepare(records)
       const reads = new LocalReads(db, kernel)
-      return await runProgram({ ...settings, layout, signal, db, reads, files, onOpened: () => { reporter.onOpened() } })
+      const onOpened = (): void => { reporter.onOpened() }
+      return await runProgram({ ...settings, layout, signal, db, reads, files, onOpened })
     }
     // The status needs no token, so it gets no message that could name a path or a key.
     const { message, summary } = await announcingStop(kernel, stop, () => reserver.pausedFor(start)).then(
       exit => ({ message: `The program ${exit}`, summary: `it ${exit.replace(/ \(.*/s, '')}` }),
       (error: Error) =>
-        ({ message: `The program cannot continue on this machine. ${error.message}`, summary: 'its log has the reason' })
+        ({ message: `The program cannot continue on this machine. ${error.message}`, summary: 'see its log' })
     )
     unlisten()
     await reporter.end(signal.aborted ? null : summary)
@@ -134,7 +136,7 @@ async function runTerms (
 
 /** Waits for the lock, and runs a term. Leaves the queue, and resolves with null, if this machine may not run it. */
 async function runWhileEligible (
-  replicator: Replicator<any>, eligibility: Eligibility, runTerm: ActiveJob<Ending | null>, ended: AbortSignal
+  replicator: Replicator<any>, eligibility: EligibilityCheck, runTerm: ActiveJob<Ending | null>, ended: AbortSignal
 ): Promise<Ending | null> {
   const leaving = new AbortController()
   let isActive = false

@@ -213,7 +213,8 @@ function facts (self: Self): Html[] {
 
 /** Has a card for each member, so that one which could not take over stands out. */
 function programSection (program: ProgramReport, nodes: readonly NodeReport[]): Html {
-  return html`<section><h2>Program</h2><div class="cards">${nodes.filter(({ role }) => role === 'member').map(({ name }) => {
+  const members = nodes.filter(({ role }) => role === 'member')
+  return html`<section><h2>Program</h2><div class="cards">${members.map(({ name }) => {
     const { health, text } = roleOf(name, program)
     return html`<article data-program="${name}"><h3><span class="${health}">${signs[health]}</span> ${name}</h3>
 <p class="${health === 'good' ? 'soft' : health}">${text}</p></article>`

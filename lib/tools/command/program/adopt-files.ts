@@ -10,10 +10,10 @@ export async function readDeclaredFiles (layout: Layout, allowsMissing: boolean)
   const files = new Map<string, Buffer>()
   for (const { name, path } of layout.files) {
     const contents = await readSmall(path)
-    if (contents === undefined) throw new UsageError(`--file takes a regular file of at most 1 MiB, which ${path} is not`)
+    if (contents === undefined) throw new UsageError(`--file takes a regular file of at most 1 MiB, not ${path}`)
     if (contents !== null) files.set(name, contents)
     else if (!allowsMissing) {
-      throw new UsageError(`${path} does not exist. Check the path. If the program has yet to write it, add --allow-empty`)
+      throw new UsageError(`${path} does not exist. If the program has yet to write it, add --allow-empty`)
     }
   }
   const lines = new Set<string>()
@@ -26,7 +26,7 @@ export async function readDeclaredFiles (layout: Layout, allowsMissing: boolean)
   }
   if (lines.size === 0) return files
   throw new UsageError(
-    "The next machine would lack these files, which are outside Level. Declare them, here and for 'run', or move them " +
-      `away:\n  ${[...lines].join('\n  ')}`
+    "The next machine would lack these files, which are outside Level. Declare them, here and for 'run', or move " +
+      `them away:\n  ${[...lines].join('\n  ')}`
   )
 }

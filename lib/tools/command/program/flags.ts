@@ -16,7 +16,7 @@ export const declarationOptions = {
   'level-folder': {
     value: '[NAME=]PATH', many: true, what: 'a folder in which the program creates Level directories at run time'
   },
-  file: { value: '[NAME=]PATH', many: true, what: 'a file of up to 1 MiB that is replicated, such as a key or settings' },
+  file: { value: '[NAME=]PATH', many: true, what: 'a file of up to 1 MiB to replicate, such as a key or settings' },
   local: { value: 'PATH', many: true, what: "a folder, Level directory or file that may be lost; also like './*.log'" }
 } as const
 
