@@ -142,7 +142,7 @@ test('from plain text to TLS, a renewal, and a rotation of both secrets, with no
   const monitor = `${hosts[0]}:${monitorPort}`
   const get = ['get', monitor, 'count', '--token-file', path('token')]
   t.equal((await runCommand([...get, ...tlsFlags('app')])).stdout.trim(), `${written}`)
-  await eventually(async () => /All 3 nodes hold the same data/.test((await runCommand(['check', monitor, ...tlsFlags('app')])).stdout))
+  await eventually(async () => /All 3 nodes hold the same data/.test((await runCommand(['check', ...hosts.map(host => `${host}:${monitorPort}`), '--token-file', path('token'), ...tlsFlags('app')])).stdout))
   for (const words of [get, ['status', monitor]]) {
     t.match((await runCommand(words)).stderr, /: This monitor requires TLS: use https/)
     t.match((await runCommand([...words, '--tls'])).stderr, /not from a trusted authority: check --tls-ca/)

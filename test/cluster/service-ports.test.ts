@@ -33,7 +33,7 @@ test('with MONITOR_PORT, users do not reach the monitor, and the probes do', { t
   while (child.exitCode === null && await statusOf(monitor, '/monitor/readyz').catch(() => 0) !== 200) await delay(50)
 
   for (const [, path] of probes) t.equal(await statusOf(monitor, path), 200, path)
-  t.deepEqual([await statusOf(monitor, '/monitor/digest.json'), await statusOf(users, '/monitor/digest.json')], [200, 404])
+  t.deepEqual([await statusOf(monitor, '/monitor/status.json'), await statusOf(users, '/monitor/status.json')], [200, 404])
   child.kill('SIGTERM')
   t.deepEqual(await exit, [0, null], 'it ends on SIGTERM')
 })

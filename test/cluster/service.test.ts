@@ -1,6 +1,6 @@
 /** The service of the manual while its nodes are killed, one after the other. `SERVICE_SECONDS`: for how long. */
 import { randomUUID } from 'node:crypto'
-import { rm } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
@@ -9,7 +9,7 @@ import { restore } from '../../lib/add-ons/archive/index.ts'
 import type { Status } from '../../lib/add-ons/monitor/index.ts'
 import type { Job } from '../../lib/add-ons/queue/index.ts'
 import { runCommand } from '../support/run-command.ts'
-import { Follower, Service } from '../support/service.ts'
+import { ADMIN_TOKEN, Follower, Service } from '../support/service.ts'
 
 const seconds = Number(process.env.SERVICE_SECONDS ?? 20)
 const timeout = (seconds + 180) * 1000
@@ -90,7 +90,9 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   const { body: reports } = await service.ask('GET', '/reports') as { body: Array<[string, { visits: number, by: string }]> }
   t.ok(reports.length > 0 && reports.every(([, { visits }], i) => visits >= (reports[i - 1]?.[1].visits ?? 0)), `${reports.length} reports, in order`)
 
-  const check = await runCommand(['check', `${service.urls[0]}/monitor`])
+  const tokenFile = join(service.directory, 'token')
+  await writeFile(tokenFile, ADMIN_TOKEN)
+  const check = await runCommand(['check', ...service.urls.map(url => `${url}/monitor`), '--token-file', tokenFile])
   t.equal(check.code, 0, `all nodes hold the same: ${check.stdout}${check.stderr}`)
 
   // The backup comes some seconds behind.

@@ -13,6 +13,8 @@ import { mirror } from '../../lib/add-ons/live/client/index.ts'
 import { bundle } from './cluster/compile.ts'
 import { shortRunFlags } from './node-flags.ts'
 
+export const ADMIN_TOKEN = 'the-token-of-the-admin'
+
 let program: string | null = null
 
 export class Service {
@@ -41,6 +43,7 @@ export class Service {
     this.#nodes = names.map((name, i) => ({
       child: null,
       env: {
+        ADMIN_TOKEN,
         NAME: name,
         NODES: own.map((port) => `127.0.0.1:${port}`).join(),
         MONITORS: this.urls.map((url) => `${url}/monitor`).join(),

@@ -58,7 +58,10 @@ export class KnownObservers implements ObserverRecords {
     for (const peer of this.#host.links.keys()) this.#declareTo(peer)
   }
 
-  hasOtherThan (names: readonly string[]): boolean { return this.#kindsExcept(names).length > 0 }
+  /** Also true if the record is full, since it may then lack a name. */
+  hasOtherThan (names: readonly string[]): boolean {
+    return this.#kinds.size >= NAMES_MAX || this.#kindsExcept(names).length > 0
+  }
 
   expectsOtherThan (names: readonly string[]): boolean {
     return this.#kindsExcept(names).some(kind => kind !== kinds.oneOff)

@@ -215,15 +215,13 @@ test('its path may have any letters', { timeout }, async (t) => {
 test('a server may answer by itself where that takes long', { timeout }, async (t) => {
   const { replicator } = await start(t, 'berlin')
   const { server, url } = await listen(t)
-  let answer = (digest: object): void => { t.fail(`asked for no ${String(digest)}`) }
-  const watched = { db: replicator.db, on: replicator.on.bind(replicator), trace: () => [], stats: () => replicator.stats(), digest: () => new Promise(resolve => { answer = resolve }) }
-  const show = monitor(watched as never)
+  const show = monitor(replicator)
   server.on('request', (request, response) => {
     show(request, response)
-    if (request.url === '/digest.json') response.writeHead(503).end('Too slow')
+    if (request.url === '/status.json') response.writeHead(503).end('Too slow')
   })
-  t.deepEqual((await get(`${url}/digest.json`)).slice(0, 2), [503, 'Too slow'])
-  answer({})
+  t.deepEqual((await get(`${url}/status.json`)).slice(0, 2), [503, 'Too slow'])
+  t.equal((await get(`${url}/digest.json`))[0], 401, 'without an admin token, there is no digest')
   t.equal((await get(`${url}/livez`))[0], 200, 'the process lives')
 })
 

@@ -275,3 +275,14 @@ test('the report lists an observer that only another member knows', { timeout },
   await observer.db.close()
   for (const { replicator } of [c, b]) t.deepEqual((await replicator.erase(range)).remaining, remaining, 'once gone')
 })
+
+test('a connected observer without a name does not hide an absent one', { timeout }, async t => {
+  const { a, start } = await cluster(t)
+  const observers = [start('', { role: 'observer' }), start('', { role: 'observer' })]
+  for (const { replicator } of observers) await replicator.ready()
+  await observers[1]!.db.close()
+  await eventually(() => a.replicator.stats().peers.filter(({ observer, connected }) => observer && connected).length === 1)
+  const { nodes, remaining } = await a.replicator.erase(range)
+  t.deepEqual(nodes.filter(({ role }) => role === 'observer').map(({ done }) => done), [true])
+  t.ok(remaining.some(({ kind }) => kind === 'observer'))
+})

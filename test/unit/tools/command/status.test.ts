@@ -74,9 +74,7 @@ test('what does not answer, and what is no monitor', { timeout }, async (t) => {
   const service = await serve(t, (request, response) => { response.end('{"name":"shop","status":"ok"}') })
   const missing = await serve(t, (request, response) => { response.writeHead(404).end() })
   t.deepEqual(await runCommand(['status', other]), { code: 2, stdout: '', stderr: `quorum-level: ${other}/: the response is not from a monitor\n` })
-  for (const command of ['status', 'check']) {
-    t.deepEqual(await runCommand([command, service]), { code: 2, stdout: '', stderr: `quorum-level: ${service}/: the response is not from a monitor\n` })
-  }
+  t.deepEqual(await runCommand(['status', service]), { code: 2, stdout: '', stderr: `quorum-level: ${service}/: the response is not from a monitor\n` })
   t.deepEqual(await runCommand(['status', missing]), { code: 2, stdout: '', stderr: `quorum-level: ${missing}/: there is no monitor\n` })
   const replicator = Replicator(new MemoryLevel())
   t.teardown(async () => { await replicator.close() })
