@@ -1,6 +1,6 @@
 import type { AbstractSublevel } from 'abstract-level'
 import type { AnyLevel } from '../../../base/any-level.ts'
-import { withStoreCode } from '../../../base/page/error.ts'
+import { errorOf, withStoreCode } from '../../../base/page/error.ts'
 import type { Bytes, Call, Change } from '../format.ts'
 import { SKIP } from '../format.ts'
 import type { Delta, Records } from './revision.ts'
@@ -108,6 +108,10 @@ export class Store {
   constructor (db: AnyLevel, waitMs?: number, onOutbox: (hasGrown: boolean) => void = () => {}) {
     this.#db = db
     this.view = db.sublevel('live', { keyEncoding: db.keyEncoding(), valueEncoding: db.valueEncoding() })
+    // A write would never reach the server, and would stay in the copy.
+    const refuse = (): Promise<never> =>
+      Promise.reject(errorOf('LEVEL_NOT_SUPPORTED', 'copy.db is read-only: use a mutator'))
+    Object.assign(this.view, { _put: refuse, _del: refuse, _batch: refuse, _clear: refuse })
     this.data = db.sublevel('live', raw)
     this.outbox = outboxOf(db)
     this.undo = db.sublevel('live-undo', json)

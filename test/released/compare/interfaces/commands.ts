@@ -142,9 +142,12 @@ export async function observeCommands (t: Test, build: Build): Promise<Observati
     const [free] = text.includes('FREE') ? await freePorts(1) : []
     const words = wordsOf(text.replace('NODE', 'URL TOKEN').replace('TOKEN', '--token-file DIR/admin'))
       .map(word => word.replace(/^[A-Z]+/, name => name === 'FREE' ? `${free}` : placeholders[name] ?? name))
+    // `check` of 1.2.0 has no --token-file.
+    if (words[0] === 'check') process.env.QUORUM_LEVEL_ADMIN_TOKEN = secrets.admin
     const { code, stdout, stderr } = details.process === undefined
       ? await runCommand(words, false, details.stdin, build.exports)
       : await runProcess(t, build, words, details.process === 'until it prints')
+    delete process.env.QUORUM_LEVEL_ADMIN_TOKEN
     if (process.env.TRANSCRIPT !== undefined) t.comment(`${text}: exit code ${code}\n${stderr}`)
     const output = stdout.replaceAll(directory, 'DIR').replaceAll(url, 'URL')
     const isText = words.includes('--csv') || words.includes('--raw') || words[0] === 'dump'

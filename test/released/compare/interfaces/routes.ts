@@ -99,7 +99,8 @@ export async function observeRoutes (t: Test, build: Build): Promise<Observation
     const [method = '', path = '', , since] = request.split(' ')
     if (!build.has(since)) return
     const { response, text } = await eventually(async () => {
-      const response = await fetch(shop.url + path, { method, redirect: 'manual', headers: { accept: 'text/html' } })
+      const headers = { accept: 'text/html', ...path === '/digest.json' && { 'quorum-level-token': secrets.admin } }
+      const response = await fetch(shop.url + path, { method, redirect: 'manual', headers })
       const text = await response.text()
       // The monitor leaves the queues out while their count takes long.
       return !(response.ok && ['/metrics', '/status.json'].includes(path) && !text.includes('"mail"')) && { response, text }

@@ -410,3 +410,19 @@ test('sync() is not answered by a response that predates it', { timeout }, async
   await synced
   t.equal(await copy.db.get('key'), 'new')
 })
+
+test('copy.db refuses writes', { timeout }, async t => {
+  const { db, streams } = createSite(t)
+  await db.put('a', '1')
+  const copy = await open(t, new MemoryLevel(), '', fetchOf(streams, { user: '', db }))
+  await copy.sync()
+  for (const level of [copy.db, copy.db.sublevel('nested')]) {
+    const writes = [
+      () => level.put('b', '2'), () => level.del('a'), () => copy.db.clear(),
+      () => level.batch([{ type: 'del', key: 'a' }]), () => level.batch().del('a').write()
+    ]
+    await level.open()
+    for (const write of writes) t.equal(await write().catch((error: { code: string }) => error.code), 'LEVEL_NOT_SUPPORTED', String(write))
+  }
+  t.deepEqual(await copy.db.iterator().all(), [['a', '1']])
+})
