@@ -14,16 +14,15 @@ const FREE_BYTES = 6
 
 /** Finds bodies by meeting in the middle: each step of FNV-1a can be undone. */
 export class DigestBodies {
-  /** Deletes a hidden key that never exists. The key ends the body, and the free bytes end the key. */
-  readonly #template = encodeOperations([{
-    type: 'del',
-    key: Uint8Array.of(...HIDDEN, hiddenOwners.archive, ...Buffer.from('restored/'), ...new Uint8Array(FREE_BYTES))
-  }]).slice()
-
+  /** Deletes a key that never exists. The key ends the body, and the free bytes end the key. */
+  readonly #template: Uint8Array
   /** The hash states after two free bytes, by their upper 24 bits. The third byte sets the lower 8. */
   readonly #states = new Map<number, readonly [first: number, second: number, state: number]>()
 
-  constructor () {
+  /** `prefix`: the beginning of that key, in a range that holds no keys of users. */
+  constructor (prefix: Uint8Array = Uint8Array.of(...HIDDEN, hiddenOwners.archive)) {
+    const key = Uint8Array.of(...prefix, ...Buffer.from('restored/'), ...new Uint8Array(FREE_BYTES))
+    this.#template = encodeOperations([{ type: 'del', key }]).slice()
     const start = digestOf(this.#template.subarray(0, -FREE_BYTES))
     for (let first = 0; first < 256; first++) {
       for (let second = 0; second < 256; second++) {

@@ -71,7 +71,7 @@ export interface Directory {
   readonly room?: DiskRoom
   readonly restored?: RestoredRecords
   /** Detects an unfinished run of the command `restore`. */
-  readonly restoreMarker?: { review (store: Store): Promise<boolean> }
+  readonly restoreMarker?: { readonly exists: boolean, review (store: Store): Promise<boolean> }
   /** Present only in browsers. */
   fence? (): WriteFence
   /** Claims the directory before the store opens. Idempotent. Rejects if another node holds it. */

@@ -2,7 +2,7 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { chmod, mkdir, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, writeFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import test from 'tape'
@@ -78,7 +78,7 @@ test('the HTTP API and the log of serve, as the manual has them', { timeout: 180
   const log = node.output.stderr.trim().split('\n').map(line => JSON.parse(line))
   const of = (event: string): any[] => log.filter(line => line.event === event)
   t.ok(log.every(({ time, level, message, node }) => time && level && message && node === 'one'), node.output.stderr)
-  t.deepEqual(of('readable-directory').map(({ mode }) => mode), ['755'])
+  t.deepEqual([of('readable-directory'), (await stat(join(cwd, 'data'))).mode & 0o777], [[], 0o750])
   t.deepEqual(of('refused-secret').map(({ from, repeats }) => [from, repeats >= 2]), [['127.0.0.1', false], ['127.0.0.1', true]])
   t.equal(of('view')[0].coordinator, 'one')
   t.deepEqual([of('admin'), of('notready').filter(({ waitingFor }) => !waitingFor), log.at(-1).event], [[], [], 'exit'])

@@ -102,7 +102,7 @@ test('a service goes on while its nodes are killed, and nothing that it has told
     behind = nodes.find(({ self }) => self?.archive.running === true)?.self?.archive.behindEntries ?? 1
   }
   const restored = new MemoryLevel<string, string>()
-  await restore({ folder: service.backup, into: restored })
+  await restore({ folder: service.backup, into: restored, ttl: false })
   const kept = await restored.sublevel<string, object>('users', { valueEncoding: 'json' }).iterator().all()
   t.deepEqual(kept, expected, 'and so does the backup')
   // The jobs of a killed worker may still wait for its lease to end.
@@ -118,6 +118,6 @@ test('a single node stores its last write in the backup when it is stopped', { t
   await service.ask('PUT', '/users/17', { name: 'Ann' })
   t.equal(await service.kill(0, 'SIGTERM'), 0, 'it exits by itself, with a live stream open')
   const restored = new MemoryLevel<string, string>()
-  await restore({ folder: service.backup, into: restored })
+  await restore({ folder: service.backup, into: restored, ttl: false })
   t.equal(await restored.sublevel('users').get('17'), '{"name":"Ann","lowerName":"ann"}')
 })

@@ -87,7 +87,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     counts.answered.add(name)
     const items = name === 'pull' ? result as FeedItem[] : []
     messages.positions.push(...items.map(({ position }) => position))
-    const keys = name === 'iterate' || name === 'next'
+    const keys = name === 'iterate' || name === 'iterateTtls' || name === 'next'
       ? (result as EntriesPiece).entries.map(({ key }) => key)
       : items.flatMap(({ changes }) => changes.map(({ key }) => key))
     if (keys.some(key => isReserved(key) && !(name === 'pull' && isOwnedBy('locks', key)))) problems.push(`${name} shows a reserved key`)

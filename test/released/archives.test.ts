@@ -23,7 +23,7 @@ function fieldsLike (pinned: unknown, value: unknown): unknown {
 async function assertRestores (t: Test, folder: string, key: string | undefined, moments: readonly Moment[]): Promise<void> {
   for (const moment of moments) {
     const into = new MemoryLevel()
-    const restored = await restore({ folder, ...key && { key }, into, to: targetOf(moment) })
+    const restored = await restore({ folder, ...key && { key }, into, ttl: false, to: targetOf(moment) })
     t.deepEqual(await into.iterator().all(), moment.entries, `the data at ${JSON.stringify(moment.to)}`)
     t.deepEqual([restored.position, restored.time], [moment.restored.position, new Date(moment.restored.time)], 'its position and time')
   }
@@ -72,7 +72,7 @@ for (const release of releases.filter(({ level }) => level >= 2)) {
       t.deepEqual([whole, branches.length], [true, 1], 'it is one history without a gap')
       t.deepEqual(snapshots(), before, 'it goes on from the log, without a new snapshot')
       const into = new MemoryLevel()
-      await restore({ folder, ...key && { key }, into })
+      await restore({ folder, ...key && { key }, into, ttl: false })
       t.deepEqual(await into.iterator().all(), await userEntries(b.db), 'the newest state is that of the cluster')
       t.deepEqual(await into.hasMany(['unarchived-4', 'continued-4']), [true, true], 'with the writes that the release had not archived yet')
       await assertRestores(t, folder, key, moments.filter((moment) => targetOf(moment) !== undefined))

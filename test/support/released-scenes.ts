@@ -6,7 +6,6 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { format } from 'node:util'
 import { ClassicLevel } from 'classic-level'
 import createDebug from 'debug'
-import { MemoryLevel } from 'memory-level'
 import type { Archive } from '../../lib/add-ons/archive/index.ts'
 import { compareVersions } from '../../scripts/release/versions.ts'
 import { importEntry } from './entry-points.ts'
@@ -163,9 +162,12 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
       const folder = join(scene.directory, name)
       const checked: Moment[] = []
       for (const moment of moments) {
-        const into = new MemoryLevel()
+        // Only a database with a directory takes keys that expire.
+        const into = new ClassicLevel(join(scene.directory, 'restored'))
         const restored = await restore({ folder, ...key && { key }, into, to: targetOf(moment) })
         assert.deepEqual(await userEntries(into), moment.entries, 'the release restores what the database held')
+        await into.close()
+        fs.rmSync(into.location, { recursive: true })
         checked.push({ ...moment, restored })
       }
       facts.archives[name] = { verified: await verify(folder, key ? { key } : {}), moments: checked }

@@ -3,6 +3,9 @@ import { constants, existsSync } from 'node:fs'
 import { access, realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { AnyLevel } from '../../base/any-level.ts'
+import { directoryOf } from '../../database/intercept.ts'
+import { privateApi } from '../../database/private-api.ts'
+import { RESTORED_SUFFIX } from '../../store/restored-file.ts'
 import { syncDirectory } from '../../store/system-files.ts'
 import { keepsTtls } from './ttls.ts'
 
@@ -19,6 +22,13 @@ export function syncOptionsOf (db: AnyLevel): object {
 export function directoryOfStore (db: AnyLevel): string | null {
   const { location } = db as { readonly location?: unknown }
   return typeof location === 'string' && location !== '' && existsSync(`${location}/.`) ? location : null
+}
+
+/** The path of the file from which the first node in `db` imports restored records; null if no node would look. */
+export function restoredPathOf (db: AnyLevel): string | null {
+  const root = privateApi(db)
+  const own = root.parent == null ? directoryOf(root, new Uint8Array(0)) : null
+  return own !== null && existsSync(`${dirname(own)}/.`) ? own + RESTORED_SUFFIX : null
 }
 
 /**

@@ -8,8 +8,6 @@ import { SpillingMap } from './spilling-map.ts'
 export interface RestoredWrite extends Write {
   /** The operations that no later one on the same key supersedes. */
   readonly last: readonly Operation[]
-  /** Whether the write puts a value that was later deleted or overwritten. */
-  readonly hasOldValue: boolean
 }
 
 /**
@@ -17,6 +15,8 @@ export interface RestoredWrite extends Write {
  * value may have been erased, and would stay in the files of the new database.
  */
 export class LastOperations {
+  /** Whether any operation, last or not, has a TTL. */
+  hasTtls = false
   readonly #directory: string
   /** For each key, the number of its last operation so far. */
   #numbers: SpillingMap
@@ -41,8 +41,9 @@ export class LastOperations {
     }
     let number = this.#starts[index] as number
     for (const { operations } of writes) {
-      for (const { key } of operations) {
-        const spilled = this.#numbers.set(base64(key), String(number++))
+      for (const operation of operations) {
+        this.hasTtls ||= operation.type === 'put' && typeof operation.lasts === 'number'
+        const spilled = this.#numbers.set(base64(operation.key), String(number++))
         if (spilled !== undefined) await spilled
       }
     }
@@ -72,13 +73,11 @@ export class LastOperations {
     let next = first
     for (const { number, time, key, operations } of writes) {
       const last: Operation[] = []
-      let hasOldValue = false
       for (const operation of operations) {
         if (((this.#isLast[Math.floor(next / 8)] as number) & (1 << (next % 8))) !== 0) last.push(operation)
-        else hasOldValue ||= operation.type === 'put'
         next++
       }
-      yield { number, time, key, operations, last, hasOldValue }
+      yield { number, time, key, operations, last }
     }
   }
 }

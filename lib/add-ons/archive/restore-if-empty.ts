@@ -23,7 +23,8 @@ const MOUNTED = 'ARCHIVE'
 export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored | null> {
   readRestoreOptions(options)
   const { folder } = new RestoreSource(options)
-  if (await new Target(options.into).isInUse()) return null
+  const target = new Target(options.into)
+  if (await target.restoring(() => target.isInUse())) return null
   const names = await folder.list()
   const catalog = await Catalog.of(names)
   const timelines = timelinesOf(catalog)

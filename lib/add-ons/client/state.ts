@@ -4,7 +4,8 @@ import type { Connection } from './connection.ts'
 import { isNodeFailure } from './errors.ts'
 import type { Session } from './session.ts'
 
-export type ReadConnection = Pick<Connection, 'call' | 'nextId' | 'hold' | 'release' | 'isOpen'>
+export type ReadConnection = Pick<Connection, 'call' | 'nextId' | 'hold' | 'release' | 'isOpen'> &
+  Partial<Pick<Connection, 'admission'>>
 
 /** Reads from the snapshot or transaction with the handle `state`, or the current data if that is 0. */
 export type StateRead<Result> = (connection: ReadConnection, state: number, deadline: number) => Promise<Result>

@@ -38,15 +38,15 @@ export class RawWrites {
     return this
   }
 
-  /** Builds the warning, with `other` appended. Reads only locally, for keys in sublevels, and never rejects. */
-  async warning (reads: Reads, other?: string): Promise<{ warning?: string }> {
+  /** Builds the warning. Reads only locally, for keys in sublevels, and never rejects. */
+  async warning (reads: Reads): Promise<{ warning?: string }> {
     const root = this.#root ?? ''
     const own = this.#hasOwnKey
       ? await this.#haveIndexes(reads, [definitionsKeyOf(rowsPrefixOf(root))])
         .then(([isTable]) => isTable === true ? OWN_TABLE_WARNING : undefined, () => UNKNOWN_TABLE_WARNING)
       : undefined
     const within = await this.#tables.warning(keys => this.#haveIndexes(reads, keys.map(key => root + key)))
-    const warning = [...new Set([own, within, other])].filter(Boolean).join('\n')
+    const warning = [...new Set([own, within])].filter(Boolean).join('\n')
     return warning === '' ? {} : { warning }
   }
 

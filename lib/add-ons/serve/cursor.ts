@@ -1,8 +1,10 @@
 import type { AbstractIterator } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { tooLarge } from '../../database/too-large.ts'
+import type { TtlReader } from '../../replicator/kernel/ttl-at.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
-import { CALL_KEYS_MAX } from '../../wire/client-messages.ts'
+import { CALL_KEYS_MAX, valueWithTtl } from '../../wire/client-messages.ts'
+import { encode } from '../../wire/codec.ts'
 import type { HeldResource } from './handles.ts'
 import { lostError } from './handles.ts'
 import type { Rights } from './rights.ts'
@@ -54,6 +56,8 @@ type StoreIterator = AbstractIterator<AnyLevel, Uint8Array, Uint8Array | undefin
 /** The range that a cursor reads. */
 export interface CursorSource {
   readonly hasValues: boolean
+  /** If present, each value is sent with its TTL. */
+  readonly readTtls: TtlReader | null
   /** Whether all iterators from `open()` read the same snapshot. */
   readonly isRepeatable: boolean
   /** An iterator over the range, or over the part of it that follows the key `after`. */
@@ -132,17 +136,23 @@ export class Cursor implements HeldResource {
 
   async #piece (count: number): Promise<EntriesPiece> {
     const entries: Array<{ key: Uint8Array, value: Uint8Array }> = []
-    let lastKey: Uint8Array | undefined
+    const keys: Uint8Array[] = []
     let bytes = 0
     while (entries.length < count && bytes < PIECE_BYTES) {
       if (this.#ahead.length === 0) await this.#read(nextReadSize(count, entries.length, bytes, this.#sizes))
       const entry = this.#ahead.pop()
       if (entry === undefined) break
       const value = this.#source.hasValues ? entry[1] ?? EMPTY : EMPTY
-      lastKey = entry[0]
-      entries.push({ key: this.#rights.toClient(lastKey), value })
-      bytes += lastKey.length + value.length
+      const [key] = entry
+      keys.push(key)
+      entries.push({ key: this.#rights.toClient(key), value })
+      bytes += key.length + value.length
     }
+    if (this.#source.readTtls !== null && keys.length > 0) {
+      const ttls = await this.#source.readTtls(keys)
+      for (const [i, entry] of entries.entries()) entry.value = encode(valueWithTtl, { ttlMs: ttls[i] ?? 0, ...entry })
+    }
+    const lastKey = keys.at(-1)
     if (lastKey !== undefined) this.#position = { after: new Uint8Array(lastKey) }
     this.#isAtEnd = entries.length < count && bytes < PIECE_BYTES
     return { entries, isEnd: this.#isAtEnd }

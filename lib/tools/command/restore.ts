@@ -12,7 +12,6 @@ import { findCheckpoint, RestoreSource } from '../../add-ons/archive/source.ts'
 import { readTime } from '../../add-ons/archive/time.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { RestoreMarker } from '../../store/restore-marker.ts'
-import { RestoredFileWriter, restoredPathIn } from '../../store/restored-file.ts'
 import { command } from './command.ts'
 import { checkDatabaseDirectory, directoryOf, permissionWarning, prepareUndo } from './database-directory.ts'
 import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
@@ -63,13 +62,14 @@ export interface Archive {
   readonly folder: Folder
   readonly key?: Key
   readonly branch: string | undefined
+  readonly allowUnencrypted: boolean | undefined
 }
 
 /** Parses `--to`, and prints its interpretation. A checkpoint's name takes precedence over a position or time. */
 export async function momentOf (
-  text: string, { folder, key, branch }: Archive, catalog: Catalog, output: Output
+  text: string, { folder, key, branch, allowUnencrypted }: Archive, catalog: Catalog, output: Output
 ): Promise<Date | number | string> {
-  const found = await findCheckpoint(new Reader(folder, readKey(key)), catalog, text, branch)
+  const found = await findCheckpoint(new Reader(folder, readKey(key)), catalog, text, branch, allowUnencrypted === true)
   if (found !== null && !(found instanceof Fault)) {
     output.note(`Read '${text}' as the checkpoint at position ${found.number}`)
     return text
@@ -118,13 +118,12 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
     // A database that exists may be in use, so it is marked only when the restore has accepted it.
     if (!existsSync(join(directory, 'CURRENT'))) await marker.write()
   })
-  const records = new RestoredFileWriter(restoredPathIn(directory))
   let isEmpty = false
   try {
     const onProgress = ({ files, of }: { files: number, of: number }): void => {
       output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
     }
-    const restored = await restoreWith({ ...options, into: db, onProgress }, records, marker)
+    const restored = await restoreWith({ ...options, into: db, onProgress }, marker)
     const { position, time, unencrypted } = restored
     const exposure = await permissionWarning(directory)
     if (exposure !== null) output.note(exposure.message)
@@ -137,7 +136,7 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
     isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
     throw error
   } finally {
-    await records.close().finally(() => db.close())
+    await db.close()
     // Remove an empty database, or a service might start on it.
     if (isEmpty) await undo()
   }

@@ -224,7 +224,7 @@ class Moments {
     for (let i = 0; i < MOMENTS; i++) {
       const into = new MemoryLevel<string, string>()
       const to = i === 0 || positions.length === 0 ? undefined : random.pick(positions)
-      await restore({ folder, into, to })
+      await restore({ folder, into, to, ttl: false })
       const text = textOf(await into.iterator().all())
       this.restored++
       const isRight = to === undefined ? text.startsWith('end=end') : text === this.#states.get(to)

@@ -144,8 +144,8 @@ export const archiveMutants: readonly Mutant[] = [
   {
     name: "archive: the dump of a client's sublevel lacks its TTLs",
     file: 'lib/add-ons/archive/ttls.ts',
-    find: '.timeLeft(Buffer.concat([prefix, key]),',
-    replace: '.timeLeft(key,',
+    find: '[Buffer.concat([prefix, key]), value]',
+    replace: '[key, value]',
     test: 'test/unit/add-ons/archive/dump.test.ts'
   }
 ]

@@ -71,9 +71,9 @@ async function refused (code: string, call: Promise<unknown>): Promise<void> {
   if (outcome !== code) throw new Error(`Expected ${code}, and got ${outcome}`)
 }
 
-const iterate = (size: number, more: number): CallCase => caller => all(async i => {
+const iterate = (size: number, more: number, name: 'iterate' | 'iterateTtls' = 'iterate'): CallCase => caller => all(async i => {
   const handle = caller.handle()
-  await caller.call('iterate', { handle, state: 0, range: rangeFrom(i), reverse: false, values: true, size })
+  await caller.call(name, { handle, state: 0, range: rangeFrom(i), reverse: false, values: true, size })
   if (more > 0) await caller.call('next', { handle, target: undefined, size: more })
   await caller.call('close', { handle })
 })
@@ -109,6 +109,7 @@ export const callCases: Readonly<Record<CallName, CallCase>> = {
     await all(i => caller.call('get', { state: handle, keys: [keys[i]!] }))
   },
   iterate: iterate(1000, 0),
+  iterateTtls: iterate(1000, 1000, 'iterateTtls'),
   next: iterate(0, 1000),
   close: iterate(0, 0),
   follow: follow('follow'),

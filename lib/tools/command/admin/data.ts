@@ -1,3 +1,4 @@
+import { notHeldError } from '../../../add-ons/archive/held-part.ts'
 import type { Bytes, Put } from '../../../add-ons/http-api/protocol.ts'
 import type { Output } from '../output.ts'
 import { printableInLine } from '../printable.ts'
@@ -17,8 +18,10 @@ export interface Scan {
   readonly reverse?: boolean
   /** Whether to skip reading values, and return them as empty. */
   readonly keysOnly?: boolean
-  /** Adds `ttlMs` to expiring entries. Omit it unless needed, because version 0.5.0 refuses the field. */
+  /** Adds `ttlMs` to expiring entries. */
   readonly ttl?: true
+  /** Whether to fail if the node holds only a part of the range. */
+  readonly mustBeWhole?: boolean
 }
 
 /** The entries of a running node, or of a directory. */
@@ -40,8 +43,9 @@ export function dataOf (client: AdminClient, output?: Pick<Output, 'note'>, loca
       const [value = null] = values
       return value === null ? null : { value, ...end }
     },
-    async * scan ({ range, ...options }) {
+    async * scan ({ range, mustBeWhole, ...options }) {
       const { warning } = yield * client.stream('scan', { ...rangeFields(range), ...options, local })
+      if (warning !== undefined && mustBeWhole === true) throw notHeldError()
       note(warning)
     }
   }

@@ -8,12 +8,12 @@ import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { Encoding, keyOptions, KeySpace, shortened, valueOption } from './keys.ts'
-import { AffectedQueues } from './queue-warning.ts'
+import { queueGuardOf } from './queue-warning.ts'
 import { warnOfTables } from './table-warning.ts'
 
 export const put = command({
   summary: 'Writes a key. Asks for confirmation before replacing a value.',
-  notes: `${nodeHelp} If VALUE is -, it is read from standard input, byte for byte.`,
+  notes: `${nodeHelp} If VALUE is -, it is read from standard input, byte for byte. It refuses to change a queue.`,
   words: 'NODE KEY VALUE',
   options: {
     ...keyOptions,
@@ -35,6 +35,7 @@ export const put = command({
     const isRaw = input !== null && options['value-encoding'] === undefined
     const value = isRaw ? input : values.read(input?.toString() ?? valueText)
 
+    await queueGuardOf(client).check([{ key, value }])
     const old = await dataOf(client).get(key)
     if (old !== null && !ifAbsent && (!value.equals(bytesOf(old.value)) || (old.ttlMs ?? ttlMs) !== undefined)) {
       const lasting = (ms: number | undefined): string => ms === undefined ? '' : ` (expires in ${duration(ms)})`
@@ -47,7 +48,6 @@ export const put = command({
     const { written, warning } = await client.call('put', { entries, ifAbsent })
     await output.print({ written }, written === 1 ? `Wrote ${keys.describe(key)}` : `${keys.describe(key)} exists`)
     if (written === 1) await warnOfTables(client, new WrittenTables().add(key), output, [warning])
-    if (written === 1) await new AffectedQueues().add(key).warnOfWrites(client, output)
     return written === 1
   }
 })

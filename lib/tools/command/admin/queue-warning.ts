@@ -1,17 +1,21 @@
+import { QueueGuard } from '../../../add-ons/archive/queue-guard.ts'
 import { counted } from '../../../add-ons/monitor/format.ts'
 import { possibleQueuesOf, registryKeyOf } from '../../../add-ons/queue/queue-keys.ts'
 import { PREFIX_LENGTH_MAX } from '../../../add-ons/table/table-prefixes.ts'
 import { quoted } from '../../../base/quoted.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
-import type { Output } from '../output.ts'
 import type { AdminClient } from './client.ts'
+import { NodeTarget } from './restore-target.ts'
 
 const SUBLEVELS_MAX = 10_000
 const NAMED_MAX = 20
 const DELETION_ADVICE = 'To delete only jobs, see docs/queue-recipes.md#empty-a-queue'
-const WRITE_ADVICE = "Such a write can lose or repeat jobs: change a queue with 'quorum-level queues', or by a program"
 
-/** Finds the queues affected by a command's raw writes or deletions. */
+export function queueGuardOf (client: AdminClient): QueueGuard {
+  return new QueueGuard(keys => new NodeTarget(client).getMany(keys))
+}
+
+/** Finds the queues affected by a command's deletions. */
 export class AffectedQueues {
   /** The number of schedules, by the prefix of a sublevel that may be a queue. */
   readonly #schedules = new Map<string, number>()
@@ -33,13 +37,6 @@ export class AffectedQueues {
     const lines = await this.#lines(client, (name, schedules) =>
       `This deletes keys of the queue ${name}${schedules === 0 ? '' : `, with ${counted(schedules, 'schedule')}`}`)
     return lines.length === 0 ? '' : `\n${[...lines, DELETION_ADVICE].join('\n')}`
-  }
-
-  /** Prints a warning for the affected queues. Never rejects, because the writes have succeeded. */
-  async warnOfWrites (client: AdminClient, output: Output): Promise<void> {
-    const lines = await this.#lines(client, name => `The keys of the queue ${name} were written as bytes`)
-      .catch(() => ['If these keys belong to a queue, they were written as bytes'])
-    if (lines.length > 0) output.note([...lines, WRITE_ADVICE].join('\n'))
   }
 
   async #lines (client: AdminClient, line: (name: string, schedules: number) => string): Promise<string[]> {

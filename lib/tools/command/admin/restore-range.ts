@@ -17,7 +17,6 @@ import { partialFailure, confirm, yesOption } from './confirm.ts'
 import type { Selection } from './restore-selection.ts'
 import { assertSelection, selectionOptions, selectKeys, selectRows } from './restore-selection.ts'
 import { NodeTarget } from './restore-target.ts'
-import { warnOfTables } from './table-warning.ts'
 
 const NAMED_MAX = 100
 const QUEUE_CAUSES = {
@@ -29,9 +28,9 @@ const QUEUE_CAUSES = {
 export const restoreRange = command({
   summary: 'Restores deleted keys of a range, or rows of a table, from an archive into the running cluster. ' +
     'It deletes nothing.',
-  notes: `${environmentHelp} ${nodeHelp} The archive is read by this command, not by the node. With --table, the ` +
-    'command updates the indexes, and skips any row that would violate a unique index; the exit code is then 1. ' +
-    'A queue that currently has keys is skipped and reported.',
+  notes: `${environmentHelp} ${nodeHelp} The archive is read by this command, not by the node. The ` +
+    'command updates the indexes of tables, and skips any row that would violate a unique index; the exit code is ' +
+    'then 1. It skips ended sessions. A queue that currently has keys is skipped and reported.',
   words: 'FOLDER NODE',
   options: {
     ...restore.options,
@@ -57,14 +56,14 @@ export const restoreRange = command({
 
     /** The keys that the last pass skipped because their value differs: the first few, and the total. */
     let inUse = { keys: [] as Buffer[], count: 0 }
-    /** Restores the range. Without a `target`, it only counts the keys. */
+    const newTarget = (): NodeTarget => new NodeTarget(client, options.table !== undefined)
     const pass = async (
-      moment: Partial<SourceOptions>, span: Span, what: string, target?: NodeTarget
+      moment: Partial<SourceOptions>, span: Span, what: 'comparing' | 'restoring', target = newTarget()
     ): Promise<RestoredRange> => {
       inUse = { keys: [], count: 0 }
-      return await restoreSpan(new RestoreSource({ ...archive, ...moment }), span, target ?? new NodeTarget(client), {
+      return await restoreSpan(new RestoreSource({ ...archive, ...moment }), span, target, {
         overwrite,
-        dryRun: target === undefined,
+        dryRun: what === 'comparing',
         onFile: (files, of) => { output.progress('checking', files / of) },
         onCompared: count => { output.count(() => `${what}: ${counted(count, 'key')}`) },
         onInUse: key => { if (inUse.count++ < NAMED_MAX) inUse.keys.push(Buffer.from(key)) }
@@ -76,10 +75,12 @@ export const restoreRange = command({
       const { reader } = new RestoreSource(archive)
       const moment = to === undefined ? to : await momentOf(to, archive, await reader.catalog(), output)
       const selection = options.table === undefined
-        ? await selectKeys(client, options)
+        ? selectKeys(options)
         : await selectRows(client, options, async span => countOf(await pass({ to: moment }, span, 'comparing')) > 0)
-      const { span, table, unit } = selection
-      const trial = table?.onRefusal === 'skip' ? new NodeTarget(client, table, true) : undefined
+      const { span, unit } = selection
+      const trial = newTarget()
+      const refusalsOf = ({ refused, refusals }: NodeTarget): object | false =>
+        (unit === 'row' || refused > 0) && { refused, refusals: refusals.map(({ storedKey, ...row }) => row) }
       const preview = await pass({ to: moment }, span, 'comparing', trial)
       const found = describe(preview, selection) + leftOut(trial, 'would be')
       if (options['dry-run'] || preview.written === 0) {
@@ -87,7 +88,7 @@ export const restoreRange = command({
         const verdict = options['dry-run'] ? `It would write ${counted(preview.written, unit)}` : 'Nothing was written'
         await output.print({ ...preview, ...refusalsOf(trial) }, `${found}\n${verdict}`)
         // An empty result usually means a wrong range, or a restore point after the deletion.
-        return countOf(preview) > 0 && (trial?.refused ?? 0) === 0
+        return countOf(preview) > 0 && trial.refused === 0
       }
       const plan = `This writes ${counted(preview.written, unit)} on ${client.label}, ` +
         `and ${overwrite ? 'overwrites' : 'keeps'} the changed ones`
@@ -95,22 +96,16 @@ export const restoreRange = command({
 
       // Pin the previewed restore point: the archive keeps growing, and checkpoint names can be reused.
       const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
-      const target = new NodeTarget(client, table)
+      const target = newTarget()
       onError = error => partialFailure(error, target.written, `it wrote ${counted(target.written, unit)}`)
-      const restored = await pass(shown, span, 'restoring', target).catch(async (error: unknown) => {
-        await warnOfTables(client, target.bypassed, output)
+      const restored = await pass(shown, span, 'restoring', target).catch((error: unknown) => {
         output.note(`To continue, repeat the command with --to ${preview.position}`)
         throw error
       })
       for (const note of [...inUseNote(inUse, selection), ...queueNotes(restored)]) output.note(note)
       const wrote = `Wrote ${counted(restored.written, unit)}`
-      if (trial !== undefined) {
-        await output.print({ ...restored, ...refusalsOf(target) }, wrote + leftOut(target, 'were'))
-        return target.refused === 0
-      }
-      if (target.refused > 0) output.note(`These rows were written without index entries:${listOf(target)}`)
-      await output.print(restored, wrote + await warnOfTables(client, target.bypassed, output))
-      return true
+      await output.print({ ...restored, ...refusalsOf(target) }, wrote + leftOut(target, 'were'))
+      return target.refused === 0
     } catch (error) {
       if (error instanceof ReplicatorError) error.message = withFlags(error.message)
       throw onError(error)
@@ -143,12 +138,8 @@ function queueNotes ({ skippedQueues = [] }: RestoredRange): string[] {
   return skippedQueues.length === 0 ? [] : [...skippedQueues.map(noteOf), 'See docs/restore.md#queues']
 }
 
-function refusalsOf (target: NodeTarget | undefined): object | undefined {
-  return target && { refused: target.refused, refusals: target.refusals.map(({ storedKey, ...row }) => row) }
-}
-
-function leftOut (target: NodeTarget | undefined, verb: string): string {
-  if (target === undefined || target.refused === 0) return ''
+function leftOut (target: NodeTarget, verb: string): string {
+  if (target.refused === 0) return ''
   const hasDuplicate = target.refusals.some(({ cause }) => cause === 'duplicate')
   return `\nThese rows ${verb} left out:${listOf(target)}` +
     (hasDuplicate ? '\nTo get such a row back, change or delete the one that has its value, and restore again' : '')

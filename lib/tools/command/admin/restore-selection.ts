@@ -1,21 +1,18 @@
 /** Which keys `restore-range` brings back: a range of bytes, or rows of a table. */
 import type { Span } from '../../../add-ons/archive/range-target.ts'
-import { endOf } from '../../../add-ons/http-api/protocol.ts'
 import { resolveTyped } from '../../../add-ons/http-api/typed-values.ts'
 import { PRIMARY } from '../../../add-ons/table/definitions.ts'
 import { decodeKey, isRowKey, rangeOf } from '../../../add-ons/table/keys.ts'
 import { QueryRange } from '../../../add-ons/table/query.ts'
 import { storedTable } from '../../../add-ons/table/stored-table.ts'
-import { definitionsKeyOf, prefixOfKey } from '../../../add-ons/table/table-prefixes.ts'
-import { codes } from '../../../base/errors.ts'
+import { definitionsKeyOf } from '../../../add-ons/table/table-prefixes.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
-import type { AdminError, ParsedOptions } from '../command.ts'
+import type { ParsedOptions } from '../command.ts'
 import { UsageError } from '../command.ts'
 import { printableInLine, printableJson } from '../printable.ts'
 import type { AdminClient } from './client.ts'
 import { dataOf } from './data.ts'
 import { boundOptions, keyOptions, KeySpace } from './keys.ts'
-import type { TargetTable } from './restore-target.ts'
 import { addressOf } from './tables.ts'
 
 export const selectionOptions = {
@@ -31,7 +28,6 @@ type Options = ParsedOptions<typeof selectionOptions>
 
 export interface Selection {
   readonly span: Span
-  readonly table: TargetTable | undefined
   readonly unit: 'key' | 'row'
   /** A message suffix: empty, or like ` in the table orders`. */
   readonly description: string
@@ -54,23 +50,11 @@ export function assertSelection (options: Options): void {
   if (eq.includes('')) throw new UsageError('--eq is empty. To restore all rows, leave it out')
 }
 
-/** Selects a raw key range. Within a table, rows also get index entries, unless the node is too old. */
-export async function selectKeys (client: AdminClient, options: Options): Promise<Selection> {
+export function selectKeys (options: Options): Selection {
   const keys = new KeySpace(options)
   const { gte, lt } = keys.range(options)
   const span = { gte: gte.toString('latin1'), lt: lt?.toString('latin1') ?? null }
-  const prefix = prefixOfKey(gte)
-  const names = sublevelNames(prefix)
-  const address = addressOf(names.at(-1), { sublevel: names.slice(0, -1) })
-  const isWithin = prefix !== '' && lt !== undefined && lt.compare(endOf(Buffer.from(prefix)) as Buffer) <= 0
-  const isTable = isWithin && await client.call('restore', { ...address, entries: [], dryRun: true }).then(
-    () => true,
-    (error: AdminError) => {
-      if (error.code === codes.notSupported || error.code === codes.tableMismatch) return false
-      throw error
-    })
-  const table = isTable ? { address, prefix, onRefusal: 'write' } as const : undefined
-  return { span, table, unit: 'key', description: keys.describeRange(options), nameOf: key => keys.describe(key) }
+  return { span, unit: 'key', description: keys.describeRange(options), nameOf: key => keys.describe(key) }
 }
 
 /**
@@ -103,7 +87,6 @@ export async function selectRows (
   const values = eq.map((value, i) => `${table.key?.[i] ?? 'the key'} ${printableJson(value)}`).join(' and ')
   return {
     span: spanOf(eq),
-    table: { address, prefix, onRefusal: 'skip' },
     unit: 'row',
     nameOf: key => printableJson(decodeKey(table.key, key.toString('utf8', prefix.length))),
     description: `${values && ` with ${values}`} in the table ${printableInLine(names.join(' > '))}`

@@ -1,15 +1,17 @@
 /** The destination of `restore-range`: raw keys, or rows with index entries. */
-import type { ConditionalPut, RangeTarget } from '../../../add-ons/archive/range-target.ts'
+import type { ConditionalPut, RangeTarget, RowOptions } from '../../../add-ons/archive/range-target.ts'
 import type { Operations } from '../../../add-ons/archive/batches.ts'
+import type { Put as ArchivedPut } from '../../../add-ons/archive/queue-parts.ts'
+import { base64 as base64Of } from '../../../add-ons/archive/last-operations.ts'
 import { toBatch } from '../../../add-ons/archive/target.ts'
 import type { RefusedRow } from '../../../add-ons/http-api/protocol.ts'
 import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
-import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
 import { codes } from '../../../base/errors.ts'
+import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import type { AdminError } from '../command.ts'
 import type { AdminClient } from './client.ts'
 import { base64 } from './client.ts'
-import type { TableAddress } from './tables.ts'
+import { addressOf } from './tables.ts'
 
 const LISTED_MAX = 100
 
@@ -19,32 +21,20 @@ interface Put {
   readonly ttlMs?: number
 }
 
-export interface TargetTable {
-  readonly address: TableAddress
-  /** The key prefix of the table's rows. */
-  readonly prefix: string
-  /** Whether a refused row is skipped, or written without index entries. */
-  readonly onRefusal: 'skip' | 'write'
-}
-
-/** Writes one restore pass through a node. With a table, the whole range must lie in its sublevel. */
+/** Writes one restore pass through a node. */
 export class NodeTarget implements RangeTarget {
   /** The number of keys known to be committed. */
   written = 0
   refused = 0
   /** The first of the refused rows. */
   readonly refusals: RefusedRow[] = []
-  /** The sublevels written without updating indexes. */
-  readonly bypassed = new WrittenTables()
   readonly #client: AdminClient
-  readonly #table: TargetTable | undefined
-  readonly #isDryRun: boolean
+  readonly #hasOnlyRows: boolean
 
-  /** With `isDryRun`, which requires `onRefusal: 'skip'`, `write()` only asks which rows the table would accept. */
-  constructor (client: AdminClient, table?: TargetTable, isDryRun = false) {
+  /** With `hasOnlyRows`, a value in a table's sublevel that is no row is refused, and not written as bytes. */
+  constructor (client: AdminClient, hasOnlyRows = false) {
     this.#client = client
-    this.#table = table
-    this.#isDryRun = isDryRun
+    this.#hasOnlyRows = hasOnlyRows
   }
 
   async getMany (keys: Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
@@ -56,11 +46,10 @@ export class NodeTarget implements RangeTarget {
   }
 
   async write (operations: Operations, overwrite: boolean): Promise<number> {
-    const before = this.written
-    const puts = operations as readonly Put[]
-    const rest = this.#table === undefined ? puts : await this.#writeRows(this.#table, puts, overwrite)
-    if (rest.length > 0) await this.#writeBytes(rest, overwrite)
-    return this.written - before
+    const entries = (operations as readonly Put[]).map(entryOf)
+    const { written } = await this.#client.call('put', { entries, ifAbsent: !overwrite })
+    this.written += written
+    return written
   }
 
   async firstKey (gte: Uint8Array, lt: Uint8Array): Promise<Uint8Array | undefined> {
@@ -87,28 +76,20 @@ export class NodeTarget implements RangeTarget {
     await this.#client.call('del', { key: base64(key) })
   }
 
-  /** Resolves with the entries that are left to be written as bytes. */
-  async #writeRows (table: TargetTable, puts: readonly Put[], overwrite: boolean): Promise<Put[]> {
-    const { address, prefix, onRefusal } = table
+  async writeRows (prefix: string, puts: readonly ArchivedPut[], options: RowOptions): ReturnType<RangeTarget['writeRows']> {
+    const names = sublevelNames(prefix)
     const local = (key: Uint8Array): Uint8Array => key.subarray(prefix.length)
-    const left = new Set<string>()
-    const entries = puts.map(put => entryOf({ ...put, key: local(put.key) }))
-    await this.#client.call('restore', { ...address, entries, overwrite, dryRun: this.#isDryRun }, step => {
+    const [before, others] = [this.written, new Set<string>()]
+    const entries = puts.map(put => entryOf(toBatch({ ...put, key: local(put.key) }) as Put))
+    const address = addressOf(names.at(-1), { sublevel: names.slice(0, -1) })
+    await this.#client.call('restore', { ...address, entries, ...options }, step => {
       this.written += step.written
       for (const row of step.refused) {
-        if (onRefusal === 'write') left.add(bytesOf(row.storedKey).toString('latin1'))
-        // A sublevel may also hold non-row keys, which a raw restore should write without complaint.
-        if (onRefusal === 'write' && row.cause === 'invalid') continue
-        if (this.refused++ < LISTED_MAX) this.refusals.push(row)
+        if (row.cause === 'invalid' && !this.#hasOnlyRows) others.add(base64Of(bytesOf(row.storedKey)))
+        else if (this.refused++ < LISTED_MAX) this.refusals.push(row)
       }
     })
-    return puts.filter(({ key }) => left.has(Buffer.from(local(key)).toString('latin1')))
-  }
-
-  async #writeBytes (puts: readonly Put[], overwrite: boolean): Promise<void> {
-    for (const { key } of puts) this.bypassed.add(key)
-    const { written } = await this.#client.call('put', { entries: puts.map(entryOf), ifAbsent: !overwrite })
-    this.written += written
+    return { written: this.written - before, rest: puts.filter(({ key }) => others.has(base64Of(local(key)))) }
   }
 }
 

@@ -7,6 +7,7 @@ import { access, chmod, copyFile, mkdtemp, readdir, stat, symlink } from 'node:f
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { ClassicLevel } from 'classic-level'
+import { restoredPathIn } from '../../../store/restored-file.ts'
 import { loadClassicLevel } from '../load-classic-level.ts'
 import type { Salvage } from './salvage.ts'
 import { withTemporary } from './temporary.ts'
@@ -66,7 +67,7 @@ async function versionOf (directory: string): Promise<string> {
 /** Copies or links the files, and returns the linked ones. */
 async function mirror (directory: string, shadow: string): Promise<string[]> {
   const names = (await readdir(directory))
-    .filter(name => name === 'CURRENT' || [TABLE, LOG, MANIFEST].some(kind => kind.test(name)))
+    .filter(name => name === 'CURRENT' || name === restoredPathIn('') || [TABLE, LOG, MANIFEST].some(kind => kind.test(name)))
   const logs = names.filter(name => LOG.test(name)).map(name => parseInt(name))
   // Only table files older than the oldest log are linked. After a crash, LevelDB may reuse a newer table's number, and
   // would then write through the link.

@@ -41,7 +41,7 @@ test('a file of another program keeps its text', { timeout }, async (t) => {
   const numbers = ['12345678901234567890', '1.10', '1e999', '-0', '{"id":9007199254740993,"2":[1.0,{}],"1":"a \\" , }\\\\"}', 'true', 'null']
   for (const number of numbers) {
     const db = new MemoryLevel()
-    await load(db, `{"value":[1],"x":{"value":2},\n"v\\u0061lue" : ${number.replace(/,"/g, ' ,\t"')} , "key":"a"}`)
+    await load(db, `{"value":[1],"key":{"value":2},\n"v\\u0061lue" : ${number.replace(/,"/g, ' ,\t"')} , "key":"a"}`)
     t.equal(await db.get('a'), number)
   }
 })

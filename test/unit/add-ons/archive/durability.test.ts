@@ -88,13 +88,11 @@ test('each new directory is synced in its parent', { timeout }, async (t) => {
   }
 })
 
-test('a node warns after a power cut only if the restore has not finished', { timeout }, async (t) => {
+test('a node refuses reads after a power cut only if the restore has not finished', { timeout }, async (t) => {
   let lostEnds = 0
   for (const seed of seedsOr(1, 8)) {
     for (const isFinished of [true, false]) {
-      const warnings: string[] = []
-      const logger = { debug () {}, info () {}, warn: (text: string) => warnings.push(text), error () {} }
-      const cluster = new SimCluster({ seed, names: seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'], replicator: { logger } })
+      const cluster = new SimCluster({ seed, names: seed % 2 === 0 ? ['a'] : ['a', 'b', 'c'] })
       const machine = cluster.start().machine('a')
       await cluster.until(machine.db.put(RESTORING, '{}'))
       await cluster.run(() => false, 1000)
@@ -104,7 +102,8 @@ test('a node warns after a power cut only if the restore has not finished', { ti
       if (isFinished && machine.disk.get(RESTORING) !== undefined) lostEnds++
       await cluster.start().until(machine.replicator.ready())
       await cluster.run(() => false, 1000)
-      t.equal(warnings.filter(text => text.includes('being restored')).length, isFinished ? 0 : 1, `seed ${seed}`)
+      const outcome = await cluster.until(machine.db.get('a').then(() => 'read', error => error.code))
+      t.equal(outcome, isFinished ? 'read' : 'LEVEL_INCOMPLETE', `seed ${seed}`)
     }
   }
   if (hasDefaultSeeds) t.ok(lostEnds > 0, 'some stores have lost the end of a finished restore')

@@ -136,8 +136,10 @@ test('an interrupted restore goes on with its records, or drops them if it begin
   await restore({ folder, into: replicator, onProgress }).then(() => { t.fail() }, ({ message }) => { t.equal(message, 'interrupted') })
   t.deepEqual(await hiddenKeys(replicator, 'exchange'), ['large', 'lasting'])
   const own = db.sublevel<string, object>('quorum-level-archive', { valueEncoding: 'json' })
-  await own.put('restoring', { ...await own.get('restoring'), file: 'pruned' })
-  await write(replicator, record('of the pruned file'))
+  await requireKernel(replicator).restoring(async () => {
+    await own.put('restoring', { ...await own.get('restoring'), file: 'pruned' })
+    await write(replicator, record('of the pruned file'))
+  })
   await restore({ folder, into: replicator })
   t.deepEqual([await contents(db), await hiddenKeys(replicator, 'exchange')], ['a=1 b=2', ['head', 'large', 'lasting']])
 })

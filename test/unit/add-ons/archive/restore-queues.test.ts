@@ -184,7 +184,7 @@ test("the command restores a tenant's keys, and names its queue and the keys in 
   t.equal((await invoices.counts()).waiting, 1, 'unless its queue is asked for')
 })
 
-test('del, put and load name a queue, and the recipe keeps its schedules', { timeout }, async (t) => {
+test('del names a queue, put and load refuse it, and the recipe keeps its schedules', { timeout }, async (t) => {
   const { db, replicator, node, run, pipe, save } = await start(t)
   await save()
   const mails = queue(replicator, 'mails')
@@ -193,9 +193,10 @@ test('del, put and load name a queue, and the recipe keeps its schedules', { tim
   await manual('docs/queue-recipes.md').run('empty', { mails })
   t.deepEqual([(await mails.counts()).waiting, (await mails.schedules()).length], [0, 1])
 
-  const written = /The keys of the queue .mails. were written as bytes/
+  const written = /would write over the queue .mails.*LEVEL_HAS_DATA/
   t.match((await run(`put ${node} !mails!!due!x y`)).stderr, written)
   t.match((await pipe('{"key":"!due!z","value":"y"}\n', `load ${node} - --sublevel mails --yes`)).stderr, written)
+  await db.put('!mails!!due!x', 'y')
   t.match((await run(`del ${node} !mails!!due!x --yes`)).stderr, /This deletes keys of the queue .mails.\n/)
   await db.put('!bills!!due!x', 'y')
   t.doesNotMatch((await run(`del ${node} --sublevel bills --all --yes`)).stderr, /queue/)

@@ -79,7 +79,7 @@ async function assertComplete (t: test.Test, replicator: any, name: string): Pro
   t.deepEqual(records.map(key => [...key]), [[...RECORD]], 'the record of an exchange')
 }
 
-test('every way to restore keeps TTLs, or counts those that it loses', { timeout }, async (t) => {
+test('every way to restore keeps TTLs, or refuses to lose them', { timeout }, async (t) => {
   const [source, { run }] = await Promise.all([startNode(t, { secret: SECRET }), deskOf(t)])
   const { root, folder } = await backUp(t, source.replicator)
   const clientOf = async (replicator: any): Promise<any> => {
@@ -98,14 +98,13 @@ test('every way to restore keeps TTLs, or counts those that it loses', { timeout
     'restoreIfEmpty()': ({ replicator }) => restoreIfEmpty({ folder, into: replicator }),
     'restoreRange()': ({ replicator }) => restoreRange({ folder, into: replicator }),
     'restore-range': ({ node }) => run(`restore-range ${folder} ${node} --yes`),
-    'dump() and load()': ({ db }) => load(db, dump(source.replicator, { ttl: true }), { ttl: true }),
-    'dump() of a database': ({ db }) => load(db, dump(source.db as any, { ttl: true }), { ttl: true }),
+    'dump() and load()': ({ db }) => load(db, dump(source.replicator)),
+    'dump() of a database': ({ db }) => load(db, dump(source.db as any)),
     'dump() and load() of clients': async ({ replicator }) =>
-      await load(await clientOf(replicator), dump(await clientOf(source.replicator), { ttl: true }), { ttl: true }),
+      await load(await clientOf(replicator), dump(await clientOf(source.replicator))),
     'dump and load': async ({ node }) => {
-      await run(`dump ${source.node} ${file} --ttl`)
-      t.match((await run(`load ${node} ${file} --yes`)).stdout, /Ignored the TTL of 3 entries/)
-      return await run(`load ${node} ${file} --ttl --yes`)
+      await run(`dump ${source.node} ${file}`)
+      return await run(`load ${node} ${file} --yes`)
     }
   }
   for (const [name, way] of Object.entries(ways)) {
@@ -114,10 +113,18 @@ test('every way to restore keeps TTLs, or counts those that it loses', { timeout
     t.deepEqual(await stateOf(target.replicator), KEPT, name)
   }
 
+  const permanent = start(t)
+  await restore({ folder, into: permanent, ttl: false })
+  t.deepEqual(await stateOf(permanent), KEPT.map(entry => entry.replace(' ttl', '')), 'unless asked to')
+  const unwrapped = new ClassicLevel(join(root, 'unwrapped'))
+  await restore({ folder, into: unwrapped })
+  await assertComplete(t, start(t, unwrapped), 'a directory that is wrapped afterwards')
+
   const plain = new MemoryLevel()
+  t.deepEqual([await errorCode(restore({ folder, into: plain })), await plain.keys().all()], ['LEVEL_NOT_SUPPORTED', []])
   const onProgress = ({ files, of }: any): void => { if (files === of) throw new Error('interrupted') }
-  await restore({ folder, into: plain, onProgress }).catch(({ message }) => { t.equal(message, 'interrupted') })
-  t.equal((await restore({ folder, into: plain })).lostTtls, 3, 'a plain database, also after an interruption')
+  await restore({ folder, into: plain, ttl: false, onProgress }).catch(({ message }) => { t.equal(message, 'interrupted') })
+  t.equal((await restore({ folder, into: plain, ttl: false })).lostTtls, 3, 'a plain database, also after an interruption')
 
   const directory = join(root, 'db')
   await runCommand(['restore', folder, directory])
@@ -135,8 +142,7 @@ test('every way to restore keeps TTLs, or counts those that it loses', { timeout
   t.match(lines.join(''), /^{"key":"nested","value":"1","ttlMs":\d+}\n$/)
   const bad = '{"key":"a","value":"1","ttlMs":0}'
   t.match(await load(stopped.db, bad, { ttl: true }).catch(String) as string, /SyntaxError: line 1 has a ttlMs/)
-  t.match(await load(plain as any, bad, { ttl: true }).catch(String) as string, /TypeError: The option 'ttl'/)
-  t.equal(await load(stopped.db, bad), 1, 'without the option, the member is ignored')
+  t.equal(await load(stopped.db, bad, { ttl: false }), 1, 'with ttl: false, the member is ignored')
 })
 
 test('TTLs that exceed the memory of a restore are counted and saved once each', { timeout }, async (t) => {
@@ -150,7 +156,7 @@ test('TTLs that exceed the memory of a restore are counted and saved once each',
   await source.db.batch().del(keys[0]).put(keys[1], '1').put(keys[2], '2', { ttlMs: HOUR }).write()
   await backup.close()
 
-  t.equal((await restore({ folder, into: new MemoryLevel() })).lostTtls, keys.length - 2)
+  t.equal((await restore({ folder, into: new MemoryLevel(), ttl: false })).lostTtls, keys.length - 2)
   await runCommand(['restore', folder, join(root, 'db')])
   const saved = []
   for await (const [, key] of readRestoredFile(restoredPathIn(join(root, 'db')))) saved.push(atob(key))

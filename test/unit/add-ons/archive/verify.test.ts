@@ -75,7 +75,7 @@ test('files are read in parallel; those in cold storage are reported, and a fold
   t.ok(await rejection(verify(folder, { concurrency: 0 })) instanceof RangeError)
 })
 
-test('a folder that got its key later is restored, and its unencrypted files are reported', { timeout }, async (t) => {
+test('a folder that got its key later is restored only with allowUnencrypted', { timeout }, async (t) => {
   const { db, replicator } = alone(t)
   const folder = new MemoryFolder()
   await fill(db, replicator, folder, ['a'])
@@ -85,10 +85,8 @@ test('a folder that got its key later is restored, and its unencrypted files are
   t.deepEqual([found.whole, found.damaged, found.unencrypted.sort()], [false, [], plain])
   t.ok((await verify(folder, { key, allowUnencrypted: true })).whole)
 
-  const warned = new Promise<Error>(resolve => { process.once('warning', resolve) })
-  t.deepEqual((await restore({ folder, key, into: new MemoryLevel() })).unencrypted?.sort(), plain)
-  t.equal((await warned).name, 'UnencryptedArchiveWarning')
-  t.equal(await verdict(restore({ folder, key, into: new MemoryLevel(), allowUnencrypted: false })), 'LEVEL_ARCHIVE_DAMAGED -')
+  t.deepEqual((await restore({ folder, key, into: new MemoryLevel(), allowUnencrypted: true })).unencrypted?.sort(), plain)
+  t.equal(await verdict(restore({ folder, key, into: new MemoryLevel() })), 'LEVEL_ARCHIVE_DAMAGED -')
 })
 
 test('an unencrypted file after encrypted ones is not used', { timeout }, async (t) => {

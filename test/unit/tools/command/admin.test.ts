@@ -315,8 +315,8 @@ test('restore-range: shows what is missing, and brings it back', { timeout }, as
   await db.clear()
   await table(replicator, 'orders').ready()
   const warning = 'The indexes of a table were not updated: call check() to repair them\n'
-  t.equal((await run(`${line} --to before -y`)).stdout, `Wrote 301 keys\n${warning}`)
+  t.equal((await run(`${line} --to before -y`)).stdout, 'Wrote 301 keys\n', 'values that are no rows need no entries')
   const file = join(folder, 'rows.ndjson')
   await writeFile(file, '{"key":"!orders!a","value":"{}"}\n{"key":"!other!a","value":"{}"}\n')
-  t.equal((await run(`load ${node} ${file} -y`)).stdout, `Wrote 2 entries\n${warning}`, 'a load says so, too')
+  t.equal((await run(`load ${node} ${file} -y`)).stdout, `Wrote 2 entries\n${warning}`, 'a load says that it bypasses them')
 })

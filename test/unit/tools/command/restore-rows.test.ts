@@ -139,8 +139,8 @@ test('of restored rows that collide with each other in a newer index, the first 
   }
 })
 
-test('a range within a table gets its entries, and still writes every key', { timeout }, async (t) => {
-  const { replicator, run, line, path, bookings, save, check } = await start(t)
+test('a range within a table gets its entries, and leaves out a duplicate', { timeout }, async (t) => {
+  const { run, line, bookings, save, check } = await start(t)
   await bookings.putMany(['a', 'b', 'c'].map(clinic => ({ clinic, id: 1, start: 1 })))
   await save()
   await bookings.delMany('primary', {})
@@ -148,14 +148,9 @@ test('a range within a table gets its entries, and still writes every key', { ti
   t.deepEqual([await bookings.count('bySlot'), await check()], [1, clean])
 
   await bookings.put({ clinic: 'b', id: 2, start: 1 })
-  const { code, stdout, stderr } = await run(`${line} --prefix !bookings!b/ -y`)
-  t.ok(code === 0 && stdout.startsWith('Wrote 1 key\nThe indexes of a table were not updated'), stdout)
-  t.match(stderr, /without index entries:\n.*collides with the row \["b", 2\].*--repair/s)
-
-  const listener = monitor(replicator, { adminToken: TOKEN })
-  const older = await serve(t, (request, response) => { listener(Object.assign(request, { url: request.url!.replace('restore', 'unknown') }), response) })
-  t.match((await run(`restore-range ${path} ${older} --table bookings -y`)).stderr, /upgrade it/)
-  t.match((await run(`restore-range ${path} ${older} --sublevel bookings -y`)).stdout, /^Wrote 1 key\nThe indexes of a table were not/)
+  const { code, stdout } = await run(`${line} --prefix !bookings!b/ -y`)
+  t.match(`${code} ${stdout}`, /^1 .*left out:\n.*collides with the row \["b", 2\]/s)
+  t.deepEqual(await check(), clean)
 })
 
 test('a restore that is cut off leaves the table right, and goes on when it is repeated', { timeout }, async (t) => {

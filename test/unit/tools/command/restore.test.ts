@@ -1,5 +1,5 @@
 /** What `restore` and `verify` print, and their exit codes. */
-import { chmod, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, mkdtemp, readdir, rm, writeFile, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
@@ -59,14 +59,13 @@ test('verify tells the age of an archive that has stopped growing', { timeout },
   }
 })
 
-test('restore says when other users can read its directory', { timeout }, async (t) => {
+test('restore closes its directory to other users', { timeout }, async (t) => {
   const { root, folder } = await scene(t)
   for (const mode of ['700', '750', '755']) {
     const directory = await mkdtemp(join(root, 'db'))
     await chmod(directory, mode)
     const { code, stderr } = await runCommand(['restore', folder, directory])
-    const warning = `${directory} is readable by other users of this machine (mode 755). Run: chmod 700 ${directory}\n`
-    t.deepEqual([code, stderr], [0, mode === '755' ? warning : ''])
+    t.deepEqual([code, stderr, ((await stat(directory)).mode & 0o777).toString(8)], [0, '', mode === '755' ? '750' : mode])
   }
 })
 

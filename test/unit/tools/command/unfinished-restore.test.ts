@@ -20,14 +20,14 @@ const isServed = (directory: string): Promise<boolean> => refuseUnfinishedRestor
 
 async function embed (
   directory: string, work?: (replicator: Replicator<any>) => Promise<unknown>
-): Promise<{ keys: string[], warnings: string }> {
+): Promise<{ keys: string[] | string, warnings: string }> {
   const warnings: string[] = []
   const db = new ClassicLevel(directory)
   const logger = { debug () {}, info () {}, warn: (text: string) => warnings.push(text), error () {} }
   const replicator = Replicator(db, { logger })
   await replicator.ready()
   await work?.(replicator)
-  const keys = await db.keys().all()
+  const keys = await db.keys().all().catch(error => error.code as string)
   await db.close()
   return { keys, warnings: warnings.filter(text => text.includes('restore')).join() }
 }
@@ -65,7 +65,7 @@ test('an unfinished restore is refused until anybody has finished it', { timeout
       await restore({ folder, into }).finally(() => into.close())
     },
     'an embedded node': async directory => {
-      t.match((await embed(directory)).warnings, /only a part.*can delete what was written since/)
+      t.equal((await embed(directory)).keys, 'LEVEL_INCOMPLETE')
       t.notOk(await isServed(directory), 'a start alone does not finish it')
       await embed(directory, into => restoreIfEmpty({ folder: copyOf(folder), into }))
     }

@@ -1,3 +1,4 @@
+import { codes, ReplicatorError } from '../../base/errors.ts'
 import { isInPrefix, isRangeInPrefix } from '../../core/model/replicated-prefix.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { RESERVED } from '../../store/keys.ts'
@@ -17,4 +18,14 @@ export function partWarning ({ settings: { part } }: Kernel, asked: StoredRange 
     ? asked.every(key => isInPrefix(part, key))
     : isRangeInPrefix(part, [asked.gte ?? new Uint8Array(0), asked.lt ?? RESERVED])
   return isHeld ? {} : { warning: WARNING }
+}
+
+/** Refuses a dump or a deletion that would miss keys of its range. */
+export function assertHeld (kernel: Kernel, range: StoredRange): void {
+  if (partWarning(kernel, range).warning !== undefined) throw notHeldError()
+}
+
+export function notHeldError (): ReplicatorError {
+  const message = 'This node is an observer that holds only one sublevel: name that sublevel, or use a member'
+  return new ReplicatorError(codes.notSupported, message, { outcome: 'aborted' })
 }

@@ -1,0 +1,12 @@
+/**
+ * An option of a client's iterator, with a `CarriedTtls`: the node sends each entry's TTL with it. It is no symbol,
+ * because abstract-level drops those.
+ */
+export const CARRIED_TTLS = 'quorum-level.carried'
+
+export interface CarriedTtls {
+  /** Set when the iterator opens, unless the node is too old. */
+  isCarried: boolean
+  /** Called for each entry that expires, before the iterator yields it. TTLs count from the iterator's opening. */
+  add (key: Uint8Array, ttlMs: number): void
+}

@@ -1,0 +1,94 @@
+/** A database that holds a part of a restore answers no call, until the restore is finished. */
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { ClassicLevel } from 'classic-level'
+import test from 'tape'
+import { Replicator } from '../../../../index.ts'
+import { archive, dump, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
+import { servedCluster } from '../../../support/served.ts'
+import { defer, tempDirectory } from '../../../support/toolkit.ts'
+import { MemoryFolder } from './memory-folder.ts'
+import { alone } from './one-node.ts'
+
+const timeout = 60_000
+const INCOMPLETE = 'LEVEL_INCOMPLETE'
+
+const calls: Record<string, (replicator: any) => unknown> = {
+  get: ({ db }) => db.get('c'),
+  getMany: ({ db }) => db.getMany(['c']),
+  has: ({ db }) => db.has('c'),
+  iterator: ({ db }) => db.iterator().all(),
+  'a sublevel': ({ db }) => db.sublevel('s').keys().all(),
+  put: ({ db }) => db.put('d', '1'),
+  'a conditional put': ({ db }) => db.put('e', '1', { ifAbsent: true }),
+  clear: ({ db }) => db.clear({ gte: 'x' }),
+  transaction: replicator => replicator.transaction((tx: any) => tx.get('c')),
+  timeLeft: replicator => replicator.timeLeft('c'),
+  consistentSnapshot: async replicator => await (await replicator.consistentSnapshot()).close(),
+  changes: async replicator => {
+    const feed = replicator.changes()
+    await feed.next().finally(() => feed.return())
+  },
+  dump: replicator => text(dump(replicator)),
+  getSync: ({ db }) => db.getSync('c'),
+  snapshot: ({ db }) => db.snapshot().close()
+}
+
+async function outcomesOf (replicator: any): Promise<string[]> {
+  const outcomes = []
+  for (const [name, call] of Object.entries(calls)) {
+    outcomes.push(`${name}: ${await Promise.resolve(replicator).then(call).then(() => 'ok', error => error.code)}`)
+  }
+  return outcomes
+}
+
+const all = (outcome: string): string[] => Object.keys(calls).map(name => `${name}: ${outcome}`)
+
+async function backUp (t: test.Test): Promise<MemoryFolder> {
+  const [{ db, replicator }, folder] = [alone(t), new MemoryFolder()]
+  const backup = archive(replicator, folder)
+  for (const key of 'abc') await db.put(key, '1').then(() => backup.flush())
+  await backup.close()
+  return folder
+}
+
+async function interrupt (t: test.Test, folder: MemoryFolder, into: any): Promise<void> {
+  const onProgress = ({ files, of }: { files: number, of: number }): void => { if (files > of / 2) throw new Error('cut') }
+  t.equal(await restore({ folder, into, onProgress }).catch(({ message }) => message), 'cut')
+}
+
+test('each call rejects: in the same process, after a restart, and after a failed attempt', { timeout }, async (t) => {
+  const [root, folder] = await Promise.all([tempDirectory(t), backUp(t)])
+  for (const when of ['same process', 'restart', 'opened before', 'local reads']) {
+    let db = new ClassicLevel(join(root, when))
+    defer(t, () => db.close())
+    let replicator = Replicator(db)
+    await interrupt(t, folder, replicator)
+    if (when !== 'same process') {
+      await db.close()
+      db = new ClassicLevel(join(root, when))
+      if (when === 'opened before') await db.open()
+      replicator = Replicator(db, when === 'local reads' ? { reads: 'local' } : {})
+    }
+    t.deepEqual(await outcomesOf(replicator), all(INCOMPLETE), when)
+    await restore({ folder: new MemoryFolder(), into: replicator }).then(() => { t.fail() }, () => {})
+    t.deepEqual(await outcomesOf(replicator), all(INCOMPLETE), 'a restore that fails opens nothing')
+    await restoreIfEmpty({ folder, into: replicator })
+    t.deepEqual([db.getSync('c'), await db.keys().all()], ['1', ['a', 'b', 'c']])
+    t.deepEqual(await outcomesOf(replicator), all('ok'))
+  }
+})
+
+test('so do clients, and a node that joins meanwhile, until any node has finished it', { timeout }, async (t) => {
+  const [{ a, start, client, transport }, folder] = await Promise.all([servedCluster(t), backUp(t)])
+  await interrupt(t, folder, a.replicator)
+  const late = start('o', { role: 'observer', minConsensus: undefined })
+  await late.replicator.ready()
+  await late.replicator.sync()
+  const remote = client({ transport: (_, host) => transport(a.port, host) })
+  const reads = (): Promise<unknown[]> =>
+    Promise.all([late.db.get('c'), remote.get('c')].map(read => read.catch(error => error.code)))
+  t.deepEqual(await reads(), [INCOMPLETE, INCOMPLETE])
+  await restore({ folder, into: a.replicator })
+  t.deepEqual(await reads(), ['1', '1'])
+})

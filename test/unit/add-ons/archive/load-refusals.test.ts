@@ -1,0 +1,62 @@
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { gzipSync } from 'node:zlib'
+import { MemoryLevel } from 'memory-level'
+import test from 'tape'
+import { dump, load } from '../../../../lib/add-ons/archive/index.ts'
+import { queue } from '../../../../lib/add-ons/queue/index.ts'
+import { deskOf, startNode } from '../../../support/admin.ts'
+import { errorCode } from '../../../support/toolkit.ts'
+import { alone } from './one-node.ts'
+
+const timeout = 60_000
+
+test('load() refuses to change a queue that existed before, and no other', { timeout }, async (t) => {
+  // Their keys come before and after those of the registry, in several batches.
+  for (const name of ['mails', 'reports']) {
+    const [from, { db }] = [alone(t), alone(t)]
+    const add = (): Promise<unknown> => queue(from.replicator, name).add('x'.repeat(300_000))
+    for (let i = 0; i < 3; i++) await add()
+    const first = await text(dump(from.replicator))
+    await add()
+    const [all, own] = [await text(dump(from.replicator)), await text(dump(from.db.sublevel(name)))]
+    for (const into of [db, db.sublevel('south')]) {
+      t.equal(await load(into, first), await load(into, first), 'the same load can be repeated')
+      const before = await db.iterator().all()
+      t.match(await load(into, all).then(String, String), new RegExp(`write over the queue '(south > )?${name}'`))
+      t.deepEqual(await db.iterator().all(), before)
+    }
+    t.equal(await errorCode(load(db.sublevel(name), own)), 'LEVEL_HAS_DATA')
+    t.equal(await load(db, [{ key: '!orders!!done!1', value: '' }]), 1)
+    await Promise.all([db.sublevel(name).clear(), db.sublevel('quorum-level.queues').del(name)])
+    await load(db, all)
+    t.deepEqual(await db.sublevel(name).iterator().all(), await from.db.sublevel(name).iterator().all(), 'once it is deleted')
+  }
+})
+
+test('the command finds a queue in a file before its first write', { timeout }, async (t) => {
+  const [{ run, folder }, { db, replicator, node }] = await Promise.all([deskOf(t), startNode(t)])
+  await queue(replicator, 'mails').add('hello')
+  const entries = [...'abc'].map(key => ({ key, value: 'x'.repeat(400_000) })).concat({ key: '!mails!!due!x', value: '' })
+  await writeFile(join(folder, 'dump'), JSON.stringify(entries))
+  t.match((await run(`load ${node} ${join(folder, 'dump')} -y`)).stderr, /queue 'mails'.*LEVEL_HAS_DATA/)
+  t.equal(await db.get('a'), undefined)
+})
+
+test('a load refuses an entry with an unknown member', { timeout }, async (t) => {
+  const [{ pipe }, { db, node }] = await Promise.all([deskOf(t), startNode(t)])
+  for (const value of ['RVVS', 'x'.repeat(300_000)]) {
+    const entries = [{ key: 'a', flags: 0, value }]
+    t.match(await load(db, entries).then(String, String), /^SyntaxError: line 1 has the unknown member 'flags'.*base64/)
+    t.match((await pipe(JSON.stringify(entries), `load ${node} - -y`)).stderr, /unknown member 'flags'/)
+  }
+  t.deepEqual(await db.keys().all(), [])
+})
+
+test('load() names gzip', { timeout }, async (t) => {
+  const bytes = gzipSync('{"key":"a","value":"1"}\n')
+  for (const pieces of [bytes, bytes.toString(), [...bytes].map(byte => Uint8Array.of(byte))]) {
+    t.match(await load(new MemoryLevel(), pieces).then(String, String), /^SyntaxError: .*gzip/)
+  }
+})
