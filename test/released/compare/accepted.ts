@@ -1,5 +1,6 @@
 /**
- * The differences between the last release and the working tree that are no break, because they correct a wrong result.
+ * The differences between the last release and the working tree that correct a wrong result, or that the changelog
+ * announces as a break.
  * An entry that no longer occurs fails the check, so both lists are emptied when a release is pinned.
  */
 import type { Difference } from './compare.ts'
@@ -34,7 +35,20 @@ export const acceptedChanges: Record<'commands' | 'routes' | 'events' | 'default
   commands: [],
   routes: [],
   events: [],
-  defaults: []
+  defaults: [
+    {
+      corrects: 'a table without `strict` spoiled values; every table is strict, so the option has no default',
+      subject: /^declared: GivenOptions of table$/,
+      parts: ['.strict'],
+      when: ({ older, newer }) => older === 'false' && newer === 'undefined'
+    },
+    {
+      corrects: 'the flags `queue` and `readOnly` took any value; leaving them out still means false',
+      subject: /^declared: (LockOptions|ConnectOptions of client)$/,
+      parts: ['.queue', '.readOnly'],
+      when: ({ older, newer }) => older === 'undefined' && newer === 'false'
+    }
+  ]
 }
 
 export function isAcceptedBy ({ step, parts, when }: Accepted, difference: Difference): boolean {
