@@ -13,7 +13,7 @@ import { kernelParts } from '../../../../lib/replicator/kernel/kernel-parts.ts'
 import { encodeOverwritten, overwrittenKey } from '../../../../lib/store/scrub-records.ts'
 import { deskOf, startNode } from '../../../support/admin.ts'
 import { casts, Scene } from '../../../support/scene.ts'
-import { cluster, defer, errorCode, manual, tempDirectory } from '../../../support/toolkit.ts'
+import { cluster, defer, errorCode, eventually, manual, tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 const range = { gte: 'tenant/', lt: 'tenant0' }
