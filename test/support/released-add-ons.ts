@@ -103,7 +103,7 @@ export function createAdapters (
   { SessionStore, RateLimitStore, KeyvStore }: Pick<Package, 'SessionStore' | 'RateLimitStore' | 'KeyvStore'>,
   node: SceneNode
 ): Adapters {
-  const hits = new RateLimitStore(node)
+  const hits = new RateLimitStore(node, { name: 'rate-limit' })
   hits.init({ windowMs: LONG_TTL_MS })
   const cache = new Keyv(new KeyvStore(node), { namespace: 'prices', throwOnErrors: true })
   return { sessions: new SessionStore(node, { ttlMs: LONG_TTL_MS }), hits, cache }
