@@ -248,6 +248,7 @@ unit/add-ons/archive/durability
 unit/add-ons/archive/each-start
 unit/add-ons/archive/other-clusters
 unit/add-ons/archive/restore
+unit/add-ons/archive/restore-kinds
 unit/add-ons/archive/restore-queues
 unit/add-ons/archive/restore-ttls
 unit/add-ons/archive/s3 lib/add-ons/folders

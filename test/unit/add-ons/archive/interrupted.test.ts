@@ -6,7 +6,7 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, dump, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
 import { servedCluster } from '../../../support/served.ts'
-import { defer, tempDirectory } from '../../../support/toolkit.ts'
+import { defer, errorCode, tempDirectory } from '../../../support/toolkit.ts'
 import { MemoryFolder } from './memory-folder.ts'
 import { alone } from './one-node.ts'
 
@@ -85,10 +85,11 @@ test('so do clients, and a node that joins meanwhile, until any node has finishe
   const late = start('o', { role: 'observer', minConsensus: undefined })
   await late.replicator.ready()
   await late.replicator.sync()
-  const remote = client({ transport: (_, host) => transport(a.port, host) })
-  const reads = (): Promise<unknown[]> =>
-    Promise.all([late.db.get('c'), remote.get('c')].map(read => read.catch(error => error.code)))
-  t.deepEqual(await reads(), [INCOMPLETE, INCOMPLETE])
+  const readOnA = (options = {}): Promise<unknown> =>
+    client({ transport: (_, host) => transport(a.port, host), ...options }).get('c')
+  t.equal(await errorCode(late.db.get('c')), INCOMPLETE)
+  // A client tries other nodes until its timeout.
+  t.notEqual(await errorCode(readOnA({ timeoutMs: 500 })), 'resolved')
   await restore({ folder, into: a.replicator })
-  t.deepEqual(await reads(), ['1', '1'])
+  t.deepEqual([await late.db.get('c'), await readOnA()], ['1', '1'])
 })
