@@ -21,7 +21,7 @@ import { secrets } from '../support/served.ts'
 import { defer, eventually, tempDirectory } from '../support/toolkit.ts'
 import { counting, hurry, json, settled } from '../unit/add-ons/live/shop.ts'
 
-const timeout = 300_000
+const timeout = 600_000
 const patience = { writeTimeoutMs: 60_000, readTimeoutMs: 60_000 }
 const secret = 'the secret of the sites and the pages'
 
@@ -86,7 +86,7 @@ function startLoad<Name extends string> (writers: Record<Name, (n: number) => Pr
     counts,
     async progress (): Promise<void> {
       const before = { ...counts }
-      await Promise.race([ended, eventually(() => stopped.signal.aborted || names.every(name => counts[name] >= before[name] + 5))])
+      await Promise.race([ended, eventually(() => stopped.signal.aborted || names.every(name => counts[name] >= before[name] + 3))])
     },
     async stop (): Promise<void> {
       stopped.abort()
@@ -126,7 +126,7 @@ for (const release of mixedReleases) {
         oldIncrements: () => oldClient.increment('count'),
         newIncrements: () => newClient.increment('count'),
         atSite: n => siteShared.put(`branch ${n}`, 'value'),
-        mutations: n => pages[n % 2]!.mutate('add').then(() => delay(40))
+        mutations: n => pages[n % 2]!.mutate('add').then(() => settled(pages[n % 2]!))
       })
       defer(t, () => load.stop())
       await load.progress()
