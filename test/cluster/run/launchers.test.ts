@@ -10,10 +10,10 @@ import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 600_000
 const HEAP = '--max-old-space-size=333'
-/** pm2 stops its application with SIGINT, and nodemon with whichever signal it has got. */
+/** pm2 stops its application with SIGINT. nodemon sends that signal twice, with or without a supervisor. */
 const SERVER = `const db = new (require('classic-level').ClassicLevel)('db')
   const stop = () => setTimeout(() => db.put('k', process.env.RUN).then(() => process.exit()), 500)
-  process.once('SIGTERM', stop).once('SIGINT', stop).once('SIGHUP', () => { throw new Error('a crash') })
+  process.once('SIGTERM', stop).on('SIGINT', stop).once('SIGHUP', () => { throw new Error('a crash') })
   db.get('k').then(value => console.log('found', value, 'up', process.pid))
   setInterval(() => {}, 1000)`
 
