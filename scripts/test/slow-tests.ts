@@ -62,6 +62,7 @@ cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
 cluster/run lib/run lib/tools/command/program lib/tools/command/serve
 cluster/run/guide docs/existing-programs.md
+cluster/run/status lib/add-ons/monitor
 cluster/serve-command lib/tools/command/serve docs/backup.md
 cluster/serve-tls lib/net/tls lib/tools/command/serve
 cluster/service examples/service
@@ -142,6 +143,7 @@ released/history/tables lib/add-ons/table
 released/history/tls lib/net
 released/live lib/add-ons/live
 released/program lib/run lib/tools/command/program
+released/program-status lib/run lib/add-ons/monitor
 released/program-upgrade lib/run
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue

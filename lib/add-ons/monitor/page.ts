@@ -174,7 +174,7 @@ function eventList (events: readonly Told[], now: number): Html {
 
 /** A long reason goes below the heading. */
 function headline ({ health, text }: Remark): Html {
-  const end = text.length > HEADLINE_MAX ? text.search(text.startsWith('The program') ? /\. / : /: /) : -1
+  const end = text.length > HEADLINE_MAX ? text.indexOf(': ') : -1
   const [heading, reason] = end === -1 ? [text, ''] : [text.slice(0, end + 1), text.slice(end + 2)]
   return html`<h1>${remark({ health, text: heading })}</h1><p>${reason}</p>`
 }

@@ -78,7 +78,7 @@ test('three machines have TLS, secret files, autopilot, the pages, metrics, comm
   const lock = (await command('locks', db2.monitor, ...admin)).find(({ name }) => name === 'quorum-level run')
   t.same([lock.holder.name, lock.waiting], [active.name, 1])
   t.same((await command('dump', db3.monitor, '--sublevel', 'db', ...admin)).flatMap(({ key }) => key ?? []), ['k', 'n'])
-  t.equal(/data-active="(\w+)"/.exec(await ask(db2, '/'))?.[1], active.name, 'the status page shows where the program runs')
+  t.equal(/data-program="(\w+)".*\n.*active/.exec(await ask(db2, '/'))?.[1], active.name, 'the status page shows where the program runs')
   const metrics = await ask(active, '/metrics')
   for (const line of [/_active_processes(\{.*\})? 1$/m, /_program_exits_total(\{.*\})? 0$/m]) t.match(metrics, line, String(line))
   t.match(await ask(db1, '/admin/'), /<title>Data<.*<script>.{10000}/s, 'the data page has its script')

@@ -103,6 +103,7 @@ const whileRunning: readonly Line[] = [
   ['adopt DIR/adopted --level DIR/program --json', { since: '1.2.0' }],
   ['adopt DIR/adopted --level DIR/program --allow-empty --json', { since: '1.2.0', shape }],
   ['run DIR/adopted --level DIR/program --json', { since: '1.2.0', process: 'to its end' }],
+  ['program unpin NODE --json', { since: '2.0.0' }],
   ['export NODE DIR/exported --json', { since: '1.2.0' }]
 ]
 

@@ -88,6 +88,7 @@ test('a node without a majority warns that its holder may be stale', { timeout }
   t.equal((await textAt(node)).match(/No details/g)?.length, 2, 'without the option others, two cards say why they are empty')
   await Promise.all([b.replicator.close(), c.replicator.close()])
   await eventually(async () => /writes are blocked.*This node may be out of date/.test(await textAt(node)), 20_000)
+  t.match(await textAt(node), /last known holder.*standbys unknown/)
 })
 
 /** The gauge and the field of `/status.json`; the gauge is undefined if it is missing. */
