@@ -169,9 +169,10 @@ for (const release of mixedReleases) {
       const { whole, branches } = await currentPackage.verify(folder)
       t.deepEqual([whole, branches.length], [true, 1], 'the archive has one history, without a gap')
       for (const lib of [currentPackage, old]) {
-        const into = new MemoryLevel()
+        const into = lib.Replicator(new MemoryLevel())
+        defer(t, () => into.db.close())
         await lib.restore({ folder, into })
-        t.deepEqual(await contentsOf(into), expected, 'a restore')
+        t.deepEqual(await contentsOf(into.db), expected, 'a restore')
       }
     })
   }
