@@ -46,7 +46,7 @@ function start (t: Test, options: ReplicatorOptions) {
 }
 
 /** A single node that serves clients. */
-async function served (t: Test, tls: ReplicatorOptions['tls']) {
+async function served (t: Test, tls: ReplicatorOptions['tls'] = false) {
   const node = start(t, { tls })
   serve(node.r, { clients: [{ secret: clientSecret }] })
   const { address: { port } } = await node.r.listen(0, host)
@@ -78,7 +78,7 @@ test('each mismatch is named on both sides, for a client and for a node', { time
     [mutual, { ...root.issue('x', { isServerOnly: true }), ca }, /does not allow this use/, /does not allow this use/],
     [{ ...good, minVersion: 'TLSv1.3' }, { ca, maxVersion: 'TLSv1.2' }, /^LEVEL_TLS .*protocol version/, /^LEVEL_TLS .*unsupported protocol/]
   ]
-  for (const [server, tls, atDialler, atServer] of cases) {
+  for (const [server, tls = false, atDialler, atServer] of cases) {
     const { attempt, errors, peers, r } = await served(t, server)
     t.match(await attempt({ tls }), atDialler)
     const observer = start(t, { role: 'observer', peers, tls })
