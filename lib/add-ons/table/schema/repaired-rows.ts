@@ -11,8 +11,10 @@ import type { Issue } from '../types.ts'
 export function * repairedRows (stored: Row, given: unknown, issues: readonly Issue[]): Generator<Row> {
   const paths = issues.map(({ path = [] }) =>
     Array.from(path, step => String(typeof step === 'object' ? step.key : step)))
-  yield repairedAt(paths, stored, given) as Row
-  yield merged(stored, given) as Row
+  const repaired = repairedAt(paths, stored, given) as Row
+  yield repaired
+  // Start from the first repair, or an invalid field that the update has removed would come back.
+  yield merged(repaired, given) as Row
   yield { ...stored, ...given as Row }
 }
 
