@@ -37,8 +37,8 @@ export class ClientTtls implements CarriedTtls {
     const lefts = await Promise.all(entries.map(([key]) => this.#client.timeLeft(key, keyView)))
     const others = entries.filter((_, i) => lefts[i] === null).map(([key]) => key)
     if ((await this.#client.hasMany(others, keyView)).includes(false)) {
-      throw new ReplicatorError(codes.conflict, 'A key was deleted during the dump, and this node cannot tell whether ' +
-        "it had a TTL. Repeat the dump, upgrade the node, or set the option 'ttl' to false")
+      throw new ReplicatorError(codes.conflict, 'A key was deleted during the dump, and this node cannot tell ' +
+        "whether it had a TTL. Repeat the dump, upgrade the node, or set the option 'ttl' to false")
     }
     return lefts.map(left => left === null ? undefined : left > 0 ? Math.ceil(left + elapsedMs) : 1)
   }

@@ -30,7 +30,8 @@ export class QueueGuard {
     const changed = inQueues.find(({ value }, i) => values[i] === undefined || !value.equals(values[i]))
     if (changed === undefined) return
     const message = `This would write over the queue ${quoted(sublevelNames(changed.queue).join(' > '))}, which can ` +
-      'lose or repeat jobs. Leave its keys out, or delete the queue first: see docs/reference/archive.md#queues-in-a-dump'
+      'lose or repeat jobs. Leave its keys out, or delete the queue first: ' +
+      'see docs/reference/archive.md#queues-in-a-dump'
     throw new ReplicatorError(codes.hasData, message, { outcome: 'aborted' })
   }
 }

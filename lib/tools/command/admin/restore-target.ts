@@ -76,7 +76,9 @@ export class NodeTarget implements RangeTarget {
     await this.#client.call('del', { key: base64(key) })
   }
 
-  async writeRows (prefix: string, puts: readonly ArchivedPut[], options: RowOptions): ReturnType<RangeTarget['writeRows']> {
+  async writeRows (
+    prefix: string, puts: readonly ArchivedPut[], options: RowOptions
+  ): ReturnType<RangeTarget['writeRows']> {
     const names = sublevelNames(prefix)
     const local = (key: Uint8Array): Uint8Array => key.subarray(prefix.length)
     const [before, others] = [this.written, new Set<string>()]

@@ -67,7 +67,8 @@ async function versionOf (directory: string): Promise<string> {
 /** Copies or links the files, and returns the linked ones. */
 async function mirror (directory: string, shadow: string): Promise<string[]> {
   const names = (await readdir(directory))
-    .filter(name => name === 'CURRENT' || name === restoredPathIn('') || [TABLE, LOG, MANIFEST].some(kind => kind.test(name)))
+    .filter(name => ['CURRENT', restoredPathIn('')].includes(name) ||
+      [TABLE, LOG, MANIFEST].some(kind => kind.test(name)))
   const logs = names.filter(name => LOG.test(name)).map(name => parseInt(name))
   // Only table files older than the oldest log are linked. After a crash, LevelDB may reuse a newer table's number, and
   // would then write through the link.

@@ -158,7 +158,7 @@ test('a restored range undoes no logout, even if the tombstone is gone', { timeo
   }
 })
 
-test('other users can read an archive only in a folder that is shared on purpose', { timeout, skip: process.platform === 'win32' }, async (t) => {
+test('other users can read an archive only in a folder that is shared on purpose', { timeout }, async (t) => {
   const root = await tempDirectory(t)
   const umask = process.umask(0o022)
   t.teardown(() => { process.umask(umask) })
