@@ -47,6 +47,12 @@ export const acceptedChanges: Record<'commands' | 'routes' | 'events' | 'default
       subject: /^declared: (LockOptions|ConnectOptions of client)$/,
       parts: ['.queue', '.readOnly'],
       when: ({ older, newer }) => older === 'undefined' && newer === 'false'
+    },
+    {
+      corrects: 'a dump or a load made expiring keys permanent',
+      subject: /^(declared: LoadOptions|documented: (Range|LoadOptions)\.ttl)$/,
+      parts: ['.ttl', ''],
+      when: ({ older, newer }) => older === 'false' && newer === 'true'
     }
   ]
 }

@@ -100,9 +100,9 @@ const whileRunning: readonly Line[] = [
   ['serve DIR/served --name s --bind 127.0.0.1 --port FREE --monitor off --json', { process: 'until it prints', shape }],
   ['serve DIR/served --port none --json', { process: 'to its end' }],
 
-  ['adopt DIR/adopted --level DIR/program --json', { since: '1.2.0' }],
-  ['adopt DIR/adopted --level DIR/program --allow-empty --json', { since: '1.2.0', shape }],
-  ['run DIR/adopted --level DIR/program --json', { since: '1.2.0', process: 'to its end' }],
+  ['adopt DIR/adopted --level DIR/app/program --json', { since: '1.2.0' }],
+  ['adopt DIR/adopted --level DIR/app/program --allow-empty --json', { since: '1.2.0', shape }],
+  ['run DIR/adopted --level DIR/app/program --json', { since: '1.2.0', process: 'to its end' }],
   ['program unpin NODE --json', { since: '2.0.0' }],
   ['export NODE DIR/exported --json', { since: '1.2.0' }]
 ]
