@@ -2,14 +2,17 @@
 import type { ProgramRecords } from '../add-ons/monitor/program-records.ts'
 import { programKeys, readProgramRecords, UTF8 } from '../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../base/env.ts'
-import { sleep } from '../base/wait.ts'
+import { retry, sleep, withSignal } from '../base/wait.ts'
 import type { Replicator } from '../factory.ts'
-import { CATALOG } from './catalog.ts'
+import { requireKernel } from '../replicator/kernel/kernel.ts'
+import { CATALOG, rangeOf } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import type { Log } from './log.ts'
 
-/** The records are polled, because a feed would add to the cost of each write. */
-const POLL_MS = 1000
+/** The status records sort just before the catalog. */
+const RECORDS = [Buffer.from(programKeys.supervisor('')), rangeOf(CATALOG).lt] as const
+/** Between two checks, since a program may create many directories, each of which changes the catalog. */
+const PAUSE_MS = 500
 
 /** Returns why a member may not run the program, or null. */
 export function obstacleIn (
@@ -52,25 +55,23 @@ export class EligibilityCheck {
     return (this.#obstacle = obstacle) === null
   }
 
-  /**
-   * Resolves once this node's records give that answer, but never during a term. That decides by what it reads through
-   * the fence.
-   */
-  async until (isEligible: boolean, signal: AbortSignal, isActive = () => false): Promise<void> {
-    for (let checked = -1; ; await sleep(realEnvironment, POLL_MS, signal)) {
-      if (isActive()) continue
-      const { status, applied, id } = this.#replicator.stats()
-      if (status !== 'ready' || applied === checked) continue
-      // An outage fails the check, and the next poll repeats it.
-      const answer = await this.#check(id).catch(() => null)
-      if (answer === isEligible && !isActive()) return
-      if (answer === !isEligible) checked = applied
+  /** Resolves once this node's records give that answer. A term decides again, by what it reads through the fence. */
+  async until (isEligible: boolean, signal: AbortSignal): Promise<void> {
+    const follow = async (done: AbortSignal): Promise<void> => {
+      const watch = requireKernel(this.#replicator).watch(RECORDS, done)
+      for (; ; await sleep(realEnvironment, PAUSE_MS, done)) {
+        await watch.next()
+        if (await this.#check() === isEligible) return done.throwIfAborted()
+      }
     }
+    // An outage fails the watch or the check.
+    const pause = (): Promise<void> => sleep(realEnvironment, PAUSE_MS, signal)
+    await retry(() => withSignal([signal], follow), { when: () => true, pause, signal })
   }
 
-  async #check (id: string): Promise<boolean> {
+  async #check (): Promise<boolean> {
     const { db } = this.#replicator
-    const mark = programKeys.supervisor(id)
+    const mark = programKeys.supervisor(this.#replicator.stats().id)
     if (!this.allows(await readProgramRecords(db))) return false
     // The mark is lost in an outage, like a ticket of the lock.
     if (await db.get(mark, UTF8) === undefined) await db.put(mark, '', { ...UTF8, ephemeral: true })

@@ -139,12 +139,18 @@ async function runWhileEligible (
   replicator: Replicator<any>, eligibility: EligibilityCheck, runTerm: ActiveJob<Ending | null>, ended: AbortSignal
 ): Promise<Ending | null> {
   const leaving = new AbortController()
-  let isActive = false
   return await withSignal([ended, leaving.signal], async signal => {
-    eligibility.until(false, signal, () => isActive).then(() => { leaving.abort() }, () => {})
+    // Only a standby watches the records, because a watch adds to the cost of each write.
+    function watch (): AbortController {
+      const watching = new AbortController()
+      withSignal([signal, watching.signal], done => eligibility.until(false, done))
+        .then(() => { if (!watching.signal.aborted) leaving.abort() }, () => {})
+      return watching
+    }
+    let watching = watch()
     return await runActive(replicator, LOCK, async (...term) => {
-      isActive = true
-      return await runTerm(...term).finally(() => { isActive = false })
+      watching.abort()
+      return await runTerm(...term).finally(() => { watching = watch() })
     }, { signal, queue: true }) ?? null
   }).catch((error: unknown) => {
     if (ended.aborted || !leaving.signal.aborted) throw error
