@@ -72,7 +72,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   ],
   'sim/client-uploads': [
     'keep their order behind an upload', 'a write that can cross the link in time', 'a late upload waits for the one before it',
-    'a write that would time out behind a long upload', 'the time for which a client is blocked',
+    'a write that would time out behind a long upload', 'a frozen client finishes its upload',
     'throttled timers do not keep the client', 'waits for the plain writes'
   ],
   'sim/client-writes': ['client writes: in any mix of deadlines, bad'],

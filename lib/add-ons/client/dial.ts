@@ -9,7 +9,9 @@ import type { Transport } from '../../net/transport.ts'
 import { assertStream, setNoDelay } from '../../net/transport.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof } from '../../wire/auth.ts'
 import { WireError } from '../../wire/bytes.ts'
-import { CLIENT_REVISION, CLIENT_VERSION, decode, greeting, OLDEST_CLIENT, welcome } from '../../wire/client-messages.ts'
+import {
+  CLIENT_REVISION, CLIENT_VERSION, decode, greeting, OLDEST_CLIENT, welcome
+} from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { ownVersions } from '../../wire/handshake.ts'
 import { toHex } from '../../wire/hex.ts'

@@ -146,7 +146,8 @@ export class ClientHandle implements Handle {
     const { session, session: { connector } } = await this.#parts.opened()
     const deadline = connector.deadline()
     if (await session.track(connector.retry(connection => connection.call('isConfined', null, deadline), deadline))) {
-      const message = `${caller} needs a client whose secret is not limited to a sublevel: use one that reaches all keys`
+      const message =
+        `${caller} needs a client whose secret is not limited to a sublevel: use one that reaches all keys`
       throw new ReplicatorError(codes.unauthorized, message, { outcome: 'aborted' })
     }
   }

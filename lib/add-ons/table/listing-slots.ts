@@ -2,7 +2,7 @@ import { Semaphore } from '../../base/semaphore.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Handle } from '../handle/handle.ts'
 
-/** A client's handles are limited. Its transactions and their iterators may use half, and the application needs some. */
+/** A client's handles are limited. Transactions and their iterators may use half, and the application needs some. */
 const LISTINGS_MAX = 128
 
 const semaphores = new WeakMap<object, Semaphore>()
