@@ -2,8 +2,9 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { CarriedTtls } from '../handle/carried-ttls.ts'
 import { base64 } from './last-operations.ts'
-import type { Entry, EntryTtls } from './ttls.ts'
 
+type Entries = ReadonlyArray<readonly [key: Uint8Array, value: unknown]>
+type Ttls = Promise<Array<number | undefined>>
 type Client = AnyLevel & { timeLeft (key: Uint8Array, options: object): Promise<number | null> }
 
 const keyView = { keyEncoding: 'view' } as const
@@ -20,7 +21,7 @@ export class ClientTtls implements CarriedTtls {
 
   add (key: Uint8Array, ttlMs: number): void { this.#received.set(base64(key), ttlMs) }
 
-  readonly read: EntryTtls = async entries =>
+  readonly read = async (entries: Entries): Ttls =>
     this.isCarried || entries.length === 0 ? entries.map(([key]) => this.#take(key)) : await this.#ask(entries)
 
   #take (key: Uint8Array): number | undefined {
@@ -32,7 +33,7 @@ export class ClientTtls implements CarriedTtls {
   }
 
   /** A node of 1.2.0 knows only the current TTL of a key, and so nothing about one that is gone. */
-  async #ask (entries: readonly Entry[]): ReturnType<EntryTtls> {
+  async #ask (entries: Entries): Ttls {
     const elapsedMs = performance.now() - this.#began
     const lefts = await Promise.all(entries.map(([key]) => this.#client.timeLeft(key, keyView)))
     const others = entries.filter((_, i) => lefts[i] === null).map(([key]) => key)

@@ -7,7 +7,7 @@ import { directoryOf } from '../../database/intercept.ts'
 import { privateApi } from '../../database/private-api.ts'
 import { RESTORED_SUFFIX } from '../../store/restored-file.ts'
 import { syncDirectory } from '../../store/system-files.ts'
-import { keepsTtls } from './ttls.ts'
+import { keepsTtls } from './root-database.ts'
 
 /**
  * The options for every write to `db`. One sync at the end is not enough, because LevelDB syncs only its newest log
