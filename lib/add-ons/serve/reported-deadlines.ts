@@ -4,16 +4,18 @@
  * row still expires in the same millisecond as the index entries that the earlier transaction wrote.
  */
 import type { TransactionView, Ttl } from '../../database/transaction-view.ts'
+import { OWNED_DEADLINE } from '../../wire/client-messages.ts'
 
 /** For each attempt, the TTL behind each reported deadline; null if some key really has that deadline. */
 const reported = new WeakMap<TransactionView, Map<number, number | null>>()
 
 /** Returns the deadlines for the client. `age` is the time on the log's clock. */
 export function reportDeadlines (
-  view: TransactionView, ttls: ReadonlyArray<Ttl | null>, age: number
+  view: TransactionView, ttls: ReadonlyArray<Ttl | 'owned' | null>, age: number
 ): Array<number | undefined> {
   return ttls.map(ttl => {
     if (ttl === null) return undefined
+    if (ttl === 'owned') return OWNED_DEADLINE
     const known = reported.get(view) ?? new Map<number, number | null>()
     const deadline = ttl.deadline ?? age + ttl.leftMs
     if (known.get(deadline) !== null) known.set(deadline, ttl.deadline === undefined ? ttl.leftMs : null)

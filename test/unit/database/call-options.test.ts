@@ -5,7 +5,7 @@ import type { Test } from 'tape'
 import { Replicator } from '../../../index.ts'
 import { connect } from '../../../lib/add-ons/client/index.ts'
 import { serve } from '../../../lib/add-ons/serve/index.ts'
-import { clients, secrets } from '../../support/served.ts'
+import { clients, secrets, servedCluster } from '../../support/served.ts'
 import { cluster, defer, errorCode } from '../../support/toolkit.ts'
 
 const timeout = 60_000
@@ -124,6 +124,19 @@ for (const place of ['node', 'wrapped sublevel', 'observer', 'client']) {
     }
   })
 }
+
+test("a client's increment() and keepTtl refuse a node's ephemeral key", { timeout }, async t => {
+  const served = await servedCluster(t)
+  const client = served.client()
+  await served.a.db.put('n', '1', { ephemeral: true })
+  for (const call of [
+    () => client.increment('n'),
+    () => client.increment('n', 1, { idempotencyKey: 'once' }),
+    () => client.put('n', '2', { keepTtl: true }),
+    () => client.transaction(tx => tx.put('n', '2', { keepTtl: true }))
+  ]) t.equal(await errorCode(call), 'LEVEL_NOT_SUPPORTED', String(call))
+  t.deepEqual(await client.transaction(tx => Promise.all([tx.get('n'), tx.timeLeft('n')])), ['1', null])
+})
 
 test('the wrapped methods keep their lengths', { timeout }, async t => {
   const names = [...Object.keys(argumentsOf), 'getSync', 'iterator', 'keys', 'values', 'open', 'close'].filter(name => name !== 'batch')
