@@ -6,11 +6,19 @@ import { getHeapStatistics } from 'node:v8'
 import type { AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Group } from '../core/model/entry.ts'
+import { STORE_ONLY } from '../database/unapplied.ts'
+import type { ByteRange } from '../store/keys.ts'
+import { rangeFilter } from '../store/keys.ts'
 import { operationsOf } from '../wire/operations.ts'
 
-/** The estimated memory of a reference, of a snapshot, and of each unapplied write and operation that it retains. */
-const BYTES = { reference: 64, snapshot: 700, write: 2000, operation: 400 }
+/**
+ * The estimated memory of a reference, of a snapshot, and of each unapplied write and operation that it retains. A small
+ * write retains a whole slab of the buffer pool.
+ */
+const BYTES = { reference: 64, snapshot: 700, write: 10_000, operation: 400 }
 const BYTES_MAX = Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30)
+/** A snapshot leaves out at most this many unapplied operations, since each later range is compared with them. */
+const OMITTED_MAX = 200
 
 /** The state that a snapshot would have now. */
 export interface VisibleLog {
@@ -33,6 +41,8 @@ export class Snapshots {
   readonly #node: { readonly visibleLog: VisibleLog }
   readonly #bytesMax: number
   #newest: SharedSnapshot | undefined
+  /** The keys of the unapplied writes that the newest snapshot has left out. */
+  #omitted: Uint8Array[] = []
   #bytes = 0
 
   constructor (db: AnyLevel, node: { readonly visibleLog: VisibleLog }, bytesMax = BYTES_MAX) {
@@ -41,15 +51,18 @@ export class Snapshots {
     this.#bytesMax = bytesMax
   }
 
-  /** Takes a reference to a snapshot, by default to one of the present. Throws if they use too much memory. */
-  hold (given?: SharedSnapshot): SharedSnapshot {
+  /**
+   * Takes a reference to a snapshot, by default to one of the present, which is then valid only within `range`. Throws
+   * if the snapshots use too much memory.
+   */
+  hold (given?: SharedSnapshot, range?: ByteRange): SharedSnapshot {
     if (this.#bytes > this.#bytesMax) {
       throw new Error(
         `Its open iterators and snapshots take ${Math.round(this.#bytes / 2 ** 20)} MiB of the supervisor's memory. ` +
           'The program has to close them'
       )
     }
-    const shared = given ?? this.#present()
+    const shared = given ?? this.#present(range)
     shared.holders++
     this.#bytes += BYTES.reference
     return shared
@@ -90,23 +103,23 @@ export class Snapshots {
     shared.bytes = BYTES.snapshot
   }
 
-  #present (): SharedSnapshot {
+  #present (range: ByteRange | undefined): SharedSnapshot {
     const { position, unapplied } = this.#node.visibleLog
-    if (this.#newest?.position === position) return this.#newest
-    const bytes = BYTES.snapshot + bytesOf(unapplied)
-    this.#newest = { position, snapshot: this.#db.snapshot(), bytes, holders: 0, readers: 0 }
+    const isRead = range === undefined ? () => true : rangeFilter(range)
+    if (this.#newest?.position === position && !this.#omitted.some(isRead)) return this.#newest
+    const bodies = unapplied.flatMap(({ entries }) => entries.flatMap(entry => entry.kind === 'write' ? [entry.body] : []))
+    const keys = bodies.flatMap(body => Array.from(operationsOf(body), ({ key }) => key))
+    const omits = keys.length > 0 && keys.length <= OMITTED_MAX && !keys.some(isRead)
+    let bytes = BYTES.snapshot
+    if (!omits) {
+      for (const { length } of bodies) bytes += BYTES.write + length
+      // The snapshot also has each key as text.
+      for (const { length } of keys) bytes += BYTES.operation + 2 * length
+    }
+    const snapshot = this.#db.snapshot(omits ? { [STORE_ONLY]: true } : undefined)
+    this.#newest = { position, snapshot, bytes, holders: 0, readers: 0 }
+    this.#omitted = omits ? keys : []
     this.#bytes += bytes
     return this.#newest
   }
-}
-
-function bytesOf (groups: readonly Group[]): number {
-  let bytes = 0
-  for (const entry of groups.flatMap(({ entries }) => entries)) {
-    if (entry.kind !== 'write') continue
-    bytes += BYTES.write + entry.body.length
-    // The overlay of a snapshot also has each key as text.
-    for (const { key } of operationsOf(entry.body)) bytes += BYTES.operation + 2 * key.length
-  }
-  return bytes
 }

@@ -93,7 +93,7 @@ export class Steps {
       case calls.snapshot: {
         const [{ range, snapshots }, given] = [this.#database(handle), this.#snapshot(handle, items[2])]
         const { options } = boundsOf(range, items.slice(3) as RangeItems<Buffer, number>)
-        const run = (): void => { snapshots.set(second as number, reads.snapshots.hold(given)) }
+        const run = (): void => { snapshots.set(second as number, reads.snapshots.hold(given, options)) }
         return { reads: given === undefined ? options : [], run }
       }
       case calls.size: return {

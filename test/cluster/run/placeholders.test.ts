@@ -73,7 +73,7 @@ test('a placeholder that a crash has left blank or without a record is replaced 
   t.equal((await machine.once(`${ATTEMPT}console.log(await attempt('a'), await attempt('b'))`, { flags })).stdout, 'a b\n')
   const node = machine.alone({ flags: [...flags, '--node-only'] })
   await eventually(() => machine.isReady(), timeout)
-  await machine.command(['del', machine.monitor, 'directory/dbs/b', '--sublevel', 'quorum-level.run'])
+  t.equal((await machine.command(['del', machine.monitor, 'directory/dbs/b', '--sublevel', 'quorum-level.run', '--yes'])).code, 0)
   await node.stop()
   await machine.once('', { flags })
   t.same(readdirSync(join(machine.home, 'dbs')), ['a'])

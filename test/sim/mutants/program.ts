@@ -62,6 +62,20 @@ export const programMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'program: a snapshot is shared across a write',
+    file: `${folder}/snapshots.ts`,
+    find: 'this.#newest?.position === position &&',
+    replace: 'this.#newest !== undefined &&',
+    test
+  },
+  {
+    name: 'program: an iterator shares a snapshot that lacks a write in its range',
+    file: `${folder}/snapshots.ts`,
+    find: ' && !this.#omitted.some(isRead)',
+    replace: '',
+    test
+  },
+  {
     name: 'program: gt takes precedence over gte',
     file: `${folder}/preload/ranges.ts`,
     find: "bound('gte') ?? bound('gt')",

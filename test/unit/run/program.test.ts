@@ -1,5 +1,5 @@
 /** The parts of `quorum-level run` that need no process. `cluster/run` has the tests with real programs. */
-import { existsSync, mkdirSync, readdirSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { Duplex } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -15,12 +15,15 @@ import { Layout } from '../../../lib/run/declarations.ts'
 import { readDeclarations } from '../../../lib/tools/command/program/flags.ts'
 import { Directories } from '../../../lib/run/directories.ts'
 import { LocalReads } from '../../../lib/run/local-reads.ts'
-import { contentsOf, retireDatabase } from '../../../lib/run/placeholder.ts'
+import { completePlaceholders, contentsOf, retireDatabase } from '../../../lib/run/placeholder.ts'
 import { classicRange } from '../../../lib/run/preload/ranges.ts'
 import type { DecodedItem, Item } from '../../../lib/run/protocol.ts'
 import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from '../../../lib/run/protocol.ts'
 import { ProgramSession, SharedState } from '../../../lib/run/session.ts'
+import { Snapshots } from '../../../lib/run/snapshots.ts'
+import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { Random } from '../../support/check/random.ts'
+import { fill } from '../../support/program/machines.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import { cluster, defer, eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -152,6 +155,61 @@ test('a get from a snapshot waits, since getSync() can fail there', { timeout },
   await call(calls.write, DB, 'k', 'new')
   root.getSync = () => { throw Object.assign(new Error('a split key'), { code: 'LEVEL_INCOMPLETE' }) }
   t.same(await call(calls.get, DB, 2, 'k'), ['old'])
+})
+
+test('a read outlasts the closing of its snapshot', { timeout }, async t => {
+  const { call, shared } = await openSession(t)
+  await call(calls.write, DB, 'k', 'v')
+  for (const [type, found] of [[calls.get, 'v'], [calls.has, '1']] as const) {
+    void call(calls.snapshot, DB, 2, undefined, ...classicRange({}).items)
+    const [read] = await Promise.all([call(type, DB, 2, ...Array(400).fill('k')), call(calls.close, DB, 2)])
+    t.same(read, Array(400).fill(found))
+  }
+  t.equal(shared.failure, null)
+})
+
+test('snapshots are shared until the next write, and count the unapplied writes that they retain', { timeout }, async t => {
+  const db: AnyLevel = new MemoryLevel(BYTES)
+  await db.open()
+  const body = encodeOperations([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(40_000) }])
+  const unapplied = [{ entries: [{ kind: 'write', body }] }] as never
+  for (const [isApplied, expected] of [[true, 50], [false, 2]] as const) {
+    const node = { visibleLog: { position: 0, unapplied } }
+    const snapshots = new Snapshots(db, node, 100_000)
+    let position = 0
+    try {
+      for (; position < 50; position++) {
+        node.visibleLog = { position, unapplied }
+        const shared = snapshots.hold()
+        if (position === 0) t.equal(snapshots.hold(), shared)
+        if (isApplied) node.visibleLog = { position, unapplied: [] as never }
+        snapshots.beforeWrite()
+      }
+    } catch (error) {
+      t.match(String(error), /open iterators and snapshots take/)
+    }
+    t.equal(position, expected)
+  }
+  const snapshots = new Snapshots(db, { visibleLog: { position: 1, unapplied } })
+  const [below, above, around] = ['aj', 'lz', 'az'].map(([gte = '', lt = '']) => snapshots.hold(undefined, { gte: Buffer.from(gte), lt: Buffer.from(lt) }))
+  t.same([below === above, below === around, Number(below?.bytes) < 1000, Number(around?.bytes) > 40_000], [true, false, true, true])
+})
+
+test('a conversion that is interrupted after any move is finished by the next', { timeout }, async t => {
+  const placeholder = { id: ID, name: 'db' }
+  for (let moved = 0; moved <= 3; moved++) {
+    const path = await tempDirectory(t)
+    const folder = join(path, 'tables-before-adoption')
+    await fill(path, { k: 'v' })
+    await retireDatabase(path, placeholder)
+    const files = readdirSync(path).filter(name => /^\d|^MANIFEST/.test(name))
+    mkdirSync(folder)
+    for (const name of files.slice(0, moved)) renameSync(join(path, name), join(folder, name))
+    await completePlaceholders([{ name: 'db', path, contents: contentsOf(path) as typeof placeholder }])
+    t.same(readdirSync(folder).sort(), [...files, 'CURRENT', 'CURRENT.before-adoption'].sort())
+    await ClassicLevel.repair(path).catch(() => {})
+    t.same(contentsOf(path), placeholder)
+  }
 })
 
 test('in classic-level, gte takes precedence over gt', { timeout }, async t => {
