@@ -28,7 +28,7 @@ const ABSENT = ['ENOENT', 'ENOTDIR', 'EISDIR', 'ENAMETOOLONG', 'ELOOP']
 /** A listing lets the event loop turn after this long. Its calls are synchronous, since a takeover waits for it. */
 const SLICE_MS = 10
 /** A folder may be the program's own, whose packages are large, or a volume, whose `lost+found` only root can read. */
-export const NOT_SEARCHED = new Set(['node_modules', '.git', 'lost+found'])
+export const NOT_SEARCHED = new Set(['node_modules', '.git', 'lost+found', OLD_TABLES])
 
 export interface Placeholder {
   /** The id of the catalog. */
@@ -92,7 +92,7 @@ export async function listDirectories (layout: Layout, links: string[] = []): Pr
       if (contents !== null) found.push({ name: layout.nameAt(path) as string, path, contents })
       if (declaration.kind !== 'folder') break
       for (const entry of entriesOf(path)) {
-        if (entry.isFile() || (contents !== null && (entry.name === BARRIER || entry.name === OLD_TABLES))) continue
+        if (entry.isFile() || (contents !== null && entry.name === BARRIER)) continue
         const child = join(path, entry.name)
         if (NOT_SEARCHED.has(entry.name) || layout.ownerOf(child) !== declaration) continue
         if (entry.isDirectory()) paths.push(child)

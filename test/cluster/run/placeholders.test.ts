@@ -80,3 +80,40 @@ test('a placeholder that a crash has left blank or without a record is replaced 
   rmSync(join(machine.home, 'dbs'), { recursive: true })
   t.equal((await machine.once(`${ATTEMPT}console.log(await attempt('a'))`, { flags })).stdout, 'a\n', 'a lost disk deletes nothing')
 })
+
+test('a directory that the program deletes with fs is destroyed, as on a real LevelDB', { timeout }, async t => {
+  const [supervised, plain] = (await site(t)).machines
+  const names = ['adopted', 'sync', 'promise', 'callback', 'by-file', 'open', 'killed', 'again', 'tenant/a', 'tenant/deep/b', 'tenant2', 'failed', 'linked']
+  for (const { home } of [supervised, plain]) await fill(join(home, 'dbs/adopted'), { k: 'adopted' })
+  await supervised.adopt(flags)
+  const programs = [`
+    const open = async name => { const db = new ClassicLevel('dbs/' + name); await db.put('k', name); return db }
+    for (const name of ${JSON.stringify(names)}) await (await open(name)).close()
+    const recursive = { recursive: true }
+    for (const name of ['adopted', 'sync', 'again', 'tenant']) fs.rmSync('dbs/' + name, recursive)
+    await fs.promises.rm('dbs/promise/', recursive)
+    await new Promise(resolve => fs.rm('dbs/callback', recursive, resolve))
+    for (const entry of fs.readdirSync('dbs/by-file', { withFileTypes: true })) fs[entry.isFile() ? 'unlinkSync' : 'rmdirSync']('dbs/by-file/' + entry.name)
+    fs.rmdirSync('dbs/by-file')
+    await fs.promises.rm('dbs/failed').catch(() => console.log('a folder needs the option'))
+    childProcess.execSync('ln -s dbs/linked link')
+    fs.rmSync('link', recursive)
+    console.log(await new ClassicLevel('dbs/again').get('k'))
+    const [db, killed] = [await open('open'), await open('killed')]
+    for (const name of ['open', 'killed']) fs.rmSync('dbs/' + name, recursive)
+    await db.put('later', '')
+    console.log(await db.keys().all())
+    await db.close()
+    console.log(await new ClassicLevel('dbs/open').keys().all())
+    process.kill(process.pid, 'SIGKILL')`, `
+    console.log(fs.readdirSync('dbs').sort())
+    for (const name of ${JSON.stringify(names)}) console.log(name, await new ClassicLevel('dbs/' + name).keys().all())`]
+  for (const code of programs) {
+    const reference = plain.install(code).plain()
+    await reference.exited
+    const { stdout, supervisor } = await supervised.once(code, { flags })
+    t.equal(stdout, reference.stdout, supervisor.events('program-ended')[0]?.message)
+    t.match(stdout, /\]\n$/)
+    t.same(supervisor.events('directory-vanished'), [])
+  }
+})
