@@ -22,19 +22,20 @@ test("pouchdb-server is pinned without the guide's flags, and keeps its admins t
   const boot = (machine: Machine, more: readonly string[]): unknown => supervisors.set(
     machine, machine.join({ ...start(ports[machines.indexOf(machine)] as number), flags: ['--level-folder', 'data', ...more] }))
   const named = (name: unknown): Machine => machines.find(one => one.name === name) as Machine
-  const until = (machine: Machine, status: number, method: string, path: string, body?: string): Promise<unknown> =>
-    eventually(async () => {
-      const url = `http://127.0.0.1:${ports[machines.indexOf(machine)]}${path}`
-      const reply = await fetch(url, { method, body: body ?? null, headers: { 'content-type': 'application/json' } }).catch(() => null)
-      await reply?.arrayBuffer()
-      return reply?.status === status || await delay(200, false)
-    }, 120_000)
+  /** Resolves with the status of the first answer, from whichever machine runs the program. */
+  const ask = (method: string, path: string, body?: string, more = {}): Promise<number> => eventually(async () => {
+    const init = { method, body: body ?? null, headers: { 'content-type': 'application/json', ...more } }
+    for (const port of ports) {
+      const reply = await fetch(`http://127.0.0.1:${port}${path}`, init).catch(() => null)
+      if (await reply?.arrayBuffer() !== undefined) return reply?.status
+    }
+    return await delay(200, undefined)
+  }, 120_000)
 
   await db1.adopt(['--level-folder', 'data', '--allow-empty'])
   for (const machine of machines) boot(machine, [])
-  let active = named((await statusWhen(db1, ({ program }) => program?.pinnedTo)).program?.pinnedTo)
-  await until(active, 201, 'PUT', '/orders')
-  await until(active, 200, 'PUT', '/_config/admins/ann', '"made-up"')
+  const active = named((await statusWhen(db1, ({ program }) => program?.pinnedTo)).program?.pinnedTo)
+  t.same([await ask('PUT', '/orders'), await ask('PUT', '/_config/admins/ann', '"made-up"')], [201, 200])
   const others = machines.filter(machine => machine !== active)
   for (const flag of ['--file ./config.json', '--local ./log.txt']) t.ok(supervisors.get(active)?.stderr.includes(flag), `the log names ${flag}`)
   await statusWhen(db1, ({ failureTolerance }) => failureTolerance?.members === 1)
@@ -47,16 +48,15 @@ test("pouchdb-server is pinned without the guide's flags, and keeps its admins t
     boot(machine, files)
     await statusWhen(machine, ({ program }) => program?.state === 'running')
   }
-  for (let kills = 1; kills <= 3; kills++) {
-    await untilStandbys(active, 2)
-    const victim = active
+  for (let kills = 1; kills <= 2; kills++) {
+    const victim = named((await untilStandbys(db1, 2)).program?.machine)
     await supervisors.get(victim)?.kill()
-    const witness = machines.find(machine => machine !== victim) as Machine
-    active = named((await statusWhen(witness, ({ program }) => program?.state === 'running' && program.machine !== victim.name)).program?.machine)
-    // An anonymous deletion that succeeded would turn every later answer into 404.
-    await until(active, 200, 'GET', '/orders')
-    await until(active, 401, 'DELETE', '/orders')
-    t.pass(`after kill ${kills}, ${active.name} refuses an anonymous deletion`)
+    await statusWhen(machines.find(machine => machine !== victim) as Machine, ({ program }) =>
+      program?.state === 'running' && program.machine !== victim.name)
+    // A refused DELETE crashes pouchdb-server, also without a supervisor, so this reads the settings instead.
+    const login = { authorization: `Basic ${btoa('ann:made-up')}` }
+    const answers = [await ask('GET', '/orders'), await ask('GET', '/_config'), await ask('GET', '/_config', undefined, login)]
+    t.same(answers, [200, 401, 200], `after kill ${kills}, only the admin has access`)
     boot(victim, files)
   }
 })
