@@ -56,8 +56,8 @@ export class LostIndexWarning {
     this.#states.delete(name)
     console.warn(`quorum-level: The index ${quoted(name)} of the table ${this.#storage.name} is no longer built, ` +
       'for example after a restore, or because another program has dropped it. Writes go on, but its queries reject' +
-      `${admitsDuplicates ? ', and it lets duplicates in' : ''}. If the index is still wanted, call ready(), or restart the ` +
-      'application. See docs/table-changes.md#add-change-or-drop-an-index')
+      `${admitsDuplicates ? ', and it lets duplicates in' : ''}. If the index is still wanted, call ready(), or ` +
+      'restart the application. See docs/table-changes.md#add-change-or-drop-an-index')
   }
 
   get #states (): IndexStates {

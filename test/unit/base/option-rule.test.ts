@@ -183,7 +183,7 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
       fastifyStore: of(o => api.fastifyStore(alone(), o)),
       readLog: of(o => api.readLog(folder, o)),
       webSocketTransport: of(api.webSocketTransport, { WebSocket: class {} }),
-      suite: of(api.suite, { test: Object.assign(() => {}, { skip: nothing }), listen: nothing, transport: nothing, database: nothing }),
+      suite: of(api.suite, { test: new Proxy(nothing, { get: () => nothing }), listen: nothing, transport: nothing, database: nothing }),
       'new SimCluster': of(o => new api.SimCluster(o), { seed: 1, names: ['a'] }),
       'SimCluster.addMachine': of(o => sim().addMachine('b', ['a'], o).start()),
       'SimMachine.leave': of(o => refusalOnly(started().leave(o))),

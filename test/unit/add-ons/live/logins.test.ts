@@ -40,7 +40,7 @@ test('a page is authenticated again without leaving the status live, and a logou
   t.deepEqual([(copy.error as { code?: string }).code, (await local.values().all()).includes('todo')], ['LEVEL_UNAUTHORIZED', false])
 })
 
-test('a stream lasts five minutes at most, and a download twelve times as long', async t => {
+test('a stream lasts five minutes at most, and a download twelve times as long', { timeout }, async t => {
   for (const [heartbeatMs, isReady, expected] of [[5000, true, 60], [50, true, 60], [60_000, true, 5], [5000, false, 720]] as const) {
     const stream = Object.assign(new Stream(() => ({ start () {}, write: () => true, end () {}, onDrain () {} })), { isReady })
     stream.limitLogin(heartbeatMs)
