@@ -83,7 +83,8 @@ async function hasLevelAddon (pid: string): Promise<boolean> {
   return false
 }
 
-const ADVICE = "The program must run on Node.js, and a script that replaces NODE_OPTIONS must call 'node' without a path"
+const ADVICE =
+  "The program must run on Node.js, and a script that replaces NODE_OPTIONS must call 'node' without a path"
 
 function opened (path: string): Error {
   return new Error(

@@ -138,7 +138,9 @@ export async function completePlaceholders (found: readonly Found[]): Promise<vo
       // The subfolder is a placeholder too, so that neither the program nor 1.2.0 takes it for a database.
       await makeDirectory(folder)
       await replaceFile(folder, 'CURRENT', textOf({ id: contents.id, name: `${contents.name}/${OLD_TABLES}` }))
-      await syncDirectory(folder, async () => { for (const name of files) await rename(join(path, name), join(folder, name)) })
+      await syncDirectory(folder, async () => {
+        for (const name of files) await rename(join(path, name), join(folder, name))
+      })
     }
     await syncDirectory(path, async () => { await mkdir(join(path, BARRIER), { recursive: true }) })
   }
@@ -164,10 +166,14 @@ export function hasOldTables (path: string): boolean { return filesIn(join(path,
 
 function textOf ({ id, name }: Placeholder): string { return `${MARK}--${id}--${name}\n` }
 
-function entriesOf (path: string): Dirent[] { return unlessAbsent(() => readdirSync(path, { withFileTypes: true })) ?? [] }
+function entriesOf (path: string): Dirent[] {
+  return unlessAbsent(() => readdirSync(path, { withFileTypes: true })) ?? []
+}
 
 /** Leaves out the folders, since a caller of the program can give a directory any name. */
-function filesIn (path: string): string[] { return entriesOf(path).flatMap(entry => entry.isDirectory() ? [] : entry.name) }
+function filesIn (path: string): string[] {
+  return entriesOf(path).flatMap(entry => entry.isDirectory() ? [] : entry.name)
+}
 
 function unlessAbsent<Result> (read: () => Result): Result | undefined {
   try {

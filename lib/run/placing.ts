@@ -12,14 +12,16 @@ const CONCURRENT_PLACEHOLDERS = 32
 
 /**
  * Writes the placeholders that are not among `found`. Resolves with the names in folders that this machine cannot have,
- * as when it has a file of that name. A caller may have chosen such a name, so it must not keep the program from running.
+ * as when it has a file of that name. A caller may have chosen such a name, so it must not keep the program from
+ * running.
  */
 export async function placeMissing (
   catalog: Catalog, found: readonly Found[], layout: Layout, log: Log
 ): Promise<Set<string>> {
   for (const { kind, path } of layout.replicated) if (kind === 'folder') await makeDirectory(path)
   const [placed, blocked] = [new Set(found.map(({ name }) => name)), new Set<string>()]
-  const missing = [...catalog.directories].flatMap(([name, state]) => state === 'present' && !placed.has(name) ? name : [])
+  const missing = [...catalog.directories]
+    .flatMap(([name, state]) => state === 'present' && !placed.has(name) ? name : [])
   async function tryPlacing (name: string, path: string): Promise<void> {
     try {
       await place({ id: catalog.id, name }, path, layout)

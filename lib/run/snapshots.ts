@@ -12,8 +12,8 @@ import { rangeFilter } from '../store/keys.ts'
 import { operationsOf } from '../wire/operations.ts'
 
 /**
- * The estimated memory of a reference, of a snapshot, and of each unapplied write and operation that it retains. A small
- * write retains a whole slab of the buffer pool.
+ * The estimated memory of a reference, of a snapshot, and of each unapplied write and operation that it retains. A
+ * small write retains a whole slab of the buffer pool.
  */
 const BYTES = { reference: 64, snapshot: 700, write: 10_000, operation: 400 }
 const BYTES_MAX = Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30)
@@ -107,7 +107,8 @@ export class Snapshots {
     const { position, unapplied } = this.#node.visibleLog
     const isRead = range === undefined ? () => true : rangeFilter(range)
     if (this.#newest?.position === position && !this.#omitted.some(isRead)) return this.#newest
-    const bodies = unapplied.flatMap(({ entries }) => entries.flatMap(entry => entry.kind === 'write' ? [entry.body] : []))
+    const bodies = unapplied
+      .flatMap(({ entries }) => entries.flatMap(entry => entry.kind === 'write' ? [entry.body] : []))
     const keys = bodies.flatMap(body => Array.from(operationsOf(body), ({ key }) => key))
     const omits = keys.length > 0 && keys.length <= OMITTED_MAX && !keys.some(isRead)
     let bytes = BYTES.snapshot

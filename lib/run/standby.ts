@@ -26,7 +26,7 @@ export class Reserver {
     this.#layoutNow = layoutNow
   }
 
-  /** Rejects if the declarations, this machine's disk and the cluster disagree. Does nothing if the catalog is as before. */
+  /** Rejects if the declarations, this machine's disk and the cluster disagree. Skips an unchanged catalog. */
   async reserve (): Promise<void> {
     const { db, currentPosition: position } = this.#kernel
     const names = JSON.stringify([...(await readCatalog(db))?.directories.keys() ?? []])

@@ -162,7 +162,8 @@ export class Steps {
           await reads.untilCurrent()
           return found
         }
-        return await (type === calls.has || keys.length <= 1 ? getMany(keys) : this.#lists.send(keys, getMany, sendPart))
+        const isSmall = type === calls.has || keys.length <= 1
+        return await (isSmall ? getMany(keys) : this.#lists.send(keys, getMany, sendPart))
       })
     }
     return { reads: given === undefined ? keys : [], loads: true, run }

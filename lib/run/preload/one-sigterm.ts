@@ -28,7 +28,8 @@ export function dropRepeatedSigterm (runningFile: string): void {
 
   // Many programs end by sending the signal to themselves.
   process.kill = function (pid, signal) {
-    if (hasArrived && Number(pid) === process.pid && [undefined, 'SIGTERM', constants.signals.SIGTERM].includes(signal)) {
+    const isSigterm = [undefined, 'SIGTERM', constants.signals.SIGTERM].includes(signal)
+    if (hasArrived && Number(pid) === process.pid && isSigterm) {
       hasArrived = false
       runHooks('SIGTERM')
     }

@@ -12,7 +12,7 @@ export function systemTable (scope: 'younger' | 'all' = 'younger'): ProcessTable
 }
 
 export class Processes {
-  /** The command's process id, and so that of its session. Undefined before its start, and once the session is empty. */
+  /** The id of the command's process and session. Undefined before its start, and once the session is empty. */
   session: number | undefined
   readonly #variable: string
   readonly #table: ProcessTable
@@ -74,7 +74,8 @@ export class Processes {
     const { session } = this
     if (session === undefined || !send(-session, 0)) return []
     const nothing = (): string => ''
-    return [{ pid: -session, parent: 0, session, id: 'group', words: nothing, environment: nothing, isNode: () => true }]
+    const isNode = (): boolean => true
+    return [{ pid: -session, parent: 0, session, id: 'group', words: nothing, environment: nothing, isNode }]
   }
 }
 

@@ -38,7 +38,9 @@ export class Program {
     this.exited = new Promise(resolve => {
       guard.on('message', (report: Report) => { if (!('pid' in report)) resolve(report) })
       guard.on('error', ({ message }) => { resolve({ description: `could not be started (${message})`, code: null }) })
-      guard.on('exit', (code, signal) => { resolve({ description: `has lost its guard (${signal ?? code})`, code: null }) })
+      guard.on('exit', (code, signal) => {
+        resolve({ description: `has lost its guard (${signal ?? code})`, code: null })
+      })
     })
     this.started = new Promise(resolve => {
       void this.exited.then(() => { resolve(undefined) })

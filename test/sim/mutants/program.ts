@@ -6,6 +6,13 @@ const test = 'test/unit/run/program.test.ts'
 /** Bugs of `quorum-level run`. */
 export const programMutants: readonly Mutant[] = [
   {
+    name: 'program: a process that has left the session is not the program',
+    file: `${folder}/processes/processes.ts`,
+    find: 'if (one.environment().includes(this.#variable)) return true',
+    replace: '',
+    test: 'test/unit/run/processes.test.ts'
+  },
+  {
     name: 'program: two directories share a name',
     file: 'lib/tools/command/program/flags.ts',
     find: 'if (twice !== undefined) throw',

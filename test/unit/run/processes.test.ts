@@ -73,7 +73,7 @@ unixTest('if ps fails or prints nonsense, the group stands for the program', { t
   }
 })
 
-test("the columns of macOS's ps give the program", t => {
+test("the columns of macOS's ps give the program", { timeout }, async t => {
   const rows = [
     { pid: process.pid, parent: 1, group: 90, state: 'S+', command: 'node quorum-level run' },
     { pid: 9_000_001, parent: process.pid, group: 9_000_001, state: 'Ss', command: 'sh -c node server.js' },
@@ -90,10 +90,9 @@ test("the columns of macOS's ps give the program", t => {
   const processes = new Processes(marker, macosTable(ps))
   processes.session = 9_000_001
   t.same(processes.list().map(one => [one.words(), one.isNode()]), [['sh -c node server.js ', false], ['node server.js ', true], ['node daemon.js ', true]])
-  t.end()
 })
 
-test('only known wrappers show that the program has crashed', t => {
+test('only known wrappers show that the program has crashed', { timeout }, async t => {
   // Each line is a chain from the command to its last descendant, and whether it is dead without and with a crash of Level.
   const chains: Array<[string, boolean, boolean]> = [
     ['node --watch server.js', true, true],
@@ -113,7 +112,6 @@ test('only known wrappers show that the program has crashed', t => {
     }))
     t.same([isOnlyWrappers(all, false), isOnlyWrappers(all, true)], expected, chain)
   }
-  t.end()
 })
 
 unixTest('a command is refused exactly if the system cannot start it', { timeout }, async t => {

@@ -92,7 +92,9 @@ export async function valueView ({ params, signal, show }: View): Promise<Conten
   const json = isText && shownBytes === total ? indentJson(shown) : null
   const format = params.get('as') ?? (json !== null ? 'json' : isText ? 'text' : 'bytes')
   const tab = (as: string, label: string): Content =>
-    element('a', { href: keysAddress(prefix, { ...pageOf(params), key, as }), ariaCurrent: as === format ? 'page' : null }, label)
+    element('a', {
+      href: keysAddress(prefix, { ...pageOf(params), key, as }), ariaCurrent: as === format ? 'page' : null
+    }, label)
   const back = element('a', { href: keysAddress(prefix, pageOf(params)) }, 'Keys')
   return [
     heading([back, ' › ', element('span', { className: 'key' }, key === '' ? '""' : key)], button('Refresh', show)),
