@@ -19,8 +19,8 @@ export function obstacleIn (
   { term, pin, files }: ProgramRecords, declarations: readonly Declaration[], id: string, isAlone: boolean
 ): string | null {
   if (pin !== null && pin.id !== id) {
-    return `The program is pinned to ${pin.name}, whose log names the flags that it needs. If that machine is lost, ` +
-      "run 'quorum-level program unpin'"
+    return `The program is pinned to ${pin.name}, whose log names the flags that it needs. If that machine or its ` +
+      "node's directory is lost, or the cluster was restored, run 'quorum-level program unpin NODE'"
   }
   const declared = declarations.filter(({ kind }) => kind === 'file')
   const lacking = files.find(name => !declared.some(one => one.name === name))

@@ -59,8 +59,9 @@ export function contentsOf (path: string): Contents {
 export function assertUnused (path: string, name: string, contents: Contents, id?: string): void {
   if (contents === 'database') {
     throw new SetupError(
-      `${path} holds a real LevelDB, whose writes the cluster may lack. Stop the program that uses it. Then ` +
-        'move it away if the cluster has the right data, or declare it with --local'
+      `${path} holds a real LevelDB, whose writes the cluster may lack. Stop the program that uses it. If no ` +
+        "machine has run 'quorum-level adopt' yet, do so on the one with the right data. If the cluster already has " +
+        'that data, rename this directory, and keep it. If it is only a cache, declare it with --local'
     )
   }
   if (contents !== null && contents.id !== (id ?? contents.id)) {

@@ -14,6 +14,7 @@ import { ownPrograms } from '../add-ons/monitor/program.ts'
 import { readProgramRecords } from '../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
+import { isSuccessorCluster } from '../core/members/successor-cluster.ts'
 import type { Replicator } from '../factory.ts'
 import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
@@ -39,7 +40,7 @@ const TAKEOVER_MARGIN_SECONDS = 2
 export interface Supervision {
   /** The node's directory. */
   readonly directory: string
-  /** The id of the cluster that the node must be in, or empty. */
+  /** The id of the cluster that the node must be in, or of one that it was recovered from; or empty. */
   readonly cluster: string
   readonly declarations: readonly Declaration[]
   /** Null with `--node-only`. */
@@ -74,7 +75,7 @@ async function runTerms (
   while (replicator.db.status !== 'open') await sleep(realEnvironment, POLL_MS, ended)
   await endEarlierTerms(directory)
   if (command !== null) await assertSocketWorks(directory)
-  await untilReadyIn(cluster, replicator, ended)
+  await untilReadyIn(cluster.toLowerCase(), replicator, ended)
   if (command === null) return
   const reserver = new Reserver(kernel, layoutNow, log)
   const report = (error: Error): void => {
@@ -162,10 +163,11 @@ async function runWhileEligible (
 async function untilReadyIn (expected: string, replicator: Replicator<any>, ended: AbortSignal): Promise<void> {
   for (; ; await sleep(realEnvironment, POLL_MS, ended)) {
     const { cluster, status } = replicator.stats()
-    if (cluster !== '' && expected !== '' && cluster !== expected.toLowerCase()) {
+    if (cluster !== '' && expected !== '' && cluster !== expected && !isSuccessorCluster(cluster, expected)) {
       throw new SetupError(
-        `This node is in the cluster ${cluster}, but --cluster says ${expected}. If that id is right, move the ` +
-          "node's directory away, so that this machine joins. After a restore or a recovery, give all the new id"
+        `This node is in the cluster ${cluster}, but --cluster says ${expected}. If this node has the right data, as ` +
+          `after 'restore' and 'adopt' here, give every machine --cluster ${cluster}. Only if another machine has ` +
+          "the right data, rename this node's directory, and keep it: this machine then joins with an empty one"
       )
     }
     if (status === 'ready') return

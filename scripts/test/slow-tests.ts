@@ -62,6 +62,7 @@ cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
 cluster/run lib/run lib/tools/command/program lib/tools/command/serve
 cluster/run/guide docs/existing-programs.md
+cluster/run/runbooks docs/backup.md docs/deploying.md docs/recovery.md
 cluster/run/status lib/add-ons/monitor
 cluster/serve-command lib/tools/command/serve docs/backup.md
 cluster/serve-tls lib/net/tls lib/tools/command/serve

@@ -113,3 +113,25 @@ test('nginx carries 10,000 connections to the only host that listens', { timeout
   }))
   t.equal((await Promise.all(sockets.map(answers))).filter(Boolean).length, 10_000)
 })
+
+test('nginx passes a reply to a half-closed caller, and retries a host that has just failed', { timeout }, async t => {
+  const site = await startSite(t, project)
+  await site.startNginx()
+  async function call (): Promise<string> {
+    const socket = await site.connect('127.0.0.1', 80)
+    return await text(socket.end('request')).catch(() => '')
+  }
+  // The reply follows the caller's end. A request makes the server stop listening, and SIGUSR2 makes it listen again.
+  const program = site.launch(site.hosts[1], [process.execPath, '-e', `
+    const server = require('node:net').createServer({ allowHalfOpen: true }, socket => {
+      socket.on('error', () => {}).once('data', () => socket.on('end', () => { server.close(); socket.end('reply') }))
+    }).listen(8080)
+    process.on('SIGUSR2', () => server.listen(8080))
+    setInterval(() => {}, 1000)`])
+  for (let round = 0; round < 5; round++) {
+    await site.active(8080)
+    t.equal(await call(), 'reply')
+    t.equal(await call(), '', 'all three hosts count as failed')
+    program.kill('SIGUSR2')
+  }
+})

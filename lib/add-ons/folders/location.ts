@@ -31,7 +31,12 @@ export function pathOf (text: string): string {
   if (/^~[^/\\]+[/\\]/.test(trimmed)) {
     throw new TypeError(`Only ~/ stands for a home directory: write out the path of '${trimmed}'`)
   }
-  return /^~($|[/\\])/.test(trimmed) ? join(homedir(), trimmed.slice(1)) : trimmed
+  return withHome(trimmed)
+}
+
+/** Resolves a leading `~`, which a shell leaves in `--flag=~/path`, and systemd everywhere. */
+export function withHome (path: string): string {
+  return /^~($|[/\\])/.test(path) && !existsSync(path) ? join(homedir(), path.slice(1)) : path
 }
 
 function filePathOf (url: string): string {

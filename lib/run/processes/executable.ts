@@ -23,6 +23,7 @@ export async function assertStartable (name: string): Promise<void> {
 
 function adviceFor (name: string): string {
   if (/^\w+=/.test(name)) return "Put 'env' before a variable"
+  if (/^\S+\.[cm]?[jt]s$/.test(name)) return "Put 'node' before a script, or check its path and its execute bit"
   return /\s/.test(name) ? 'Do not put the whole command in quotes' : 'Check PATH and the execute bit'
 }
 

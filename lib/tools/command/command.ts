@@ -31,6 +31,8 @@ export interface Command<O extends Options = any> {
   readonly notes?: string
   /** The positional arguments, like `'URL…'`. Brackets mean optional, and `…` means repeatable. */
   readonly words: string
+  /** Explains `words` when too few or too many are given. */
+  readonly wordsHint?: string
   readonly options: O
   /** Whether `-1` is accepted as an argument without a preceding `--`. */
   readonly takesNegativeNumbers?: boolean
@@ -75,12 +77,16 @@ export function wholeNumberOf (name: string, text: string | undefined): number |
   return Number(text)
 }
 
-/** Parses a duration option into milliseconds, if given. */
-export function durationOf (name: string, text: string | undefined): number | undefined {
+/** Whether an option's value is `off`, in any case. */
+export function isOff (text: string): boolean { return text.trim().toLowerCase() === 'off' }
+
+/** Parses a duration option into milliseconds, if given. `others` names what else the option takes. */
+export function durationOf (name: string, text: string | undefined, others = ''): number | undefined {
   if (text === undefined) return undefined
   const ms = parseDuration(text)
   if (Number.isSafeInteger(ms) && ms >= 1) return ms
-  throw new UsageError(`--${name} takes a time with its unit, like 90s, 15m, 1h30m, 30d or 8w, not ${quoted(text)}`)
+  const forms = `${others && `${others}, or `}a time with its unit, like 90s, 15m, 1h30m, 30d or 8w`
+  throw new UsageError(`--${name} takes ${forms}, not ${quoted(text)}`)
 }
 
 /** Repeats are ignored this long, because npm forwards a signal that the terminal already sent. */

@@ -123,7 +123,9 @@ function parseArguments (
   } catch (error) {
     // Keep only the first sentence; the rest is about leading hyphens.
     const [message = ''] = (error as Error).message.split(/\.\s/)
-    const hint = /^Unknown option '-[^-]/.test(message) ? 'Put -- before words that begin with a hyphen. ' : ''
+    const hint = command.takesProgram === true && message.startsWith('Unknown option')
+      ? "The program's command and its options go after --. "
+      : /^Unknown option '-[^-]/.test(message) ? 'Put -- before words that begin with a hyphen. ' : ''
     const [, unknown = ''] = /^Unknown option '--(.*)'$/.exec(message) ?? []
     const meant = hintFor(unknown, Object.keys(options)).replace("'", "'--") || '.'
     throw new UsageError(`${message}${meant} ${hint}See 'quorum-level ${name} --help'`)
@@ -139,14 +141,13 @@ function showSign<Value> (value: Value): Value {
   return typeof value === 'string' && value.startsWith('\0-') ? value.slice(1) as Value : value
 }
 
-function checkWords (name: string, { words }: Command, given: readonly string[]): void {
+function checkWords (name: string, { words, wordsHint }: Command, given: readonly string[]): void {
   const wanted = words.split(' ').filter(word => word !== '')
   const least = wanted.filter(word => !word.startsWith('[')).length
   const most = words.includes('…') ? Infinity : wanted.length
   if (given.length >= least && given.length <= most) return
-  throw new UsageError(
-    `Usage: 'quorum-level ${name}${words === '' ? '' : ` ${words}`}'. See 'quorum-level ${name} --help'`
-  )
+  const usage = `Usage: 'quorum-level ${name}${words === '' ? '' : ` ${words}`}'.`
+  throw new UsageError([usage, wordsHint ?? [], `See 'quorum-level ${name} --help'`].flat().join(' '))
 }
 
 async function overview (commands: Commands): Promise<string> {

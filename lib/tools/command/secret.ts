@@ -1,6 +1,7 @@
 /** How all commands read secrets and tokens from files and variables. No message quotes a secret. */
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
+import { withHome } from '../../add-ons/folders/location.ts'
 import { readSecret } from '../../replicator/read-options.ts'
 import { UsageError } from './command.ts'
 
@@ -72,7 +73,7 @@ export async function secretFormsOf (
   file: string | undefined, { QUORUM_LEVEL_SECRET: variable } = process.env
 ): Promise<Buffer[]> {
   try {
-    const saved = file === undefined ? variable : await readFile(file)
+    const saved = file === undefined ? variable : await readFile(withHome(file))
     if (saved === undefined) return []
     const exact = Buffer.from(readSecret(saved))
     return unique([exact, trimmed(exact)]).filter(isLongEnough)

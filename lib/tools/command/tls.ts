@@ -1,4 +1,5 @@
 /** The TLS flags of the commands, and their variables. */
+import { withHome } from '../../add-ons/folders/location.ts'
 import type { TlsMode, TlsOptions } from '../../../index.ts'
 import { quoted } from '../../base/quoted.ts'
 import { tlsModes } from '../../config/tls-options.ts'
@@ -81,7 +82,7 @@ function sharedOptionsOf (flags: Flags, env: NodeJS.ProcessEnv): TlsOptions {
     if (value === undefined) continue
     // Variables may hold PEM text, even with escaped newlines, as some platforms require. Flags may not, since process
     // lists show them.
-    if (!value.includes('-----BEGIN')) options[`${name}File`] = value
+    if (!value.includes('-----BEGIN')) options[`${name}File`] = withHome(value)
     else if (flags[`tls-${name}`] === undefined) options[name] = value.replaceAll('\\n', '\n')
     else throw new UsageError(`--tls-${name} takes a path. The content may be in ${variableOf(`tls-${name}`)}`)
   }

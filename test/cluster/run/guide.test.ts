@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import type { Test } from 'tape'
 import test from 'tape'
 import { installFromNpm } from '../../support/from-npm.ts'
 import { commandPath } from '../../support/program/machines.ts'
@@ -14,17 +15,25 @@ import { tempDirectory } from '../../support/toolkit.ts'
 
 const PORT = 8080
 
-test('dynalite is adopted, survives its machine, and goes back to plain Level', { timeout: 900_000 }, async t => {
+/** A folder with dynalite, and the command `quorum-level`. */
+async function install (t: Test): Promise<{ project: string, env: Record<string, string> }> {
   const project = await tempDirectory(t)
   symlinkSync(join(installFromNpm('dynalite-4.0.0', ['dynalite@4.0.0']), 'node_modules'), join(project, 'node_modules'))
   writeFileSync(join(project, 'quorum-level'), `#!/bin/sh\nexec "${process.execPath}" "${commandPath()}" "$@"\n`, { mode: 0o755 })
+  const env = { PATH: `${project}:${process.env.PATH}`, npm_config_offline: 'true', npm_config_update_notifier: 'false', ID: '' }
+  return { project, env }
+}
+
+function makeHome (home: string): void {
+  mkdirSync(home, { recursive: true })
+  for (const name of ['secret', 'token']) writeFileSync(join(home, name), `the-${name}-of-this-test-0123456789\n`)
+}
+
+test('dynalite is adopted, survives its machine, and goes back to plain Level', { timeout: 900_000 }, async t => {
+  const { project, env } = await install(t)
   const site = await startSite(t, project)
   const { hosts, hosts: [first], until } = site
-  const env = { PATH: `${project}:${process.env.PATH}`, npm_config_offline: 'true', npm_config_update_notifier: 'false', ID: '' }
-  for (const { folder } of hosts) {
-    mkdirSync(join(folder, 'app'))
-    for (const name of ['secret', 'token']) writeFileSync(join(folder, 'app', name), `the-${name}-of-this-test-0123456789\n`)
-  }
+  for (const { folder } of hosts) makeHome(join(folder, 'app'))
   const shell = ({ name }: Host, script: string): string[] => ['unshare', '--uts', 'sh', '-ec', `hostname ${name}; cd app; ${script}`]
   const complete = async (host: Host, block: string): Promise<string> => {
     const child = host.spawn(shell(host, guide.block(block)), env)
@@ -83,4 +92,21 @@ test('dynalite is adopted, survives its machine, and goes back to plain Level', 
   for (const host of hosts) await site.stop(supervisors.get(host), 'SIGTERM')
   startPlain()
   t.same((await call('Scan', {})).Items.map(({ id }: any) => id.S).sort(), ['before', 'replicated', 'taken over'])
+})
+
+test('three nodes on one machine are green, and take the admin token', { timeout: 900_000 }, async t => {
+  const { project, env } = await install(t)
+  const site = await startSite(t, project)
+  const [host] = site.hosts
+  const shell = (n: number, script: string): string[] => ['sh', '-ec', `cd n${n}/app; N=${n}; ${script}`]
+  const output = (script: string): Promise<string> => text(host.spawn(shell(1, script), env).stdout!)
+  for (const n of [1, 2, 3]) makeHome(join(host.folder, `n${n}/app`))
+  env.ID = /--cluster (\w+)/.exec(await output(`${guide.block('adopt').trim()} --name n1 --allow-empty`))?.[1] ?? ''
+  for (const n of [1, 2, 3]) site.launch(host, shell(n, `exec ${guide.block('one machine')}`), env)
+  const status = await site.until(async () => {
+    const answer = JSON.parse(await output('quorum-level status 127.0.0.1:9001 --json') || '{}')
+    return answer.health === 'good' && answer.program.standbys.length === 2 && answer
+  })
+  t.same(status.nodes.map(({ self }: any) => self !== null), [true, true, true], "the page has each node's figures")
+  t.match(await output('quorum-level members 127.0.0.1:9001 --token-file token'), /n3/)
 })

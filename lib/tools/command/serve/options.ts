@@ -6,8 +6,9 @@ import { quoted, quotedAddress } from '../../../base/quoted.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import type { PeerName } from '../../../config/options.ts'
 import { readAddress } from '../../../net/read-peers.ts'
+import { isClusterId } from '../../../replicator/read-options.ts'
 import type { ParsedOptions } from '../command.ts'
-import { UsageError, wholeNumberOf } from '../command.ts'
+import { isOff, UsageError, wholeNumberOf } from '../command.ts'
 import { serverTlsOf, serverTlsOptions } from '../tls.ts'
 
 const LOOPBACK = '127.0.0.1'
@@ -71,13 +72,13 @@ export interface NodeSettings {
 }
 
 export function readSettings (words: readonly string[], flags: Flags, env = process.env): NodeSettings {
-  const peers = words.flatMap(listOf).map(readPeer)
+  const port = readPort('port', flags.port ?? '3000')
+  const peers = words.flatMap(listOf).map(text => readPeer(text, port))
   const isAlone = words.length === 0
   // An unset variable in place of the peers must not found a cluster of one.
   if (!isAlone && peers.length === 0) throw new UsageError('The list of peers is empty')
   const name = (flags.name ?? hostname()).trim()
   if (name === '') throw new UsageError('--name is empty')
-  const port = readPort('port', flags.port ?? '3000')
   const bind = flags.bind?.trim() ?? (isAlone ? LOOPBACK : undefined)
   if (bind === '') throw new UsageError('--bind is empty: for all interfaces, it is 0.0.0.0 or ::')
   const addresses = peers.filter(peer => 'host' in peer)
@@ -85,6 +86,11 @@ export function readSettings (words: readonly string[], flags: Flags, env = proc
   const cluster = (flags.cluster ?? env.QUORUM_LEVEL_CLUSTER ?? '').trim()
   if (isAlone && (flags.members !== undefined || cluster !== '')) {
     throw new UsageError('--members and the id of a cluster need peers, which follow the directory: DIR PEER…')
+  }
+  if (cluster !== '' && !isClusterId(cluster)) {
+    throw new UsageError(
+      "--cluster or QUORUM_LEVEL_CLUSTER takes the cluster's id: the 32 hex digits that 'adopt' or a node has printed"
+    )
   }
   const at = bind === undefined ? {} : { host: bind }
   const tls = serverTlsOf(flags, env)
@@ -113,7 +119,8 @@ function listOf (text: string): string[] {
   return text.split(/[\s,]+/).filter(item => item !== '')
 }
 
-function readPeer (text: string): Address | PeerName {
+/** `port` is this node's, for the examples in the message. */
+function readPeer (text: string, port: number): Address | PeerName {
   try {
     // In `dns:3000` and `srv:3000`, the prefix is a host name.
     const [, kind, rest = text] = /^(dns|srv):(?!\d+$)(.+)$/.exec(text) ?? []
@@ -121,7 +128,8 @@ function readPeer (text: string): Address | PeerName {
     const address = readAddress(rest, '', true, () => {})
     return kind === 'dns' ? { dns: address.host, port: address.port } : address
   } catch {
-    throw new UsageError(`A peer is like db1:3000, [::1]:3000, dns:NAME:3000 or srv:NAME, not ${quotedAddress(text)}`)
+    const examples = `db1:${port}, [::1]:${port}, dns:NAME:${port} or srv:NAME`
+    throw new UsageError(`A peer is like ${examples}, not ${quotedAddress(text)}`)
   }
 }
 
@@ -151,7 +159,7 @@ function readScrubRate (text: string | undefined): number | undefined {
 }
 
 function readMonitor (text: string, at: { host?: string }, nodePort: number): Endpoint | null {
-  if (text === 'off') return null
+  if (isOff(text)) return null
   const [, host, port = text] = /^\[?([^[\]/]+?)\]?:(\d+)$/.exec(text) ?? []
   const endpoint = { ...host === undefined ? at : { host }, port: readPort('monitor', port) }
   if (endpoint.port === nodePort) throw new UsageError(`--monitor and --port must differ: both are ${nodePort}`)

@@ -1,5 +1,6 @@
 /** Warnings of `quorum-level serve` about its setup and process. */
 import type { Replicator } from '../../../../index.ts'
+import { isSuccessorCluster } from '../../../core/members/successor-cluster.ts'
 import { permissionWarning } from '../database-directory.ts'
 import type { NodeLog } from './logger.ts'
 
@@ -17,8 +18,11 @@ export function warnOfOtherCluster (replicator: Replicator<any>, expected: strin
     const { cluster } = replicator.stats()
     if (expected === '' || cluster === '' || cluster === reported || cluster === expected.toLowerCase()) return
     reported = cluster
-    const message = `This node is in the cluster ${cluster}, but --cluster or QUORUM_LEVEL_CLUSTER says ${expected}. ` +
-      'Correct that, or the node cannot join again after it has lost its directory'
+    const advice = isSuccessorCluster(cluster, expected.toLowerCase())
+      ? "That is its id from before 'recover'. Give the new one at the next start, so that no node can join the old cluster"
+      : 'Correct that, or the node cannot join again after it has lost its directory'
+    const message =
+      `This node is in the cluster ${cluster}, but --cluster or QUORUM_LEVEL_CLUSTER says ${expected}. ${advice}`
     log.write('warn', message, { event: 'other-cluster', cluster, expected })
   }
   replicator.on('view', check).on('ready', check)
