@@ -19,7 +19,7 @@ export function warnOfOtherCluster (replicator: Replicator<any>, expected: strin
     if (expected === '' || cluster === '' || cluster === reported || cluster === expected.toLowerCase()) return
     reported = cluster
     const advice = isSuccessorCluster(cluster, expected.toLowerCase())
-      ? "That is its id from before 'recover'. Give the new one at the next start, so that no node can join the old cluster"
+      ? "That id is from before 'recover'. Give the new one at the next start, so that no node joins the old cluster"
       : 'Correct that, or the node cannot join again after it has lost its directory'
     const message =
       `This node is in the cluster ${cluster}, but --cluster or QUORUM_LEVEL_CLUSTER says ${expected}. ${advice}`
