@@ -35,14 +35,12 @@ const libraryOptions = new Map<unknown, object>([
   ['arktype', { fallback: { date: () => ({ ...TIME }), default: ({ base }: { base: object }) => base } }]
 ])
 
-/** Undefined if the schema has no converter. `table` is for messages. */
-export function jsonSchemaOf (schema: Schema, table: string): object | undefined {
+/** Undefined if the schema has no converter, or one that cannot convert it. The table works without a description. */
+export function jsonSchemaOf (schema: Schema): object | undefined {
   const { vendor, jsonSchema } = schema['~standard'] as Convertible
   try {
     return jsonSchema?.output({ target: 'draft-2020-12', libraryOptions: libraryOptions.get(vendor) })
-  } catch (cause) {
-    const message = `The schema of the table ${table} cannot be converted to JSON Schema (${String(cause)}): ` +
-      "pass 'jsonSchema', or {} for none"
-    throw new TypeError(message, { cause })
+  } catch {
+    return undefined
   }
 }

@@ -64,8 +64,13 @@ test('references are replaced, up to a recursion', { timeout }, async (t) => {
   const $defs = Array.from({ length: 16 }, (_, i) => ({ anyOf: Array(10).fill({ $ref: `#/$defs/${i + 1}` }) }))
   t.equal(await errorCode(() => describe({ jsonSchema: { $ref: '#/$defs/0', $defs } })), 'LEVEL_TOO_LARGE')
   t.equal(await errorCode(() => describe({ jsonSchema: { const: 'x'.repeat(DESCRIPTION_LENGTH_MAX) } })), 'LEVEL_TOO_LARGE')
+})
+
+test('a schema that its library cannot describe, or only at great length, gives no description', { timeout }, async (t) => {
   const jsonSchema = { output () { throw new Error('unknown type') } }
-  t.throws(() => describe({ schema: { '~standard': { validate () {}, jsonSchema } } }), /unknown type.*pass 'jsonSchema'/)
+  t.equal(describe({ schema: { '~standard': { validate () {}, jsonSchema } } }), null)
+  const city = z.enum(Array.from({ length: 6000 }, (_, i) => `Region/City_${i}`))
+  t.equal(describe({ schema: z.object({ city }) }), null)
 })
 
 test('a stored description is read as the input of a client', { timeout }, async (t) => {
