@@ -5,8 +5,10 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, dump, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
+import { kernelParts } from '../../../../lib/replicator/kernel/kernel-parts.ts'
+import { RESTORING } from '../../../../lib/store/own-keys.ts'
 import { servedCluster } from '../../../support/served.ts'
-import { defer, errorCode, tempDirectory } from '../../../support/toolkit.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
 import { MemoryFolder } from './memory-folder.ts'
 import { alone } from './one-node.ts'
 
@@ -91,5 +93,8 @@ test('so do clients, and a node that joins meanwhile, until any node has finishe
   // A client tries other nodes until its timeout.
   t.notEqual(await errorCode(readOnA({ timeoutMs: 500 })), 'resolved')
   await restore({ folder, into: a.replicator })
+  await late.replicator.sync()
+  await eventually(() => kernelParts.get(late.db)!.runner.interception.store.peek(RESTORING) === undefined)
+  t.equal(late.db.getSync('c'), '1', 'also for a call that cannot wait')
   t.deepEqual([await late.db.get('c'), await readOnA()], ['1', '1'])
 })
