@@ -148,6 +148,35 @@ test('a wrong wall clock deletes no key, and decides no write', { timeout }, asy
   }
 })
 
+test('after a long stop, conditions and keepTtl find an expired key absent', { timeout }, async (t) => {
+  const directory = await tempDirectory(t)
+  const open = () => {
+    const db = new ClassicLevel(directory)
+    defer(t, () => db.close())
+    return Replicator(db)
+  }
+  // The keys stay stored until each write has been tried.
+  const sweeps = mock.method(ExpirySweeper.prototype, 'sweepIfDue', () => null)
+  defer(t, () => { sweeps.mock.restore() })
+  const first = open()
+  const keys = ['lease', 'turn', 'token', 'counter']
+  await first.db.batch(keys.map(key => ({ type: 'put', key, value: 'old', ttlMs: 1 })))
+  await first.db.close()
+  await delay(1100)
+  const replicator = open()
+  await replicator.ready()
+  const outcomes = Promise.all([
+    replicator.db.put('lease', 'new', { ifAbsent: true }),
+    replicator.put('turn', 'new', { ifAbsent: true }),
+    replicator.db.put('token', 'new', { ifValue: 'old' }),
+    replicator.db.put('counter', 'new', { keepTtl: true, ttlMs: HOUR_MS })
+  ].map(write => errorCode(write)))
+  await Promise.race([outcomes, delay(500)])
+  sweeps.mock.restore()
+  t.deepEqual(await outcomes, ['resolved', 'resolved', 'LEVEL_CONDITION_FAILED', 'resolved'])
+  t.deepEqual(await replicator.db.getMany(keys), ['new', 'new', undefined, 'new'])
+})
+
 test('while keys expire on time, no node looks for overdue ones', { timeout }, async (t) => {
   const cluster = await started()
   const [a] = cluster.machines as Three
