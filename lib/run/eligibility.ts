@@ -38,6 +38,9 @@ export class EligibilityCheck {
   readonly #declarations: readonly Declaration[]
   readonly #log: Log
   #obstacle: string | null = null
+  #setupFault: string | null = null
+  /** Aborts when `#setupFault` changes, which no record shows. */
+  #unchanged = new AbortController()
 
   constructor (replicator: Replicator<any>, declarations: readonly Declaration[], log: Log) {
     this.#replicator = replicator
@@ -45,10 +48,19 @@ export class EligibilityCheck {
     this.#log = log
   }
 
+  /** Takes the reason why the declarations, this machine's disk and the cluster disagree, or null. */
+  setSetupFault (fault: string | null): void {
+    if (fault === this.#setupFault) return
+    const last = this.#unchanged
+    this.#setupFault = fault
+    this.#unchanged = new AbortController()
+    last.abort()
+  }
+
   /** Logs each new obstacle once. */
   allows (records: ProgramRecords): boolean {
     const { id, members } = this.#replicator.stats()
-    const obstacle = obstacleIn(records, this.#declarations, id, members.length === 1)
+    const obstacle = obstacleIn(records, this.#declarations, id, members.length === 1) ?? this.#setupFault
     if (obstacle !== null && obstacle !== this.#obstacle) {
       this.#log.write('warn', `This machine is no standby. ${obstacle}`, { event: 'no-standby' }, null)
     }
@@ -64,9 +76,9 @@ export class EligibilityCheck {
         if (await this.#check() === isEligible) return done.throwIfAborted()
       }
     }
-    // An outage fails the watch or the check.
+    // An outage fails the watch or the check, and so does a change of the setup.
     const pause = (): Promise<void> => sleep(realEnvironment, PAUSE_MS, signal)
-    await retry(() => withSignal([signal], follow), { when: () => true, pause, signal })
+    await retry(() => withSignal([signal, this.#unchanged.signal], follow), { when: () => true, pause, signal })
   }
 
   async #check (): Promise<boolean> {

@@ -6,6 +6,7 @@ import { readCatalog } from './catalog.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
+import { SetupError } from './setup-error.ts'
 
 /** The time between two searches for the cluster's new directories. */
 const RESERVE_MS = 5000
@@ -15,8 +16,8 @@ export class Reserver {
   readonly #log: Log
   readonly #kernel: Kernel
   readonly #layoutNow: () => Promise<Layout>
-  /** The log position and the catalog's directories at the last search. */
-  #seen = { position: null as number | null, names: '' }
+  /** The log position and the catalog's names at the last search. Null unless that has passed since the last term. */
+  #seen: { position: number | null, names: string } | null = null
   #running: Promise<unknown> = Promise.resolve()
   #isPaused = false
 
@@ -29,17 +30,24 @@ export class Reserver {
   /** Rejects if the declarations, this machine's disk and the cluster disagree. Skips an unchanged catalog. */
   async reserve (): Promise<void> {
     const { db, currentPosition: position } = this.#kernel
-    const names = JSON.stringify([...(await readCatalog(db))?.directories.keys() ?? []])
-    if (names !== this.#seen.names) await Directories.reserve(db, await this.#layoutNow(), this.#log)
+    const [catalog, seen] = [await readCatalog(db), this.#seen]
+    const names = JSON.stringify([[...catalog?.declared ?? []], [...catalog?.directories.keys() ?? []]])
+    this.#seen = null
+    if (names !== seen?.names) await Directories.reserve(db, await this.#layoutNow(), this.#log)
     this.#seen = { position, names }
   }
 
-  /** Repeats `reserve()` after writes, until `ended` aborts. */
-  async follow (onError: (error: Error) => void, ended: AbortSignal): Promise<void> {
+  /** Repeats `reserve()` after writes, until `ended` aborts. `onChecked` gets the reason why no term could begin, or null. */
+  async follow (
+    onChecked: (fault: string | null) => void, onError: (error: Error) => void, ended: AbortSignal
+  ): Promise<void> {
     while (await sleep(realEnvironment, RESERVE_MS, ended).then(() => true, () => false)) {
       const { status, currentPosition } = this.#kernel
-      if (this.#isPaused || status !== 'ready' || currentPosition === this.#seen.position) continue
-      await (this.#running = this.reserve().catch(onError))
+      if (this.#isPaused || status !== 'ready' || currentPosition === this.#seen?.position) continue
+      await (this.#running = this.reserve().then(() => { onChecked(null) }, (error: Error) => {
+        if (error instanceof SetupError) onChecked(error.message)
+        else onError(error)
+      }))
     }
   }
 
@@ -51,6 +59,7 @@ export class Reserver {
       return await term()
     } finally {
       this.#isPaused = false
+      this.#seen = null
     }
   }
 }

@@ -86,12 +86,12 @@ async function runTerms (
     if (error instanceof SetupError) throw error
     report(error)
   })
-  void reserver.follow(report, ended)
+  const eligibility = new EligibilityCheck(replicator, declarations, log)
+  void reserver.follow(fault => { eligibility.setSetupFault(fault) }, report, ended)
 
   const takeoverSeconds = Math.ceil(kernel.settings.failureTimeoutMs / 1000) + TAKEOVER_MARGIN_SECONDS
   const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
   const settings = { command, directory, silentSeconds, hangSeconds, store: replicator.db, log, stop }
-  const eligibility = new EligibilityCheck(replicator, declarations, log)
 
   /** Resolves with null if this machine may not run the program after all. */
   async function runTerm (signal: AbortSignal, term: Term): Promise<Ending | null> {

@@ -1,7 +1,7 @@
 /** The status says where the program runs, and whether it would survive that machine. */
 import test from 'tape'
 import type { Machine, Started } from '../../support/program/machines.ts'
-import { loneMachine, site } from '../../support/program/machines.ts'
+import { loneMachine, site, trio } from '../../support/program/machines.ts'
 import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
 import { eventually } from '../../support/toolkit.ts'
 
@@ -73,4 +73,19 @@ test('a crash loop is bad even while the program holds the lock, and the status 
   t.equal((await machine.command(['status', machine.monitor])).code, 1)
   await eventually(() => supervisor.stderr.includes('private-name'))
   t.doesNotMatch(await textAt(machine, '/status.json'), /private-name/)
+})
+
+test('a machine whose flags no longer fit the cluster is no standby, until they do', { timeout }, async t => {
+  const { machines: [db1], machines, all } = await trio(t, `${OPEN}console.log('up'); stay()`)
+  const change = async (...words: string[]): Promise<void> => {
+    t.equal((await db1!.command([...words, '--sublevel', 'quorum-level.run'])).code, 0)
+  }
+  await untilStandbys(db1!, 2)
+  await change('put', db1!.monitor, 'declared/added', 'directory')
+  const { health, program } = await untilStandbys(db1!, 0)
+  t.same([health, program?.canFailOver], ['fair', false])
+  const standby = all[machines.findIndex(({ name }) => name !== program?.machine)]!
+  t.match((await standby.until(() => standby.events('no-standby')[0])).message, /--level added=PATH/)
+  await change('del', db1!.monitor, 'declared/added', '--yes')
+  t.equal((await untilStandbys(db1!, 2)).program?.term, program?.term, 'the program has kept running')
 })
