@@ -4,6 +4,10 @@ import { basename, dirname, join } from 'node:path'
 
 /** In the term's folder. */
 export const RULES_FILE = 'rules.json'
+/** The subfolder with an adopted directory's files. Beside the placeholder, LevelDB's `repair()` would use them. */
+export const OLD_TABLES = 'tables-before-adoption'
+/** LevelDB needs a file of this name to create or repair a database, so a placeholder's folder keeps it from both. */
+export const BARRIER = '000001.dbtmp'
 
 /** A `file` is replicated, and a `local` one may be lost. A change of any other pins the program to its machine. */
 export type FileKind = 'file' | 'local' | 'undeclared'

@@ -9,14 +9,11 @@ import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { makeDirectory, removeIfEmpty, syncDirectory, unless, writeSynced } from '../store/system-files.ts'
 import type { Layout } from './declarations.ts'
+import { BARRIER, OLD_TABLES } from './file-rules.ts'
 import { SetupError } from './setup-error.ts'
 
 /** The copy of an adopted directory's CURRENT. */
 export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
-/** The subfolder with an adopted directory's files. Beside the placeholder, LevelDB's `repair()` would use them. */
-export const OLD_TABLES = 'tables-before-adoption'
-/** LevelDB needs a file of this name to create or repair a database, so a folder keeps it from both. */
-const BARRIER = '000001.dbtmp'
 /** LevelDB's error quotes this text. */
 const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-run'
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)

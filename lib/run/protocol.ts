@@ -52,7 +52,9 @@ export const calls = {
   /** the real path of a `--file` that has changed, whether it may have been deleted */
   file: 31,
   /** the real path of a file or folder that is about to be deleted */
-  remove: 32
+  remove: 32,
+  /** the real path of a folder or a file `CURRENT` that is about to be copied or read */
+  copy: 33
 } as const
 
 /** The supervisor's frames. A `part` has the first items of a result, and an `error` has a message and a code. */

@@ -111,6 +111,7 @@ export class Steps {
         isBarrier: true,
         run: () => files.beforeRemoval(String(items[0])).then(() => directories.beforeRemoval(String(items[0])))
       }
+      case calls.copy: return { run: () => { directories.beforeCopy(String(items[0])) } }
       case calls.open:
       case calls.destroy:
       case calls.repair: return {

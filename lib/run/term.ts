@@ -146,6 +146,7 @@ async function watch (
     const isSuspect = sessions.size === 0 && (deadSeconds > 0 || seconds % WRAPPER_SECONDS === 0)
     deadSeconds = isSuspect && isOnlyWrappers(program.processes.list(), hasCrashed) ? deadSeconds + 1 : 0
     if (deadSeconds >= hangSeconds) throw new Error(`It has crashed, and was not restarted within ${hangSeconds} s`)
+    if (seconds === UNOPENED_SECONDS) directories.isFirstMinute = false
     if (!directories.hasOpened && seconds === UNOPENED_SECONDS) {
       log.write('warn', 'The program has opened no declared directory, so nothing is replicated', { event: 'no-level' })
     }

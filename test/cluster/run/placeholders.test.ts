@@ -117,3 +117,46 @@ test('a directory that the program deletes with fs is destroyed, as on a real Le
     t.same(supervisor.events('directory-vanished'), [])
   }
 })
+
+test('a deletion during the start, or after a copy, loses nothing that a real LevelDB would keep', { timeout }, async t => {
+  const all = [...flags, '--local', 'saved']
+  const machine = await loneMachine(t, all)
+  const names = ['start', 'cp', 'by-file', 'streamed', 'restored', 'tenant/a']
+  const read = `${ATTEMPT}for (const name of ${JSON.stringify(names)}) console.log(await attempt(name))`
+  await machine.once(`for (const name of ${JSON.stringify(names)}) await new ClassicLevel('dbs/' + name).put('k', name)`, { flags: all })
+  const { ending, stdout, supervisor } = await machine.once(`${ATTEMPT}
+    const recursive = { recursive: true }
+    // This machine has never seen the marker, as after a first takeover.
+    if (!fs.existsSync('.initialized')) fs.rmSync('dbs/start', recursive)
+    await attempt('cp')
+    fs.cpSync('dbs/cp', 'saved/cp', recursive)
+    await fs.promises.cp('dbs/tenant', 'saved/tenant', recursive)
+    fs.copyFileSync('dbs/by-file/CURRENT', 'saved/CURRENT')
+    await fs.createReadStream('dbs/streamed/CURRENT').toArray()
+    for (const name of ['cp', 'tenant', 'by-file', 'streamed']) fs.rmSync('dbs/' + name, recursive)
+    fs.cpSync('dbs/restored', 'saved/restored', recursive)
+    fs.rmSync('dbs/restored', recursive)
+    childProcess.execSync('mv saved/restored dbs')
+    console.log(await attempt('restored'))`, { flags: all })
+  t.match(ending, OK)
+  t.equal(stdout, 'restored\n')
+  t.match(String(supervisor.events('directory-vanished')[0]?.message), /its data stays in the cluster/)
+  t.equal((await machine.once(read, { flags: all })).stdout, `${names.join('\n')}\n`)
+})
+
+test("a program that unlinks each entry of a directory can delete it, since LevelDB's has only files", { timeout }, async t => {
+  const [machine] = (await site(t)).machines
+  await fill(join(machine.home, 'dbs/adopted'), { k: 'adopted' })
+  await machine.adopt(flags)
+  const { ending, stdout } = await machine.once(`${ATTEMPT}
+    const callback = path => new Promise((resolve, reject) => fs.unlink(path, error => error ? reject(error) : resolve()))
+    for (const [name, unlink] of Object.entries({ adopted: fs.unlinkSync, promise: fs.promises.unlink, callback })) {
+      const db = new ClassicLevel('dbs/' + name)
+      await db.put('k', name).then(() => db.close())
+      for (const entry of fs.readdirSync(db.location)) await unlink(db.location + '/' + entry)
+      fs.rmdirSync(db.location)
+      console.log(await attempt(name))
+    }`, { flags })
+  t.match(ending, OK)
+  t.equal(stdout, 'undefined\n'.repeat(3))
+})
