@@ -258,6 +258,8 @@ test('a standby leaves a real LevelDB alone that appears later', { timeout }, as
   const standby = second.install(show()).join()
   // It queues for the lock after it has checked its directories.
   await eventually(async () => /"waiting":1/.test((await first.command(['locks', first.monitor, '--json'])).stdout), timeout)
+  // A real LevelDB cannot open the standby's placeholder.
+  rmSync(join(second.home, 'db'), { recursive: true })
   const old = new ClassicLevel(join(second.home, 'db'))
   await old.put('k', 'written by the old unit')
   await active.kill()
@@ -314,7 +316,7 @@ test('a backup is restored, adopted and run', { timeout }, async t => {
   cpSync(first.directory, join(folder, 'lost'), { recursive: true })
   rmSync(first.directory, { recursive: true })
   t.equal((await first.command(['restore', archive, first.directory])).code, 0)
-  t.match((await first.command(['run', first.directory, ...DBS, '--', 'true'])).stderr, /First run 'quorum-level adopt'/)
+  t.match((await first.command(['run', first.directory, ...DBS, '--', 'true'])).stderr, /restored backup, run 'quorum-level adopt /)
   await first.adopt([])
   const all = machines.map(machine => machine.install(`${show('dbs/a')} console.log('value', fs.readdirSync('dbs').join()); stay()`).join({ flags: DBS }))
   await eventually(() => valuesOf(all).length === 2, timeout)
