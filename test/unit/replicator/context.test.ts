@@ -80,7 +80,7 @@ const cases: Case[] = [
     expected: ['creator'],
     options: see => ({ logger: { debug: see, info: see, warn: see, error: see } }),
     run: async ({ db, replicator }) => {
-      await (await replicator.listen({ host: '127.0.0.1', port: 0 }, 'ignored' as never)).close()
+      await (await replicator.listen({ host: '127.0.0.1', port: 0 })).close()
       await writeAll(db)
       await db.close()
     }

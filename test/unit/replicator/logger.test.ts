@@ -8,11 +8,11 @@ test('a logger gets what happens, and errors that nobody listens to', { timeout 
   const lines: string[] = []
   const log = (level: string) => (text: string): void => { lines.push(`${level} ${text}`) }
   const logger = { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') }
-  const replicator = Replicator(new MemoryLevel(), { name: 'berlin', logger })
+  const replicator = Replicator(new MemoryLevel(), { name: 'berlin', durability: 'memory', logger })
   await replicator.ready()
   t.ok(lines.some(line => line.startsWith('info quorum-level (berlin): ready {"epoch":1,')), 'it is ready')
-  await replicator.db.put('secret', 'value', { unknown: true } as never)
-  t.ok(lines.some(line => line.startsWith("warn quorum-level (berlin): The option 'unknown'")), 'a warning')
+  await replicator.db.put('secret', 'value', { sync: true } as never)
+  t.ok(lines.some(line => line.startsWith("warn quorum-level (berlin): The option 'sync'")), 'a warning')
   t.notOk(lines.some(line => line.includes('secret')), 'no keys')
   lines.length = 0
   await replicator.close()

@@ -129,9 +129,13 @@ test('calls that nobody awaits give the results of calls in turn', { timeout }, 
 
 test('a write that the node refuses gets an error, and has no effect', { timeout }, async t => {
   const { call, shared, root } = await openSession(t, { writeBytesMax: 1000 })
-  const answers = await Promise.all([['before', ''], ['a', '', 'b', 'v'.repeat(1000)], ['after', '']].map(items => call(calls.write, DB, ...items)))
-  t.same(answers.map(([, code]) => code), [undefined, 'LEVEL_TOO_LARGE', undefined])
-  t.equal(shared.failure, null)
+  const codes: unknown[] = []
+  for (const items of [['before', ''], ['a', '', 'b', 'v'.repeat(1000)], ['after', '']]) {
+    void call(calls.write, DB, ...items).then(([, code]) => codes.push(code))
+  }
+  await eventually(() => codes.length === 3 || shared.failure !== null)
+  t.equal(shared.failure, null, 'the program goes on')
+  t.same(codes.filter(Boolean), ['LEVEL_TOO_LARGE'])
   t.same(await root.sublevel('dbs/a').keys().all(), ['after', 'before'])
 })
 

@@ -30,6 +30,7 @@ export class Range<K, V> {
   readonly #lt: string | undefined
 
   constructor (view: AnyLevel, range: CollectionRange<K, V>) {
+    if (typeof range !== 'object' || range === null) throw new TypeError("The argument 'range' must be an object")
     const bounds = ['gt', 'gte', 'lt', 'lte'] as const
     assertOptions(range, new Set([...bounds, 'db', 'keyEncoding', 'valueEncoding']))
     assertNotUnset(range, 'db')

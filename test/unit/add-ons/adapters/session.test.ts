@@ -43,7 +43,8 @@ test('an expired session is not served while expiry cannot commit', { timeout },
   await until(store.set('id', lasting({ user: 1 })))
   await pass(1000)
   c.kill()
-  await pass(6000)
+  // Reads hide the key only from a second after its deadline.
+  await pass(4500)
   t.deepEqual([await until(a.db.has('!sessions!id')), await until(store.get('id'))], [true, null])
 })
 

@@ -120,7 +120,7 @@ test('trouble is never taken for a first start', { timeout }, async (t) => {
   await backup.flush()
   await first.db.put('a', '1')
   await backup.close()
-  for (const wrong of [undefined, '2'.repeat(64)]) t.equal(await verdict(restoreIfEmpty({ folder, into, key: wrong })), 'LEVEL_ARCHIVE_DAMAGED -')
+  for (const wrong of [undefined, '2'.repeat(64)]) t.equal(await verdict(restoreIfEmpty({ folder, into, ...wrong && { key: wrong } })), 'LEVEL_ARCHIVE_DAMAGED -')
   folder.files.delete(folder.names('state')[0] as string)
   t.equal(await verdict(restoreIfEmpty({ folder, into, key })), 'LEVEL_ARCHIVE_GAP -', 'its snapshot is lost')
   folder.list = async () => [...folder.files.keys()].map(name => name.replace('.qla', ' (1).qla'))

@@ -166,7 +166,7 @@ test('with another key, nothing is marked', { timeout }, async (t) => {
   await add(folder, { kind: 'state', time: start - 9 * DAY, after: ZERO_POINT, end: { line: lineB, number: 1 } }, key)
   await fill(folder, lineA, 0, 30, { line: lineA, number: 0 }, key)
   const count = folder.files.size
-  for (const other of [undefined, Buffer.alloc(32, 2)]) t.equal(await verdict(prune(folder, { keepMs: DAY, key: other })), 'LEVEL_ARCHIVE_DAMAGED -')
+  for (const other of [undefined, Buffer.alloc(32, 2)]) t.equal(await verdict(prune(folder, { keepMs: DAY, ...other && { key: other } })), 'LEVEL_ARCHIVE_DAMAGED -')
   t.equal(folder.files.size, count)
   t.deepEqual(await prune(folder, { keepMs: DAY, key }), { marked: 1, deleted: 0 })
 })

@@ -32,7 +32,7 @@ test('an archive with another key waits, and says why', { timeout }, async (t) =
   await round(replicator, folder, () => db.put('a', '1'), { key })
   for (const wrong of [other, undefined]) {
     const { onError, first } = trouble()
-    const kept = archive(replicator, folder, { key: wrong, onError })
+    const kept = archive(replicator, folder, { ...wrong && { key: wrong }, onError })
     t.match((await first).message, /another key|no key/)
     t.equal(await verdict(kept.close()), 'LEVEL_ARCHIVE_BEHIND -')
   }

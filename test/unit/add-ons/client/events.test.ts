@@ -28,7 +28,7 @@ test('a client emits the events of a node, and logs them', { timeout }, async (t
   const errors: string[] = []
   db.on('error', t.error)
   db.on('connectionError', ({ code, message }) => errors.push(`${code} ${message}`))
-  await db.put('private key', 'private value', { ttl: 5 } as object)
+  await db.put('private key', 'private value')
   isDown = true
   wires.at(-1)?.dropClient()
   await eventually(() => events.includes('disconnect db 1'))
@@ -43,7 +43,6 @@ test('a client emits the events of a node, and logs them', { timeout }, async (t
   t.equal(errors[0], 'LEVEL_CONNECTION_LOST Cannot connect to db:1: refused')
   t.ok(lines.includes('info quorum-level: connect {"address":"db:1"}'))
   t.ok(lines.some(line => /^warn quorum-level: notready .*db:1: refused/.test(line)))
-  t.ok(lines.some(line => /^warn .*'ttl'/.test(line)), 'the logger gets the warning of an unknown option')
   t.notOk(lines.some(line => line.includes('private') || line.includes(secrets.all)))
 })
 

@@ -179,7 +179,8 @@ for (const change of ['nothing', 'the data', 'the key']) {
     while (start < 8 && !await useBriefly(db, folder, () => write(start), keyOf(start))) start++
     t.ok(start > 2 && start < 8, `finished in start ${start}`)
     const b = new Site(t, 'b')
-    await b.join(folder, { key: keyOf(start) }).flush()
+    const key = keyOf(start)
+    await b.join(folder, key === undefined ? {} : { key }).flush()
     // The released database shows the replicator's records, too.
     const written = await db.iterator({ lt: 'z' }).all()
     t.ok(written.length > 9 && JSON.stringify(await b.db.iterator().all()) === JSON.stringify(written), 'all has arrived')

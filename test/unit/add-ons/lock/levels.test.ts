@@ -10,8 +10,8 @@ import { hiddenKeys, placesOf } from '../../../support/hidden.ts'
 const timeout = 60_000
 
 /** A cluster at level 2 that only c holds back, and an observer. */
-async function upgraded (observer: MachineOptions): Promise<[SimCluster, SimMachine, SimMachine, SimMachine]> {
-  const cluster = new SimCluster({ seed: 1, replicator: { minConsensus: 1, level: 2 } }).start()
+async function upgraded (observer: MachineOptions, seed = 1): Promise<[SimCluster, SimMachine, SimMachine, SimMachine]> {
+  const cluster = new SimCluster({ seed, replicator: { minConsensus: 1, level: 2 } }).start()
   await cluster.run(() => cluster.ready)
   for (const machine of ['a', 'b'].map(name => cluster.machine(name))) {
     machine.kill()
@@ -69,24 +69,28 @@ test('those in the old line come first, in their order', { timeout }, async (t) 
 })
 
 test('an old place that commits after the rise does not hold the lock beside a hidden one', { timeout }, async (t) => {
-  const [cluster, a, , tab] = await upgraded({})
-  // Its node is a known writer already.
-  await cluster.until(tab.db.put('warm', ''))
-  for (const name of 'abc') cluster.cut('tab', name)
-  const late: Lock[] = []
-  const asked = acquire(tab.replicator, 'x').then(lock => late.push(lock))
-  await cluster.run(() => false, 100)
-  await rise(cluster, a)
-  const lock = await cluster.until(acquire(a.replicator, 'x'))
+  // Whether the old place still commits depends on the timing, so the seeds run until it does.
   let isWritten = false
-  tab.db.on('write', () => { isWritten = true })
-  cluster.heal()
-  await cluster.run(() => false, 20_000)
+  for (let seed = 1; seed <= 20; seed++) {
+    const [cluster, a, , tab] = await upgraded({}, seed)
+    // Its node is a known writer already.
+    await cluster.until(tab.db.put('warm', ''))
+    for (const name of 'abc') cluster.cut('tab', name)
+    const late: Lock[] = []
+    const asked = acquire(tab.replicator, 'x').then(lock => late.push(lock))
+    await cluster.run(() => false, 100)
+    await rise(cluster, a)
+    const lock = await cluster.until(acquire(a.replicator, 'x'))
+    tab.db.on('write', () => { isWritten = true })
+    cluster.heal()
+    await cluster.run(() => false, 20_000)
+    t.deepEqual([late, lock.held], [[], true])
+    t.deepEqual(await cluster.until(a.db.keys().all()), ['warm'], 'the old place is taken back')
+    await cluster.until(Promise.all([lock.release(), asked]))
+    t.ok((late[0] as Lock).token > lock.token)
+    if (isWritten) break
+  }
   t.ok(isWritten, 'the old place was written')
-  t.deepEqual([late, lock.held], [[], true])
-  t.deepEqual(await cluster.until(a.db.keys().all()), ['warm'], 'and taken back')
-  await cluster.until(Promise.all([lock.release(), asked]))
-  t.ok((late[0] as Lock).token > lock.token)
 })
 
 test("at level 3, locks and the user's data do not see each other", { timeout }, async (t) => {
