@@ -148,6 +148,8 @@ tape('a member under a CPU limit is never reported as a slow disk', { timeout },
     for (const machine of cluster.machines) hasSlowDisk(60)(machine, cluster)
     stutters(stoppedMs, 100)(victim, cluster)
     await pass(cluster, 3000)
+    // Stops of 50 ms differ little from such a disk, so it takes up to about 4 s to single the member out.
+    await cluster.run(() => slownessOf(victim, coordinator)?.cause === 'process', 3000)
     load.stop()
     const causes = cluster.machines.flatMap(({ replicator }) => replicator.trace())
       .flatMap(event => event.event === 'lag' ? [event.cause] : [])
