@@ -6,9 +6,9 @@ const test = 'test/unit/run/program.test.ts'
 /** Bugs of `quorum-level run`. */
 export const programMutants: readonly Mutant[] = [
   {
-    name: 'program: a process that has left the session is not the program',
-    file: `${folder}/processes/processes.ts`,
-    find: 'if (one.environment().includes(this.#variable)) return true',
+    name: 'program: a watcher that still has a child counts as a crash',
+    file: `${folder}/processes/wrappers.ts`,
+    find: ' && !all.some(({ parent }) => parent === one.pid)',
     replace: '',
     test: 'test/unit/run/processes.test.ts'
   },
