@@ -102,6 +102,8 @@ test('only known wrappers show that the program has crashed', { timeout }, async
     ['sh -c start > sleep 600', false, true],
     ['node /opt/yarn/bin/yarn.js start > sh -c start > sleep 600', false, true],
     ['node /app/node_modules/.bin/nodemon server.js > node server.js', false, false],
+    // The watcher's child may be a build that precedes the program.
+    ['node /app/node_modules/.bin/nodemon --exec start > sh -c start', false, true],
     ['node server.js --watch', false, false],
     ['node server.js > sleep 600', false, false],
     ['node /app/unknown-wrapper.js', false, false]
