@@ -95,12 +95,14 @@ test('a service goes on while its nodes are killed, and nothing that it has told
   const check = await runCommand(['check', ...service.urls.map(url => `${url}/monitor`), '--token-file', tokenFile])
   t.equal(check.code, 0, `all nodes hold the same: ${check.stdout}${check.stderr}`)
 
-  // The backup comes some seconds behind.
-  for (let behind = 1; behind > 0; await delay(100)) {
+  // The backup comes some seconds behind. A report is written every second, so it is hardly ever seen to lack nothing.
+  const reportsOfNodes = async () => {
     const { nodes } = await (await fetch(`${service.urls[0]}/monitor/status.json`)).json() as Status
-    // Whoever did that may have been killed last.
-    behind = nodes.find(({ self }) => self?.archive.running === true)?.self?.archive.behindEntries ?? 1
+    return nodes.flatMap(({ self }) => self ?? [])
   }
+  const written = Math.max(...(await reportsOfNodes()).map(({ applied }) => applied))
+  // Whoever archives may have been killed last.
+  while (!(await reportsOfNodes()).some(({ applied, archive }) => archive.running && applied - archive.behindEntries >= written)) await delay(100)
   const restored = new MemoryLevel<string, string>()
   await restore({ folder: service.backup, into: restored, ttl: false })
   const kept = await restored.sublevel<string, object>('users', { valueEncoding: 'json' }).iterator().all()
