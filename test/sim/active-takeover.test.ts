@@ -2,7 +2,6 @@
 import test from 'tape'
 import { acquire } from '../../lib/add-ons/lock/index.ts'
 import type { SimCluster, SimMachine } from '../../lib/tools/sim/index.ts'
-import { hasDefaultSeeds } from '../support/seeds.ts'
 import { searchSeeds } from '../support/tier.ts'
 import { errorCode } from '../support/toolkit.ts'
 import { activeScene, emptyScene, flap, isolate } from './harness/active-scene.ts'
@@ -126,9 +125,12 @@ const harmless: Record<string, (scene: Scene, hasOtherWriter: boolean) => Promis
   async 'a slow disk, even with reset connections' ({ cluster, holder, others, pass }, hasOtherWriter) {
     holder.behaviour.syncMs = 300
     const { id, isCoordinator } = holder.replicator.stats()
-    const isDemoted = await cluster.run(() => !others[0].replicator.stats().live.includes(id), 10_000)
-    // A slow member that is the only writer need not be demoted.
-    if (!isDemoted && !isCoordinator && (hasOtherWriter || hasDefaultSeeds)) throw new Error('The slow participant is not demoted')
+    const isDemoted = (): boolean => !others[0].replicator.stats().live.includes(id)
+    // A slow member is demoted only if it delays the writes of another.
+    for (let seconds = 0; !await cluster.run(isDemoted, 1000) && seconds < 9; seconds++) {
+      if (!hasOtherWriter && !isCoordinator) void errorCode(others[1].db.put('other', ''))
+    }
+    if (!isDemoted() && !isCoordinator) throw new Error('The slow participant is not demoted')
     for (const { name } of [...others, ...others]) {
       await pass(3000)
       cluster.reset(holder.name, name)

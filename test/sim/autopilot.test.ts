@@ -198,7 +198,7 @@ test('two damaged nodes follow the third after recover()', { timeout }, async t 
   t.deepEqual(await fleet.lost(), [])
 })
 
-test('an existing cluster turns autopilot on, one node at a time, at its level', { timeout }, async t => {
+test('an existing cluster turns autopilot on, one node at a time, and rises to level 4', { timeout }, async t => {
   const fleet = new Fleet(17)
   const names = ['a', 'b', 'c']
   fleet.deploy(names.map(name => fleet.cluster.addMachine(name, names, { level: 3 })))
@@ -215,7 +215,7 @@ test('an existing cluster turns autopilot on, one node at a time, at its level',
   await fleet.settle()
   fleet.undeploy(a)
   await fleet.terminate([a])
-  t.deepEqual([fleet.takeActions(), b.replicator.stats().level], [['a leave', 'm1 join'], 3])
+  t.deepEqual([fleet.takeActions(), b.replicator.stats().level], [['a leave', 'm1 join'], 4])
   t.deepEqual(await fleet.lost(), [])
 })
 
