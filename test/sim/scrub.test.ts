@@ -106,10 +106,11 @@ tape('an outvoted coordinator lets no key expire', { timeout }, async t => {
   damage(coordinator, 'flip', 'k001')
   const repair = await outvote(cluster, coordinator)
   await pass(3000)
-  t.equal(await until(other.db.get('ttl')), 'x')
+  // Reads hide an overdue key, so only the disk tells whether it was deleted.
+  t.equal(decoder.decode(other.disk.get('ttl')), 'x')
   await repair()
   await pass(1000)
-  t.equal(await until(other.db.get('ttl')), undefined, 'it goes after the repair')
+  t.equal(other.disk.get('ttl'), undefined, 'it goes after the repair')
 })
 
 tape("a feed's first state waits for a repair, and begins again", { timeout }, async t => {
