@@ -248,7 +248,7 @@ export class Steps {
 function answerBadName (type: number, location: string, error: NodeJS.ErrnoException): Item[] {
   const text = nameErrorOf(error)
   if (text === undefined) throw error
-  if (type === calls.destroy && error.code !== 'EACCES') return [false]
+  if (type === calls.destroy && error.code !== 'EACCES' && error.code !== 'EISDIR') return [false]
   throw new LevelError(`IO error: ${location}${type === calls.repair ? '' : '/LOCK'}: ${text}`, 'LEVEL_IO_ERROR')
 }
 
