@@ -41,7 +41,7 @@ export class Claims {
         const ends = found.flatMap(({ branch, moments }) => moments.map(({ toPosition: to }) => ({ branch, to })))
         const newest = ends.sort((a, b) => a.to - b.to).pop()
         const into = new MemoryLevel<string, string>()
-        if (newest !== undefined) await restore({ folder, into, ...newest })
+        if (newest !== undefined) await restore({ folder, into, ...newest, ttl: false })
         // Entries that are no writes need not be stored.
         const expected = dataAt(Math.max(position, newest?.to ?? 0))
         const isTrue = expected === undefined || textOf(await into.iterator().all()) === expected
