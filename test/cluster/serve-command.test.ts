@@ -143,8 +143,9 @@ test('three nodes: rights, rotations, a rolling restart, a damaged and a lost di
     await rename(file('clients.new'), file('clients'))
     await eventually(() => nodes.every(({ output }) => logged.test(output.stderr)))
   }
-  await replace(`${all} readonly\n`, /only read-only and sublevel=NAME may follow/)
-  t.equal(await ofReader.get('a'), undefined, 'a wrong file changes nothing')
+  await replace(`${all}\n${orders} readonly\n${reader} read-only\n`, /only read-only and sublevel=NAME may follow/)
+  t.equal(await ofReader.get('a'), undefined, 'a wrong file keeps the secrets whose lines are unchanged')
+  t.equal(await errorCode(ofOrders.get('1')), 'LEVEL_UNAUTHORIZED', 'and revokes the others')
   await replace(`${all}\nanother-secret-of-a-reader read-only\n`, /are in force/)
   t.equal(await errorCode(ofReader.get('a')), 'LEVEL_UNAUTHORIZED')
   t.equal(await client(t, peers, 'another-secret-of-a-reader').get('!shop!!orders!1'), 'paid')
