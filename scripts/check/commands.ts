@@ -3,8 +3,9 @@
  * example.
  */
 import { spawn, spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { copyFileSync, readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
@@ -45,13 +46,17 @@ export async function checkCommands (project: string): Promise<void> {
     readFileSync('docs/command.md', 'utf8')
   )
   const sessions = [...manual.matchAll(/```\n\$ npx quorum-level (.*)\n([^]*?)```/g)]
-    // The smallest example has no admin token: `test/cluster/on-call.test.ts` runs these commands.
+    // These need other data: `test/cluster/on-call.test.ts` runs them.
     .filter(([, command = '']) => !command.includes(' db1:9000'))
     // A node never ends: `test/cluster/serve-command.test.ts` runs it.
     .filter(([, command = '']) => !command.startsWith('serve '))
   if (sessions.length < 6) throw new Error('docs/command.md shows no commands')
 
-  copyFileSync('examples/smallest.js', join(project, 'smallest.mjs'))
+  // `check` needs an admin token, which the example lacks.
+  const adminToken = randomBytes(16).toString('hex')
+  const example = readFileSync('examples/smallest.js', 'utf8').replace('{ others:', `{ adminToken: '${adminToken}', others:`)
+  writeFileSync(join(project, 'smallest.mjs'), example)
+  writeFileSync(join(project, 'token'), adminToken)
   const nodes = ['1', '2', '3'].map(number =>
     spawn(process.execPath, ['smallest.mjs', number], { cwd: project, stdio: ['ignore', 'pipe', 'inherit'] })
   )
