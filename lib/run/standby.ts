@@ -37,7 +37,7 @@ export class Reserver {
     this.#seen = { position, names }
   }
 
-  /** Repeats `reserve()` after writes, until `ended` aborts. `onChecked` gets the reason why no term could begin, or null. */
+  /** Repeats `reserve()` after writes, until `ended` aborts. `onChecked` learns why no term could begin, if so. */
   async follow (
     onChecked: (fault: string | null) => void, onError: (error: Error) => void, ended: AbortSignal
   ): Promise<void> {

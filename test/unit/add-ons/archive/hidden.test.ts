@@ -83,7 +83,8 @@ test('after the rise, the archive moves its lock and deletes its old checkpoints
   await backup.checkpoint('new')
   await db.put('a', '3')
   await backup.flush()
-  t.equal((await hiddenKeys(replicator, 'locks')).length, 1)
+  // A flush does not wait for the election.
+  t.equal(await eventually(async () => (await hiddenKeys(replicator, 'locks')).length), 1)
   await backup.close()
   t.deepEqual((await branches(folder))[0]?.checkpoints.map(({ name }) => name), ['old', 'new'])
   t.deepEqual([await restored(folder, { to: 'old' }), await restored(folder, { to: 'new' })], ['a=1', 'a=2'])

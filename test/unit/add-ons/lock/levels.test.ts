@@ -71,7 +71,7 @@ test('those in the old line come first, in their order', { timeout }, async (t) 
 test('an old place that commits after the rise does not hold the lock beside a hidden one', { timeout }, async (t) => {
   // Whether the old place still commits depends on the timing, so the seeds run until it does.
   let isWritten = false
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= 20 && !isWritten; seed++) {
     const [cluster, a, , tab] = await upgraded({}, seed)
     // Its node is a known writer already.
     await cluster.until(tab.db.put('warm', ''))
@@ -88,7 +88,6 @@ test('an old place that commits after the rise does not hold the lock beside a h
     t.deepEqual(await cluster.until(a.db.keys().all()), ['warm'], 'the old place is taken back')
     await cluster.until(Promise.all([lock.release(), asked]))
     t.ok((late[0] as Lock).token > lock.token)
-    if (isWritten) break
   }
   t.ok(isWritten, 'the old place was written')
 })
