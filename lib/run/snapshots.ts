@@ -15,9 +15,8 @@ import { operationsOf } from '../wire/operations.ts'
  * The estimated memory of a reference, of a snapshot, and of each unapplied write and operation that it retains. A
  * small write retains a whole slab of the buffer pool.
  */
-const BYTES = { reference: 64, snapshot: 700, write: 10_000, operation: 400 }
-/** The estimate can be a third of the real use, and the limit includes the young generation. */
-const BYTES_MAX = Math.min(getHeapStatistics().heap_size_limit / 8, 2 ** 30)
+const BYTES = { reference: 64, snapshot: 4000, write: 10_000, operation: 400 }
+const BYTES_MAX = Math.min(getHeapStatistics().heap_size_limit / 4, 2 ** 30)
 /** A snapshot leaves out at most this many unapplied operations, since each later range is compared with them. */
 const OMITTED_MAX = 200
 

@@ -175,11 +175,11 @@ test('a read outlasts the closing of its snapshot', { timeout }, async t => {
 test('snapshots are shared until the next write, and count the unapplied writes that they retain', { timeout }, async t => {
   const db: AnyLevel = new MemoryLevel(BYTES)
   await db.open()
-  const body = encodeOperations([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(40_000) }])
+  const body = encodeOperations([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(150_000) }])
   const unapplied = [{ entries: [{ kind: 'write', body }] }] as never
   for (const [isApplied, expected] of [[true, 50], [false, 2]] as const) {
     const node = { visibleLog: { position: 0, unapplied } }
-    const snapshots = new Snapshots(db, node, 100_000)
+    const snapshots = new Snapshots(db, node, 300_000)
     let position = 0
     try {
       for (; position < 50; position++) {
@@ -196,7 +196,7 @@ test('snapshots are shared until the next write, and count the unapplied writes 
   }
   const snapshots = new Snapshots(db, { visibleLog: { position: 1, unapplied } })
   const [below, above, around] = ['aj', 'lz', 'az'].map(([gte = '', lt = '']) => snapshots.hold(undefined, { gte: Buffer.from(gte), lt: Buffer.from(lt) }))
-  t.same([below === above, below === around, Number(below?.bytes) < 1000, Number(around?.bytes) > 40_000], [true, false, true, true])
+  t.same([below === above, below === around, Number(below?.bytes) < 10_000, Number(around?.bytes) > 150_000], [true, false, true, true])
 })
 
 test('a conversion that is interrupted after any move is finished by the next', { timeout }, async t => {
