@@ -31,7 +31,7 @@ cluster/catch-up lib/core/catch-up
 cluster/clients lib/add-ons/client lib/add-ons/serve
 cluster/disks lib/store lib/replicator/life
 cluster/exchange lib/add-ons/exchange
-cluster/existing-programs lib/add-ons/lock examples/standby docs/existing-programs.md
+cluster/existing-programs lib/add-ons/lock examples/standby docs/existing-programs.md docs/locks.md
 cluster/failover-example lib/run lib/tools/command/program examples/failover scripts/failover.ts
 cluster/faults lib/core
 cluster/greedy-clients lib/add-ons/serve
@@ -70,7 +70,7 @@ cluster/service examples/service
 cluster/small-heap lib/database lib/replicator/transactions
 cluster/stale-reads lib/core
 cluster/standby-example lib/add-ons/lock examples/standby scripts/standby.ts
-cluster/standby-hosts lib/add-ons/monitor examples/standby docs/existing-programs.md
+cluster/standby-hosts lib/add-ons/monitor examples/standby docs/existing-programs.md docs/locks.md
 cluster/tls lib/net
 cluster/tour examples/cluster docs/command.md
 cluster/typescript index.ts README.md docs/install.md docs/guarantees.md

@@ -1,4 +1,4 @@
-/** Real libraries, set up on three hosts as docs/existing-programs.md says, keep each acknowledged write. */
+/** Real libraries, set up on three hosts as docs/locks.md says, keep each acknowledged write. */
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { createServer } from 'node:net'
@@ -48,7 +48,7 @@ function assertAll (t: Test, ids: readonly string[], isKept: (id: string) => boo
 
 test("y-leveldb, in the guide's server", { timeout }, async t => {
   const [Y, { LeveldbPersistence }] = [library('yjs'), library('y-leveldb')]
-  const deployment = await deploy(t, project, manual('docs/existing-programs.md').block('server.mjs'))
+  const deployment = await deploy(t, project, manual('docs/locks.md').block('server.mjs'))
   let clients = 0
   function edit (id: string): Uint8Array<ArrayBuffer> {
     const document = Object.assign(new Y.Doc(), { clientID: ++clients })

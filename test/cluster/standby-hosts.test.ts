@@ -1,4 +1,4 @@
-/** The files of docs/existing-programs.md and of examples/standby work as they are printed, on three hosts. */
+/** The files of docs/locks.md and of examples/standby work as they are printed, on three hosts. */
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import test from 'tape'
 import type { Status } from '../../lib/add-ons/monitor/index.ts'
 import { replaced } from '../support/recipes.ts'
 import { standbyProject, testedLibraries } from '../support/standby/project.ts'
-import { guide, startSite, variablesOf } from '../support/standby/site.ts'
+import { embeddedGuide, startSite, variablesOf } from '../support/standby/site.ts'
 import { defer, manual } from '../support/toolkit.ts'
 
 const timeout = 300_000
@@ -68,7 +68,7 @@ for (const hasTls of [false, true]) {
       if (hasTls) {
         cpSync(secrets, host.folder, { recursive: true })
         const tls = "tls: { certFile: 'tls.crt', keyFile: 'tls.key', caFile: 'ca.crt' }, ...members"
-        writeFileSync(join(host.folder, 'node.mjs'), replaced(replaced(guide.block('node.mjs'), '...members', tls), 'http:', 'https:'))
+        writeFileSync(join(host.folder, 'node.mjs'), replaced(replaced(embeddedGuide.block('node.mjs'), '...members', tls), 'http:', 'https:'))
       }
       site.launch(host, [process.execPath, 'server.mjs'], variablesOf(host))
     }

@@ -22,7 +22,7 @@ const titles: Record<LibraryName, string> = {
   'search-index': 'search-index, PUT()'
 }
 
-/** Starts three processes as docs/existing-programs.md does, and returns the active one, which is the coordinator. */
+/** Starts three processes as docs/locks.md does, and returns the active one, which is the coordinator. */
 async function startCluster (start: Start): Promise<Program> {
   const ports = await freePorts(3)
   const shared = { host, peers: ports.map(port => `${host}:${port}`), secret: 'a secret for this bench only', autopilot: { members: 3 } }

@@ -1,4 +1,4 @@
-/** `grow.js SCENARIO STEP…` follows docs/existing-programs.md on existing data. All writes go through runActive(). */
+/** `grow.js SCENARIO STEP…` follows docs/locks.md on existing data. All writes go through runActive(). */
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeSync } from 'node:fs'

@@ -7,7 +7,7 @@ import { entryPoints } from '../entry-points.ts'
 import { temporaryFolder } from '../folders.ts'
 import { installFromNpm } from '../from-npm.ts'
 
-/** The libraries that the tests need in addition, in the versions that docs/existing-programs.md names. */
+/** The libraries that the tests need in addition, in the versions that docs/locks.md names. */
 export const testedLibraries: readonly string[] = ['y-leveldb@0.2.0', 'yjs@13']
 
 export function exampleLibraries (): string[] {

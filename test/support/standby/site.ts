@@ -1,4 +1,4 @@
-/** Three hosts with the files of docs/existing-programs.md and of the example, as they are printed, and their processes. */
+/** Three hosts with the files of the guide and of the example, as they are printed, and their processes. */
 import { execFileSync } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -12,6 +12,7 @@ import type { Host, Network } from './network.ts'
 import { privateNetwork } from './network.ts'
 
 export const guide = manual('docs/existing-programs.md')
+export const embeddedGuide = manual('docs/locks.md')
 const PATIENCE_MS = 120_000
 
 export interface Site extends Network {
@@ -37,7 +38,7 @@ export async function startSite (t: Test, project: string): Promise<Site> {
   const network = await privateNetwork(t, project)
   for (const { folder } of network.hosts) {
     cpSync('examples/standby', folder, { recursive: true })
-    for (const name of ['node.mjs', 'server.mjs', 'export.mjs']) writeFileSync(join(folder, name), guide.block(name))
+    for (const name of ['node.mjs', 'server.mjs', 'export.mjs']) writeFileSync(join(folder, name), embeddedGuide.block(name))
   }
 
   let log = ''
