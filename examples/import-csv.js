@@ -1,4 +1,4 @@
-// Imports a CSV file of any size into a table. See docs/table-recipes.md#import-a-csv-file.
+// Imports a CSV file of any size into a table. See docs/tables.md#import-a-csv-file.
 // For your own table, change `Product`, `required` and `cast()`.
 import { createReadStream } from 'node:fs'
 import { pipeline } from 'node:stream'

@@ -1,6 +1,6 @@
 /**
- * Runs what docs/command.md shows, in a folder with the installed package, against three nodes that run the smallest
- * example.
+ * Runs the sessions of docs/reference/commands.md, in a folder with the installed package, against three nodes that
+ * run the smallest example.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -43,14 +43,14 @@ function comparable (text: string): string {
 export async function checkCommands (project: string): Promise<void> {
   const manual = places.reduce(
     (text, [there, here]) => text.replaceAll(there, here),
-    readFileSync('docs/command.md', 'utf8')
+    readFileSync('docs/reference/commands.md', 'utf8')
   )
   const sessions = [...manual.matchAll(/```\n\$ npx quorum-level (.*)\n([^]*?)```/g)]
     // These need other data: `test/cluster/on-call.test.ts` runs them.
     .filter(([, command = '']) => !command.includes(' db1:9000'))
     // A node never ends: `test/cluster/serve-command.test.ts` runs it.
     .filter(([, command = '']) => !command.startsWith('serve '))
-  if (sessions.length < 6) throw new Error('docs/command.md shows no commands')
+  if (sessions.length < 6) throw new Error('docs/reference/commands.md shows no commands')
 
   // `check` needs an admin token, which the example lacks.
   const adminToken = randomBytes(16).toString('hex')
@@ -71,7 +71,7 @@ export async function checkCommands (project: string): Promise<void> {
     for (const [, command = '', output = ''] of sessions) {
       const { code, stdout } = await run(project, command.replace(/(?<=--to ).*/, moment))
       if (code !== 0 || comparable(stdout) !== comparable(output)) {
-        throw new Error(`docs/command.md has another output than '${command}', which ended with ${code}:\n${stdout}`)
+        throw new Error(`The reference has another output than '${command}', which ended with ${code}:\n${stdout}`)
       }
       // The last one that was told can be restored.
       moment = stdout.match(/\d{4}-\d\d-\d\dT[\d:.]+Z/g)?.at(-1) ?? moment

@@ -16,7 +16,7 @@ browser/interruptions lib/browser lib/base/page lib/add-ons/live/client
 browser/live lib/add-ons/live lib/base/page
 browser/monitor lib/add-ons/monitor
 browser/new-url lib/add-ons/live lib/base/page
-browser/react lib/add-ons/live/client docs/react.md
+browser/react lib/add-ons/live/client examples/react/README.md
 browser/redirects lib/add-ons/adapters
 browser/tabs lib/browser lib/base/page
 browser/todos lib/add-ons/live examples/todos
@@ -52,7 +52,7 @@ cluster/overload lib/core/origin
 cluster/partition lib/core
 cluster/prompt examples/cluster
 cluster/queues lib/add-ons/queue
-cluster/readme examples/one-process.js docs/command.md docs/migrations.md docs/observers.md docs/recovery.md docs/without-autopilot.md
+cluster/readme examples/one-process.js docs/tutorial.md docs/table-changes.md docs/embedding.md docs/recovery.md docs/operations.md
 cluster/recipes lib/tools/command/serve lib/run lib/tools/command/program examples/data-nodes docs/deploying.md docs/tls.md
 cluster/recovery lib/core
 cluster/reload lib/replicator/life
@@ -72,11 +72,11 @@ cluster/stale-reads lib/core
 cluster/standby-example lib/add-ons/lock examples/standby scripts/standby.ts
 cluster/standby-hosts lib/add-ons/monitor examples/standby docs/existing-programs.md docs/locks.md
 cluster/tls lib/net
-cluster/tour examples/cluster docs/command.md
+cluster/tour examples/cluster docs/tutorial.md
 cluster/typescript index.ts README.md docs/install.md docs/guarantees.md
 cluster/upgrade lib/wire lib/core/model
 cluster/upgrade-deployment lib/wire lib/add-ons/client lib/add-ons/live lib/add-ons/exchange lib/add-ons/archive
-cluster/workers lib/add-ons/client/index.ts lib/add-ons/lock docs/workers.md
+cluster/workers lib/add-ons/client/index.ts lib/add-ons/lock docs/client.md
 fuzz/connection lib/net
 fuzz/decoders lib/wire
 fuzz/liar lib/core

@@ -1,4 +1,4 @@
-/** docs/react.md as it is printed, but for its port. Vite's development server gives it the React in which StrictMode acts. */
+/** examples/react/README.md as it is printed, but for its port. Vite's development server gives it the React in which StrictMode acts. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'

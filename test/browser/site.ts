@@ -15,7 +15,7 @@ const run = promisify(execFile)
 const types: Record<string, string> = { '.html': 'text/html', '.js': 'text/javascript' }
 const scripts = ['page.ts', 'worker.ts', 'hub-worker.ts', 'offline.js', 'suspension.js']
 
-/** The page of docs/eventual.md. Its URL gives the port and the secret. */
+/** The page of docs/exchange.md. Its URL gives the port and the secret. */
 const offlineScript = `
   const query = new URLSearchParams(location.search)
   const secret = query.get('secret')

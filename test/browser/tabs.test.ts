@@ -72,7 +72,7 @@ test('two tabs and a server: one tab may be closed, and come back', { timeout },
   t.equal((await again.stats()).start, 2)
 })
 
-test('docs/eventual.md: a page writes offline, is reloaded, and converges; a second tab has to wait', { timeout }, async (t) => {
+test('docs/exchange.md: a page writes offline, is reloaded, and converges; a second tab has to wait', { timeout }, async (t) => {
   type Node = EventualReplicator<MemoryLevel<string, string>>
   const [url, browser, [port = 0]] = await Promise.all([serveSite(t, 'esbuild'), startEngine(t), freePorts(1)])
   const secret = 'sixteen-or-more-bytes'

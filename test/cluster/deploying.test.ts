@@ -1,4 +1,4 @@
-/** The recipes of docs/embedding.md and docs/scripts.md, as they are printed, on machines in this process. */
+/** The recipes of docs/embedding.md and docs/table-changes.md, as they are printed, on machines in this process. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { EventEmitter } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -11,12 +11,12 @@ import { Replicator } from '../../index.ts'
 import type { Machine } from '../support/cluster/machines.ts'
 import { Machines } from '../support/cluster/machines.ts'
 import { servedCluster } from '../support/served.ts'
-import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
+import { defer, eventually, manual, sectionOf, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 240_000
 const page = manual('docs/embedding.md')
-const scripts = manual('docs/scripts.md')
-const text = readFileSync('docs/embedding.md', 'utf8') + readFileSync('docs/scripts.md', 'utf8')
+const scripts = manual('docs/table-changes.md')
+const text = readFileSync('docs/embedding.md', 'utf8') + sectionOf('docs/table-changes.md', 'Run a one-off script')
 const unused = new Set(text.match(/(?<=<!-- runs: )\w+/g))
 const otherPages: Record<string, typeof page> = { dns: manual('examples/data-nodes/kubernetes.md'), observer: scripts }
 const trio = ['db1', 'db2', 'db3']

@@ -1,4 +1,4 @@
-/** The lines of `docs/http.md`, run by bash and curl against `quorum-level serve`. */
+/** The lines of `docs/data.md`, run by bash and curl against `quorum-level serve`. */
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -11,8 +11,8 @@ import { connect } from '../../lib/add-ons/client/index.ts'
 import { compileCommand } from '../support/cluster/compile.ts'
 import { defer, errorCode, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
-const paths = ['docs/http.md', 'docs/reference/http.md']
-const page = manual('docs/http.md')
+const paths = ['docs/data.md', 'docs/reference/http.md']
+const page = manual('docs/data.md')
 
 /** In the manual, `…` stands for what differs each time. */
 const patternOf = (shown: string): RegExp =>

@@ -13,7 +13,7 @@ test("the manual's Python uses a table and a queue with a data token", { timeout
   const orders = table(replicator, 'orders', { key: ['id'], indexes: { byStatus: ['status'] } })
   const ids = Array.from({ length: 150 }, (_, i) => 100 + i)
   await orders.putMany(ids.map(id => ({ id, status: 'paid' })))
-  const script = manual('docs/http.md').block('python').replace('localhost:9000', node)
+  const script = manual('docs/data.md').block('python').replace('localhost:9000', node)
   for (const run of ['the first run', 'a repeated run']) {
     const { stdout } = await promisify(execFile)('python3', ['-X', 'utf8', '-c', script], { env: { PATH: process.env.PATH, TOKEN, no_proxy: '*' } })
     t.equal(stdout, ['waiting', 17, ...ids, ''].join('\n'), run)

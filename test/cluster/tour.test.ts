@@ -12,8 +12,8 @@ const timeout = 120_000
 const patient = ['--write-timeout', '60000', '--read-timeout', '60000']
 const passed = 'tour: every step passed'
 
-test('with no input, npm start prints the tour of docs/command.md', { timeout }, async (t) => {
-  const [, shown = ''] = /Type `tour`.*?```\n(.*?)\n```/s.exec(readFileSync('docs/command.md', 'utf8')) ?? []
+test('with no input, npm start prints the tour of docs/tutorial.md', { timeout }, async (t) => {
+  const [, shown = ''] = /Type `tour`.*?```\n(.*?)\n```/s.exec(readFileSync('docs/tutorial.md', 'utf8')) ?? []
   const { code, lines, stderr } = await runPrompt(await tempDirectory(t), patient, [], npmStart)
 
   // Any node may be the coordinator.

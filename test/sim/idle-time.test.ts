@@ -30,7 +30,7 @@ test('the rate for each tenant of the manual holds across workers, and no tenant
   const sent: Record<string, Array<{ to: number, at: number }>> = { busy: [], quiet: [] }
   const send = ({ tenant, to }: any) => sent[tenant]!.push({ to, at: cluster.world.now })
   const [call] = await Promise.all([a, b].map(({ replicator: db }) =>
-    manual('docs/queue-recipes.md').run<any>('tenant rate', { db, queue, RetryLater, send }, 'call')))
+    manual('docs/queues.md').run<any>('tenant rate', { db, queue, RetryLater, send }, 'call')))
   for (const [tenant, count] of [['busy', 6], ['quiet', 2]] as const) for (let to = 0; to < count; to++) await until(call(tenant, to))
   await pass(8000)
   t.deepEqual([sent.busy!.map(({ to }) => to), sent.quiet!.map(({ to }) => to)], [[0, 1, 2, 3, 4, 5], [0, 1]])

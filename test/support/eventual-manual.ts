@@ -1,12 +1,12 @@
-/** The code of docs/eventual.md, as it stands there. */
+/** The code of docs/exchange.md, as it stands there. */
 import { readFileSync } from 'node:fs'
 import { importEntry } from './entry-points.ts'
 
-const page = readFileSync('docs/eventual.md', 'utf8')
+const page = readFileSync('docs/exchange.md', 'utf8')
 
 export function blockOf (name: 'two nodes' | 'page' | 'server'): string {
   const code = new RegExp(`<!-- runs: ${name} -->\n\`\`\`js\n(.*?)\`\`\``, 's').exec(page)?.[1]
-  if (code === undefined) throw new RangeError(`docs/eventual.md has no code for ${name}`)
+  if (code === undefined) throw new RangeError(`docs/exchange.md has no code for ${name}`)
   return code
 }
 

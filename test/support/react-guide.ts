@@ -1,9 +1,9 @@
-/** The project of docs/react.md, for its test and for the bench. */
+/** The project of examples/react/README.md, for its test and for the bench. */
 import { cp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { manual } from './toolkit.ts'
 
-const guide = manual('docs/react.md')
+const guide = manual('examples/react/README.md')
 
 export const reactPackages: readonly string[] = [
   'react@19.3.1', 'react-dom@19.3.1', ...guide.block('install TanStack DB').split(/\s/).filter(word => word.startsWith('@'))

@@ -136,6 +136,13 @@ export interface ManualPage {
 
 const AsyncFunction = (async () => {}).constructor as new (...source: string[]) => (...args: unknown[]) => Promise<any>
 
+/** The text of a page's section with this second-level heading, including its subsections. */
+export function sectionOf (path: string, title: string): string {
+  const section = readFileSync(path, 'utf8').split(/^(?=## )/m).find(text => text.startsWith(`## ${title}\n`))
+  if (section === undefined) throw new RangeError(`${path} has no section "${title}"`)
+  return section
+}
+
 /** The examples of a page of the manual, as they are printed. */
 export function manual (path: string): ManualPage {
   const found = readFileSync(path, 'utf8').matchAll(/<!-- runs: (.+?) -->\n```\w*\n(.*?)^```/gms)

@@ -31,9 +31,9 @@ test('every file that the documentation names is there', { timeout }, async (t) 
 })
 
 test('every page that a message, alert rule or comment names is there, with its heading', { timeout }, async (t) => {
-  const paths = listFiles('.').filter((path) => !path.startsWith('test/fixtures/') && /\.(ts|js|ya?ml|service)$|Dockerfile$|^\.ci\/run$/.test(path))
+  const paths = listFiles('.').filter((path) => !path.startsWith('test/fixtures/') && /\.([cm]?[jt]sx?|ya?ml|service|html|conf|sh)$|Dockerfile$|^\.ci\/run$/.test(path))
   // A heading is an anchor, or stands in quotes before or after the page.
-  const mention = /(?:"([^"]{1,60})" (?:in|of) )?`?(?<![\w/])((?:docs|spec|examples|test)\/[\w/-]+\.md)(?:#([\w-]+))?`?(?:, "([^"]+)")?/g
+  const mention = /(?:"([^"]{1,60})" (?:in|of) )?`?(?<![\w/])((?:(?:docs|spec|examples|test)\/[\w/-]+|UPGRADING|CHANGELOG|CONTRIBUTING)\.md)(?:#([\w-]+))?`?(?:, "([^"]+)")?/g
   let count = 0
   for (const path of paths) {
     const text = readFileSync(path, 'utf8').replace(/\n *(\*|\/\/|#) */g, ' ')
@@ -48,12 +48,11 @@ test('every page that a message, alert rule or comment names is there, with its 
   t.ok(count > 200, `${count} pages are named`)
 })
 
-test('the contents of the guide and of the reference list each of their pages', { timeout }, async (t) => {
-  for (const folder of ['docs', 'docs/reference']) {
+test('the contents of the guide, the reference and the spec list each of their pages', { timeout }, async (t) => {
+  for (const folder of ['docs', 'docs/reference', 'spec']) {
     const contents = readFileSync(`${folder}/README.md`, 'utf8')
     const pages = listSources(folder).filter((name) => name.endsWith('.md') && name !== 'README.md')
-    const elsewhere = readFileSync('docs/reference/README.md', 'utf8')
-    t.deepEqual(pages.filter((name) => !contents.includes(`](${name}`) && !elsewhere.includes(`](../${name}`)), [], folder)
+    t.deepEqual(pages.filter((name) => !contents.includes(`](${name}`)), [], folder)
   }
 })
 

@@ -1,6 +1,6 @@
 /**
  * Adapts an abstract-level 1 or 2 store for replication: `compatLevel()` validates it, and `CompatDatabase` forwards
- * calls to it. See `docs/stores.md`.
+ * calls to it. See `docs/reference/stores.md`.
  */
 import type { AbstractDatabaseOptions, AbstractLevel } from 'abstract-level'
 import { assertObject, hintFor } from '../../base/options.ts'

@@ -1,4 +1,4 @@
-/** Builds a page for each contender. Ours have the copy, the mutators and the queries of docs/react.md. */
+/** Builds a page for each contender. Ours have the copy, the mutators and the queries of examples/react/README.md. */
 import { cp, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { build } from 'vite'

@@ -4,7 +4,7 @@ import type { Row, Scenario } from '../scenario.ts'
 export const collection: Scenario = {
   name: 'collection',
   title: 'A list in React',
-  about: 'Chromium shows the first 50 open rows by rank, of rows with 200 bytes of JSON, with the queries of docs/react.md. ' +
+  about: 'Chromium shows the first 50 open rows by rank, of rows with 200 bytes of JSON, with the queries of examples/react/README.md. ' +
     "Dexie's liveQuery has an index that fits, a bare event stream, and no outbox. Each time ends after the frame that shows the result. " +
     'A remote change counts from the call of put() on a node in memory; a burst is 20 of them, 50 ms apart, and counts from the last. ' +
     "Memory is the heap and its buffers after garbage collection; for a row, what exceeds Dexie's. " +

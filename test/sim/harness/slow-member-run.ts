@@ -7,7 +7,7 @@ import { shapeDisk, shapeLinks } from './bottlenecks.ts'
 import type { SlowMemberPlan } from './slow-member-plan.ts'
 import { stutters } from './slowdowns.ts'
 
-/** What docs/slow-members.md promises of a write on a healthy node. */
+/** What docs/troubleshooting.md promises of a write on a healthy node. */
 function waitMaxMs ({ roundTripMs, who, trouble }: SlowMemberPlan): number {
   // Nobody has seen a joiner any nearer, so its delay is its distance, unless that is too far for a lease.
   const extraMs = who === 'joiner' && trouble.of === 'link' ? trouble.extraMs * (trouble.way === 'both' ? 2 : 1) : 0

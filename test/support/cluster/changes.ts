@@ -1,4 +1,4 @@
-/** How tests change the members of a cluster of processes under load, step by step, as docs/without-autopilot.md says. */
+/** How tests change the members of a cluster of processes under load, step by step, as docs/operations.md says. */
 import type { Test } from 'tape'
 import { ClassicLevel } from 'classic-level'
 import type { ReplicatorOptions, ReplicatorStats } from '../../../index.ts'

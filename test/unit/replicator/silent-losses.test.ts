@@ -50,7 +50,7 @@ test('a node refuses to store an older version only because it has not joined', 
   t.deepEqual(await refusalsOf(upgrading, 'prepared', {}, false), [], 'its own option does')
 
   const { db, replicator: r, warnings } = start(t, { schema: 2 })
-  const people = await manual('docs/migrations.md').run<any>('versions', { db, r, versioned }, 'people')
+  const people = await manual('docs/table-changes.md').run<any>('versions', { db, r, versioned }, 'people')
   await r.ready()
   await people.put('ada', { first: 'Ada', last: 'Lovelace' })
   t.deepEqual(warnings, [], 'the manual')

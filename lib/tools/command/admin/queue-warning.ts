@@ -9,7 +9,7 @@ import { NodeTarget } from './restore-target.ts'
 
 const SUBLEVELS_MAX = 10_000
 const NAMED_MAX = 20
-const DELETION_ADVICE = 'To delete only jobs, see docs/queue-recipes.md#empty-a-queue'
+const DELETION_ADVICE = 'To delete only jobs, see docs/queues.md#empty-a-queue'
 
 export function queueGuardOf (client: AdminClient): QueueGuard {
   return new QueueGuard(keys => new NodeTarget(client).getMany(keys))

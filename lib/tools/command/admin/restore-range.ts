@@ -135,7 +135,8 @@ function inUseNote ({ keys, count }: { keys: Buffer[], count: number }, { unit, 
 function queueNotes ({ skippedQueues = [] }: RestoredRange): string[] {
   const noteOf = ({ name, sublevel, cause }: SkippedQueue): string =>
     `The queue ${quoted([...sublevel, name].join(' > '))} ${QUEUE_CAUSES[cause]}`
-  return skippedQueues.length === 0 ? [] : [...skippedQueues.map(noteOf), 'See docs/restore.md#queues']
+  if (skippedQueues.length === 0) return []
+  return [...skippedQueues.map(noteOf), 'See docs/reference/archive.md#queues-in-a-restored-range']
 }
 
 function leftOut (target: NodeTarget, verb: string): string {

@@ -9,7 +9,7 @@ import { Replicator } from '../../../../index.ts'
 import { archive, branches, dump, load, restore, restoreIfEmpty, restoreRange } from '../../../../lib/add-ons/archive/index.ts'
 
 const timeout = 30_000
-const manual = ['backup', 'restore', 'reference/archive'].map(page => readFileSync(`docs/${page}.md`, 'utf8')).join('')
+const manual = ['backup', 'reference/archive'].map(page => readFileSync(`docs/${page}.md`, 'utf8')).join('')
 const blocks = new Map([...manual.matchAll(/<!-- runs: (\w+) -->\n *```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 
 test('a bad day', { timeout }, async (t) => {

@@ -190,7 +190,7 @@ test('del names a queue, put and load refuse it, and the recipe keeps its schedu
   const mails = queue(replicator, 'mails')
   await mails.schedule('nightly', '0 3 * * *', 'summary')
   for (let n = 0; n < 130; n++) await mails.add(n, { group: n % 10 === 0 ? 'g' : undefined })
-  await manual('docs/queue-recipes.md').run('empty', { mails })
+  await manual('docs/queues.md').run('empty', { mails })
   t.deepEqual([(await mails.counts()).waiting, (await mails.schedules()).length], [0, 1])
 
   const written = /would write over the queue .mails.*LEVEL_HAS_DATA/

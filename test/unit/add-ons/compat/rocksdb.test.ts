@@ -20,7 +20,7 @@ test("the manual's example stores its value in RocksDB", { timeout }, async (t) 
   }
   const inDirectory = (store: any, options: any) => compatLevel(store, { ...options, location: join(directory, options.location) })
   const scope = { RocksLevel: InDirectory, Replicator, compatLevel: inDirectory }
-  const { db, replicator } = await manual('docs/stores.md').run<any>('rocksdb', scope, '{ db, replicator }')
+  const { db, replicator } = await manual('docs/reference/stores.md').run<any>('rocksdb', scope, '{ db, replicator }')
   const { status } = replicator
   await db.close()
   const store = new InDirectory('data')

@@ -45,7 +45,7 @@ const failure = (promise: Promise<unknown>): Promise<ReplicatorError | null> => 
 const next = (node: Pick<Node, 'once'>, event: 'connect' | 'disconnect' | 'reconnect' | 'fail' | 'error'): Promise<any[]> =>
   new Promise(resolve => { node.once(event, (...args: unknown[]) => { resolve(args) }) })
 
-test('docs/eventual.md: two nodes', { timeout }, async (t) => {
+test('docs/exchange.md: two nodes', { timeout }, async (t) => {
   const [port] = await freePorts(1) as [number]
   const { office, laptop, monday, tuesday } =
     await runBlock<{ office: Node, laptop: Node, monday: string, tuesday: string }>('two nodes', port, {}, 'office, laptop, monday, tuesday')

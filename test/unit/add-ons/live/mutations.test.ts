@@ -303,11 +303,11 @@ async function listen (t: Test, server: Server): Promise<string> {
 }
 
 test('the examples of the manual', { timeout }, async (t) => {
-  const page = manual('docs/offline-writes.md')
+  const page = manual('docs/live.md')
   const { client } = await servedCluster(t)
   const mutators = await page.run('mutators', {}, 'mutators')
   const app = express().use((request, _, next) => { Object.assign(request, { user: { id: 'ann' } }); next() })
-  const stock = await page.run<MemoryLevel<string, number>>('server', { app, connect: () => client(), live, mutators, process: { env: { LIVE_SECRET: secret } } }, 'stock')
+  const stock = await page.run<MemoryLevel<string, number>>('offline server', { app, connect: () => client(), live, mutators, process: { env: { LIVE_SECRET: secret } } }, 'stock')
   await stock.put('milk', 1)
   // Somebody else takes the last milk before the page's mutation arrives.
   const origin = await listen(t, createServer(async (request, response) => {
@@ -317,7 +317,7 @@ test('the examples of the manual', { timeout }, async (t) => {
   const told: string[] = []
   const tell = (text: string) => told.push(text)
   let shown: any
-  const { copy, take } = await page.run<{ copy: Copy<string, any>, take: any }>('page', {
+  const { copy, take } = await page.run<{ copy: Copy<string, any>, take: any }>('offline page', {
     BrowserLevel: function (_: string, options: object) { return new MemoryLevel(options) },
     mirror: (db: MemoryLevel, path: string, options: never) => mirror(db, origin + path, options),
     collection,

@@ -1,4 +1,4 @@
-/** The parts of docs/offline-writes.md that start a page offline, log out, and go on after a full store. */
+/** The parts of docs/live.md that start a page offline, log out, and go on after a full store. */
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -11,7 +11,7 @@ import { json, settled } from './shop.ts'
 import { secret, url } from './support.ts'
 
 const timeout = 60_000
-const page = manual('docs/offline-writes.md')
+const page = manual('docs/live.md')
 
 /** A page of Ann's, whose copy is complete. `site` says how its requests are answered. */
 async function openPage (t: Test) {

@@ -49,7 +49,7 @@ tape('the command, the monitor and the metrics show a repair and a dispute', { t
 
   await a.db.put('k00004', 'decided')
   const lines: string[] = []
-  await manual('docs/scrub.md').run('scrub', { ...b, console: { log: (line: string) => lines.push(line) } })
+  await manual('docs/recovery.md').run('scrub', { ...b, console: { log: (line: string) => lines.push(line) } })
   t.same(lines, ['10 keys compared, 0 repaired, 0 disputed'])
   t.ok(await eventually(async () => JSON.parse(await get('status.json')).health === 'good'), 'a clean scrub ends it')
   t.match(await get('status.json'), /b had 1 damaged key/, 'but the remark stays')

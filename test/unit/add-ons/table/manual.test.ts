@@ -15,7 +15,6 @@ const timeout = 60_000
 const page = manual('docs/tables.md')
 const changes = manual('docs/table-changes.md')
 const reference = manual('docs/reference/tables.md')
-const recipes = manual('docs/table-recipes.md')
 
 for (const kind of ['node', 'client']) {
   test(`the examples of the manual run on a ${kind}`, { timeout }, async (t) => {
@@ -42,7 +41,7 @@ for (const kind of ['node', 'client']) {
     t.ok(createdAt === 1 && changedAt > 1, 'only the stamp is renewed')
     t.deepEqual(await reference.run('search', scope, '[ann.id, rows.length]'), [1, 1])
     const csv = await importScope(t, 'sku,name,price\na,Lamp,9.5\nb,Desk,0\n')
-    const products = await recipes.run<any>('import', { ...scope, ...csv }, 'products')
+    const products = await page.run<any>('import', { ...scope, ...csv }, 'products')
     t.deepEqual((await products.find('primary')).rows, [{ sku: 'a', name: 'Lamp', price: 9.5 }])
     const customers = await page.run<any>('exact', scope, 'customers')
     t.deepEqual(await customers.get('c1'), { id: 'c1', address: { street: 'New Lane 2' }, points: 20 })
@@ -75,14 +74,14 @@ test('the manual gives a table with rows a schema', { timeout }, async (t) => {
 
 test('the bookings of the recipes never overlap', { timeout }, async (t) => {
   const scope = { db: served(t).client(), z, table }
-  const bookings = await recipes.run<any>('slots', scope, 'bookings')
+  const bookings = await page.run<any>('slots', scope, 'bookings')
   const late = { id: 'b2', room: 'Oslo', day: '2030-05-06', hours: [10, 11] }
   t.equal(await errorCode(bookings.insert(late)), 'LEVEL_CONDITION_FAILED')
   await bookings.insert({ ...late, status: 'cancelled' })
   const withoutSchema = table(scope.db, 'bookings', { key: ['id'] })
   t.equal(await errorCode(withoutSchema.update('b2', row => ({ ...row, status: 'booked' }))), 'LEVEL_CONDITION_FAILED')
 
-  const book = await recipes.run<any>('intervals', scope, 'book')
+  const book = await page.run<any>('intervals', scope, 'book')
   const visit = ([start, end]: number[]) => book({ id: `${start}-${end}`, room: 'Oslo', start: new Date(start!), end: new Date(end!) })
   t.equal((await Promise.all([[10, 20], [15, 18], [12, 19]].map(visit))).filter(Boolean).length, 1)
   await visit([30, 40])
@@ -95,7 +94,7 @@ test('a mutator writes to a table, and its live copy follows', { timeout }, asyn
   const streams = live(replicator, { secret, devices: db.sublevel('devices'), onError () {} })
   const tickets = await page.run<any>('declare', { db: replicator, z, table }, 'tickets')
   for (const tenant of ['acme', 'acme2']) await tickets.insert({ tenant, id: 't1', number: 1, title: 'No sound', agent: 'ann', createdAt: 1 })
-  const mutators = await manual('docs/offline-writes.md').run<any>('mutator', { tickets, tenant: 'acme', tenantOf: () => 'acme' }, 'mutators')
+  const mutators = await manual('docs/live.md').run<any>('mutator', { tickets, tenant: 'acme', tenantOf: () => 'acme' }, 'mutators')
   mutators.spoil = (_: unknown, __: unknown, server: any) => server && tickets.put({}, { tx: server.tx })
   const stream = { user: 'ann', db: tickets.rows, ...tickets.range(['acme']), mutators }
   const fetch: Fetch = (url, init) => streams.response(new Request(url, init), stream)

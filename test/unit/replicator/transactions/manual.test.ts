@@ -1,4 +1,4 @@
-/** The recipes of docs/transactions.md and docs/expiry.md, as they stand there. */
+/** The recipes of docs/transactions.md, as they stand there. */
 import { readFileSync } from 'node:fs'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -7,7 +7,7 @@ import { servedCluster } from '../../../support/served.ts'
 
 const timeout = 30_000
 const manual = readFileSync('docs/transactions.md', 'utf8')
-const blocks = new Map([...(manual + readFileSync('docs/expiry.md', 'utf8')).matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
+const blocks = new Map([...manual.matchAll(/<!-- runs: (\w+) -->\n```js\n(.*?)```/gs)].map(([, name, code]) => [name as string, code as string]))
 
 type Json = Client<string, any>
 

@@ -48,7 +48,7 @@ test('the runbook of the manual brings back one tenant', { timeout }, async (t) 
   let position = ''
   async function step (name: string) {
     const results = []
-    for (const line of manual('docs/restore.md').block(`tenant ${name}`).trim().split('\n')) {
+    for (const line of manual('docs/backup.md').block(`tenant ${name}`).trim().split('\n')) {
       results.push(await run(line.replace('npx quorum-level ', '').replace('db1:9000', node).replace('/mnt/disk/backup/shop', path)
         .replace("'10 minutes ago'", 'earlier').replace('47900', position)))
     }
@@ -57,7 +57,7 @@ test('the runbook of the manual brings back one tenant', { timeout }, async (t) 
   t.match((await step('tables')).stdout, /^patients +primary +clinic, id/m)
   const preview = await step('preview')
   position = /position (\d+)/.exec(preview.stdout)![1]!
-  const shown = (await readFile('docs/restore.md', 'utf8')).includes(preview.stdout.replace(/^.*?\)/, ''))
+  const shown = (await readFile('docs/backup.md', 'utf8')).includes(preview.stdout.replace(/^.*?\)/, ''))
   t.ok(shown, `the manual has this output: ${preview.stdout}`)
   t.equal(await bookings.count('primary'), 1, 'a preview writes nothing')
   const restored = await step('restore')

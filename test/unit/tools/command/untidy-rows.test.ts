@@ -167,7 +167,7 @@ test("the manual's import reads its export back unchanged", { timeout }, async (
   const words = /^npx quorum-level rows \S+ (.*) > products.csv$/m.exec(manual('docs/data.md').block('export'))![1]
   const { stdout } = await run(`rows ${source.node} ${words}`)
   const scope = { db: target.replicator, table, ...await importScope(t, stdout) }
-  const imported = await manual('docs/table-recipes.md').run<any>('import', scope, 'products')
+  const imported = await manual('docs/tables.md').run<any>('import', scope, 'products')
   t.deepEqual(await imported.rows.values().all(), rows)
 
   const nested = { sku: 'z', name: null, price: '1', tags: ['=a', { b: '\u2028\r' }] }
