@@ -10,3 +10,6 @@ export interface CarriedTtls {
   /** Called for each entry that expires, before the iterator yields it. TTLs count from the iterator's opening. */
   add (key: Uint8Array, ttlMs: number): void
 }
+
+/** A property of a database that shows the keys of another one: that other one, which knows their TTLs. */
+export const TTL_SOURCE: unique symbol = Symbol.for('quorum-level.ttl-source')

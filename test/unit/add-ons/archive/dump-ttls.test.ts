@@ -6,6 +6,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, dump, load, restore } from '../../../../lib/add-ons/archive/index.ts'
+import { runActive } from '../../../../lib/add-ons/lock/index.ts'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { deskOf, serve, startNode, TOKEN } from '../../../support/admin.ts'
 import { servedCluster } from '../../../support/served.ts'
@@ -49,6 +50,18 @@ test('a dump of a node, an observer and a client has the TTLs, even of the last 
   }
   await a.db.put('zz', '', { ephemeral: true } as object)
   t.equal(JSON.parse(await text(dump(a.db, { gte: 'zz' }))).ttlMs, 15_000, 'an ephemeral key lasts for one lease')
+})
+
+test("a dump of a term's database has the TTLs", { timeout }, async (t) => {
+  const { a, client } = await servedCluster(t)
+  await fill(a.db)
+  for (const holder of [a.replicator, client()]) {
+    await runActive(holder, 'dumper', async (_signal, term) => {
+      const db = term.open()
+      t.deepEqual(hoursIn(await text(dump(db))), EXPECTED)
+      t.deepEqual(hoursIn(await text(dump(db.sublevel('s')))), ['token 2'])
+    })
+  }
 })
 
 test("a client's dump is one snapshot, and asks for no TTL by itself", { timeout }, async (t) => {
