@@ -10,6 +10,8 @@ import { SetupError } from './setup-error.ts'
 
 /** The time between two searches for the cluster's new directories. */
 const RESERVE_MS = 5000
+/** Every so many searches check the whole disk, which can change without the cluster. */
+const SEARCHES_PER_CHECK = 6
 
 /** Writes a standby's placeholders. They keep the plain program from beginning empty, and make a takeover quick. */
 export class Reserver {
@@ -41,7 +43,8 @@ export class Reserver {
   async follow (
     onChecked: (fault: string | null) => void, onError: (error: Error) => void, ended: AbortSignal
   ): Promise<void> {
-    while (await sleep(realEnvironment, RESERVE_MS, ended).then(() => true, () => false)) {
+    for (let count = 1; await sleep(realEnvironment, RESERVE_MS, ended).then(() => true, () => false); count++) {
+      if (count % SEARCHES_PER_CHECK === 0) this.#seen = null
       const { status, currentPosition } = this.#kernel
       if (this.#isPaused || status !== 'ready' || currentPosition === this.#seen?.position) continue
       await (this.#running = this.reserve().then(() => { onChecked(null) }, (error: Error) => {

@@ -1,7 +1,10 @@
 /** The status says where the program runs, and whether it would survive that machine. */
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import type { Machine, Started } from '../../support/program/machines.ts'
-import { loneMachine, site, trio } from '../../support/program/machines.ts'
+import { fill, loneMachine, site, trio } from '../../support/program/machines.ts'
 import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
 import { eventually } from '../../support/toolkit.ts'
 
@@ -88,4 +91,20 @@ test('a machine whose flags no longer fit the cluster is no standby, until they 
   t.match((await standby.until(() => standby.events('no-standby')[0])).message, /--level added=PATH/)
   await change('del', db1!.monitor, 'declared/added', '--yes')
   t.equal((await untilStandbys(db1!, 2)).program?.term, program?.term, 'the program has kept running')
+})
+
+test('an idle machine with a real LevelDB in the place of its placeholder is no standby', { timeout }, async t => {
+  const { machines, all } = await trio(t, `${OPEN}console.log('up'); stay()`)
+  const { program } = await untilStandbys(machines[0]!, 2)
+  const i = machines.findIndex(({ name }) => name !== program?.machine)
+  const [standby, path] = [all[i]!, join(machines[i]!.home, 'db')]
+  // The last search that a write has caused is over after 5 s.
+  await sleep(6000)
+  await fill(`${path}-backup`, { k: 'old' })
+  renameSync(path, `${path}-placeholder`)
+  renameSync(`${path}-backup`, path)
+  t.match((await standby.until(() => standby.events('no-standby')[0])).message, /holds a real LevelDB/)
+  await untilStandbys(machines[0]!, 1)
+  renameSync(path, `${path}-backup`)
+  t.equal((await untilStandbys(machines[0]!, 2)).program?.term, program?.term)
 })
