@@ -1,5 +1,5 @@
 /** No name that a caller chooses stops the program, and each machine's disk shows the cluster's directories. */
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'tape'
 import { dialectProject } from '../../support/program/dialects.ts'
@@ -86,6 +86,7 @@ test('a directory that the program deletes with fs is destroyed, as on a real Le
   const names = ['adopted', 'sync', 'promise', 'callback', 'by-file', 'open', 'killed', 'again', 'tenant/a', 'tenant/deep/b', 'tenant2', 'failed', 'linked']
   for (const { home } of [supervised, plain]) await fill(join(home, 'dbs/adopted'), { k: 'adopted' })
   await supervised.adopt(flags)
+  for (const { home } of [supervised, plain]) symlinkSync('dbs/linked', join(home, 'link'))
   const programs = [`
     const open = async name => { const db = new ClassicLevel('dbs/' + name); await db.put('k', name); return db }
     for (const name of ${JSON.stringify(names)}) await (await open(name)).close()
@@ -96,7 +97,6 @@ test('a directory that the program deletes with fs is destroyed, as on a real Le
     for (const entry of fs.readdirSync('dbs/by-file', { withFileTypes: true })) fs[entry.isFile() ? 'unlinkSync' : 'rmdirSync']('dbs/by-file/' + entry.name)
     fs.rmdirSync('dbs/by-file')
     await fs.promises.rm('dbs/failed').catch(() => console.log('a folder needs the option'))
-    childProcess.execSync('ln -s dbs/linked link')
     fs.rmSync('link', recursive)
     console.log(await new ClassicLevel('dbs/again').get('k'))
     const [db, killed] = [await open('open'), await open('killed')]
@@ -121,7 +121,7 @@ test('a directory that the program deletes with fs is destroyed, as on a real Le
 test('a deletion during the start, or after a copy, loses nothing that a real LevelDB would keep', { timeout }, async t => {
   const all = [...flags, '--local', 'saved']
   const machine = await loneMachine(t, all)
-  const names = ['start', 'cp', 'by-file', 'streamed', 'restored', 'tenant/a']
+  const names = ['start', 'cp', 'by-file', 'streamed', 'tenant/a', 'by-tool']
   const read = `${ATTEMPT}for (const name of ${JSON.stringify(names)}) console.log(await attempt(name))`
   await machine.once(`for (const name of ${JSON.stringify(names)}) await new ClassicLevel('dbs/' + name).put('k', name)`, { flags: all })
   const { ending, stdout, supervisor } = await machine.once(`${ATTEMPT}
@@ -133,14 +133,32 @@ test('a deletion during the start, or after a copy, loses nothing that a real Le
     await fs.promises.cp('dbs/tenant', 'saved/tenant', recursive)
     fs.copyFileSync('dbs/by-file/CURRENT', 'saved/CURRENT')
     await fs.createReadStream('dbs/streamed/CURRENT').toArray()
-    for (const name of ['cp', 'tenant', 'by-file', 'streamed']) fs.rmSync('dbs/' + name, recursive)
-    fs.cpSync('dbs/restored', 'saved/restored', recursive)
-    fs.rmSync('dbs/restored', recursive)
-    childProcess.execSync('mv saved/restored dbs')
-    console.log(await attempt('restored'))`, { flags: all })
+    try { fs.rmSync('dbs/cp', recursive) } catch (error) { console.log(error.code) }
+    await fs.promises.rm('dbs/tenant', recursive).catch(error => console.log(error.code))
+    console.log(await new Promise(resolve => fs.rm('dbs/by-file', recursive, error => resolve(error.code))))
+    await fs.promises.unlink('dbs/streamed/CURRENT').catch(error => console.log(error.code))
+    console.log(await attempt('cp'))`, { flags: all })
   t.match(ending, OK)
-  t.equal(stdout, 'restored\n')
+  t.equal(stdout, `${'EPERM\n'.repeat(4)}cp\n`)
   t.match(String(supervisor.events('directory-vanished')[0]?.message), /its data stays in the cluster/)
+  t.match(String(supervisor.events('call-refused')[0]?.message), /delete it with destroy\(\)/)
+
+  for (const copy of [
+    "childProcess.execSync('tar -cf saved/copy.tar dbs/by-tool')",
+    "await new Promise(resolve => childProcess.spawn('cp', ['-r', 'dbs/by-tool', 'saved']).on('exit', resolve))"
+  ]) {
+    const byTool = await machine.once(`${ATTEMPT}
+      await attempt('by-tool')
+      ${copy}
+      await fs.promises.rm('dbs/by-tool', { recursive: true }).catch(error => console.log(error.code))
+      // No copy can have a directory that is newer than the child.
+      const later = new ClassicLevel('dbs/later')
+      await later.put('k', 'later').then(() => later.close())
+      fs.rmSync('dbs/later', { recursive: true })
+      console.log(await attempt('later'))
+      await ClassicLevel.destroy('dbs/later')`, { flags: all })
+    t.equal(byTool.stdout, 'EPERM\nundefined\n', copy)
+  }
   t.equal((await machine.once(read, { flags: all })).stdout, `${names.join('\n')}\n`)
 })
 
