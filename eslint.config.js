@@ -18,7 +18,7 @@ export default [
         message: 'A timer can be a number, as in Electron. Use unrefTimer() of lib/base/env.ts.'
       }, {
         selector: 'BinaryExpression[operator="instanceof"][right.name=/^(Uint8Array|ArrayBuffer)$/]',
-        message: 'Bytes can come from another realm, as in jsdom. Use isBytes() of lib/base/is-bytes.ts.'
+        message: 'Bytes can come from another realm, as in jsdom. Use isBytes() of lib/base/bytes.ts.'
       }]
     }
   }

@@ -3,6 +3,7 @@
  * `READ_BYTES`, however many entries it was asked for. Only a result that the caller has asked for may be larger.
  */
 import { codes } from './errors.ts'
+import { toText } from './text.ts'
 
 /** A read ends with the entry that reaches this size. A character of text counts as one byte. */
 export const READ_BYTES = 4 * 2 ** 20
@@ -58,9 +59,7 @@ export async function readEntries (iterator: TextIterator): Promise<BoundedEntri
 export type Bytes = Uint8Array | undefined
 export type GetMany<Key> = (keys: Key[], options: typeof AS_BYTES) => Promise<Bytes[]>
 
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
-
-export const textOf = (value: Bytes): string | undefined => value && decoder.decode(value)
+export const textOf = (value: Bytes): string | undefined => value && toText(value)
 
 /**
  * Reads similar values, such as rows, in batches sized by the previous batch. A batch is too large if large values

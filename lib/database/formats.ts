@@ -1,22 +1,6 @@
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { toText } from '../base/text.ts'
 import type { Data, Format, PrivateLevel } from './private-api.ts'
-
-const encoder = new TextEncoder()
-/** V8 keeps typed arrays up to this size on its heap. TextEncoder allocates off-heap, which is slower. */
-const SHORT_TEXT_MAX = 64
-
-/** Encodes a string as UTF-8; returns bytes without copying. */
-export function toBytes (data: Data): Uint8Array {
-  if (typeof data !== 'string') return data
-  if (data.length > SHORT_TEXT_MAX) return encoder.encode(data)
-  const bytes = new Uint8Array(data.length)
-  for (let i = 0; i < data.length; i++) {
-    const code = data.charCodeAt(i)
-    if (code > 0x7f) return encoder.encode(data)
-    bytes[i] = code
-  }
-  return bytes
-}
 
 /**
  * Throws if an encoding gave null or undefined for a key or value. Some stores take that for an empty one, others fail
@@ -33,13 +17,6 @@ export function assertEncoded (data: Data | null | undefined, what: 'key' | 'val
 export function copyData (data: Data): Data {
   // A Buffer's own `slice()` returns a view. This call copies, and preserves the type.
   return typeof data === 'string' ? data : Uint8Array.prototype.slice.call(data)
-}
-
-export function concat (a: Uint8Array, b: Uint8Array): Uint8Array {
-  const result = new Uint8Array(a.length + b.length)
-  result.set(a)
-  result.set(b, a.length)
-  return result
 }
 
 export interface NativeFormat {
@@ -72,8 +49,6 @@ export function nativeFormat (root: PrivateLevel): NativeFormat {
   }
 }
 
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
-
 /** Precedes the version number of a value of `versioned()`. No UTF-8 text begins with this byte. */
 export const VERSION_MARK = 0xff
 export const CHECK_VERSION = Symbol('checkVersion')
@@ -89,7 +64,7 @@ export function dataOf (root: PrivateLevel): (bytes: Data, format: Format | unde
     if (typeof bytes === 'string') return bytes
     if (format === 'utf8') {
       if (bytes[0] === VERSION_MARK) (root as Partial<ChecksVersions>)[CHECK_VERSION]?.(bytes[1] ?? 0)
-      return decoder.decode(bytes)
+      return toText(bytes)
     }
     const copy = new Uint8Array(bytes)
     return givesBuffers ? root.valueEncoding('buffer').encode(copy) : copy

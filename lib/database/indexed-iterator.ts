@@ -1,6 +1,6 @@
+import { compareBytes, concat } from '../base/bytes.ts'
+import { toBytes } from '../base/text.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
-import { compareBytes } from '../wire/bytes.ts'
-import { concat, toBytes } from './formats.ts'
 import type { Candidates } from './key-index.ts'
 import type { ChunkIterator, Data } from './private-api.ts'
 

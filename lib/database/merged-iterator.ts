@@ -1,6 +1,6 @@
-import { compareBytes } from '../wire/bytes.ts'
+import { compareBytes } from '../base/bytes.ts'
+import { toBytes } from '../base/text.ts'
 import type { Operation } from '../wire/operations.ts'
-import { toBytes } from './formats.ts'
 import type { InnerIterator } from './gated-iterator.ts'
 import { abortedError } from './gated-iterator.ts'
 import type { ChunkIterator, Data } from './private-api.ts'

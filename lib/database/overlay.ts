@@ -1,5 +1,5 @@
 import { countWhile } from '../base/binary-search.ts'
-import { compareBytes } from '../wire/bytes.ts'
+import { compareBytes } from '../base/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
 

@@ -1,8 +1,9 @@
+import { compareBytes, concat } from '../base/bytes.ts'
+import { toBytes } from '../base/text.ts'
 import type { ByteRange } from '../store/keys.ts'
 import type { Data, PrivateLevel, PrivateRangeOptions } from './private-api.ts'
-import { assertEncoded, concat, toBytes } from './formats.ts'
+import { assertEncoded } from './formats.ts'
 import { RESERVED } from '../store/keys.ts'
-import { compareBytes } from '../wire/bytes.ts'
 
 /**
  * The wrapped database or one of its sublevels. `prefix` is its key prefix within the wrapped database, and

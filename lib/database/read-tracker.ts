@@ -1,15 +1,8 @@
+import { compareBytes, successorOf } from '../base/bytes.ts'
 import { joinRanges, readHash } from '../core/model/read-set.ts'
 import type { KeyRange, ReadSet } from '../core/model/read-set.ts'
 import type { ByteRange } from '../store/keys.ts'
 import { RESERVED } from '../store/keys.ts'
-import { compareBytes } from '../wire/bytes.ts'
-import { concat } from './formats.ts'
-
-const ZERO = new Uint8Array(1)
-
-function successorOf (key: Uint8Array): Uint8Array {
-  return concat(key, ZERO)
-}
 
 /** Converts bounds to `[from, to)`. */
 export function halfOpen ({ gte, gt, lte, lt }: ByteRange): KeyRange {

@@ -1,7 +1,8 @@
 // Browsers have no sockets, so they use `lib/browser/diagnosis.ts` instead.
 import type { Duplex } from 'node:stream'
+import { isBytes } from '../base/bytes.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { isBytes } from '../base/is-bytes.ts'
+import { toBytes } from '../base/text.ts'
 import { explainAlert } from './tls/alerts.ts'
 
 const causes: Readonly<Record<string, string>> = {
@@ -55,7 +56,7 @@ export function refuseForeignProtocol (first: unknown, stream: Duplex, cause: un
   const what = detectProtocol(first)
   if (what === null) return null
   // Unlike a closed connection, plain text shows the client that this is not a TLS server.
-  if (what === 'a TLS client' && stream.writable) stream.write(new TextEncoder().encode('No TLS here\n'))
+  if (what === 'a TLS client' && stream.writable) stream.write(toBytes('No TLS here\n'))
   const advice = what.startsWith('a TLS')
     ? "not a node in plain text. Give both sides the option 'tls', or neither"
     : 'not a node. Are port and transport right?'

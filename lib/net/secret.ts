@@ -1,5 +1,6 @@
 import { hkdf } from '@noble/hashes/hkdf.js'
 import { sha256 } from '@noble/hashes/sha2.js'
+import { toBytes } from '../base/text.ts'
 import { proofBytes } from '../wire/auth.ts'
 import { ByteWriter } from '../wire/bytes.ts'
 import { equalBytes } from './equal-bytes.ts'
@@ -23,7 +24,7 @@ export interface Transcript {
 export const FORM_OF = Symbol('form of')
 export type SecretBytes = Uint8Array & { readonly [FORM_OF]?: number | undefined }
 
-const keyLabel = new TextEncoder().encode('quorum-level secret')
+const keyLabel = toBytes('quorum-level secret')
 
 /**
  * The cluster's shared secret. It is never sent: each side only proves that it has it. See `spec/wire.md`, "Secret".

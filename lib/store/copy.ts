@@ -1,3 +1,4 @@
+import { compareBytes } from '../base/bytes.ts'
 import { DECODED_ENTRIES_MAX } from '../core/model/entry.ts'
 import type { Effect } from '../core/model/effects.ts'
 import type { Operation } from '../wire/operations.ts'
@@ -7,7 +8,6 @@ import { expiryOperations } from './expiry-tracker.ts'
 import { HIDDEN, HIDDEN_END, RESERVED } from './keys.ts'
 import { copyKey, decodeExpiry, encodeCopy, expiryEnd, expiryStart, isExpiryKey, userKeyOf } from './layout.ts'
 import type { Store } from './store.ts'
-import { compareBytes } from '../wire/bytes.ts'
 
 /** The approximate wire overhead of an entry. */
 const ENTRY_BYTES = 8

@@ -1,5 +1,5 @@
 import fs from 'node:fs/promises'
-import { unless } from './system-files.ts'
+import { unless } from '../files/disk.ts'
 
 /** In bytes. `free` is what a process without privileges can use. */
 export interface DiskSpace {

@@ -1,4 +1,4 @@
-import { compareBytes } from '../wire/bytes.ts'
+import { compareBytes } from '../base/bytes.ts'
 
 /** The bounds of a range read, as bytes. Absent bounds are open. */
 export interface ByteRange {

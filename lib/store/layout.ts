@@ -1,3 +1,4 @@
+import { concat } from '../base/bytes.ts'
 import type { CopyState } from '../core/model/effects.ts'
 import type { EntryId, Stamp } from '../core/model/entry.ts'
 import type { KeyRow } from '../core/model/idempotency.ts'
@@ -109,7 +110,7 @@ export const fenceKey = localKey(localKinds.fence)
 
 /** The key of the record that says when `userKey` expires. */
 export function expiryKey (userKey: Uint8Array): Uint8Array {
-  return concatBytes(expiryStart, userKey)
+  return concat(expiryStart, userKey)
 }
 
 export function isExpiryKey (key: Uint8Array): boolean {
@@ -118,7 +119,7 @@ export function isExpiryKey (key: Uint8Array): boolean {
 
 /** A key in the expiry index, which is sorted by deadline or by owner. */
 export function expiryIndexKey ({ by, at }: Expiry, userKey: Uint8Array = new Uint8Array(0)): Uint8Array {
-  return concatBytes(key(by === 'time' ? kinds.goingByTime : kinds.goingByOwner, at), userKey)
+  return concat(key(by === 'time' ? kinds.goingByTime : kinds.goingByOwner, at), userKey)
 }
 
 export const expiryIndexRange = [key(kinds.goingByTime), localKey(0)] as const
@@ -175,12 +176,6 @@ export function numberOf (key: Uint8Array): number {
 export function kindOf (key: Uint8Array): string {
   const kind = key[RESERVED.length]
   return Object.entries(kinds).find(([, number]) => number === kind)?.[0] ?? `kind ${kind}`
-}
-
-function concatBytes (...parts: Uint8Array[]): Uint8Array {
-  const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
-  parts.reduce((at, part) => { bytes.set(part, at); return at + part.length }, 0)
-  return bytes
 }
 
 function key (kind: number, number?: number): Uint8Array {

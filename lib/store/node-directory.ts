@@ -1,15 +1,15 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
+import { makeDirectory, removeIfEmpty, retryIfBusy, syncHandle, unless } from '../files/disk.ts'
 import { SystemDiskRoom } from './disk-room.ts'
-import { syncHandle } from './file-handles.ts'
 import type { Directory, Files } from './files.ts'
 import { DamageDetector } from './leveldb/damage-detector.ts'
 import { RestoreMarker, RESTORING_SUFFIX } from './restore-marker.ts'
 import { RESTORED_SUFFIX } from './restored-file.ts'
 import { RestoredSeeds } from './restored-seeds.ts'
 import { nonFatalError } from './store-error.ts'
-import { makeDirectory, nodeFiles, removeIfEmpty, unless, retryIfBusy } from './system-files.ts'
+import { nodeFiles } from './system-files.ts'
 import { toHex } from '../wire/hex.ts'
 
 const NAME = /^[0-9a-f]{16}\.run$/

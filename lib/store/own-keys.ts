@@ -1,13 +1,14 @@
 // Below level 3, locks and archives keep their records among the user's keys.
+import { beginsWith } from '../base/bytes.ts'
+import { toBytes } from '../base/text.ts'
 
 /** The name of the sublevel of archives and restores. No application chooses it. */
 export const ARCHIVE_SUBLEVEL = 'quorum-level-archive'
 
-const encoder = new TextEncoder()
-const ARCHIVE = encoder.encode(`!${ARCHIVE_SUBLEVEL}!`)
+const ARCHIVE = toBytes(`!${ARCHIVE_SUBLEVEL}!`)
 /** This key exists from the first write of a restore to its last. */
-export const RESTORING: Uint8Array = encoder.encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
-const LOCKS = encoder.encode('!locks!')
+export const RESTORING: Uint8Array = toBytes(`!${ARCHIVE_SUBLEVEL}!restoring`)
+const LOCKS = toBytes('!locks!')
 /** The suffix of a lock ticket's key: a slash, a time and a UUID. */
 const TICKET_SUFFIX = /^\/\d{16}-[\da-f-]{36}$/
 const SUFFIX_BYTES = 54
@@ -25,9 +26,4 @@ export function isArchiveKey (key: Uint8Array): boolean {
 export function isLegacyLockTicket (key: Uint8Array): boolean {
   if (!beginsWith(key, LOCKS) || key.length < LOCKS.length + SUFFIX_BYTES) return false
   return TICKET_SUFFIX.test(String.fromCharCode(...key.subarray(-SUFFIX_BYTES)))
-}
-
-export function beginsWith (key: Uint8Array, prefix: Uint8Array): boolean {
-  for (let i = 0; i < prefix.length; i++) if (key[i] !== prefix[i]) return false
-  return true
 }

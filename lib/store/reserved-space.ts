@@ -1,6 +1,6 @@
 /** Distinguishes a node's records from keys of the user that begin with the same eight 0xff bytes. */
+import { compareBytes } from '../base/bytes.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { compareBytes } from '../wire/bytes.ts'
 import { toHex } from '../wire/hex.ts'
 import { RESERVED } from './keys.ts'
 import {

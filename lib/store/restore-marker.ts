@@ -5,10 +5,10 @@
 import { existsSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { syncDirectory, writeSynced } from '../files/disk.ts'
 import { RESERVED } from './keys.ts'
 import { RESTORING } from './own-keys.ts'
 import type { Store } from './store.ts'
-import { syncDirectory, writeSynced } from './system-files.ts'
 
 /** Appended to the path of the node's subdirectory. Earlier releases ignore this file. */
 export const RESTORING_SUFFIX = '-restoring'

@@ -7,8 +7,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { open, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { readTextChunks, syncHandle } from './file-handles.ts'
-import { syncDirectory, retryIfBusy } from './system-files.ts'
+import { readTextChunks, retryIfBusy, syncDirectory, syncHandle } from '../files/disk.ts'
 
 /** Appended to the path of the node's subdirectory. Earlier releases ignore this file. */
 export const RESTORED_SUFFIX = '-restored'

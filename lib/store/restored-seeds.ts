@@ -5,6 +5,7 @@ import { codes } from '../base/errors.ts'
 import { AUTOMATIC_LEVEL, HIDDEN_LEVEL } from '../core/model/level.ts'
 import type { SubmittedWrite } from '../core/model/messages.ts'
 import type { View } from '../core/model/view.ts'
+import { syncDirectory } from '../files/disk.ts'
 import type { Operation } from '../wire/operations.ts'
 import { encodeOperations, operationBytes } from '../wire/operations.ts'
 import { DigestBodies } from './digest-body.ts'
@@ -14,7 +15,6 @@ import type { RestoredRecord } from './restored-file.ts'
 import { checkRestoredFile, hashValue, readRestoredFile } from './restored-file.ts'
 import type { Store } from './store.ts'
 import { nonFatalError } from './store-error.ts'
-import { syncDirectory } from './system-files.ts'
 
 const BATCH_BYTES = 256 * 1024
 

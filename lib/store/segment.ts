@@ -1,5 +1,7 @@
+import { compareBytes } from '../base/bytes.ts'
+import { toBytes } from '../base/text.ts'
 import type { Group, EntryId } from '../core/model/entry.ts'
-import { ByteReader, ByteWriter, WireError, compareBytes, setU32, setU64 } from '../wire/bytes.ts'
+import { ByteReader, ByteWriter, WireError, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError } from '../wire/group.ts'
 import { fromHex, toHex } from '../wire/hex.ts'
@@ -25,7 +27,7 @@ const PREFIX_BYTES = 5
 /** The read size of `findBlock()`. */
 const SEARCH_BYTES = 1 << 20
 
-const magic = new TextEncoder().encode('qlvl-log')
+const magic = toBytes('qlvl-log')
 
 export interface SegmentHeader {
   /** The log's id, in 16 hex digits. */

@@ -1,7 +1,5 @@
 import type { Slab } from './slab.ts'
 
-export { compareBytes } from '../core/model/compare-bytes.ts'
-
 /** Thrown by every decoder on bytes that are not a whole, valid encoding. */
 export class WireError extends Error {
   override readonly name = 'WireError'

@@ -1,5 +1,6 @@
 import { codes } from '../base/errors.ts'
 import type { ErrorCode } from '../base/errors.ts'
+import { toBytes } from '../base/text.ts'
 import { NEWEST_LEVEL } from '../core/model/level.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { fromHex, toHex } from './hex.ts'
@@ -140,7 +141,7 @@ export function decodeVerdict (bytes: Uint8Array): HandshakeVerdict {
 /** Whether the address can be encoded in a handshake. */
 export function isAddress (address: Address): boolean {
   const { host, port } = address
-  return typeof host === 'string' && host !== '' && new TextEncoder().encode(host).length <= hostBytesMax &&
+  return typeof host === 'string' && host !== '' && toBytes(host).length <= hostBytesMax &&
     Number.isInteger(port) && port >= 0 && port <= 0xffff
 }
 

@@ -1,9 +1,9 @@
 // The messages on the path of each write or read, and CHUNK with its many entries. They are written out by hand,
 // because `message()` takes several times as long for each field.
+import { compareBytes } from '../base/bytes.ts'
 import type { Message, SubmissionKind, SubmittedWrite } from '../core/model/messages.ts'
 import { submissionKinds } from '../core/model/messages.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
-import { compareBytes } from './bytes.ts'
 import { KEY_BYTES_MAX, readKey } from './group.ts'
 import type { Formats } from './message-format.ts'
 import { group } from './message-parts.ts'

@@ -1,6 +1,7 @@
+import { compareBytes } from '../base/bytes.ts'
 import type { Deadline, KeyRange, ReadSet } from '../core/model/read-set.ts'
 import { hasExtras } from '../core/model/read-set.ts'
-import { ByteReader, ByteWriter, compareBytes, ITEMS_MAX, readList } from './bytes.ts'
+import { ByteReader, ByteWriter, ITEMS_MAX, readList } from './bytes.ts'
 import { LINE_BYTES } from './group.ts'
 import { fromHex, toHex } from './hex.ts'
 

@@ -1,5 +1,5 @@
+import { compareBytes } from '../base/bytes.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
-import { compareBytes } from './bytes.ts'
 import { bytes, checked, flag, list, nullable, pair, struct, text, u32, uint } from './codec.ts'
 import type { Formats } from './message-format.ts'
 import { message } from './message-format.ts'

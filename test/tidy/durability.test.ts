@@ -19,7 +19,7 @@ test('no file write relies on the option flush, which Deno ignores', { timeout }
     })
   }
   t.ok(calls > 0, 'there are writes')
-  t.deepEqual(found, [], 'use writeSynced() of lib/store/system-files.ts')
+  t.deepEqual(found, [], 'use writeSynced() of lib/files/disk.ts')
 })
 
 test("no file handle is used in a way that fails under Yarn's Plug'n'Play", { timeout }, async t => {
@@ -33,5 +33,5 @@ test("no file handle is used in a way that fails under Yarn's Plug'n'Play", { ti
       if (!/^fs(\.promises)?$/.test(node.expression.getText())) found.push(`${path}: ${node.getText()}`)
     })
   }
-  t.deepEqual(found, ['lib/store/file-handles.ts: handle.sync'], 'use the functions of lib/store/file-handles.ts')
+  t.deepEqual(found, ['lib/files/disk.ts: handle.sync'], 'use the functions of lib/files/disk.ts')
 })

@@ -14,7 +14,7 @@ const layers = [
   ...within('replicator/', ['erasure/', 'autopilot/', 'life/', 'split-keys/', 'transactions/', 'feeds/']),
   ...within('', ['node/', 'node/scrub/', 'database/', 'net/links/', 'net/', 'store/', 'config/', 'wire/']),
   ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'origin/', 'members/', 'model/']),
-  'lib/base/'
+  ...within('', ['files/', 'base/'])
 ]
 
 /** Imports that may point upwards, or out of the layers. */
@@ -31,8 +31,8 @@ const forbidden: Array<[from: RegExp, to: RegExp, reason: string]> = [
   [/^lib\/add-ons\/exchange\/(folder|stream)\//, /^lib\/add-ons\/exchange\/(?!delta-transport\.ts|model\/|folder\/|stream\/)/, 'a transport sees only delta-transport.ts of its site'],
   [/^lib\/(core|wire|add-ons\/exchange\/model)\//, /^(?!lib\/(core|wire|add-ons\/exchange\/model|base)\/|@noble\/hashes\/)/, 'it is pure'],
   [/^lib\/run\/(preload\/|(protocol|carrier|file-rules)\.ts)/, /^(?!lib\/run\/(preload\/|(protocol|carrier|file-rules)\.ts)|node:)/, "it runs in the user's program"],
-  [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search)\.ts)/, 'it is pure'],
-  [/^lib\/(base|database|node)\//, /^node:/, 'it also runs in pages']
+  [/^lib\/core\//, /^lib\/base\/(?!(errors|binary-search|bytes)\.ts)/, 'it is pure'],
+  [/^lib\/(base|database|node)\//, /^(node:|lib\/files\/)/, 'it also runs in pages']
 ]
 
 /** These declare public types, which add-ons may import. */

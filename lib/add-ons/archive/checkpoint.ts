@@ -1,6 +1,7 @@
+import { beginsWith } from '../../base/bytes.ts'
 import { hiddenKey } from '../../replicator/kernel/hidden.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
-import { ARCHIVE_SUBLEVEL, beginsWith } from '../../store/own-keys.ts'
+import { ARCHIVE_SUBLEVEL } from '../../store/own-keys.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { operationsOf } from '../../wire/operations.ts'
 import { ownKeysOf } from './own-keys.ts'

@@ -5,8 +5,8 @@ import { dirname } from 'node:path'
 import type { AnyLevel } from '../../base/any-level.ts'
 import { directoryOf } from '../../database/intercept.ts'
 import { privateApi } from '../../database/private-api.ts'
+import { syncDirectory } from '../../files/disk.ts'
 import { RESTORED_SUFFIX } from '../../store/restored-file.ts'
-import { syncDirectory } from '../../store/system-files.ts'
 import { keepsTtls } from './root-database.ts'
 
 /**

@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import createDebug from 'debug'
-import { readTextChunks } from '../../store/file-handles.ts'
+import { readTextChunks } from '../../files/disk.ts'
 
 const debug = createDebug('quorum-level:archive')
 

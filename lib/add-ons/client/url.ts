@@ -1,5 +1,6 @@
 /** Reads the argument of `connect(url)`. The errors here avoid quoting it: a secret may be in the wrong place. */
 import { assertObject, hintFor } from '../../base/options.ts'
+import { toBytes } from '../../base/text.ts'
 import type { ReplicatorOptions } from '../../config/options.ts'
 import { readAddress } from '../../net/read-peers.ts'
 import type { TlsOption, TlsOptions } from '../../config/tls-options.ts'
@@ -156,7 +157,7 @@ function numberOf (values: ReadonlyMap<string, string>, name: string): number {
 /** Percent-decodes, leaving `+` and any stray `%` unchanged. */
 function decode (text: string): Uint8Array {
   return Uint8Array.from(text.split(/(%[\da-f]{2})/i)
-    .flatMap((part, i) => i % 2 === 1 ? parseInt(part.slice(1), 16) : [...new TextEncoder().encode(part)]))
+    .flatMap((part, i) => i % 2 === 1 ? parseInt(part.slice(1), 16) : [...toBytes(part)]))
 }
 
 function decodeText (text: string): string {

@@ -1,6 +1,6 @@
 /** Stores which versions other nodes have confirmed, so that `flush()` of an eventual node knows it after a restart. */
+import { successorOf } from '../../base/bytes.ts'
 import { ByteReader, ByteWriter } from '../../wire/bytes.ts'
-import { after } from './model/records.ts'
 import type { Dot, Vector } from './model/vector.ts'
 import { covers, EMPTY, readDot, union, writeDot } from './model/vector.ts'
 import type { Scope } from './scope.ts'
@@ -60,7 +60,7 @@ export class ConfirmedVersions {
         for (const [record, bytes] of entries) {
           const { writer, counter } = readDot(new ByteReader(bytes))
           vector.set(writer, counter)
-          from = after(record)
+          from = successorOf(record)
         }
         if (isEnd) return vector
       }

@@ -1,7 +1,7 @@
+import { successorOf } from '../../base/bytes.ts'
 import type { Decoder } from '../../database/decoder.ts'
 import type { Slot } from './draft.ts'
 import { StepDraft, findValue, required } from './draft.ts'
-import { after } from './model/records.ts'
 import type { Version } from './model/row.ts'
 import { compareVersions, distinct, isDeletion, isLive } from './model/row.ts'
 import type { Scope } from './scope.ts'
@@ -45,7 +45,7 @@ export async function * conflictsOf<K, V> (
       if (versions.length > 1) yield { key: decoder.key(slot.key), versions }
     }
     const last = page.slots.at(-1)
-    from = last === undefined ? null : after(last.key)
+    from = last === undefined ? null : successorOf(last.key)
   }
 }
 

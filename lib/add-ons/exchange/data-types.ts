@@ -1,8 +1,9 @@
 /** Counters and sets that converge. They are ordinary keys, so any site relays them. See `spec/exchange.md`. */
 import type { AnyLevel } from '../../base/any-level.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { toBytes } from '../../base/text.ts'
 import { decoderOf, keyBytesOf } from '../../database/decoder.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { Edit } from './edits.ts'
 import { assertWritable } from './edits.ts'
 import type { Scope } from './scope.ts'
@@ -62,7 +63,7 @@ export class Counters extends Collection {
       const slot = await draft.loadOne(this.keyOf(prefix + draft.writer))
       const stored = await draft.visibleValue(slot)
       const subtotal = (stored === null ? 0 : readInteger(name, new TextDecoder().decode(stored))) + by
-      draft.write(slot, new TextEncoder().encode(String(readInteger(name, String(subtotal)))))
+      draft.write(slot, toBytes(String(readInteger(name, String(subtotal)))))
     })
   }
 

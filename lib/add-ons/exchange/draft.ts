@@ -1,11 +1,12 @@
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { IMPORT_KEY } from '../../replicator/feeds/imports.ts'
-import { ByteWriter, compareBytes } from '../../wire/bytes.ts'
+import { ByteWriter } from '../../wire/bytes.ts'
 import { OperationsWriter } from '../../wire/operations.ts'
 import type { Head } from './model/head.ts'
 import type { RecordKeys } from './model/records.ts'
-import { after, decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
+import { decodeRow, decodeValue, LISTS, NUMBER_MAX, timeIn, writeRow, writeValue } from './model/records.ts'
 import type { Author, Row, Version, Visible } from './model/row.ts'
 import { afterShow, afterWrite, distinctTime, dotLookup, isDeletable, isLive, NO_ROW } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
@@ -112,7 +113,7 @@ export class StepDraft {
   async #isEmptyAround (records: readonly Uint8Array[]): Promise<boolean> {
     const least = records.reduce((a, b) => compareBytes(b, a) < 0 ? b : a)
     const greatest = records.reduce((a, b) => compareBytes(b, a) > 0 ? b : a)
-    return (await this.snapshot.entries([least, after(greatest)], 1)).entries.length === 0
+    return (await this.snapshot.entries([least, successorOf(greatest)], 1)).entries.length === 0
   }
 
   /** Replaces the slot's row. `added` is the value of its new version, if any. */

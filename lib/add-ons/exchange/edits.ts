@@ -1,6 +1,6 @@
 /** Application writes made through the exchange. Each is written and versioned in one step. */
+import { compareBytes } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { StepDraft } from './draft.ts'
 import type { Scope } from './scope.ts'
 

@@ -1,6 +1,6 @@
 /** Reads a delta from one snapshot, whose head must satisfy `isConsistent()`. */
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import { assert } from '../../base/errors.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { OutgoingDelta } from './delta-transport.ts'
 import type { StepDraft } from './draft.ts'
 import { findValue, required } from './draft.ts'
@@ -8,7 +8,7 @@ import type { Header, Item, Remainder } from './model/delta.ts'
 import { encodePiece, isFull, itemBytes, PIECE_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { isConsistent } from './model/head.ts'
-import { after, decodeRow, decodeValue } from './model/records.ts'
+import { decodeRow, decodeValue } from './model/records.ts'
 import type { Row } from './model/row.ts'
 import { dotLookup, isLive, writeOf } from './model/row.ts'
 import type { Vector } from './model/vector.ts'
@@ -66,7 +66,7 @@ export class DeltaReader implements OutgoingDelta {
     const last = rest?.sent.at(-1)
     const record = writer === undefined
       ? scope.keys.row(rest?.key ?? scope.range[0])
-      : last === undefined ? this.#firstOf(writer) : after(scope.keys.value(last))
+      : last === undefined ? this.#firstOf(writer) : successorOf(scope.keys.value(last))
     this.#starts = [{ record, skip: 0 }]
   }
 
@@ -121,7 +121,7 @@ export class DeltaReader implements OutgoingDelta {
       }
       yield batch
       if (isEnd) return
-      from = after(entries.at(-1)?.[0] as Uint8Array)
+      from = successorOf(entries.at(-1)?.[0] as Uint8Array)
     }
   }
 
@@ -142,7 +142,7 @@ export class DeltaReader implements OutgoingDelta {
           return { record, skip: 0, key, row, index, value }
         })
         if (isEnd) break
-        from = after(entries.at(-1)?.[0] as Uint8Array)
+        from = successorOf(entries.at(-1)?.[0] as Uint8Array)
       }
     }
   }

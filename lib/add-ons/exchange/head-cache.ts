@@ -1,18 +1,15 @@
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { Kernel, RangeWatch } from '../../replicator/kernel/kernel.ts'
-import { ARCHIVE_SUBLEVEL } from '../../store/own-keys.ts'
-import { compareBytes } from '../../wire/bytes.ts'
+import { RESTORING } from '../../store/own-keys.ts'
 import type { StepDraft } from './draft.ts'
 import { required } from './draft.ts'
 import { isSameRange } from './model/admission.ts'
 import type { Base, Head } from './model/head.ts'
 import { baseIdOf, decodeBase, decodeHead, FIRST_BASE } from './model/head.ts'
-import { after, decodeRegistration, encodeRegistration } from './model/records.ts'
+import { decodeRegistration, encodeRegistration } from './model/records.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Scope } from './scope.ts'
-
-/** This key exists while `restore()` is writing. */
-export const RESTORING: Uint8Array = new TextEncoder().encode(`!${ARCHIVE_SUBLEVEL}!restoring`)
 
 export interface StoredHead {
   readonly bytes: Uint8Array
@@ -65,7 +62,8 @@ export class HeadCache {
     this.last = stored
     this.#isCached = isNewest && stored !== null && !this.#signal.aborted
     if (!this.#isCached) return
-    this.#watches ??= [this.#scope.keys.head, RESTORING].map(key => this.#kernel.watch([key, after(key)], this.#signal))
+    this.#watches ??= [this.#scope.keys.head, RESTORING]
+      .map(key => this.#kernel.watch([key, successorOf(key)], this.#signal))
     for (const watch of this.#watches) watch.reset()
   }
 
@@ -89,7 +87,7 @@ export async function register (draft: StepDraft): Promise<void> {
     const found = await snapshot.entries([from, keys.registry[1]], Infinity)
     for (const [key, bytes] of found.entries) {
       const other = decodeRegistration(bytes)
-      from = after(key)
+      from = successorOf(key)
       const isApart = compareBytes(other.range[0], range[1]) >= 0 || compareBytes(range[0], other.range[1]) >= 0
       if (other.name === name ? isSameRange(other.range, range) : isApart) continue
       const names = `${JSON.stringify(name)} conflicts with the stored range of ${JSON.stringify(other.name)}`

@@ -1,12 +1,11 @@
 /** Imports deltas, staging large ones in the site's single inbox. Runs only when all local writes have versions. */
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import type { Receipt } from './delta-transport.ts'
 import type { StepDraft, Slot } from './draft.ts'
 import { keyString, required } from './draft.ts'
 import type { Header, Item, Piece, Remainder } from './model/delta.ts'
 import { canContinue, damagedError, decodePiece, encodeHeader, isFull } from './model/delta.ts'
 import type { Inbox, Parked } from './model/head.ts'
-import { after } from './model/records.ts'
 import { afterRemoteRow } from './model/row.ts'
 import type { Dot } from './model/vector.ts'
 import { covers, union } from './model/vector.ts'
@@ -133,11 +132,11 @@ export async function applyInbox (draft: StepDraft, inbox: Inbox, next: NonNulla
   if (isFull(header)) {
     // The sender has no version of the keys that it does not list.
     const last = items.at(-1)
-    let to = piece.isLast && end === piece.items.length ? range[1] : last === undefined ? key : after(last.key)
+    let to = piece.isLast && end === piece.items.length ? range[1] : last === undefined ? key : successorOf(last.key)
     const rows = await snapshot.entries([keys.row(key), keys.row(to)], draft.scope.batchKeys)
     const own = rows.entries.map(([record]) => keys.keyOfRow(record))
     isListed = rows.isEnd
-    if (!isListed) to = after(own.at(-1) as Uint8Array)
+    if (!isListed) to = successorOf(own.at(-1) as Uint8Array)
     items = items.filter(item => compareBytes(item.key, to) < 0)
     const listed = new Set(items.map(item => keyString(item.key)))
     await join(

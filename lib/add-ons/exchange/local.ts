@@ -1,8 +1,8 @@
 /** Assigns versions to local writes, which it finds in the log, or else by rescanning the data. */
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { GapError } from '../../replicator/feeds/log-reader.ts'
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Lifetime } from '../../wire/operations.ts'
 import type { DataChecks } from './data-checks.ts'
@@ -10,7 +10,6 @@ import { UncheckedError } from './data-checks.ts'
 import type { StepDraft, Slot } from './draft.ts'
 import { keyString } from './draft.ts'
 import { beginAudit, isMassDeletion } from './model/head.ts'
-import { after } from './model/records.ts'
 import type { LocalPut, Version } from './model/row.ts'
 import { afterExpiry, afterWrite, differenceOf, distinctTime, isDeletable } from './model/row.ts'
 import type { LocalChange, LocalGroup } from '../../replicator/kernel/raw-snapshot.ts'
@@ -104,9 +103,9 @@ async function takeWrites (draft: StepDraft, cache: GroupCache): Promise<{ taken
 async function rescan (draft: StepDraft, { from, time }: { from: Uint8Array, time: number }): Promise<void> {
   const { head, snapshot, scope: { keys, range, batchKeys } } = draft
   const data = await snapshot.entries([from, range[1]], 2 * batchKeys)
-  let end = data.isEnd ? range[1] : after(data.entries.at(-1)?.[0] as Uint8Array)
+  let end = data.isEnd ? range[1] : successorOf(data.entries.at(-1)?.[0] as Uint8Array)
   const rows = await snapshot.entries([keys.row(from), keys.row(end)], 2 * batchKeys)
-  if (!rows.isEnd) end = after(keys.keyOfRow(rows.entries.at(-1)?.[0] as Uint8Array))
+  if (!rows.isEnd) end = successorOf(keys.keyOfRow(rows.entries.at(-1)?.[0] as Uint8Array))
   const part: KeyRange = [from, end]
 
   const found = new Map<string, [key: Uint8Array, value: Uint8Array | null]>()

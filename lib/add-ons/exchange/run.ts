@@ -1,3 +1,4 @@
+import { successorOf } from '../../base/bytes.ts'
 import { assert, closedError, codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
 import type { Environment } from '../../base/env.ts'
@@ -9,7 +10,6 @@ import { ConfirmedVersions } from './confirmed.ts'
 import type { DeltaTransport, TransportHost, FolderHost } from './delta-transport.ts'
 import type { FolderOptions } from './folder/index.ts'
 import type { Head } from './model/head.ts'
-import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers } from './model/vector.ts'
 import type { ExchangeOptions } from './options.ts'
@@ -106,7 +106,7 @@ export class ExchangeRun {
   /** Runs until `signal` aborts, then attempts a final flush. Rejects if the node fails first. */
   async run (signal: AbortSignal): Promise<void> {
     const { range, keys: { head } } = this.#host.scope
-    const watching = [this.#watch(range), this.#watch([head, after(head)])]
+    const watching = [this.#watch(range), this.#watch([head, successorOf(head)])]
     try {
       await withSignal([signal], working => Promise.race([...watching, this.#work(working)]))
       await this.#sendLastWrites()

@@ -1,3 +1,4 @@
+import { successorOf } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { WaitOptions } from '../../base/wait.ts'
 import { Conditions } from '../../base/wait.ts'
@@ -17,7 +18,6 @@ import type { Header, Remainder } from './model/delta.ts'
 import { canContinue, decodePiece, ID_BYTES } from './model/delta.ts'
 import type { Head } from './model/head.ts'
 import { beginAudit, isConsistent } from './model/head.ts'
-import { after } from './model/records.ts'
 import type { Vector } from './model/vector.ts'
 import { covers, EMPTY, intersection } from './model/vector.ts'
 import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
@@ -224,7 +224,7 @@ export class Site implements Replica {
         if (keys.length === 0) return { from: null }
         const isHot = share < 2 ** -CONFLICTS_MAX
         const last = keys[isHot ? 0 : await draft.show(await draft.load(keys)) - 1]
-        return last === undefined ? null : { from: after(last) }
+        return last === undefined ? null : { from: successorOf(last) }
       }))
     }
   }

@@ -1,7 +1,8 @@
 /** Keeps the records of add-ons out of a two-way exchange, since they do not merge key by key. */
+import { compareBytes } from '../../base/bytes.ts'
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
-import { compareBytes } from '../../wire/bytes.ts'
+import { toBytes } from '../../base/text.ts'
 import type { Claim, ClaimKind } from '../handle/claims.ts'
 import { claimsOf } from '../handle/claims.ts'
 import type { Scope } from './scope.ts'
@@ -30,7 +31,7 @@ export function withoutClaims<Started> (
 
 function assertOutside ({ name, range: [from, to] }: Scope, { kind, prefix }: Claim): void {
   // A sublevel's keys end before its prefix with the character after the separator.
-  const [first, end] = [prefix, `${prefix.slice(0, -1)}"`].map(text => new TextEncoder().encode(text))
+  const [first, end] = [prefix, `${prefix.slice(0, -1)}"`].map(toBytes)
   if (compareBytes(to, first as Uint8Array) <= 0 || compareBytes(end as Uint8Array, from) <= 0) return
   throw new TypeError(
     `The two-way exchange ${JSON.stringify(name)} covers the ${kind} ${quoted(sublevelNames(prefix).join('/'))}, ` +

@@ -1,12 +1,12 @@
 /** Background maintenance: collecting tombstones, renewing ephemeral keys, expiring versions, and wiping. */
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { StepDraft, Slot } from './draft.ts'
 import { findValue, required } from './draft.ts'
 import { IDLE_MS } from './inbox.ts'
 import type { Head } from './model/head.ts'
 import type { List } from './model/records.ts'
-import { after, NUMBER_MAX } from './model/records.ts'
+import { NUMBER_MAX } from './model/records.ts'
 import { afterCollection, afterRenewal } from './model/row.ts'
 import { union } from './model/vector.ts'
 import { dropParked, PARKED_MS, parkInbox } from './parked.ts'
@@ -92,7 +92,7 @@ export async function wipe (draft: StepDraft): Promise<boolean> {
     if (!isData) draft.store(key, null)
     else if (!isLegacyOwnKey(key)) draft.erase(key)
   }
-  head.scan = { from: isEnd ? keys.state[0] : after(entries.at(-1)?.[0] as Uint8Array), time: 0 }
+  head.scan = { from: isEnd ? keys.state[0] : successorOf(entries.at(-1)?.[0] as Uint8Array), time: 0 }
   draft.isDirty = true
   return isEnd && !isData
 }

@@ -1,8 +1,8 @@
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto'
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompress, brotliDecompressSync, constants } from 'node:zlib'
+import { isBytes } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
-import { isBytes } from '../../base/is-bytes.ts'
 
 // See `spec/archive.md` for the file format.
 const MAGIC = Buffer.from('QLA')

@@ -3,8 +3,8 @@
  * bytes, so a large value is never encoded as a whole.
  */
 import { isUtf8 } from 'node:buffer'
+import { isBytes } from '../../base/bytes.ts'
 import { stringifyDeep } from '../../base/deep-json.ts'
-import { isBytes } from '../../base/is-bytes.ts'
 
 /** The bytes or characters encoded at a time. A multiple of three, so base64 pieces can be concatenated. */
 export const PIECE_SIZE = 3 * 2 ** 14

@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { isBytes } from '../../base/is-bytes.ts'
+import { isBytes } from '../../base/bytes.ts'
 
 /** What `readToken()` accepts, for messages. */
 export const TOKEN_RULE = '16 to 1,024 ASCII characters without spaces, such as the output of: openssl rand -hex 32'

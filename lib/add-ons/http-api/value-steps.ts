@@ -1,7 +1,7 @@
 /** Bounds the values that a request loads beside its reply. A caller chooses the keys, and may have stored anything. */
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { toBytes } from '../../base/text.ts'
 import { fixedLimits } from '../../config/limits.ts'
-import { toBytes } from '../../database/formats.ts'
 import type { Data } from '../../database/private-api.ts'
 import type { SizeEstimator } from '../serve/value-sizes.ts'
 import { STEP_BYTES, stepEnd } from '../serve/values.ts'

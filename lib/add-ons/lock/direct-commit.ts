@@ -1,6 +1,6 @@
 import { codes } from '../../base/errors.ts'
+import { toBytes } from '../../base/text.ts'
 import { readBytes } from '../../core/model/read-set.ts'
-import { toBytes } from '../../database/formats.ts'
 import { privateApi } from '../../database/private-api.ts'
 import { ReadTracker, readsAt } from '../../database/read-tracker.ts'
 import { TransactionStep, TransactionView } from '../../database/transaction-view.ts'

@@ -7,6 +7,7 @@
  *
  * A later success of the id *outlives* its deaths. They are still listed, counted and revived, but `get()` omits them.
  */
+import { toBytes } from '../../base/text.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { QueueDraft } from './draft.ts'
 import type { StoredJob } from './job.ts'
@@ -34,7 +35,6 @@ interface Outlived {
 
 /** A suffix of a dead letter's `dueKey`, set if `putDeath()` found no earlier death of the id. */
 const FIRST_DEATH_MARK = '+'
-const encoder = new TextEncoder()
 
 export const idOfDeath = (idOrCursor: string): string => idOrCursor.split(DEATH_SEPARATOR, 1)[0] as string
 const isCursor = (idOrCursor: string): boolean => idOrCursor.includes(DEATH_SEPARATOR)
@@ -305,7 +305,7 @@ async function read (draft: QueueDraft, key: string): Promise<DeadLetter | undef
   const id = idOfDeath(place)
   const job = parseJob(id, text)
   if (isCursor(place)) return { id, cursor: place, key, text, job }
-  const suffix = job.dueKey ?? `${digitsOf(job.diedAt ?? 0)}+${crc32c(encoder.encode(text)).toString(16)}`
+  const suffix = job.dueKey ?? `${digitsOf(job.diedAt ?? 0)}+${crc32c(toBytes(text)).toString(16)}`
   return { id, cursor: id + DEATH_SEPARATOR + suffix, key, text, job }
 }
 

@@ -1,5 +1,5 @@
+import { toBytes } from '../../base/text.ts'
 import { readHash } from '../../core/model/read-set.ts'
-import { toBytes } from '../../database/formats.ts'
 import type { Data } from '../../database/private-api.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { watchPuts } from '../../replicator/kernel/serving.ts'

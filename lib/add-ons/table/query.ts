@@ -1,9 +1,9 @@
 /** Turns the options of a query into a range of keys, and positions in that range into cursors. */
+import { compareBytes } from '../../base/bytes.ts'
 import { codes } from '../../base/errors.ts'
 import { hintFor } from '../../base/options.ts'
 import { quoted } from '../../base/quoted.ts'
-import { toBytes } from '../../database/formats.ts'
-import { compareBytes } from '../../wire/bytes.ts'
+import { toBytes } from '../../base/text.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { scratchSlab } from '../../wire/slab.ts'
 import type { Declaration, DeclaredIndex } from './definitions.ts'

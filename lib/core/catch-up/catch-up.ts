@@ -1,3 +1,4 @@
+import { sameBytes } from '../../base/bytes.ts'
 import type { ApplyScheduler } from '../log/apply-scheduler.ts'
 import type { CoreConfig } from '../model/config.ts'
 import { CopyCheck } from './copy-check.ts'
@@ -554,8 +555,4 @@ export class CatchUp {
  */
 export function committingView (entryEpoch: number, { view, promised }: StatusMessage): View | null {
   return view?.epoch === promised && entryEpoch === promised ? view : null
-}
-
-function sameBytes (a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, i) => byte === b[i])
 }

@@ -1,5 +1,5 @@
 import { countWhile } from '../../base/binary-search.ts'
-import { compareBytes } from './compare-bytes.ts'
+import { compareBytes, successorOf } from '../../base/bytes.ts'
 import type { KeyRange } from './read-set.ts'
 import { joinRanges, rangeFinder, readHash } from './read-set.ts'
 
@@ -68,9 +68,7 @@ function spaceOf (key: Uint8Array): number {
 function spanOf (keys: readonly Uint8Array[]): KeyRange {
   const first = keys.reduce((a, b) => compareBytes(a, b) <= 0 ? a : b)
   const last = keys.reduce((a, b) => compareBytes(a, b) >= 0 ? a : b)
-  const end = new Uint8Array(last.length + 1)
-  end.set(last)
-  return [new Uint8Array(first), end]
+  return [new Uint8Array(first), successorOf(last)]
 }
 
 function intersect (a: ReadonlySet<number>, b: ReadonlySet<number>): boolean {

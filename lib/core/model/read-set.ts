@@ -1,5 +1,5 @@
 import { countWhile } from '../../base/binary-search.ts'
-import { compareBytes } from './compare-bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { hashKey } from './operations.ts'
 
 /** `from` is inclusive, and `to` exclusive. */

@@ -1,3 +1,4 @@
+import { toBytes } from '../../base/text.ts'
 import type { Settings } from '../../config/options.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { Address } from '../network.ts'
@@ -23,5 +24,5 @@ export function isElsewhere (now: string, before: string): boolean {
 }
 
 export function checksumOf (text: string): string {
-  return crc32c(new TextEncoder().encode(text)).toString(16).padStart(DIGITS, '0')
+  return crc32c(toBytes(text)).toString(16).padStart(DIGITS, '0')
 }

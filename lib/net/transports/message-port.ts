@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { isBytes } from '../../base/is-bytes.ts'
+import { isBytes } from '../../base/bytes.ts'
 import type { Transport } from '../transport.ts'
 import { MessageStream } from './message-stream.ts'
 

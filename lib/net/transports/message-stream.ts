@@ -1,5 +1,5 @@
 /** The base of the WebSocket and MessagePort transports, which each supply a `Channel`. */
-import { isBytes } from '../../base/is-bytes.ts'
+import { isBytes } from '../../base/bytes.ts'
 import { Duplex } from '../duplex.ts'
 
 type Callback = (error?: Error | null) => void

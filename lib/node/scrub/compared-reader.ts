@@ -1,7 +1,7 @@
+import { compareBytes } from '../../base/bytes.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { replicatedRanges } from '../../store/keys.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
 import type { RangeComparison } from './comparer.ts'
 import { STEP_BYTES } from './comparer.ts'

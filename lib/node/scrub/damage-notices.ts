@@ -1,3 +1,4 @@
+import { toBytes } from '../../base/text.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import { nameOf } from '../../core/model/view.ts'
 import type { DamageRecord } from '../../store/damage.ts'
@@ -88,8 +89,7 @@ function reportsOf ({ id, name }: Pick<DamageReport, 'id' | 'name'>, { setAside,
 
 /** Encodes a notice as COMPARED with id 0, which matches no request, so older releases ignore it. */
 function encodeNotice (notice: Notice): ScrubMessage {
-  const encoder = new TextEncoder()
-  const entries = [[encoder.encode(KEY), encoder.encode(JSON.stringify(notice))] as const]
+  const entries = [[toBytes(KEY), toBytes(JSON.stringify(notice))] as const]
   const digest = { end: new Uint8Array(0), position: 0, line: NO_LINE, checksum: 0, entries }
   return { type: 'compared', id: 0, digest }
 }

@@ -1,11 +1,12 @@
 /** Lists of entries in key order: reading them from the store, their checksum, and the vote on them. */
+import { compareBytes, sameBytes, successorOf } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { MemberId } from '../../core/model/entry.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { REPLICATED_RANGES } from '../../store/copy.ts'
 import { damageRemedy } from '../../store/store-error.ts'
 import type { Store } from '../../store/store.ts'
-import { compareBytes, setU32 } from '../../wire/bytes.ts'
+import { setU32 } from '../../wire/bytes.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { DataEntry } from '../../wire/scrub-messages.ts'
 
@@ -57,12 +58,6 @@ export async function readEntries (
     }
   }
   return { entries, end: range[1] }
-}
-
-function successorOf (key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1)
-  next.set(key)
-  return next
 }
 
 function disorderError (): ReplicatorError {
@@ -149,5 +144,5 @@ export function areSameEntries (a: readonly DataEntry[], b: readonly DataEntry[]
 }
 
 function isSame (a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
-  return a === b || (a !== undefined && a.length === b?.length && compareBytes(a, b) === 0)
+  return a === b || (a !== undefined && b !== undefined && sameBytes(a, b))
 }

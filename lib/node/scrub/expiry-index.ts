@@ -1,10 +1,10 @@
+import { compareBytes } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { tryDecodeExpiry } from '../../store/expiry-tracker.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import { encodeMark, expiryEnd, expiryStart, expiryIndexKey, userKeyOf } from '../../store/layout.ts'
 import type { Store } from '../../store/store.ts'
 import { storeError } from '../../store/store-error.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import type { Pace, ScrubHost } from './host.ts'
 

@@ -2,9 +2,9 @@
  * Finds the index keys of the `table` add-on, which contain values of rows, and so must be erased with them. See
  * `spec/tables.md`.
  */
+import { compareBytes } from '../../base/bytes.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { Store } from '../../store/store.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 
 const bytesOf = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 const textOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')

@@ -1,10 +1,10 @@
 import { countWhile, skipWhile } from '../../base/binary-search.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { LazyList } from '../../base/lazy-list.ts'
 import type { Entry, Group } from '../../core/model/entry.ts'
 import { groupBytes, lastPosition } from '../../core/model/entry.ts'
 import { Operations } from '../../core/model/operations.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { operationAt } from '../../wire/operations.ts'
 

@@ -1,7 +1,8 @@
 /** Distinguishes writes that an exchange has imported from local ones. See `spec/exchange.md`, "Steps in the log". */
+import { compareBytes } from '../../base/bytes.ts'
 import { Operations } from '../../core/model/operations.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
-import { ByteReader, compareBytes } from '../../wire/bytes.ts'
+import { ByteReader } from '../../wire/bytes.ts'
 
 /**
  * Marks a write as imported by an exchange: such a write begins by putting and deleting this key. User code cannot

@@ -1,7 +1,7 @@
+import { compareBytes } from '../../base/bytes.ts'
 import type { Tree } from '../../base/treap.ts'
 import { Treap } from '../../base/treap.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 
 interface Item<T> {
   readonly from: Uint8Array

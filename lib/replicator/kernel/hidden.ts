@@ -1,4 +1,6 @@
+import { compareBytes } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { toBytes } from '../../base/text.ts'
 import { HIDDEN_LEVEL } from '../../core/model/level.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import type { KernelParts } from './kernel-parts.ts'
@@ -7,14 +9,13 @@ import { reachLevel } from '../../node/reach-level.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { decodeExpiry, decodeRow, expiryKey, originKey } from '../../store/layout.ts'
 import { Transaction } from '../transactions/transaction.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
 
 export type Owner = keyof typeof hiddenOwners
 
 export function hiddenKey (owner: Owner, text = ''): Uint8Array {
-  return Uint8Array.of(...HIDDEN, hiddenOwners[owner], ...new TextEncoder().encode(text))
+  return Uint8Array.of(...HIDDEN, hiddenOwners[owner], ...toBytes(text))
 }
 
 /** Returns the range of hidden keys that belongs to one feature, such as locks. */

@@ -1,5 +1,6 @@
 import type { AbstractSnapshot } from 'abstract-level'
 import { countWhile } from '../../base/binary-search.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { LazyList } from '../../base/lazy-list.ts'
 import { abortable } from '../../base/wait.ts'
 import type { Core } from '../../core/core.ts'
@@ -13,7 +14,6 @@ import { isImport } from '../feeds/imports.ts'
 import { GapError } from '../feeds/log-reader.ts'
 import type { KernelParts } from './kernel-parts.ts'
 import type { Node } from '../../node/node.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { Lifetime, Operation } from '../../wire/operations.ts'
 
 export type Entry = [key: Uint8Array, value: Uint8Array]

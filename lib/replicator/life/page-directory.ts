@@ -6,6 +6,7 @@ import { requestNodeLock } from '../../base/page/node-lock.ts'
 import type { BrowserStore, KeyGuard } from '../../base/page/shared-store.ts'
 import { guardKeys } from '../../base/page/shared-store.ts'
 import { PAGE_WAIT_MS } from '../../base/page/suspension.ts'
+import { toBytes } from '../../base/text.ts'
 import { onAbort } from '../../base/wait.ts'
 import type { Directory, WriteFence } from '../../store/files.ts'
 import { fenceKey } from '../../store/layout.ts'
@@ -33,7 +34,7 @@ export class PageDirectory implements Directory {
   constructor (store: BrowserStore, prefix: string, onLost: () => void) {
     this.#keys = guardKeys(store, [prefix])
     this.#name = store.namePrefix + store.location + prefix
-    this.#key = Uint8Array.of(...new TextEncoder().encode(prefix), ...fenceKey)
+    this.#key = Uint8Array.of(...toBytes(prefix), ...fenceKey)
     this.#onLost = onLost
   }
 

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { beginsWith, compareBytes, successorOf } from '../../base/bytes.ts'
 import type { Table } from '../../store/leveldb/manifest.ts'
 import type { Version } from '../../store/leveldb/versions.ts'
 import { tableVersions } from '../../store/leveldb/versions.ts'
 import type { Throttle } from '../../store/store-guard.ts'
-import { compareBytes } from '../../wire/bytes.ts'
 import type { NativeStore, StoredValue } from './native-store.ts'
 import { bufferOf, BYTES, idOf, isSameValue } from './native-store.ts'
 import type { SnapshotView } from './snapshot-view.ts'
@@ -129,7 +129,7 @@ function * candidatesIn (
   let chunk = { versions: [] as Version[], bytes: 0 }
   for (const versions of blocks) {
     for (const version of versions) {
-      if (hasPrefix(version.key, prefix)) chunk.versions.push(version)
+      if (beginsWith(version.key, prefix)) chunk.versions.push(version)
       chunk.bytes += version.key.length + (version.value?.length ?? 0)
     }
     if (chunk.versions.length < CHUNK_KEYS && chunk.bytes < CHUNK_BYTES) continue
@@ -137,12 +137,4 @@ function * candidatesIn (
     chunk = { versions: [], bytes: 0 }
   }
   if (chunk.bytes > 0 || chunk.versions.length > 0) yield chunk
-}
-
-export function successorOf (key: Uint8Array): Uint8Array {
-  return Buffer.concat([key, Uint8Array.of(0)])
-}
-
-export function hasPrefix (key: Uint8Array, prefix: Uint8Array): boolean {
-  return compareBytes(key.subarray(0, prefix.length), prefix) === 0
 }

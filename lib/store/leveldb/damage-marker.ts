@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { readdir, stat, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { syncDirectory, unless, retryIfBusy, writeSynced } from '../system-files.ts'
+import { retryIfBusy, syncDirectory, unless, writeSynced } from '../../files/disk.ts'
 
 /** The name of the MANIFEST in a newly created database. */
 export const FIRST_MANIFEST = 'MANIFEST-000002'

@@ -1,7 +1,7 @@
 /** Finds out why a directory of another program cannot be used as it is. See `spec/leveldb.md`. */
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
-import { retryIfBusy, unless } from '../system-files.ts'
+import { retryIfBusy, unless } from '../../files/disk.ts'
 import { retryOnce, TableChecker } from './checker.ts'
 import { Damage, readAt } from './format.ts'
 import type { Table } from './manifest.ts'

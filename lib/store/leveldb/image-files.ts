@@ -1,8 +1,8 @@
 // The temporary directory for images during their transfer. See `spec/images.md`, "Files".
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
+import { removeIfEmpty, unless } from '../../files/disk.ts'
 import { diskSpaceOf } from '../disk-space.ts'
-import { removeIfEmpty, unless } from '../system-files.ts'
 import type { Destroyer } from './lock.ts'
 import { isLocked } from './lock.ts'
 

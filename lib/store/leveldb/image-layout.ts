@@ -1,7 +1,7 @@
 // Checks the received tables of an image against the layout that its source offered. See `spec/images.md`, "The check
 // of the offer".
 import fs from 'node:fs/promises'
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import type { Throttle } from '../store-guard.ts'
 import { RecordCursor, Damage } from './format.ts'
 import { sequenceOf, SUFFIX_BYTES } from './internal-key.ts'

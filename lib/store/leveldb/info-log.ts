@@ -1,6 +1,6 @@
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { unless } from '../system-files.ts'
+import { unless } from '../../files/disk.ts'
 import { readAt } from './format.ts'
 
 /** Only the beginning of this opening's log matters, and the end of the one before. */

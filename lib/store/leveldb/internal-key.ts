@@ -1,5 +1,5 @@
 // In a table, the user's key is followed by a type and a sequence number of seven bytes: that is the internal key.
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 
 export const SUFFIX_BYTES = 8
 

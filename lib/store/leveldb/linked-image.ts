@@ -1,7 +1,7 @@
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
+import { unless } from '../../files/disk.ts'
 import type { Store } from '../store.ts'
-import { unless } from '../system-files.ts'
 import { nameOf, retryOnce } from './checker.ts'
 import { Damage, readAt } from './format.ts'
 import { highestNumber, makeImageDirectory, removeImageDirectory } from './image-files.ts'

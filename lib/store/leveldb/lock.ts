@@ -1,7 +1,7 @@
 import { mkdtemp, rename, rm, stat, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { unless } from '../system-files.ts'
+import { unless } from '../../files/disk.ts'
 
 /** The class of a LevelDB store. */
 export interface Destroyer {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { Damage } from './format.ts'
 import { sequenceOf } from './internal-key.ts'
 import type { Edit, Table } from './manifest.ts'

@@ -1,8 +1,8 @@
 import type { FileHandle } from 'node:fs/promises'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { retryIfBusy, unless } from '../../files/disk.ts'
 import { crc32c } from '../../wire/crc32c.ts'
-import { unless, retryIfBusy } from '../system-files.ts'
 import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
 import { userKeyOf } from './internal-key.ts'
 

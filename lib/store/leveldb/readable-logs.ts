@@ -1,6 +1,6 @@
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { withPath, unless, retryIfBusy } from '../system-files.ts'
+import { retryIfBusy, unless, withPath } from '../../files/disk.ts'
 
 const READ_BYTES = 1024 * 1024
 

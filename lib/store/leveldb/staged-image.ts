@@ -1,16 +1,15 @@
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
 import type { AbstractLevel } from 'abstract-level'
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
+import { syncDirectory, syncHandle, writeSynced } from '../../files/disk.ts'
 import { Digest } from '../digest.ts'
-import { syncHandle } from '../file-handles.ts'
 import type { ByteRange } from '../keys.ts'
 import { HIDDEN, HIDDEN_END, RESERVED } from '../keys.ts'
 import {
   appliedKey, copyKey, decodeApplied, encodeCopy, expiryStart, partKey, repairKey, expiryIndexRange
 } from '../layout.ts'
 import type { Throttle } from '../store-guard.ts'
-import { syncDirectory, writeSynced } from '../system-files.ts'
 import { CheckedMarker } from './checked-marker.ts'
 import { nameOf } from './checker.ts'
 import {

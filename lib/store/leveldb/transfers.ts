@@ -1,4 +1,4 @@
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import type { DataChunk } from '../copy.ts'
 import { readChunk } from '../copy.ts'
 import { HIDDEN_END } from '../keys.ts'

@@ -1,5 +1,5 @@
 import { closeSync } from 'node:fs'
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { nameOf } from './checker.ts'
 import { Damage } from './format.ts'
 import { isBefore, sequenceOf } from './internal-key.ts'

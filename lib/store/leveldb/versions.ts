@@ -1,7 +1,7 @@
 // Reads the versions of keys from LevelDB's files, synchronously. Its API shows only the one that a read picks.
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { compareBytes } from '../../wire/bytes.ts'
+import { compareBytes } from '../../base/bytes.ts'
 import { nameOf } from './checker.ts'
 import { RecordCursor, Damage } from './format.ts'
 import { isDeletion, sequenceOf, userKeyOf } from './internal-key.ts'

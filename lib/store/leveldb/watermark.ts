@@ -1,9 +1,10 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { readFile, stat, unlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { toBytes } from '../../base/text.ts'
+import { retryIfBusy, unless } from '../../files/disk.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import type { KeptRecords } from '../store-guard.ts'
-import { unless, retryIfBusy } from '../system-files.ts'
 
 const records = ['vow', 'accepted', 'view'] as const
 
@@ -142,5 +143,5 @@ function isOlder (stored: Epoch | null, marked: Epoch | undefined): boolean {
 }
 
 function checksumOf (json: string): string {
-  return crc32c(new TextEncoder().encode(json)).toString(16).padStart(8, '0')
+  return crc32c(toBytes(json)).toString(16).padStart(8, '0')
 }

@@ -1,3 +1,4 @@
+import { concat } from '../../base/bytes.ts'
 import type { Files, WritableFile } from '../../store/files.ts'
 import type { NameChange, SimDirectory } from './directory.ts'
 import type { DiskCalls } from './disk-calls.ts'
@@ -33,11 +34,7 @@ export class SimFiles implements Files {
     const half = this.#calls.random.below(length + 1)
     const first = memory.read(position, half)
     await this.#read()
-    const rest = memory.read(position + half, length - half)
-    const bytes = new Uint8Array(first.length + rest.length)
-    bytes.set(first)
-    bytes.set(rest, first.length)
-    return bytes
+    return concat(first, memory.read(position + half, length - half))
   }
 
   async create (name: string, bytes: number): Promise<void> {

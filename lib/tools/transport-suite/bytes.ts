@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
+import { isBytes } from '../../base/bytes.ts'
 import { realEnvironment } from '../../base/env.ts'
-import { isBytes } from '../../base/is-bytes.ts'
 
 const { nextTurn } = realEnvironment
 

@@ -2,6 +2,13 @@ import type { Mutant } from './index.ts'
 
 export const storeMutants: readonly Mutant[] = [
   {
+    name: 'store: a failed fsync is repeated',
+    file: 'lib/files/disk.ts',
+    find: "if ((error as Error).message !== 'Method not implemented.') throw error",
+    replace: '',
+    test: 'test/unit/store/file-handles.test.ts'
+  },
+  {
     name: "store: an old store's iterator keeps prefetched entries after a seek",
     file: 'lib/add-ons/compat/iterator.ts',
     find: 'this.#ahead = []\n',

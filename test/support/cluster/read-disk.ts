@@ -1,7 +1,7 @@
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { FileLog } from '../../../lib/store/file-log.ts'
 import { baseKey, decodeLogFile, encodeBase, logFileKey, logKey } from '../../../lib/store/layout.ts'
 import { nodeFiles } from '../../../lib/store/system-files.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { loadStore } from './store.ts'
 
 export interface Disk {

@@ -1,5 +1,5 @@
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { baseKey, decodeBase, logEnd, logStart, numberOf } from '../../../lib/store/layout.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { decodeOperations } from '../../../lib/wire/operations.ts'
 import { decodeGroup } from '../../../lib/wire/group.ts'
 import type { LogEntry } from '../check/history.ts'

@@ -1,9 +1,9 @@
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
 import type { Gate } from '../../../lib/database/gate.ts'
 import type { ByteRange } from '../../../lib/store/keys.ts'
 import type { Store } from '../../../lib/store/store.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { decodeOperations } from '../../../lib/wire/operations.ts'
 
 interface Pending {

@@ -1,4 +1,5 @@
 import tape from 'tape'
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import { Disk } from '../../../lib/node/disk.ts'
 import { readOptions } from '../../../lib/replicator/read-options.ts'
@@ -6,7 +7,6 @@ import { Random } from '../../../lib/tools/sim/random.ts'
 import type { Directory } from '../../../lib/store/files.ts'
 import { RESERVED } from '../../../lib/store/keys.ts'
 import { encodePromise, expiryStart, logFileKey, promiseKey } from '../../../lib/store/layout.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
 import { recordingStore, unexpected } from '../store/store-setup.ts'
 

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator, ReplicatorError } from '../../../index.ts'
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { expiryStart } from '../../../lib/store/layout.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { allReady, createMember, createTrio, next, rejection, Switchboard, verdict } from './trio.ts'
 
 const timeout = 30_000

@@ -1,3 +1,4 @@
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { DECODED_ENTRIES_MAX } from '../../../lib/core/model/entry.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
@@ -11,7 +12,6 @@ import type { Store } from '../../../lib/store/store.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import type { RecordingStore } from './store-setup.ts'
 import { bytes, contentsOf, crashes, dataOf, openStore, plainCopy, recordingStore, write } from './store-setup.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 
 const timeout = { timeout: 30_000 }
 const start = new Uint8Array(0)

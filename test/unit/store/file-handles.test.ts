@@ -3,7 +3,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path'
 import { mock } from 'node:test'
 import test from 'tape'
-import { readTextChunks, syncHandle } from '../../../lib/store/file-handles.ts'
+import { readTextChunks, syncHandle } from '../../../lib/files/disk.ts'
 import { defer, errorCode, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 30_000

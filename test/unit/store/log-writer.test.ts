@@ -1,3 +1,4 @@
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import tape from 'tape'
 import type { Persist } from '../../../lib/core/model/effects.ts'
@@ -15,7 +16,6 @@ import type { Operation } from '../../../lib/wire/operations.ts'
 import { viewOf } from '../../support/core-parts.ts'
 import type { Batch, RecordingStore } from './store-setup.ts'
 import { group, groups, logPositions, nodeA, nodeB, nothingApplied, persist, recordingStore, settled } from './store-setup.ts'
-import { compareBytes } from '../../../lib/wire/bytes.ts'
 import { StoreMedium } from '../../../lib/store/store-medium.ts'
 
 const timeout = { timeout: 30_000 }

@@ -1,3 +1,4 @@
+import { compareBytes } from '../../../lib/base/bytes.ts'
 import type { Lineage } from '../../../lib/core/model/lineage.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import test from 'tape'
@@ -12,7 +13,7 @@ import type { Denial, Founding, Joining, LogOutline, Removal, SubmittedWrite } f
 import { denials } from '../../../lib/core/model/messages.ts'
 import type { Rejected } from '../../../lib/core/model/origins.ts'
 import type { View } from '../../../lib/core/model/view.ts'
-import { ByteWriter, compareBytes, WireError } from '../../../lib/wire/bytes.ts'
+import { ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
 import type { WireMessage } from '../../../lib/wire/messages.ts'
 import { byCode, readMessages, writeMessage } from '../../../lib/wire/messages.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'

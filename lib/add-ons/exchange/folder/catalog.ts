@@ -1,5 +1,5 @@
 /** The catalog of a folder's deltas, as of the last listing. Files are immutable, so each header is read once. */
-import { isBytes } from '../../../base/is-bytes.ts'
+import { isBytes } from '../../../base/bytes.ts'
 import type { Replica } from '../delta-transport.ts'
 import { damagedError } from '../model/delta.ts'
 import type { Vector } from '../model/vector.ts'

@@ -1,6 +1,6 @@
 /** The names and formats of an exchange's files. See `spec/exchange-folder.md`. */
 import { createHash } from 'node:crypto'
-import { isBytes } from '../../../base/is-bytes.ts'
+import { isBytes } from '../../../base/bytes.ts'
 import type { Flaw } from '../../folders/seal.ts'
 import { isEncrypted, unseal } from '../../folders/seal.ts'
 import type { Environment } from '../../../base/env.ts'

@@ -1,4 +1,5 @@
 /** A copy of one outgoing delta in the database, from which its upload continues after a restart. */
+import { toBytes } from '../../../base/text.ts'
 import { ByteReader, ByteWriter, setU32 } from '../../../wire/bytes.ts'
 import { crc32c } from '../../../wire/crc32c.ts'
 import type { OutgoingDelta, SpoolRecords } from '../delta-transport.ts'
@@ -71,5 +72,5 @@ export class DeltaSpool {
 
 /** Includes the delta's id, so that another delta's piece fails the check. */
 function checksumOf (id: string, content: Uint8Array): number {
-  return crc32c(content, crc32c(new TextEncoder().encode(id)))
+  return crc32c(content, crc32c(toBytes(id)))
 }

@@ -1,7 +1,7 @@
 /** Validates a delta before any of it is stored. */
+import { compareBytes } from '../../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { KeyRange } from '../../../core/model/read-set.ts'
-import { compareBytes } from '../../../wire/bytes.ts'
 import { TTL_MS_MAX } from '../../../wire/operations.ts'
 import type { Header, Piece } from './delta.ts'
 import { damagedError, isFull, itemBytes, PIECE_BYTES } from './delta.ts'

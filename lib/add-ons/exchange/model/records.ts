@@ -1,5 +1,6 @@
 /** How rows, values and lists are stored in the hidden key space. See `spec/exchange.md`, "Records". */
 import { sha256 } from '@noble/hashes/sha2.js'
+import { toBytes } from '../../../base/text.ts'
 import type { KeyRange } from '../../../core/model/read-set.ts'
 import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
 import { toHex } from '../../../wire/hex.ts'
@@ -61,7 +62,7 @@ export class RecordKeys {
 
   /** `prefix` is common to all exchanges. */
   constructor (prefix: Uint8Array, name: string) {
-    const space = sha256(new TextEncoder().encode(name)).subarray(0, SPACE_BYTES)
+    const space = sha256(toBytes(name)).subarray(0, SPACE_BYTES)
     this.#prefix = Uint8Array.of(...prefix, STATE, ...space)
     this.registry = [Uint8Array.of(...prefix, REGISTRY), Uint8Array.of(...prefix, REGISTRY + 1)]
     this.registration = Uint8Array.of(...prefix, REGISTRY, ...space)
@@ -130,13 +131,6 @@ function numberAt (bytes: Uint8Array, start: number): number {
   let number = 0
   for (let i = start; i < start + NUMBER_BYTES; i++) number = number * 256 + (bytes[i] as number)
   return number
-}
-
-/** The least key after this one. */
-export function after (key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1)
-  next.set(key)
-  return next
 }
 
 const KINDS = ['put', 'ephemeral', 'expired', 'tombstone'] as const

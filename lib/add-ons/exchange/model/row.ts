@@ -5,8 +5,9 @@
  *
  * The rest of this folder is pure too: version vectors, deltas and their validation, and the stored records.
  */
+import { compareBytes } from '../../../base/bytes.ts'
+import { toBytes } from '../../../base/text.ts'
 import { hashKey } from '../../../core/model/operations.ts'
-import { compareBytes } from '../../../wire/bytes.ts'
 import { crc32c } from '../../../wire/crc32c.ts'
 import type { Write } from './delta.ts'
 import type { Dot, Vector } from './vector.ts'
@@ -141,7 +142,7 @@ function isRevocation ({ kind, time, site }: Version): boolean {
 }
 
 function revocationOf ({ site, time }: Version): string {
-  return `${REVOCATION_PREFIX}${crc32c(new TextEncoder().encode(site)).toString(36)} ${time.toString(36)}`
+  return `${REVOCATION_PREFIX}${crc32c(toBytes(site)).toString(36)} ${time.toString(36)}`
 }
 
 function revocation (author: Author, site: string): Version {

@@ -1,6 +1,7 @@
 import { sha256 } from '@noble/hashes/sha2.js'
 import type { ErrorCode } from '../../../base/errors.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
+import { toBytes } from '../../../base/text.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import { exchangeCluster } from '../../../net/kinds.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../../../net/network.ts'
@@ -52,7 +53,7 @@ export class Connections implements NetworkHandler {
       id: toHex(env.randomBytes(16)),
       start: 1,
       history: [toHex(env.randomBytes(nonceBytes))],
-      cluster: exchangeCluster(name, toHex(sha256(new TextEncoder().encode(name)))),
+      cluster: exchangeCluster(name, toHex(sha256(toBytes(name)))),
       address,
       name: '',
       observer: false

@@ -4,6 +4,7 @@
  * `spec/queues.md`, "Results".
  */
 import { joined, splitLike } from '../../../base/batcher.ts'
+import { compareBytes } from '../../../base/bytes.ts'
 import { assert, codes, ReplicatorError } from '../../../base/errors.ts'
 import { mergeWatcher } from '../../../base/merge-watcher.ts'
 import { joinRanges } from '../../../core/model/read-set.ts'
@@ -13,7 +14,6 @@ import { transactedKeysOf } from '../../../database/transacted-keys.ts'
 import type { TransactionView } from '../../../database/transaction-view.ts'
 import type { CallResult } from '../../../replicator/transactions/run.ts'
 import { Transaction } from '../../../replicator/transactions/transaction.ts'
-import { compareBytes } from '../../../wire/bytes.ts'
 import type { Storage } from '../storage.ts'
 
 /**

@@ -2,7 +2,7 @@
 import { lstat, mkdtemp, readdir, realpath, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { unless } from '../../../store/system-files.ts'
+import { unless } from '../../../files/disk.ts'
 import { withTemporary } from '../admin/temporary.ts'
 import type { Output } from '../output.ts'
 import type { DuckDb } from './duckdb.ts'
