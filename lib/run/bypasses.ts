@@ -4,7 +4,7 @@
  */
 import { readdir, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { unless } from '../store/system-files.ts'
+import { unless } from '../files/disk.ts'
 import type { Layout } from './declarations.ts'
 import { openFilesOf, readProc } from './open-files.ts'
 import { contentsOf, listDirectories, NOT_SEARCHED } from './placeholder.ts'

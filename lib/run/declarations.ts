@@ -1,7 +1,7 @@
 /** The declarations of a program's directories and files: which are replicated, and under which names. */
 import { realpath } from 'node:fs/promises'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import { unless } from '../store/system-files.ts'
+import { unless } from '../files/disk.ts'
 import type { Kind } from './catalog.ts'
 import { componentsOf, nameIn } from './catalog.ts'
 import { isWithin } from './file-rules.ts'

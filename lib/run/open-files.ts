@@ -1,6 +1,6 @@
 /** What Linux tells of other processes. Elsewhere, and for the processes of other users, these find nothing. */
 import { readdir, readFile, readlink } from 'node:fs/promises'
-import { unless } from '../store/system-files.ts'
+import { unless } from '../files/disk.ts'
 
 /** The errors of `/proc` on other systems, and for a process that has ended or belongs to another user. */
 const UNREADABLE = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM']

@@ -7,7 +7,7 @@ import type { Dirent } from 'node:fs'
 import { access, lstat, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { makeDirectory, removeIfEmpty, syncDirectory, unless, writeSynced } from '../store/system-files.ts'
+import { makeDirectory, removeIfEmpty, replaceFile, syncDirectory, unless } from '../files/disk.ts'
 import type { Layout } from './declarations.ts'
 import { BARRIER, OLD_TABLES } from './file-rules.ts'
 import { SetupError } from './setup-error.ts'
@@ -119,8 +119,8 @@ export async function writePlaceholder (path: string, placeholder: Placeholder):
 
 /** Turns a database into a placeholder, which `completePlaceholders()` finishes. The caller holds its lock. */
 export async function retireDatabase (path: string, placeholder: Placeholder): Promise<void> {
-  await replaceFile(path, ORIGINAL_CURRENT, await readFile(join(path, 'CURRENT')))
-  await replaceFile(path, 'CURRENT', textOf(placeholder))
+  await replaceFile(join(path, ORIGINAL_CURRENT), await readFile(join(path, 'CURRENT')))
+  await replaceFile(join(path, 'CURRENT'), textOf(placeholder))
 }
 
 /**
@@ -135,7 +135,7 @@ export async function completePlaceholders (found: readonly Found[]): Promise<vo
     if (files.length > 0) {
       // The subfolder is a placeholder too, so that neither the program nor 1.2.0 takes it for a database.
       await makeDirectory(folder)
-      await replaceFile(folder, 'CURRENT', textOf({ id: contents.id, name: `${contents.name}/${OLD_TABLES}` }))
+      await replaceFile(join(folder, 'CURRENT'), textOf({ id: contents.id, name: `${contents.name}/${OLD_TABLES}` }))
       await syncDirectory(folder, async () => {
         for (const name of files) await rename(join(path, name), join(folder, name))
       })
@@ -180,11 +180,4 @@ function unlessAbsent<Result> (read: () => Result): Result | undefined {
     if (ABSENT.includes((error as NodeJS.ErrnoException).code ?? '')) return undefined
     throw error
   }
-}
-
-/** Even after a power cut, the file has either its old or its new contents. */
-async function replaceFile (directory: string, name: string, contents: string | Uint8Array): Promise<void> {
-  const draft = join(directory, `${name}.draft`)
-  await writeSynced(draft, [contents])
-  await syncDirectory(directory, () => rename(draft, join(directory, name)))
 }

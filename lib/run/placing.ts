@@ -1,5 +1,5 @@
 /** Makes this machine's disk show the cluster's directories. */
-import { makeDirectory } from '../store/system-files.ts'
+import { makeDirectory } from '../files/disk.ts'
 import type { Catalog } from './catalog.ts'
 import type { Layout } from './declarations.ts'
 import { LinkError, realPathOf } from './declarations.ts'
