@@ -76,7 +76,7 @@ cluster/tour examples/cluster docs/tutorial.md
 cluster/typescript index.ts README.md docs/install.md docs/guarantees.md
 cluster/upgrade lib/wire lib/core/model
 cluster/upgrade-deployment lib/wire lib/add-ons/client lib/add-ons/live lib/add-ons/exchange lib/add-ons/archive
-cluster/workers lib/add-ons/client/index.ts lib/add-ons/lock docs/client.md
+cluster/workers lib/add-ons/client/index.ts lib/add-ons/lock examples/pm2
 fuzz/connection lib/net
 fuzz/decoders lib/wire
 fuzz/liar lib/core

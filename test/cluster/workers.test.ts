@@ -1,4 +1,4 @@
-/** The worker of docs/client.md, as it is printed, under PM2 and node:cluster. Installs PM2 at its first run. */
+/** The worker of examples/pm2/README.md, as it is printed, under PM2 and node:cluster. Installs PM2 at its first run. */
 import cluster from 'node:cluster'
 import type { Worker } from 'node:cluster'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ import { application, dataNode, patience, pm2In, replaced } from '../support/rec
 import { defer, eventually, manual, tempDirectory } from '../support/toolkit.ts'
 
 const timeout = 600_000
-const page = manual('docs/client.md')
+const page = manual('examples/pm2/README.md')
 const secret = 'the-secret-of-the-workers'
 const urlOf = (node: DataNode): string => `quorum-level://:${secret}@${node.address}`
 

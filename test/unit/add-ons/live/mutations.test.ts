@@ -334,9 +334,10 @@ test('the examples of the manual', { timeout }, async (t) => {
   await take('milk')
   await eventually(() => shown.rejected.length > 0)
   t.deepEqual([shown.keys, shown.values, shown.pending, shown.rejected[0].reason], [['milk'], [0], [], 'sold out'])
-  await page.run('outbox', { copy, tell })
+  const reference = manual('docs/reference/live.md')
+  await reference.run('outbox', { copy, tell })
   t.deepEqual([told, await settled(copy)], [['Could not take milk: sold out'], []])
-  await page.run('cancel', { copy, id: 'decided', tell })
+  await reference.run('cancel', { copy, id: 'decided', tell })
   t.equal(told[1], 'Too late to cancel')
 })
 

@@ -38,7 +38,7 @@ for (const kind of ['node', 'client']) {
 
 test('the unit test of the manual passes', { timeout }, async (t) => {
   let running: unknown
-  await manual('docs/queues.md').run('unit test', { assert, queue, SimCluster, test (_: string, fn: () => unknown) { running = fn() } })
+  await manual('docs/testing.md').run('unit test', { assert, queue, SimCluster, test (_: string, fn: () => unknown) { running = fn() } })
   t.ok(running instanceof Promise)
   await running
 })

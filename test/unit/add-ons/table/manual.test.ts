@@ -43,7 +43,7 @@ for (const kind of ['node', 'client']) {
     const csv = await importScope(t, 'sku,name,price\na,Lamp,9.5\nb,Desk,0\n')
     const products = await page.run<any>('import', { ...scope, ...csv }, 'products')
     t.deepEqual((await products.find('primary')).rows, [{ sku: 'a', name: 'Lamp', price: 9.5 }])
-    const customers = await page.run<any>('exact', scope, 'customers')
+    const customers = await reference.run<any>('exact', scope, 'customers')
     t.deepEqual(await customers.get('c1'), { id: 'c1', address: { street: 'New Lane 2' }, points: 20 })
     t.deepEqual(await changes.run('adopt', scope, 'keys'), ['user:17'])
     t.deepEqual(await next.check(), { rows: 4, missing: 0, stale: 0, duplicates: [], invalid: [] })

@@ -60,5 +60,5 @@ test('a rate limit', { timeout }, async (t) => {
 
 test('all recipes were run', { timeout }, async (t) => {
   t.deepEqual([...blocks.keys()], [])
-  t.equal([...manual.matchAll(/```js\n/g)].length, 5, 'the four, and the example at the beginning')
+  t.equal([...manual.matchAll(/```js\n/g)].length, 7, 'the five, and the first examples of transactions and of TTLs')
 })
