@@ -22,6 +22,7 @@ import type { Declaration } from './declarations.ts'
 import { Layout } from './declarations.ts'
 import { EligibilityCheck } from './eligibility.ts'
 import { ProgramFiles } from './files.ts'
+import type { Forwarding } from './forward/index.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
@@ -46,6 +47,7 @@ export interface Supervision {
   /** Null with `--node-only`. */
   readonly command: readonly string[] | null
   readonly hangSeconds: number
+  readonly forwarding?: Forwarding | undefined
   readonly stop: AbortSignal
 }
 
@@ -66,7 +68,7 @@ export async function supervise (
 async function runTerms (
   supervision: Supervision, replicator: Replicator<any>, log: Log, ended: AbortSignal
 ): Promise<void> {
-  const { directory, cluster, declarations, command, hangSeconds, stop } = supervision
+  const { directory, cluster, declarations, command, hangSeconds, forwarding, stop } = supervision
   const kernel = requireKernel(replicator)
   const layoutNow = (): Promise<Layout> => Layout.resolve(declarations, directory)
   const own = { exits: 0, isRunning: false }
@@ -100,16 +102,17 @@ async function runTerms (
     const records = await readProgramRecords(db)
     if (!eligibility.allows(records)) return null
     const { id, name } = replicator.stats()
-    const reporting = { db, own, timers: realEnvironment }
+    const reporting = { db, own, timers: realEnvironment, forwarding }
     const reporter = new TermReporter(reporting, records.term, { id, name, token: term.token })
     const unlisten = onAbort(signal, () => { reporter.onStopping() })
+    const callers = forwarding?.callersOf(replicator, hangSeconds, log, isSo => { reporter.onLoopbackOnly(isSo) })
     async function start (): Promise<string> {
       const layout = await layoutNow()
       const files = new ProgramFiles(db, layout, { id, name }, log)
       await files.prepare(records)
       const reads = new LocalReads(db, kernel)
       const onOpened = (): void => { reporter.onOpened() }
-      return await runProgram({ ...settings, layout, signal, db, reads, files, onOpened })
+      return await runProgram({ ...settings, layout, signal, db, reads, files, onOpened, callers })
     }
     // The status needs no token, so it gets no message that could name a path or a key.
     const { message, summary } = await announcingStop(kernel, stop, () => reserver.pausedFor(start)).then(

@@ -3,6 +3,7 @@ import type { TermRecord } from '../add-ons/monitor/program-records.ts'
 import { noTerm, programKeys, UTF8 } from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Environment, Timer } from '../base/env.ts'
+import type { Forwarding } from './forward/index.ts'
 
 /** A program that has run for this long is stable. */
 export const STABLE_MS = 60_000
@@ -15,6 +16,7 @@ export interface Reporting {
   readonly db: Pick<AnyLevel, 'put'>
   readonly timers: Pick<Environment, 'setTimer'>
   readonly own: OwnProgram
+  readonly forwarding?: Pick<Forwarding, 'forwards' | 'onRecord'> | undefined
 }
 
 /**
@@ -30,7 +32,7 @@ export class TermReporter {
 
   constructor (reporting: Reporting, last: TermRecord | null, term: Pick<TermRecord, 'id' | 'name' | 'token'>) {
     this.#reporting = reporting
-    this.#record = last ?? noTerm
+    this.#record = { ...last ?? noTerm, forwards: reporting.forwarding?.forwards ?? [], isLoopbackOnly: false }
     this.#set({ ...term, state: 'starting', isUnused: false }, describeStart(last, term.name))
     this.#timers = [
       reporting.timers.setTimer(() => { this.#onRunning() }, LOADING_MS),
@@ -43,6 +45,8 @@ export class TermReporter {
     if (this.#record.isUnused) this.#set({ isUnused: false })
     this.#onRunning()
   }
+
+  onLoopbackOnly (isLoopbackOnly: boolean): void { this.#set({ isLoopbackOnly }) }
 
   onStopping (): void { this.#set({ state: 'stopping' }) }
 
@@ -67,6 +71,7 @@ export class TermReporter {
     this.#record = { ...this.#record, ...changes, events: events.slice(-EVENTS_MAX) }
     own.isRunning = this.#record.state === 'running'
     this.#written = db.put(programKeys.term, JSON.stringify(this.#record), UTF8).catch(() => {})
+    this.#reporting.forwarding?.onRecord(this.#record, this.#written)
   }
 }
 

@@ -10,6 +10,7 @@ import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
 import { RULES_FILE } from './file-rules.ts'
+import type { Callers } from './forward/index.ts'
 import { Program } from './processes/program.ts'
 import { openTermFolder } from './processes/term-folder.ts'
 import { isOnlyWrappers } from './processes/wrappers.ts'
@@ -44,6 +45,8 @@ export interface TermSettings {
   readonly files: Backend['files']
   readonly onOpened: Backend['onOpened']
   readonly log: Log
+  /** Only with `--forward`. */
+  readonly callers?: Callers | undefined
   /** Aborts when the term ends. */
   readonly signal: AbortSignal
   /** Aborts at a graceful shutdown, during which the fence still lets writes pass. */
@@ -94,12 +97,14 @@ export async function runProgram (settings: TermSettings): Promise<string> {
     await withSignal([failed.signal], async done => {
       watch(settings, started, connections, directories, bypasses, done)
         .catch(error => done.aborted || shared.fail(error))
+      settings.callers?.watch(done).catch(error => done.aborted || shared.fail(error))
       await new Promise(resolve => {
         void started.exited.then(resolve)
         for (const one of [signal, done]) onAbort(one, () => { resolve(null) })
       })
       if (signal.aborted && !stop.aborted) shared.fail(signal.reason)
       if (!stop.aborted || done.aborted) return
+      await settings.callers?.drain()
       await checkOpenFiles(files, started).catch((error: Error) => { shared.fail(error) })
       const stopped = started.terminate(done).then(() => ended(sessions))
       const late = sleep(realEnvironment, STOP_MS, done).then(() => {

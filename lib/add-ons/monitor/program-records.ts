@@ -34,6 +34,18 @@ export interface TermRecord {
   readonly exit: string
   /** The latest starts and ends, of all terms. */
   readonly events: readonly Told[]
+  /** The `--forward` flags of that machine. */
+  readonly forwards: readonly ForwardRecord[]
+  /** Whether forwarded callers from other machines cannot reach the program, which listens only on loopback. */
+  readonly isLoopbackOnly: boolean
+}
+
+export interface ForwardRecord {
+  readonly port: number
+  /** The program's port. */
+  readonly target: number
+  /** Whether `port` takes callers only on loopback. */
+  readonly isLoopback: boolean
 }
 
 /** Only this member may run the program, because it alone has these files. */
@@ -51,8 +63,10 @@ export interface ProgramRecords {
   readonly files: readonly string[]
 }
 
-export const noTerm: TermRecord =
-  { id: '', name: '', token: 0, state: 'stopped', isUnused: false, failures: 0, exit: '', events: [] }
+export const noTerm: TermRecord = {
+  id: '', name: '', token: 0, state: 'stopped', isUnused: false, failures: 0, exit: '', events: [], forwards: [],
+  isLoopbackOnly: false
+}
 
 export async function readProgramRecords (db: AnyLevel): Promise<ProgramRecords> {
   const below = (type: string): object => ({ gt: `${CATALOG}${type}/`, lt: `${CATALOG}${type}0`, ...UTF8 })
@@ -75,9 +89,12 @@ export function parsePin (text: string): Pin {
   return { ...conformTo({ id: '', name: 'an unknown machine' }, json), paths: listOf(json?.paths).map(String) }
 }
 
-function parseTerm (text: string): TermRecord {
+export function parseTerm (text: string): TermRecord {
   const json = jsonOf(text)
-  return { ...conformTo(noTerm, json), events: listOf(json?.events).map(one => conformTo({ at: 0, text: '' }, one)) }
+  const events = listOf(json?.events).map(one => conformTo({ at: 0, text: '' }, one))
+  const forwards = listOf(json?.forwards).map(one => conformTo({ port: 0, target: 0, isLoopback: false }, one))
+    .filter(({ target }) => Number.isInteger(target) && target >= 1 && target <= 65_535)
+  return { ...conformTo(noTerm, json), events, forwards }
 }
 
 /** The admin token can write these keys, and a typing error must not end every supervisor. */

@@ -56,12 +56,12 @@ test('records that were overwritten by hand are read without an error, and a pin
 
 test('the health of each state', { timeout }, async t => {
   const well: ProgramReport = {
-    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, failures: 0, exit: ''
+    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: ''
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
     good: [{}, { state: 'assigned' }],
     fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
-    bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }]
+    bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }]
   }
   for (const [health, changes] of Object.entries(expected)) {
     t.same(changes.filter(one => remarkOnProgram({ report: { ...well, ...one }, events: [], isHere: false }, 3).health !== health), [], health)

@@ -1,0 +1,170 @@
+/**
+ * One caller's connection. It is *new* during its first dial, *held* if that is impossible, fails or is slow, and
+ * *joined* once the program has accepted. A byte is written to the program only when joined, and is forgotten then, so
+ * none is delivered twice.
+ *
+ * A held caller that has given up may have sent its request again elsewhere, and newer ones, which this copy would
+ * overwrite. So it is dropped at its end, although that may be a half-close: TCP does not tell them apart. It is also
+ * dropped at `HELD_BYTES`, because its end would wait unseen behind the unread bytes.
+ */
+import type { Socket } from 'node:net'
+import type { Refusal } from './messages.ts'
+import { HELD_BYTES, HOLD_MS } from './messages.ts'
+import { dial, ignore, passData, passEnd, reset } from './sockets.ts'
+
+/** A caller whose first dial takes longer counts as held. */
+const SLOW_MS = 1000
+
+export interface CallerEvents {
+  /** The caller needs another `dial()`. */
+  onWaiting (caller: Caller): void
+  onJoined (caller: Caller): void
+  onRefused (reason: Refusal): void
+  /** Both sockets are closed. */
+  onClosed (caller: Caller): void
+  /** Counts bytes that held callers keep or release. Returns whether the total is within its limit. */
+  onHeldBytes (change: number): boolean
+}
+
+export class Caller {
+  /** The index of the forward. */
+  readonly index: number
+  /** This machine's address at which the caller has arrived. */
+  readonly arrival: string
+  /** The term whose program it is joined to. */
+  term: string | null = null
+  readonly #socket: Socket
+  readonly #events: CallerEvents
+  #program: Socket | null = null
+  #cancelDial: (() => void) | null = null
+  #early: Buffer[] = []
+  #earlyBytes = 0
+  #countedBytes = 0
+  #isHeld = false
+  #hasRejoined = false
+  #timer: NodeJS.Timeout
+
+  constructor (socket: Socket, index: number, events: CallerEvents) {
+    this.#socket = socket
+    this.#events = events
+    this.index = index
+    // A dual-stack socket shows IPv4 addresses with this prefix.
+    this.arrival = socket.localAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? ''
+    this.#timer = setTimeout(() => { this.#hold() }, SLOW_MS)
+    socket.on('error', ignore).on('data', this.#onEarlyData)
+    socket.on('end', () => {
+      if (this.#program !== null) passEnd(socket, this.#program)
+      else this.#checkHeld()
+    })
+    socket.on('close', hadError => {
+      this.#stopWaiting()
+      if (this.#program === null) events.onClosed(this)
+      else if (hadError || !socket.readableEnded) reset(this.#program)
+    })
+  }
+
+  get isDialing (): boolean { return this.#cancelDial !== null }
+
+  dial (term: string, addresses: readonly string[], port: number): void {
+    if (this.#socket.destroyed) return
+    if (addresses.length === 0) return this.wait()
+    this.#cancelDial = dial(addresses, port, program => {
+      this.#cancelDial = null
+      if (program === null) this.wait()
+      else if (this.#socket.destroyed) program.destroy()
+      else this.#join(term, program)
+    })
+  }
+
+  /** Holds the caller, and cancels its dial. */
+  wait (): void {
+    this.#cancelDial?.()
+    this.#cancelDial = null
+    this.#hold()
+    if (!this.#socket.destroyed) this.#events.onWaiting(this)
+  }
+
+  /** Resets both sides, but lets a reply finish that the program has ended. */
+  cut (): void {
+    if (this.#socket.writableEnded && this.#program !== null) {
+      if (this.#socket.writableFinished) this.#socket.destroy()
+      else this.#socket.once('finish', () => this.#socket.destroy())
+    } else {
+      reset(this.#socket)
+    }
+  }
+
+  readonly #onEarlyData = (chunk: Buffer): void => {
+    this.#early.push(chunk)
+    this.#earlyBytes += chunk.length
+    if (this.#earlyBytes >= HELD_BYTES) this.#socket.pause()
+    this.#checkHeld()
+  }
+
+  #hold (): void {
+    if (this.#isHeld || this.#socket.destroyed) return
+    this.#isHeld = true
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => { this.#refuse('late') }, HOLD_MS)
+    this.#checkHeld()
+  }
+
+  #checkHeld (): void {
+    if (!this.#isHeld) return
+    // Each chunk also costs its objects, which matters for a caller that sends single bytes.
+    const bytes = this.#earlyBytes + 256 * this.#early.length
+    const fits = this.#events.onHeldBytes(bytes - this.#countedBytes)
+    this.#countedBytes = bytes
+    if (this.#earlyBytes >= HELD_BYTES) this.#refuse('large')
+    else if (this.#socket.readableEnded) this.#refuse('ended')
+    else if (!fits && bytes > 0) this.#refuse('full')
+  }
+
+  #refuse (reason: Refusal): void {
+    if (this.#socket.destroyed) return
+    this.#stopWaiting()
+    this.#events.onRefused(reason)
+    reset(this.#socket)
+  }
+
+  #stopWaiting (): void {
+    clearTimeout(this.#timer)
+    this.#cancelDial?.()
+    this.#cancelDial = null
+    this.#events.onHeldBytes(-this.#countedBytes)
+    this.#isHeld = false
+    this.#early = []
+    this.#earlyBytes = this.#countedBytes = 0
+  }
+
+  #join (term: string, program: Socket): void {
+    const socket = this.#socket
+    const early = this.#early
+    this.#stopWaiting()
+    this.term = term
+    this.#program = program
+    for (const chunk of early) program.write(chunk)
+    socket.off('data', this.#onEarlyData)
+    passData(socket, program)
+    passData(program, socket)
+    if (socket.readableEnded) passEnd(socket, program)
+    else socket.resume()
+    program.on('end', () => { passEnd(program, socket) })
+    program.on('close', hadError => { this.#onProgramClosed(program, hadError) })
+    this.#events.onJoined(this)
+  }
+
+  #onProgramClosed (program: Socket, hadError: boolean): void {
+    const socket = this.#socket
+    this.#program = null
+    if (socket.closed) return this.#events.onClosed(this)
+    if (!hadError && program.readableEnded) return
+    // A program that ends resets its backlog. If no byte has passed, the caller can still go to the next one.
+    const isUntouched = socket.bytesRead + program.bytesRead === 0 && !socket.readableEnded && !socket.writableEnded
+    if (!isUntouched || this.#hasRejoined) return reset(socket)
+    this.#hasRejoined = true
+    this.term = null
+    socket.removeAllListeners('data').removeAllListeners('drain').on('data', this.#onEarlyData)
+    this.wait()
+  }
+}

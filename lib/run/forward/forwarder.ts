@@ -1,0 +1,140 @@
+/** Accepts callers on the forwarded ports, and leads each along the current route. It runs in `worker.ts`. */
+import { once } from 'node:events'
+import type { Server, Socket } from 'node:net'
+import { createServer } from 'node:net'
+import type { CallerEvents } from './caller.ts'
+import { Caller } from './caller.ts'
+import { isLoopback } from './loopback.ts'
+import type { Refusal, Report, Route, Settings } from './messages.ts'
+import { ignore, reset, SOCKET_OPTIONS } from './sockets.ts'
+
+const RETRY_MS = 20
+/** A term's connections are reset this long after its end, because a frozen machine never closes them. */
+const CUT_MS = 2000
+const REPORT_MS = 1000
+/** The limit of the bytes of all held callers. */
+const ALL_HELD_BYTES = 2 ** 26
+const BACKLOG = 4096
+
+export class Forwarder {
+  readonly #settings: Settings
+  readonly #report: (report: Report) => void
+  readonly #servers: Server[] = []
+  readonly #callers = new Set<Caller>()
+  /** The held callers, grouped by where they go. Only the first of a lane dials, and its success releases the rest. */
+  readonly #lanes = new Map<string, Set<Caller>>()
+  readonly #refusals = new Map<Refusal, number>()
+  #route: Route | null = null
+  #retry: NodeJS.Timeout | null = null
+  #heldBytes = 0
+
+  constructor (settings: Settings, report: (report: Report) => void) {
+    this.#settings = settings
+    this.#report = report
+  }
+
+  /** Reports whether all ports are open. */
+  async listen (): Promise<void> {
+    for (const [index, forward] of this.#settings.forwards.entries()) {
+      const server = createServer(SOCKET_OPTIONS, socket => { this.#accept(socket, index) })
+      this.#servers.push(server.listen({ host: forward.host, port: forward.port, exclusive: true, backlog: BACKLOG }))
+      const error = await once(server, 'listening').then(() => null, (error: NodeJS.ErrnoException) => error)
+      if (error !== null) return this.#report({ type: 'cannot-listen', forward, code: error.code ?? error.message })
+      // An accept fails only for a lack of descriptors or memory, and the server keeps listening.
+      server.on('error', () => { this.#events.onRefused('full') })
+    }
+    this.#report({ type: 'listening' })
+  }
+
+  setRoute (route: Route | null): void {
+    const ended = this.#route?.term
+    this.#route = route
+    if (ended !== undefined && ended !== route?.term) setTimeout(() => { this.#cut(ended) }, CUT_MS).unref()
+    for (const caller of this.#callers) if (caller.isDialing) caller.wait()
+    this.#retryLanes()
+  }
+
+  /** Closes the ports. Callers that were accepted continue. */
+  refuse (): void {
+    for (const server of this.#servers) server.close()
+  }
+
+  close (): void {
+    this.refuse()
+    for (const caller of this.#callers) caller.cut()
+  }
+
+  readonly #events: CallerEvents = {
+    onWaiting: caller => {
+      const key = laneOf(caller)
+      this.#lanes.set(key, (this.#lanes.get(key) ?? new Set<Caller>()).add(caller))
+      this.#retry ??= setTimeout(() => {
+        this.#retry = null
+        this.#retryLanes()
+      }, RETRY_MS)
+    },
+    onJoined: caller => {
+      for (const other of this.#leaveLane(caller)) if (!other.isDialing) this.#dial(other)
+    },
+    onRefused: reason => {
+      if (this.#refusals.size === 0) setTimeout(() => { this.#reportRefusals() }, REPORT_MS).unref()
+      this.#refusals.set(reason, (this.#refusals.get(reason) ?? 0) + 1)
+    },
+    onClosed: caller => {
+      this.#callers.delete(caller)
+      const [next] = this.#leaveLane(caller)
+      if (next !== undefined) this.#events.onWaiting(next)
+    },
+    onHeldBytes: change => (this.#heldBytes += change) <= ALL_HELD_BYTES
+  }
+
+  #accept (socket: Socket, index: number): void {
+    if (this.#callers.size >= this.#settings.callersMax) {
+      this.#events.onRefused('full')
+      return reset(socket.on('error', ignore))
+    }
+    const caller = new Caller(socket, index, this.#events)
+    this.#callers.add(caller)
+    this.#dial(caller)
+  }
+
+  #dial (caller: Caller): void {
+    const port = this.#route?.targets[caller.index] ?? null
+    if (this.#route === null || port === null) caller.wait()
+    else caller.dial(this.#route.term, addressesFor(caller.arrival, this.#route), port)
+  }
+
+  #retryLanes (): void {
+    for (const [first] of this.#lanes.values()) {
+      if (first?.isDialing === false && this.#route?.targets[first.index] != null) this.#dial(first)
+    }
+  }
+
+  /** Returns the rest of the caller's lane, or nothing if it was in none. */
+  #leaveLane (caller: Caller): Iterable<Caller> {
+    if (this.#lanes.size === 0) return []
+    const lane = this.#lanes.get(laneOf(caller))
+    if (lane?.delete(caller) !== true) return []
+    if (lane.size === 0) this.#lanes.delete(laneOf(caller))
+    return lane
+  }
+
+  #cut (term: string): void {
+    if (this.#route?.term === term) return
+    for (const caller of this.#callers) if (caller.term === term) caller.cut()
+  }
+
+  #reportRefusals (): void {
+    for (const [reason, count] of this.#refusals) this.#report({ type: 'refused', reason, count })
+    this.#refusals.clear()
+  }
+}
+
+function laneOf ({ index, arrival }: Caller): string { return `${index} ${arrival}` }
+
+/** Programs trust callers on loopback, so only one that has arrived there reaches the program there. */
+function addressesFor (arrival: string, { isHere, addresses }: Route): readonly string[] {
+  if (!isHere) return addresses
+  if (arrival === '') return []
+  return [...new Set([arrival, ...isLoopback(arrival) ? ['127.0.0.1', '::1'] : [], ...addresses])]
+}

@@ -1,0 +1,44 @@
+/** The messages between the supervisor's thread and the thread that forwards. */
+
+/** One `--forward`. */
+export interface Forward {
+  /** The IP address and the port on which this machine accepts callers. */
+  readonly host: string
+  readonly port: number
+  /** The program's port. */
+  readonly target: number
+}
+
+export interface Settings {
+  readonly forwards: readonly Forward[]
+  /** The limit of open connections, of all ports together. */
+  readonly callersMax: number
+}
+
+/** The location of the program during one term. */
+export interface Route {
+  /** Identifies the term. Its connections end with it. */
+  readonly term: string
+  /** Whether the program runs on this machine, though perhaps under another supervisor. */
+  readonly isHere: boolean
+  /** The IP addresses of the program's machine. If that is this one, they exclude loopback. */
+  readonly addresses: readonly string[]
+  /** The program's port for each forward. Null holds new callers. */
+  readonly targets: ReadonlyArray<number | null>
+}
+
+/** `route` is null between terms. `refuse` closes the ports, and `close` also resets all connections. */
+export type Order = { readonly route: Route | null } | 'refuse' | 'close'
+
+/** Why a caller was reset before it had reached the program. */
+export type Refusal = 'full' | 'late' | 'large' | 'ended'
+
+export type Report =
+  | { readonly type: 'listening' }
+  | { readonly type: 'cannot-listen', readonly forward: Forward, readonly code: string }
+  | { readonly type: 'refused', readonly reason: Refusal, readonly count: number }
+
+/** A caller waits for the program for at most this long. */
+export const HOLD_MS = 30_000
+/** A held caller is reset once it has sent this much. */
+export const HELD_BYTES = 2 ** 16

@@ -1,0 +1,150 @@
+/** Follows where the program runs, and turns that into routes. */
+import { lookup } from 'node:dns/promises'
+import { networkInterfaces } from 'node:os'
+import { queuedMembers } from '../../add-ons/monitor/program.ts'
+import type { ForwardRecord, TermRecord } from '../../add-ons/monitor/program-records.ts'
+import { parseTerm, programKeys, UTF8 } from '../../add-ons/monitor/program-records.ts'
+import { realEnvironment } from '../../base/env.ts'
+import { Conditions, onAbort, retry, sleep, withSignal } from '../../base/wait.ts'
+import type { Replicator } from '../../factory.ts'
+import { isLocalHost } from '../../net/peer-address.ts'
+import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import type { Route } from './messages.ts'
+import { targetsOf } from './targets.ts'
+
+/** No record shows a member's address, a lost lock or a holder of 1.2.0, so those are polled. */
+const POLL_MS = 250
+const TERM_KEY = [Buffer.from(programKeys.term), Buffer.from(`${programKeys.term}\0`)] as const
+
+/** A term that has not ended. */
+interface Holder {
+  readonly id: string
+  readonly term: string
+  readonly isStopping: boolean
+  readonly forwards: readonly ForwardRecord[]
+}
+
+type Location = Pick<Route, 'isHere' | 'addresses'>
+
+export class Router {
+  readonly #forwards: readonly ForwardRecord[]
+  readonly #onRoute: (route: Route | null) => void
+  #own: Holder | null = null
+  #other: Holder | null = null
+  /** The resolved address of `#other`. Its key changes with the term, and with the connection to that member. */
+  #resolved: { readonly key: string, location: Location | null } = { key: '', location: null }
+  #replicator: Replicator<any> | null = null
+  /** Aborts when a term of this machine begins or ends. */
+  #unchanged = new AbortController()
+  #published = 'null'
+
+  constructor (forwards: readonly ForwardRecord[], onRoute: (route: Route | null) => void) {
+    this.#forwards = forwards
+    this.#onRoute = onRoute
+  }
+
+  /** Takes each record of this machine's terms, before it is committed. */
+  setOwn (record: TermRecord): void {
+    const [last, unchanged] = [this.#own, this.#unchanged]
+    this.#own = holderIn(record)
+    if (last?.term !== this.#own?.term) {
+      this.#other = null
+      this.#unchanged = new AbortController()
+      unchanged.abort()
+    }
+    this.#publish()
+  }
+
+  /** Rejects when `ended` aborts. */
+  async follow (replicator: Replicator<any>, ended: AbortSignal): Promise<void> {
+    this.#replicator = replicator
+    // A read can wait for a takeover, during which the holder's address is lost.
+    const timer = setInterval(() => { this.#publish() }, POLL_MS)
+    onAbort(ended, () => { clearInterval(timer) })
+    const pause = (): Promise<void> => sleep(realEnvironment, POLL_MS / 10, ended)
+    // An outage fails the watch or a read.
+    const attempt = (): Promise<unknown> =>
+      withSignal([ended, this.#unchanged.signal], done => this.#watch(replicator, done))
+    await retry(attempt, { when: () => true, pause, signal: ended })
+  }
+
+  async #watch (replicator: Replicator<any>, done: AbortSignal): Promise<unknown> {
+    // A watch adds to the cost of each write, so the active machine has none.
+    while (this.#own !== null || replicator.status !== 'ready') await sleep(realEnvironment, POLL_MS, done)
+    const watch = requireKernel(replicator).watch(TERM_KEY, done)
+    const changes = new Conditions(realEnvironment)
+    let hasChanged = true
+    const listen = async (): Promise<never> => {
+      for (; ; changes.check()) hasChanged = await watch.next().then(() => true)
+    }
+    const read = async (): Promise<never> => {
+      for (; ; this.#publish()) {
+        await changes.until(() => hasChanged, { timeoutMs: POLL_MS, signal: done })
+        hasChanged = false
+        const holder = await readHolder(replicator)
+        done.throwIfAborted()
+        this.#other = holder
+      }
+    }
+    return await Promise.all([listen(), read()])
+  }
+
+  #publish (): void {
+    const holder = this.#own ?? this.#other
+    let route: Route | null = null
+    if (holder !== null) {
+      const location = this.#locate(holder)
+      const targets = location === null || holder.isStopping
+        ? this.#forwards.map(() => null)
+        : targetsOf(this.#forwards, holder.forwards, location.isHere)
+      route = { term: holder.term, isHere: false, addresses: [], ...location, targets }
+    }
+    const text = JSON.stringify(route)
+    if (text !== this.#published) this.#onRoute(route)
+    this.#published = text
+  }
+
+  /** Null while the member is disconnected, since its address may be another machine's by then. */
+  #locate (holder: Holder): Location | null {
+    if (holder === this.#own) {
+      if (this.#resolved.key !== holder.term) this.#resolved = { key: holder.term, location: locationOf(['::1']) }
+      return this.#resolved.location
+    }
+    const peer = this.#replicator?.stats().peers.find(({ id }) => id === holder.id)
+    if (peer?.address == null) return null
+    const key = `${holder.term} ${peer.address.host} ${peer.since}`
+    if (this.#resolved.key === key) return this.#resolved.location
+    const resolved: { key: string, location: Location | null } = this.#resolved = { key, location: null }
+    // A look-up for each caller would take the threads that the node's store needs.
+    lookup(peer.address.host, { all: true }).then(found => {
+      resolved.location = locationOf(found.map(({ address }) => address))
+      this.#publish()
+    }).catch(() => { resolved.key = '' })
+    return null
+  }
+}
+
+function holderIn ({ id, token, state, forwards }: TermRecord): Holder | null {
+  if (state !== 'starting' && state !== 'running' && state !== 'stopping') return null
+  return { id, term: `${id} ${token}`, isStopping: state === 'stopping', forwards }
+}
+
+/** The term of another member. A killed machine cannot correct its record, so that counts only with the lock. */
+async function readHolder (replicator: Replicator<any>): Promise<Holder | null> {
+  const text = await replicator.db.get(programKeys.term, UTF8) as string | undefined
+  const [id] = await queuedMembers(replicator)
+  if (id === undefined || id === replicator.stats().id) return null
+  const recorded = text === undefined ? null : holderIn(parseTerm(text))
+  if (recorded?.id === id && !recorded.isStopping) return recorded
+  const reports = await replicator.db.get(programKeys.supervisor(id), UTF8) !== undefined
+  if (reports) return recorded?.id === id ? recorded : null
+  // A supervisor of 1.2.0 writes no record.
+  return { id, term: id, isStopping: false, forwards: [] }
+}
+
+function locationOf (addresses: readonly string[]): Location {
+  const own = Object.values(networkInterfaces()).flat()
+    .flatMap(one => one === undefined || isLocalHost(one.address) || one.scopeid ? [] : [one.address])
+  const isHere = addresses.some(address => isLocalHost(address) || own.includes(address))
+  return { isHere, addresses: isHere ? own : addresses }
+}

@@ -1,0 +1,56 @@
+/** The supervisor's handle on the thread of `worker.ts`. */
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
+import { hostAndPort } from '../../base/host-and-port.ts'
+import { bundlePath } from '../bundles.ts'
+import { readProc } from '../open-files.ts'
+import { SetupError } from '../setup-error.ts'
+import type { Forward, Order, Refusal, Report, Settings } from './messages.ts'
+
+const CALLERS_MAX = 16_384
+/** Where `/proc` does not tell: the limit of macOS. */
+const USUAL_DESCRIPTORS = 10_240
+
+const advice: Record<string, string> = {
+  EADDRINUSE: 'The port is in use. PORT must be a free one, and PROGRAM_PORT the one on which the program listens',
+  EACCES: 'This user may not listen on that port. Choose one from 1024, or grant CAP_NET_BIND_SERVICE',
+  EADDRNOTAVAIL: 'This machine does not have that address. For all addresses, write 0.0.0.0 or [::]'
+}
+
+export class ForwardingThread {
+  readonly callersMax: number
+  onRefused: (reason: Refusal, count: number) => void = () => {}
+  readonly #worker: Worker
+  readonly #exited: Promise<unknown>
+
+  /** The worker's `error` has no listener, so a failure ends the supervisor, and its guard ends the program. */
+  private constructor (settings: Settings) {
+    this.callersMax = settings.callersMax
+    this.#worker = new Worker(bundlePath('forward'), { workerData: settings, execArgv: [], env: {} })
+    this.#exited = new Promise(resolve => this.#worker.on('exit', resolve))
+    this.#worker.on('message', (report: Report) => {
+      if (report.type === 'refused') this.onRefused(report.reason, report.count)
+    })
+  }
+
+  /** Resolves once all ports are open. */
+  static async start (forwards: readonly Forward[]): Promise<ForwardingThread> {
+    const descriptors = Number(/^Max open files +(\d+)/m.exec(await readProc('self/limits'))?.[1] ?? USUAL_DESCRIPTORS)
+    // A caller takes two descriptors, and half of all are left to the node.
+    const thread = new ForwardingThread({ forwards, callersMax: Math.min(CALLERS_MAX, Math.floor(descriptors / 4)) })
+    const [report] = await once(thread.#worker, 'message') as [Report]
+    if (report.type !== 'cannot-listen') return thread
+    await thread.close()
+    const { forward, code } = report
+    throw new SetupError(
+      `--forward cannot listen on ${hostAndPort(forward)} (${code}). ${advice[code] ?? 'Choose another address'}`
+    )
+  }
+
+  post (order: Order): void { this.#worker.postMessage(order) }
+
+  async close (): Promise<void> {
+    this.post('close')
+    await this.#exited
+  }
+}

@@ -1,0 +1,14 @@
+/** The thread that forwards, bundled into `forward.cjs`. In the node's thread, a download would delay every write. */
+import { parentPort, workerData } from 'node:worker_threads'
+import { Forwarder } from './forwarder.ts'
+import type { Order, Settings } from './messages.ts'
+
+const forwarder = new Forwarder(workerData as Settings, report => { parentPort?.postMessage(report) })
+
+parentPort?.on('message', (order: Order) => {
+  if (order === 'refuse') return forwarder.refuse()
+  if (order !== 'close') return forwarder.setRoute(order.route)
+  forwarder.close()
+  setImmediate(() => process.exit())
+})
+void forwarder.listen()
