@@ -64,7 +64,15 @@ export interface ProgramRecords {
 }
 
 export const noTerm: TermRecord = {
-  id: '', name: '', token: 0, state: 'stopped', isUnused: false, failures: 0, exit: '', events: [], forwards: [],
+  id: '',
+  name: '',
+  token: 0,
+  state: 'stopped',
+  isUnused: false,
+  failures: 0,
+  exit: '',
+  events: [],
+  forwards: [],
   isLoopbackOnly: false
 }
 

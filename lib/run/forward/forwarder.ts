@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import type { Server, Socket } from 'node:net'
 import { createServer } from 'node:net'
+import { unrefTimer } from '../../base/env.ts'
 import type { CallerEvents } from './caller.ts'
 import { Caller } from './caller.ts'
 import { isLoopback } from './loopback.ts'
@@ -49,7 +50,7 @@ export class Forwarder {
   setRoute (route: Route | null): void {
     const ended = this.#route?.term
     this.#route = route
-    if (ended !== undefined && ended !== route?.term) setTimeout(() => { this.#cut(ended) }, CUT_MS).unref()
+    if (ended !== undefined && ended !== route?.term) unrefTimer(setTimeout(() => { this.#cut(ended) }, CUT_MS))
     for (const caller of this.#callers) if (caller.isDialing) caller.wait()
     this.#retryLanes()
   }
@@ -77,7 +78,7 @@ export class Forwarder {
       for (const other of this.#leaveLane(caller)) if (!other.isDialing) this.#dial(other)
     },
     onRefused: reason => {
-      if (this.#refusals.size === 0) setTimeout(() => { this.#reportRefusals() }, REPORT_MS).unref()
+      if (this.#refusals.size === 0) unrefTimer(setTimeout(() => { this.#reportRefusals() }, REPORT_MS))
       this.#refusals.set(reason, (this.#refusals.get(reason) ?? 0) + 1)
     },
     onClosed: caller => {

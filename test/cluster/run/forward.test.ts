@@ -55,13 +55,13 @@ test('every machine leads to the program, and callers wait through a stop and a 
   t.same(await Promise.all(all.map(({ port }) => ask(port, `first ${port}`))), ['db1 1', 'db1 1', 'db1 1'])
 
   const [first, ...others] = all
-  let isStopped = false
+  const state = { isStopped: false }
   const replies: string[] = []
   const calling = Promise.all([...others, ...others].map(async ({ port }, caller) => {
-    for (let i = 0; !isStopped || replies.at(-1)?.startsWith('db1') === true; i++) replies.push(await ask(port, `${caller} ${i}`))
+    for (let i = 0; !state.isStopped || replies.at(-1)?.startsWith('db1') === true; i++) replies.push(await ask(port, `${caller} ${i}`))
   }))
   t.is(await first.supervisor.stop(), 0)
-  isStopped = true
+  state.isStopped = true
   await calling
   t.same(replies.filter(reply => !/^db\d 1$/.test(reply)), [], 'no call has failed, or was delivered twice')
 

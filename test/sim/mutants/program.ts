@@ -13,6 +13,13 @@ export const programMutants: readonly Mutant[] = [
     test: 'test/unit/run/processes.test.ts'
   },
   {
+    name: 'program: a held caller loses its first bytes',
+    file: `${folder}/forward/caller.ts`,
+    find: 'for (const chunk of early) program.write(chunk)',
+    replace: 'for (const chunk of early.slice(1)) program.write(chunk)',
+    test: 'test/unit/run/forward/streams.test.ts'
+  },
+  {
     name: 'program: two directories share a name',
     file: 'lib/tools/command/program/flags.ts',
     find: 'if (twice !== undefined) throw',
