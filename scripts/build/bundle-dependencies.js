@@ -1,6 +1,6 @@
 // Makes `dist/browser/*.js`: the dependencies that require modules of Node.js, with what they need of these, and the
 // one that only browsers need. The field `browser` in package.json puts them in their place, so that a user's bundler
-// needs neither options nor polyfills.
+// needs neither options nor polyfills. Also bundles the decoder of text files into `dist/lib/files/text.js`.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -66,7 +66,20 @@ const { metafile } = await build({
 })
 
 const names = new Set(Object.keys(metafile.inputs).flatMap(path => path.match(/^node_modules\/([^/]+)\//)?.[1] ?? []))
-const licenses = [...names].sort().map(name => {
+writeFileSync(join(folder, 'LICENSES'), [...names].sort().map(licenseOf).join('\n---\n\n'))
+
+await build({
+  absWorkingDir: root,
+  entryPoints: ['lib/files/text.ts'],
+  outfile: join(folder, '../lib/files/text.js'),
+  bundle: true,
+  format: 'esm',
+  platform: 'node',
+  target: 'node20',
+  banner: { js: `/*! ${licenseOf('@exodus/bytes')}*/` }
+})
+
+function licenseOf (name) {
   const path = join(root, 'node_modules', name)
   const files = readdirSync(path).filter(file => /^licen[cs]e(\.mit)?$/i.test(file))
   // Some have it at the end of their readme only.
@@ -75,5 +88,4 @@ const licenses = [...names].sort().map(name => {
     : /## License\s*(.*)/s.exec(readFileSync(join(path, 'README.md'), 'utf8'))?.[1]
   if (text === undefined) throw new Error(`${name} has no license`)
   return `${name}\n\n${text.trim()}\n`
-})
-writeFileSync(join(folder, 'LICENSES'), licenses.join('\n---\n\n'))
+}

@@ -150,6 +150,7 @@ released/program-upgrade lib/run
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
 released/refusals lib/add-ons/client lib/add-ons/serve lib/add-ons/exchange lib/add-ons/live
+released/secret-files lib/files lib/tools/command/serve
 released/table-programs lib/add-ons/table
 released/tables lib/add-ons/table
 released/transfers lib/core

@@ -3,6 +3,7 @@ import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompress, brotliDecompressSync, constants } from 'node:zlib'
 import { isBytes } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { decodeFile } from '../../files/text.ts'
 
 // See `spec/archive.md` for the file format.
 const MAGIC = Buffer.from('QLA')
@@ -32,16 +33,11 @@ export type Key = Uint8Array | string
 export function readKey (key: Key | undefined): Uint8Array | null {
   if (key === undefined) return null
   if (isBytes(key) && key.length === 32) return key
-  const text: unknown = isBytes(key) ? textOf(key) : key
+  const text: unknown = isBytes(key) ? decodeFile(key) : key
   if (typeof text !== 'string' || !/^[0-9a-f]{64}$/i.test(text.trim())) {
     throw new TypeError("The option 'key' must be 32 bytes, or 64 hex digits")
   }
   return Buffer.from(text.trim(), 'hex')
-}
-
-/** Decodes a key file, which is UTF-16 if written by Windows PowerShell's `>`. */
-function textOf (file: Uint8Array): string {
-  return Buffer.from(file).toString(file[0] === 0xff && file[1] === 0xfe ? 'utf16le' : 'utf8')
 }
 
 /** Compresses the content, encrypts it if there is a key, and appends a checksum that also covers `name`. */

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { quoted } from '../../base/quoted.ts'
 import type { TlsOptions } from '../../config/tls-options.ts'
+import { decodeFile } from '../../files/text.ts'
 
 const names = ['cert', 'key', 'ca'] as const
 type Name = typeof names[number]
@@ -15,7 +16,7 @@ export function withFilesSync (options: TlsOptions): TlsOptions {
   const read = { ...options }
   for (const [name, path] of filesOf(options)) {
     try {
-      read[name] = textOf(readFileSync(path))
+      read[name] = decodeFile(readFileSync(path))
     } catch (error) {
       throw unreadable(name, path, error)
     }
@@ -26,7 +27,7 @@ export function withFilesSync (options: TlsOptions): TlsOptions {
 export async function withFiles (options: TlsOptions): Promise<TlsOptions> {
   const read = { ...options }
   for (const [name, path] of filesOf(options)) {
-    read[name] = textOf(await readFile(path).catch((error: unknown) => { throw unreadable(name, path, error) }))
+    read[name] = decodeFile(await readFile(path).catch((error: unknown) => { throw unreadable(name, path, error) }))
   }
   return read
 }
@@ -44,11 +45,6 @@ function filesOf (options: TlsOptions): Array<[Name, string]> {
     if (options[name] !== undefined) throw new TypeError(`The option 'tls' takes '${name}' or '${name}File', not both`)
     return [[name, path]]
   })
-}
-
-/** Windows PowerShell saves UTF-16. */
-function textOf (bytes: Buffer): string {
-  return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8').replace(/^\uFEFF/, '')
 }
 
 function unreadable (name: Name, path: string, error: unknown): TypeError {

@@ -2,30 +2,30 @@
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
 import { withHome } from '../../add-ons/folders/location.ts'
+import { decodeFile, markedEncodingOf } from '../../files/text.ts'
 import { readSecret } from '../../replicator/read-options.ts'
 import { UsageError } from './command.ts'
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
-/** Detects the text encoding; null for binary data. Windows PowerShell saves UTF-16. */
+/** The text encoding; null for binary data. Every version must draw this line alike, or peers refuse each other. */
 export function encodingOf (bytes: Buffer): TextEncoding | null {
-  if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le'
-  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes[2] === 0) return 'utf-16be'
+  const marked = markedEncodingOf(bytes)
+  if (marked === 'utf-16le' || (marked === 'utf-16be' && bytes[2] === 0)) return marked
   return isUtf8(bytes) ? 'utf-8' : null
 }
 
-/** Decodes text, keeping any BOM; null for binary data. */
+/** Decodes text; null for binary data. UTF-16 may end in an odd byte, as after `echo >>`, which is dropped. */
 export function decode (bytes: Buffer): string | null {
   const encoding = encodingOf(bytes)
-  if (encoding !== 'utf-16be') return encoding && bytes.toString(encoding)
-  return Buffer.from(bytes.subarray(0, bytes.length - bytes.length % 2)).swap16().toString('utf-16le')
+  return encoding && decodeFile(encoding === 'utf-8' ? bytes : bytes.subarray(0, bytes.length - bytes.length % 2))
 }
 
 export function encode (text: string, encoding: TextEncoding): Buffer {
   return encoding === 'utf-16be' ? Buffer.from(text, 'utf-16le').swap16() : Buffer.from(text, encoding)
 }
 
-/** Decodes and trims text, dropping any BOM and converting CRLF; null for binary data. */
+/** Decodes and trims text, and converts CRLF; null for binary data. */
 export function textOf (bytes: Buffer): string | null {
   return decode(bytes)?.replaceAll('\r\n', '\n').trim() ?? null
 }

@@ -16,6 +16,13 @@ export const toolMutants: readonly Mutant[] = [
     test: 'test/unit/tools/command/files.test.ts'
   },
   {
+    name: 'tool: the odd last byte of a secret in UTF-16 becomes a character',
+    file: 'lib/tools/command/secret.ts',
+    find: ' - bytes.length % 2',
+    replace: '',
+    test: 'test/unit/tools/command/serve.test.ts'
+  },
+  {
     name: 'tool: a dump can be read by every user',
     file: 'lib/tools/command/admin/output-file.ts',
     find: "'wx', 0o600",

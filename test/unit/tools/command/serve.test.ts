@@ -37,6 +37,8 @@ test('serve: secrets as people save them', { timeout }, async (t) => {
     t.deepEqual(accepted.slice(0, both.length), both)
     t.equal(await adminToken(flags({ 'token-file': file }), {}), secret)
   }
+  await writeFile(file, Buffer.concat([Buffer.from(`\uFEFF${secret}`, 'utf16le'), Buffer.from('\n')]))
+  t.equal(String((await memberSecrets(flags({ 'secret-file': [file] }), false, {}))[0]), secret, 'a newline appended to UTF-16')
   const binary = Buffer.from(`\n${'80'.repeat(20)}\n`.replaceAll('80', '\x80'), 'latin1')
   await writeFile(file, binary)
   t.deepEqual(await memberSecrets(flags({ 'secret-file': [file] }), false, {}), [binary], 'random bytes are not trimmed')
