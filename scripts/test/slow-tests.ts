@@ -52,7 +52,7 @@ cluster/overload lib/core/origin
 cluster/partition lib/core
 cluster/prompt examples/cluster
 cluster/queues lib/add-ons/queue
-cluster/readme examples/one-process.js docs/tutorial.md docs/table-changes.md docs/embedding.md docs/recovery.md docs/operations.md
+cluster/readme examples/one-process.js docs/tutorial.md docs/table-changes.md docs/embedding.md docs/recovery.md docs/operations.md docs/reference/replicator.md
 cluster/recipes lib/tools/command/serve lib/run lib/tools/command/program examples/data-nodes docs/deploying.md docs/tls.md
 cluster/recovery lib/core
 cluster/reload lib/replicator/life

@@ -158,8 +158,8 @@ test('after a note that could not be written, nothing is written: a store may no
   await reopened(t, a, [b, c])
 })
 
-test('what docs/recovery.md says: a node that tries again by itself', { timeout }, async (t) => {
-  const [, code = ''] = /## When a disk fails\n.*?```js\n(.*?)```/s.exec(readFileSync('docs/recovery.md', 'utf8')) ?? []
+test('what the reference says: a node that tries again by itself', { timeout }, async (t) => {
+  const [, code = ''] = /## Reopen after a failed disk\n.*?```js\n(.*?)```/s.exec(readFileSync('docs/reference/replicator.md', 'utf8')) ?? []
   t.ok(code.includes('30_000'))
   const { default: install } = await import(`data:text/javascript,${encodeURIComponent(`export default ({ r, db }) => {\n${code.replace('30_000', '1')}}`)}`) as { default: (scope: object) => void }
 

@@ -144,12 +144,12 @@ test('a full disk is told by the reason of an error, and never by an fsync', t =
   t.end()
 })
 
-/** A failed node with a sublevel, a worker and the recipe "When a disk fails", whose disk has just got room again. */
+/** A failed node with a sublevel, a worker and the recipe that reopens it, whose disk has just got room again. */
 async function failedWithRecipe (t: Test, storeOptions = {}) {
   const { db, disk, replicator } = await node(t, { writeTimeoutMs: 3000 }, storeOptions)
   const pauses: Array<() => void> = []
   const setTimeout = (resume: () => void): void => { pauses.push(resume) }
-  await manual('docs/recovery.md').run('reopen', { r: replicator, db, setTimeout })
+  await manual('docs/reference/replicator.md').run('reopen', { r: replicator, db, setTimeout })
   const [users, mails] = [db.sublevel('users'), queue(replicator, 'mails')]
   const workers: string[] = []
   const work = (name: string): unknown => mails.work(async () => { workers.push(name) }, { onError () {} })
