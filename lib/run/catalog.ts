@@ -44,7 +44,7 @@ export function parseCatalog (entries: Iterable<readonly [key: Uint8Array, value
     const [key = '', value = ''] = entry.map(bytes => Buffer.from(bytes).toString())
     const [, type, name = ''] = /^![^!]+!(declared|directory|file)\/([#-~]+)$/.exec(key) ?? []
     if (key === catalogKeys.id) id = value
-    else if (key === programKeys.pin) continue
+    else if (key === programKeys.pin || key === programKeys.stop) continue
     else if (type === 'file') files.set(name, Buffer.from(entry[1]))
     else if (type === 'declared' && value === 'file') files.set(name, files.get(name) ?? null)
     else if (type === 'declared' && (value === 'directory' || value === 'folder')) declared.set(name, value)

@@ -14,7 +14,9 @@ const RECORDS = [Buffer.from(programKeys.supervisor('')), rangeOf(CATALOG).lt] a
 /** Between two checks, since a program may create many directories, each of which changes the catalog. */
 const PAUSE_MS = 500
 
-/** Returns why a member may not run the program, or null. */
+const STOPPED = "The program is stopped until 'quorum-level program start'"
+
+/** Returns why a member may run neither the program nor a script, or null. */
 export function obstacleIn (
   { term, pin, files }: ProgramRecords, declarations: readonly Declaration[], id: string, isAlone: boolean
 ): string | null {
@@ -59,12 +61,25 @@ export class EligibilityCheck {
 
   /** Logs each new obstacle once. */
   allows (records: ProgramRecords): boolean {
-    const { id, members } = this.#replicator.stats()
-    const obstacle = obstacleIn(records, this.#declarations, id, members.length === 1) ?? this.#setupFault
+    const obstacle = this.obstacle(records) ?? (records.stop === null ? null : STOPPED)
     if (obstacle !== null && obstacle !== this.#obstacle) {
-      this.#log.write('warn', `This machine is no standby. ${obstacle}`, { event: 'no-standby' }, null)
+      const level = obstacle === STOPPED ? 'info' : 'warn'
+      this.#log.write(level, `This machine is no standby. ${obstacle}`, { event: 'no-standby' }, null)
     }
     return (this.#obstacle = obstacle) === null
+  }
+
+  /** Leaves out a stop, which does not keep a script from running. */
+  obstacle (records: ProgramRecords): string | null {
+    const { id, members } = this.#replicator.stats()
+    return obstacleIn(records, this.#declarations, id, members.length === 1) ?? this.#setupFault
+  }
+
+  /** Shows that this supervisor is not of 1.2.0. The mark is lost in an outage, like a ticket of the lock. */
+  async mark (): Promise<void> {
+    const { db } = this.#replicator
+    const key = programKeys.supervisor(this.#replicator.stats().id)
+    if (await db.get(key, UTF8) === undefined) await db.put(key, '', { ...UTF8, ephemeral: true })
   }
 
   /** Resolves once this node's records give that answer. A term decides again, by what it reads through the fence. */
@@ -82,11 +97,8 @@ export class EligibilityCheck {
   }
 
   async #check (): Promise<boolean> {
-    const { db } = this.#replicator
-    const mark = programKeys.supervisor(this.#replicator.stats().id)
-    if (!this.allows(await readProgramRecords(db))) return false
-    // The mark is lost in an outage, like a ticket of the lock.
-    if (await db.get(mark, UTF8) === undefined) await db.put(mark, '', { ...UTF8, ephemeral: true })
+    if (!this.allows(await readProgramRecords(this.#replicator.db))) return false
+    await this.mark()
     return true
   }
 }

@@ -4,14 +4,17 @@
  * `term.ts` starts the program with the code of `preload/`, which replaces LevelDB's addon by calls over a local socket
  * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
  * maps paths to sublevels, and `files.ts` handles all other files. `processes/` starts, finds and ends the program's
- * processes. `term-reporter.ts` feeds the status. See `spec/run.md`.
+ * processes. `term-reporter.ts` feeds the status. `orders.ts` follows the commands of `quorum-level program`, and
+ * `scripts.ts` runs those of `exec`. See `spec/run.md`.
  */
 import { once } from 'node:events'
 import type { Term } from '../add-ons/lock/index.ts'
 import { runActive } from '../add-ons/lock/index.ts'
 import type { ActiveJob } from '../add-ons/lock/term.ts'
 import { ownPrograms } from '../add-ons/monitor/program.ts'
+import type { ProgramRecords } from '../add-ons/monitor/program-records.ts'
 import { readProgramRecords } from '../add-ons/monitor/program-records.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
 import { isSuccessorCluster } from '../core/members/successor-cluster.ts'
@@ -26,11 +29,15 @@ import type { Forwarding } from './forward/index.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
+import { Orders } from './orders.ts'
 import { assertSocketWorks, endEarlierTerms } from './processes/term-folder.ts'
+import { acceptScripts } from './script-socket.ts'
+import type { Launch } from './scripts.ts'
+import { Scripts } from './scripts.ts'
 import { SetupError } from './setup-error.ts'
 import { Reserver } from './standby.ts'
 import { runProgram } from './term.ts'
-import { STABLE_MS, TermReporter } from './term-reporter.ts'
+import { STABLE_MS, summaryOf, TermReporter } from './term-reporter.ts'
 
 /** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
 const [PAUSE_MIN_MS, PAUSE_MAX_MS] = [1000, 30_000]
@@ -95,46 +102,65 @@ async function runTerms (
   const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
   const settings = { command, directory, silentSeconds, hangSeconds, store: replicator.db, log, stop }
 
-  /** Resolves with null if this machine may not run the program after all. */
-  async function runTerm (signal: AbortSignal, term: Term): Promise<Ending | null> {
-    const began = performance.now()
+  const launch: Launch = (db, records, given) => announcingStop(kernel, stop, () => reserver.pausedFor(async () => {
+    const { id, name } = replicator.stats()
+    const layout = await layoutNow()
+    const files = new ProgramFiles(db, layout, { id, name }, given.log ?? log)
+    await files.prepare(records)
+    return await runProgram({ ...settings, ...given, layout, db, reads: new LocalReads(db, kernel), files })
+  }))
+  const orders = new Orders(replicator)
+
+  /** Resolves with null unless the program has ended by itself. A restart keeps the lock, so no standby gets it. */
+  async function holdLock (signal: AbortSignal, term: Term): Promise<Ending | null> {
     const db = term.open(BYTES)
-    const records = await readProgramRecords(db)
-    if (!eligibility.allows(records)) return null
+    for (let { token } = term; ; token++) {
+      const records = await readProgramRecords(db)
+      if (!eligibility.allows(records) || await orders.yieldsTurn(records)) return null
+      const { result, order } = await orders.during(token, signal, halt => runTerm(db, records, token, signal, halt))
+      if (result !== null || order !== 'restart' || signal.aborted) return result
+    }
+  }
+
+  async function runTerm (
+    db: AnyLevel, records: ProgramRecords, token: number, signal: AbortSignal, halt: AbortSignal
+  ): Promise<Ending | null> {
+    const began = performance.now()
     const { id, name } = replicator.stats()
     const reporting = { db, own, timers: realEnvironment, forwarding }
-    const reporter = new TermReporter(reporting, records.term, { id, name, token: term.token })
-    const unlisten = onAbort(signal, () => { reporter.onStopping() })
+    const reporter = new TermReporter(reporting, records.term, { id, name, token })
     const callers = forwarding?.callersOf(replicator, hangSeconds, log, isSo => { reporter.onLoopbackOnly(isSo) })
-    async function start (): Promise<string> {
-      const layout = await layoutNow()
-      const files = new ProgramFiles(db, layout, { id, name }, log)
-      await files.prepare(records)
-      const reads = new LocalReads(db, kernel)
-      const onOpened = (): void => { reporter.onOpened() }
-      return await runProgram({ ...settings, layout, signal, db, reads, files, onOpened, callers })
-    }
+    const unlisten = onAbort(halt, () => { reporter.onStopping() })
+    const onOpened = (): void => { reporter.onOpened() }
     // The status needs no token, so it gets no message that could name a path or a key.
-    const { message, summary } = await announcingStop(kernel, stop, () => reserver.pausedFor(start)).then(
-      exit => ({ message: `The program ${exit}`, summary: `it ${exit.replace(/ \(.*/s, '')}` }),
+    const { message, summary } = await launch(db, records, { signal, halt, onOpened, callers }).then(
+      exit => ({ message: `The program ${exit.description}`, summary: summaryOf(exit) }),
       (error: Error) =>
         ({ message: `The program cannot continue on this machine. ${error.message}`, summary: 'see its log' })
     )
     unlisten()
-    await reporter.end(signal.aborted ? null : summary)
-    if (signal.aborted) log.write('info', message, { event: 'program-stopped' })
-    return { message, ranMs: performance.now() - began }
+    const wasAsked = halt.aborted
+    await reporter.end(wasAsked ? null : summary)
+    if (wasAsked) log.write('info', message, { event: 'program-stopped' })
+    return wasAsked ? null : { message, ranMs: performance.now() - began }
   }
 
-  for (let pauseMs = 0; ;) {
-    await eligibility.until(true, ended)
-    const ending = await runWhileEligible(replicator, eligibility, runTerm, ended)
-    if (ending === null) continue
-    own.exits++
-    pauseMs = ending.ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
-    const message = `${ending.message}. This machine is a standby again in ${pauseMs / 1000} s`
-    log.write('error', message, { event: 'program-ended' }, null)
-    await sleep(realEnvironment, pauseMs, ended)
+  const scripts = new Scripts({ replicator, eligibility, launch, log, ended })
+  const closeSocket = await acceptScripts(directory, script => scripts.run(script), log)
+  try {
+    for (let pauseMs = 0; ;) {
+      await eligibility.until(true, ended)
+      const ending = await runWhileEligible(replicator, eligibility, holdLock, ended)
+      if (ending === null) continue
+      own.exits++
+      pauseMs = ending.ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
+      const message = `${ending.message}. This machine is a standby again in ${pauseMs / 1000} s`
+      log.write('error', message, { event: 'program-ended' }, null)
+      // After `program stop`, the operator's `start` does not wait for the rest of the pause.
+      await withSignal([ended], done => Promise.race([sleep(realEnvironment, pauseMs, done), orders.untilStop(done)]))
+    }
+  } finally {
+    await closeSocket()
   }
 }
 

@@ -4,6 +4,7 @@ import { noTerm, programKeys, UTF8 } from '../add-ons/monitor/program-records.ts
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Environment, Timer } from '../base/env.ts'
 import type { Forwarding } from './forward/index.ts'
+import type { Exit } from './processes/guard.ts'
 
 /** A program that has run for this long is stable. */
 export const STABLE_MS = 60_000
@@ -74,6 +75,9 @@ export class TermReporter {
     this.#reporting.forwarding?.onRecord(this.#record, this.#written)
   }
 }
+
+/** How a command has ended, without a message that could name a path. */
+export function summaryOf ({ description }: Exit): string { return `it ${description.replace(/ \(.*/s, '')}` }
 
 function describeStart (last: TermRecord | null, name: string): string {
   if (last === null) return `The program started on ${name}`

@@ -11,6 +11,8 @@ import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
 import { RULES_FILE } from './file-rules.ts'
 import type { Callers } from './forward/index.ts'
+import type { Exit } from './processes/guard.ts'
+import type { OnStreams } from './processes/program.ts'
 import { Program } from './processes/program.ts'
 import { openTermFolder } from './processes/term-folder.ts'
 import { isOnlyWrappers } from './processes/wrappers.ts'
@@ -51,6 +53,9 @@ export interface TermSettings {
   readonly signal: AbortSignal
   /** Aborts at a graceful shutdown, during which the fence still lets writes pass. */
   readonly stop: AbortSignal
+  /** Aborts when an operator asks for the program's end. The program then stops as at a shutdown. */
+  readonly halt: AbortSignal
+  readonly onStreams?: OnStreams
 }
 
 interface Connections {
@@ -60,8 +65,9 @@ interface Connections {
 }
 
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
-export async function runProgram (settings: TermSettings): Promise<string> {
+export async function runProgram (settings: TermSettings): Promise<Exit> {
   const { command, directory, silentSeconds, layout, db, store, reads, files, onOpened, log, signal, stop } = settings
+  const { halt, onStreams } = settings
   const directories = await Directories.prepare(db, layout, log)
   const bypasses = new Bypasses(layout, name => directories.has(name))
   const sessions = new Set<ProgramSession>()
@@ -85,12 +91,13 @@ export async function runProgram (settings: TermSettings): Promise<string> {
     })
   })
   const { carrier, remove } = await openTermFolder(directory, server)
-  let exit = ''
+  let exit: Exit = { description: 'was not started', code: null }
   try {
     await writeFile(join(carrier.folder, RULES_FILE), JSON.stringify(files.rules))
     server.on('error', error => { shared.fail(error) })
     signal.throwIfAborted()
-    const started = program = new Program(command, carrier, silentSeconds)
+    if (halt.aborted) return exit
+    const started = program = new Program(command, carrier, silentSeconds, onStreams)
     void started.started.then(pid => {
       if (pid !== undefined) log.write('info', `The program runs as process ${pid}`, { event: 'program-started', pid })
     })
@@ -98,12 +105,9 @@ export async function runProgram (settings: TermSettings): Promise<string> {
       watch(settings, started, connections, directories, bypasses, done)
         .catch(error => done.aborted || shared.fail(error))
       settings.callers?.watch(done).catch(error => done.aborted || shared.fail(error))
-      await new Promise(resolve => {
-        void started.exited.then(resolve)
-        for (const one of [signal, done]) onAbort(one, () => { resolve(null) })
-      })
-      if (signal.aborted && !stop.aborted) shared.fail(signal.reason)
-      if (!stop.aborted || done.aborted) return
+      onAbort(done, onAbort(signal, () => { if (!stop.aborted) shared.fail(signal.reason) }))
+      await withSignal([signal, halt, done], asked => Promise.race([started.exited, untilAborted(asked)]))
+      if (!(stop.aborted || halt.aborted) || done.aborted) return
       await settings.callers?.drain()
       await checkOpenFiles(files, started).catch((error: Error) => { shared.fail(error) })
       const stopped = started.terminate(done).then(() => ended(sessions))
@@ -113,7 +117,7 @@ export async function runProgram (settings: TermSettings): Promise<string> {
       await Promise.allSettled([Promise.race([stopped, late])])
     })
   } finally {
-    exit = (await program?.close())?.description ?? exit
+    exit = await program?.close() ?? exit
     server.close()
     // A process that could not be killed ends itself when its connection does.
     await withSignal([], done => Promise.race([ended(sessions), sleep(realEnvironment, DISCONNECT_MS, done)]))
@@ -125,6 +129,10 @@ export async function runProgram (settings: TermSettings): Promise<string> {
   await bypasses.checkAll()
   for (const warning of await directories.findVanished()) log.write('warn', warning, { event: 'directory-vanished' })
   return exit
+}
+
+function untilAborted (signal: AbortSignal): Promise<void> {
+  return new Promise(resolve => { onAbort(signal, resolve) })
 }
 
 function checkOpenFiles (files: Backend['files'], program: Program): Promise<void> {

@@ -64,6 +64,7 @@ cluster/run lib/run lib/tools/command/program lib/tools/command/serve
 cluster/run/guide docs/existing-programs.md
 cluster/run/runbooks docs/backup.md docs/deploying.md docs/recovery.md
 cluster/run/status lib/add-ons/monitor
+cluster/run/steering lib/add-ons/monitor
 cluster/serve-command lib/tools/command/serve docs/backup.md
 cluster/serve-tls lib/net/tls lib/tools/command/serve
 cluster/service examples/service
@@ -146,6 +147,7 @@ released/history/tls lib/net
 released/live lib/add-ons/live
 released/program lib/run lib/tools/command/program
 released/program-status lib/run lib/add-ons/monitor
+released/program-steering lib/run lib/tools/command/program lib/add-ons/monitor
 released/program-upgrade lib/run
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue

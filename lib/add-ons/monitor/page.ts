@@ -221,7 +221,9 @@ function programSection (program: ProgramReport, nodes: readonly NodeReport[]): 
   })}</div></section>`
 }
 
-function roleOf (name: string, { state, machine, standbys, pinnedTo }: ProgramReport): Remark {
+function roleOf (name: string, { state, machine, standbys, pinnedTo, stop }: ProgramReport): Remark {
+  if (name === stop?.scriptOn) return { health: 'fair', text: 'runs a script' }
+  if (stop !== null && name !== machine && name !== pinnedTo) return { health: 'fair', text: 'stopped' }
   const role = name !== machine ? 'not running' : state === 'assigned' ? 'active' : `active, ${state}`
   if (name === pinnedTo) return { health: 'bad', text: `${role}, pinned here` }
   if (name === machine) return { health: state === 'running' || state === 'assigned' ? 'good' : 'fair', text: role }

@@ -13,6 +13,9 @@ export const programKeys = {
   adopted: `${CATALOG}id`,
   /** In the catalog, because 1.2.0 does not start the program while that has a record that it does not know. */
   pin: `${CATALOG}pin`,
+  /** In the catalog for the same reason. */
+  stop: `${CATALOG}stopped`,
+  move: `${STATE}move`,
   term: `${STATE}term`,
   /** An ephemeral key of each supervisor that queues for the lock, unless it is of 1.2.0. */
   supervisor: (id: string): string => `${STATE}supervisor/${id}`
@@ -23,7 +26,7 @@ export interface TermRecord {
   /** The id and name of the member. */
   readonly id: string
   readonly name: string
-  /** The lock's fencing token. */
+  /** The lock's fencing token, plus one for each `program restart` under that lock. */
   readonly token: number
   readonly state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed'
   /** Whether the program has run for a minute without opening a replicated directory. */
@@ -56,7 +59,36 @@ export interface Pin {
   readonly paths: readonly string[]
 }
 
+/** While this record exists, no machine starts the program, and scripts may run. */
+export interface Stop {
+  /** The time of `program stop`, by that command's clock. */
+  readonly at: number
+  /** The number of scripts that have begun since. */
+  readonly scripts: number
+  /** The scripts that have begun and not succeeded, the latest last. */
+  readonly unfinished: readonly ScriptRun[]
+}
+
+export interface ScriptRun {
+  /** The id and name of the member. */
+  readonly id: string
+  readonly name: string
+  /** A hash of the command, whose words may be secret. */
+  readonly hash: string
+  /** How it has ended. Empty while it runs, and if its term was lost. */
+  readonly exit: string
+}
+
+/** Ends the one term with this token, so a late or repeated request cannot end another. */
+export interface Move {
+  readonly term: number
+  /** The name of the next machine; empty for a restart. */
+  readonly to: string
+}
+
 export interface ProgramRecords {
+  readonly stop: Stop | null
+  readonly move: Move | null
   readonly term: TermRecord | null
   readonly pin: Pin | null
   /** The names of the replicated files. */
@@ -78,13 +110,15 @@ export const noTerm: TermRecord = {
 
 export async function readProgramRecords (db: AnyLevel): Promise<ProgramRecords> {
   const below = (type: string): object => ({ gt: `${CATALOG}${type}/`, lt: `${CATALOG}${type}0`, ...UTF8 })
-  const [[term, pin], declared, stored] = await Promise.all([
-    db.getMany<string, string>([programKeys.term, programKeys.pin], UTF8),
+  const [[term, pin, stop, move], declared, stored] = await Promise.all([
+    db.getMany<string, string>([programKeys.term, programKeys.pin, programKeys.stop, programKeys.move], UTF8),
     db.iterator<string, string>(below('declared')).all(),
     db.keys<string>(below('file')).all()
   ])
   const keys = [...declared.flatMap(([key, kind]) => kind === 'file' ? [key] : []), ...stored]
   return {
+    stop: stop === undefined ? null : parseStop(stop),
+    move: move === undefined ? null : parseMove(move),
     term: term === undefined ? null : parseTerm(term),
     pin: pin === undefined ? null : parsePin(pin),
     files: [...new Set(keys.map(key => key.slice(key.indexOf('/') + 1)))]
@@ -95,6 +129,22 @@ export async function readProgramRecords (db: AnyLevel): Promise<ProgramRecords>
 export function parsePin (text: string): Pin {
   const json = jsonOf(text)
   return { ...conformTo({ id: '', name: 'an unknown machine' }, json), paths: listOf(json?.paths).map(String) }
+}
+
+/** Any text stops the program. */
+export function parseStop (text: string): Stop {
+  const json = jsonOf(text)
+  const unfinished = listOf(json?.unfinished).map(one => conformTo({ id: '', name: '', hash: '', exit: '' }, one))
+  return { ...conformTo({ at: 0, scripts: 0 }, json), unfinished }
+}
+
+/** An unreadable move names no term. */
+export function parseMove (text: string): Move { return conformTo({ term: -1, to: '' }, jsonOf(text)) }
+
+/** A machine that dies cannot record the end of its script, so that runs only while the machine holds the lock. */
+export function runningScript (stop: Stop | null, holder: string | undefined): ScriptRun | undefined {
+  const last = stop?.unfinished.at(-1)
+  return last?.exit === '' && last.id === holder ? last : undefined
 }
 
 export function parseTerm (text: string): TermRecord {

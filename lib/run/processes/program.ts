@@ -3,6 +3,7 @@ import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Readable, Writable } from 'node:stream'
 import { realEnvironment } from '../../base/env.ts'
 import { sleep } from '../../base/wait.ts'
 import { bundlePath } from '../bundles.ts'
@@ -15,6 +16,9 @@ import { Processes, send } from './processes.ts'
 const POLL_MS = 50
 const BEAT_MS = 1000
 
+/** Takes the standard streams of a command that does not get the supervisor's. */
+export type OnStreams = (stdin: Writable, stdout: Readable, stderr: Readable) => void
+
 export class Program {
   readonly processes: Processes
   /** Resolves with the command's process id, or with undefined if it could not be started. */
@@ -26,15 +30,19 @@ export class Program {
   readonly #beats: NodeJS.Timeout
 
   /** `silentSeconds()` says for how long the program may outlive a supervisor that stalls now. */
-  constructor ([file = '', ...args]: readonly string[], carrier: Carrier, silentSeconds: () => Beat) {
+  constructor (
+    [file = '', ...args]: readonly string[], carrier: Carrier, silentSeconds: () => Beat, onStreams?: OnStreams
+  ) {
     const env = programEnvironment()
     this.#folder = carrier.folder
     this.processes = new Processes(carrier.marker)
     // The program's variables, such as NODE_OPTIONS or NODE_EXTRA_CA_CERTS, are not meant for the guard.
     const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('NODE_')))
+    const stream = onStreams === undefined ? 'inherit' : 'pipe'
     const guard = this.#guard = spawn(process.execPath, [bundlePath('guard')], {
-      detached: true, stdio: ['inherit', 'inherit', 'inherit', 'ipc'], env: own
+      detached: true, stdio: [stream, stream, stream, 'ipc'], env: own
     })
+    if (guard.stdin && guard.stdout && guard.stderr) onStreams?.(guard.stdin, guard.stdout, guard.stderr)
     this.exited = new Promise(resolve => {
       guard.on('message', (report: Report) => { if (!('pid' in report)) resolve(report) })
       guard.on('error', ({ message }) => { resolve({ description: `could not be started (${message})`, code: null }) })

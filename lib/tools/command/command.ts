@@ -39,10 +39,10 @@ export interface Command<O extends Options = any> {
   /** Whether all that follows `--` is another program's command line, which `run` gets as `program`. */
   readonly takesProgram?: boolean
   readonly examples: ReadonlyArray<readonly [command: string, what: string]>
-  /** Resolves with true for exit code 0, or false for 1. A rejection is printed, and gives exit code 2. */
+  /** Resolves with true for exit code 0, false for 1, or the code. A rejection is printed, and gives exit code 2. */
   readonly run: (
     words: readonly string[], options: ParsedOptions<O>, output: Output, program: readonly string[]
-  ) => Promise<boolean>
+  ) => Promise<boolean | number>
   /** Prints a fatal error under `--json`, replacing the plain message. */
   readonly report?: (message: string, code: string | undefined, output: Output) => void
 }

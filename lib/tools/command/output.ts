@@ -84,6 +84,11 @@ export class Output {
     }
   }
 
+  /** Passes another program's bytes to standard error, and waits until the system has them, or has refused them. */
+  async writeError (data: Uint8Array): Promise<void> {
+    await new Promise(resolve => { this.#err.write(data, resolve) })
+  }
+
   /** Resolves with whether a person answers yes. */
   async ask (question: string): Promise<boolean> {
     const { stdin } = this.#streams

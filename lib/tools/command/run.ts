@@ -65,7 +65,8 @@ export async function run (commands: Commands, typed: readonly string[], streams
     }
     checkWords(name, command, words)
     output = new Output(json === true, streams)
-    return await command.run(words, options, output, program) ? 0 : 1
+    const result = await command.run(words, options, output, program)
+    return typeof result === 'number' ? result : Number(!result)
   } catch (error) {
     if (report !== undefined) {
       const { code } = error as { code?: unknown }

@@ -63,8 +63,8 @@ export class Started {
   readonly child: ChildProcess
   hasExited = false
 
-  constructor (t: Test, [command = '', ...args]: readonly string[], cwd: string, env: object = {}) {
-    this.child = spawn(command, args, { cwd, env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
+  constructor (t: Test, [command = '', ...args]: readonly string[], cwd: string, env: object = {}, hasInput = false) {
+    this.child = spawn(command, args, { cwd, env: { ...process.env, ...env }, stdio: [hasInput ? 'pipe' : 'ignore', 'pipe', 'pipe'] })
     this.child.stdout?.setEncoding('utf8').on('data', text => { this.stdout += text })
     this.child.stderr?.setEncoding('utf8').on('data', text => { this.stderr += text })
     this.exited = new Promise(resolve => {
@@ -123,6 +123,8 @@ export interface Start {
   before?: readonly string[]
   /** Default: `commandPath()`. */
   executable?: string
+  /** Whether the standard input is a pipe. */
+  hasInput?: boolean
 }
 
 export class Machine {
@@ -157,14 +159,25 @@ export class Machine {
   /** Starts a command without a supervisor. */
   plain (command: readonly string[] = APP, env: object = {}): Started { return new Started(this.#t, command, this.home, env) }
 
-  start (words: readonly string[], { cwd = this.home, env, nodeFlags = [], before = [], executable = commandPath() }: Start = {}): Started {
-    return new Started(this.#t, [...before, process.execPath, ...nodeFlags, executable, ...words], cwd, { ...SECRETS, ...env })
+  start (words: readonly string[], { cwd = this.home, env, nodeFlags = [], before = [], executable = commandPath(), hasInput }: Start = {}): Started {
+    return new Started(this.#t, [...before, process.execPath, ...nodeFlags, executable, ...words], cwd, { ...SECRETS, ...env }, hasInput)
   }
 
   /** Runs a command of `quorum-level` to its end. */
   async command (words: readonly string[], start?: Start): Promise<{ code: number | string, stdout: string, stderr: string }> {
     const started = this.start(words, start)
     return { code: await started.exited, stdout: started.stdout, stderr: started.stderr }
+  }
+
+  /** Runs `quorum-level program` with this machine's monitor. `text` is all that it has printed. */
+  async steer (action: string, ...flags: string[]): Promise<{ code: number | string, text: string }> {
+    const { code, stdout, stderr } = await this.command(['program', action, this.monitor, '--yes', ...flags])
+    return { code, text: stdout + stderr }
+  }
+
+  /** Starts `quorum-level exec` for a script with this code, which begins like `app.mjs`. */
+  exec (code: string, start?: Start): Started {
+    return this.start(['exec', this.directory, '--', process.execPath, '--input-type=module', '-e', PRELUDE + code], start)
   }
 
   /** Resolves with the cluster's id, which `join()` then uses. */

@@ -45,23 +45,23 @@ test('failures add up over terms, and the events stay bounded', { timeout }, asy
   t.same([last?.failures, last?.events.length], [50, 30])
 })
 
-test('records that were overwritten by hand are read without an error, and a pin still holds', { timeout }, async t => {
+test('records that were overwritten by hand are read without an error, and a pin or a stop still holds', { timeout }, async t => {
   const db = new MemoryLevel()
   for (const text of ['', 'null', '7', '{"events":[null],"paths":3,"failures":"x"}']) {
-    for (const key of ['!quorum-level.program!term', '!quorum-level.run!pin']) await db.put(key, text)
-    const { term, pin } = await readProgramRecords(db)
-    t.same([term?.failures, pin?.id, pin?.paths], [0, '', []])
+    for (const key of ['program!term', 'program!move', 'run!pin', 'run!stopped']) await db.put(`!quorum-level.${key}`, text)
+    const { term, pin, stop, move } = await readProgramRecords(db)
+    t.same([term?.failures, pin?.id, pin?.paths, stop?.unfinished, move?.term], [0, '', [], [], -1])
   }
 })
 
 test('the health of each state', { timeout }, async t => {
   const well: ProgramReport = {
-    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: ''
+    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: []
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
     good: [{}, { state: 'assigned' }],
     fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
-    bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }]
+    bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
   }
   for (const [health, changes] of Object.entries(expected)) {
     t.same(changes.filter(one => remarkOnProgram({ report: { ...well, ...one }, events: [], isHere: false }, 3).health !== health), [], health)

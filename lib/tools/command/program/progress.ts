@@ -1,0 +1,72 @@
+/** How `quorum-level program` sees the result of its request: in the status of one node. */
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Status } from '../../../add-ons/monitor/index.ts'
+import type { ProgramReport } from '../../../add-ons/monitor/program.ts'
+import { remarkOnProgram } from '../../../add-ons/monitor/program.ts'
+import type { TlsSource } from '../../../config/tls-source.ts'
+import { askMonitor, monitorAt, requestTlsOf } from '../ask-monitor.ts'
+import { AdminError, UsageError } from '../command.ts'
+import type { Output } from '../output.ts'
+import { printableInLine } from '../printable.ts'
+
+/** Covers a stop of 30 s, a takeover, and a slow start. */
+const WAIT_MS = 90_000
+/** A node that cannot tell for this long will not show the result. A shorter pause is part of a takeover. */
+const BLIND_MS = 20_000
+const POLL_MS = 200
+
+/** Returns null for success, the reason for a failure, or undefined to wait. `steadyMs` is the age of the state. */
+export type Verdict = (program: ProgramReport, steadyMs: number) => string | null | undefined
+
+export class Progress {
+  readonly #url: URL
+  readonly #tls: TlsSource | null
+  readonly #output: Output
+  #members = 0
+
+  constructor (node: string, tls: TlsSource | null, output: Output) {
+    this.#url = monitorAt(node, tls)
+    this.#tls = tls
+    this.#output = output
+  }
+
+  async look (): Promise<ProgramReport> {
+    const tls = requestTlsOf(this.#tls, [this.#url])
+    const { name, program, nodes, summary } = await askMonitor<Status>(this.#url, 'status.json', ['nodes'], tls)
+    if (program === undefined) {
+      throw new UsageError(printableInLine(`${name} knows of no program of 'quorum-level run'. If it has 1.2.0, or ` +
+        'is not ready, give the address of another node'))
+    }
+    if (program === null) throw new Error(printableInLine(`${name} cannot tell where the program runs. ${summary.text}`))
+    this.#members = nodes.length
+    return program
+  }
+
+  describe (report: ProgramReport): string {
+    return printableInLine(remarkOnProgram({ report, events: [], isHere: false }, this.#members).text)
+  }
+
+  /** Prints the result, and resolves with whether it is a success. Rejects if it could not be seen. */
+  async until (verdict: Verdict): Promise<boolean> {
+    const began = performance.now()
+    for (let [state, since, seenAt] = ['', began, began]; ; await delay(POLL_MS)) {
+      const program = await this.look().catch((error: Error) => {
+        if (performance.now() - seenAt > BLIND_MS) throw unknown(`The request is stored, but ${error.message}`)
+      })
+      if (program === undefined) continue
+      seenAt = performance.now()
+      const current = JSON.stringify([program.state, program.machine, program.term])
+      if (current !== state) [state, since] = [current, seenAt]
+      const [failure, text] = [verdict(program, seenAt - since), this.describe(program)]
+      if (failure !== undefined) {
+        const error = failure && printableInLine(failure)
+        await this.#output.print({ program, failure }, error === null ? text : `${error}. ${text}`)
+        return failure === null
+      }
+      if (seenAt - began > WAIT_MS) throw unknown(`The request is stored, but has had no result yet. ${text}`)
+      this.#output.count(() => text)
+    }
+  }
+}
+
+function unknown (message: string): AdminError { return new AdminError({ message, outcome: 'unknown' }) }
