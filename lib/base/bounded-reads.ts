@@ -8,6 +8,8 @@ import { toText } from './text.ts'
 /** A read ends with the entry that reaches this size. A character of text counts as one byte. */
 export const READ_BYTES = 4 * 2 ** 20
 
+/** The most entries per `nextv()`. */
+export const STEP_ENTRIES = 1000
 /** The most keys per `getMany()` on a node, since a value's size is unknown until it is read. */
 const [FIRST_STEP_KEYS, STEP_KEYS] = [16, 128]
 /** After LEVEL_TOO_LARGE, a client retries with this fraction of the keys. */
@@ -23,7 +25,47 @@ export const AS_BYTES = { keyEncoding: 'utf8', valueEncoding: 'view' } as const
 /** Makes a client reject with LEVEL_TOO_LARGE, instead of splitting the read. */
 const IN_ONE_CALL = { ...AS_BYTES, inOneCall: true } as const
 
+export interface Source<Item> {
+  /** How many items to ask for while none has shown its size. */
+  readonly firstStep: number
+  /** Reads the items after the first `start`; none at the end. `count` is the number that would fill the piece. */
+  next (count: number, start: number): Promise<Item[]>
+  sizeOf (item: Item): number
+}
+
+export interface Piece<Item> {
+  readonly items: Item[]
+  readonly bytes: number
+  /** Whether the piece is full before it has its count, so the source may have more. */
+  readonly isCut: boolean
+  /** The items of the last step that did not fit. */
+  readonly surplus: Item[]
+}
+
+/**
+ * Reads `count` items, or up to the one that reaches `bytesMax`. Some stores do not limit a read's bytes, so each step
+ * is sized by the mean so far. Large items after small ones overshoot a mean: a source that knows more reads fewer.
+ */
+export async function readPiece<Item> (source: Source<Item>, count: number, bytesMax: number): Promise<Piece<Item>> {
+  const items: Item[] = []
+  let bytes = 0
+  while (items.length < count) {
+    const start = items.length
+    const fitting = start === 0 ? source.firstStep : Math.ceil((bytesMax - bytes) / (1 + bytes / start))
+    const step = await source.next(Math.min(fitting, count - start), start)
+    if (step.length === 0) break
+    for (const item of step) {
+      bytes += source.sizeOf(item)
+      if (items.push(item) === count || bytes >= bytesMax) {
+        return { items, bytes, isCut: items.length < count, surplus: step.slice(items.length - start) }
+      }
+    }
+  }
+  return { items, bytes, isCut: false, surplus: [] }
+}
+
 export type TextEntry = [key: string, value: string]
+export const lengthOfEntry = ([key, value]: TextEntry): number => key.length + value.length
 
 export interface BoundedEntries {
   readonly entries: TextEntry[]
@@ -39,21 +81,10 @@ interface TextIterator {
 
 /** Like `all()`, for an iterator with the options `IN_PIECES`. */
 export async function readEntries (iterator: TextIterator): Promise<BoundedEntries> {
-  const entries: TextEntry[] = []
-  let bytes = 0
-  try {
-    while (entries.length < iterator.limit) {
-      const piece = await iterator.nextv(1000)
-      if (piece.length === 0) break
-      for (const entry of piece) {
-        bytes += entry[0].length + entry[1].length
-        if (entries.push(entry) < iterator.limit && bytes >= READ_BYTES) return { entries, isCut: true }
-      }
-    }
-    return { entries, isCut: false }
-  } finally {
-    await iterator.close()
-  }
+  const next = (count: number): Promise<TextEntry[]> => iterator.nextv(Math.min(count, STEP_ENTRIES))
+  const reading = readPiece({ firstStep: STEP_ENTRIES, next, sizeOf: lengthOfEntry }, iterator.limit, READ_BYTES)
+  const { items, isCut } = await reading.finally(() => iterator.close())
+  return { entries: items, isCut }
 }
 
 export type Bytes = Uint8Array | undefined
@@ -62,9 +93,9 @@ export type GetMany<Key> = (keys: Key[], options: typeof AS_BYTES) => Promise<By
 export const textOf = (value: Bytes): string | undefined => value && toText(value)
 
 /**
- * Reads similar values, such as rows, in batches sized by the previous batch. A batch is too large if large values
- * follow small ones, so values arrive as off-heap bytes, and only those that fit become text. A client's batch has no
- * key limit, because its node limits the answer's size.
+ * Reads similar values, such as rows, and begins each read by the last batch's mean. A batch is too large if large
+ * values follow small ones, so values arrive as off-heap bytes, and only those that fit become text. A client's batch
+ * has no key limit, because its node limits the answer's size.
  */
 export class ValueReader {
   readonly #isClient: boolean
@@ -82,15 +113,12 @@ export class ValueReader {
 
   /** Reads values until they reach `READ_BYTES`, at least one. */
   async read<Key> (keys: readonly Key[], getMany: GetMany<Key>): Promise<Array<string | undefined>> {
-    const texts: Array<string | undefined> = []
-    for (let left = READ_BYTES; left > 0 && texts.length < keys.length;) {
-      const count = Math.min(this.#stepKeys, Math.ceil(left / this.#meanBytes))
-      for (const value of await this.#step(keys.slice(texts.length, texts.length + count), getMany)) {
-        texts.push(textOf(value))
-        if ((left -= value?.length ?? 0) <= 0) break
-      }
-    }
-    return texts
+    const { items } = await readPiece({
+      firstStep: this.fitting,
+      next: (count, start) => this.#step(keys.slice(start, start + Math.min(count, this.#stepKeys)), getMany),
+      sizeOf: value => value?.length ?? 0
+    }, keys.length, READ_BYTES)
+    return items.map(textOf)
   }
 
   /** Cuts values that were read elsewhere at `READ_BYTES`. */

@@ -1,3 +1,4 @@
+import { readPiece } from '../../base/bounded-reads.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { optionLimits } from '../../config/limits.ts'
 import type { Pacer } from '../../replicator/feeds/follow.ts'
@@ -40,16 +41,9 @@ export async function readOne<Result> (
 export async function * readPieces<Item extends object> (
   reads: Reads, reader: RangeReader, itemOf: (entry: [Uint8Array, Uint8Array]) => Item
 ): AsyncGenerator<Item[], void> {
-  async function read (): Promise<Item[]> {
-    const items: Item[] = []
-    for (let size = 0; size < PIECE_SIZE;) {
-      const entry = await reader.next()
-      if (entry === undefined) break
-      items.push(itemOf(entry))
-      size += sizeOf(entry)
-    }
-    return items
-  }
+  // A reader continues after the last entry that it has returned, so no step may have a surplus.
+  const source = { firstStep: 1, next: () => reader.next().then(entry => entry ? [entry] : []), sizeOf }
+  const read = async (): Promise<Item[]> => (await readPiece(source, Infinity, PIECE_SIZE)).items.map(itemOf)
   try {
     for (let items; (items = await reads.run(read, reader)).length > 0;) yield items as Item[]
   } finally {

@@ -1,15 +1,14 @@
 import type { AnyLevel } from '../../base/any-level.ts'
-import { READ_BYTES } from '../../base/bounded-reads.ts'
+import { READ_BYTES, readPiece, STEP_ENTRIES } from '../../base/bounded-reads.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { keyBytesOf } from '../../database/decoder.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { PIECE_BYTES } from '../serve/cursor.ts'
 import { ReadAccount, readBudgetOf } from '../serve/read-budget.ts'
 import type { ValueSizes } from '../serve/value-sizes.ts'
 import { valueSizesOf } from '../serve/value-sizes.ts'
 
-const PIECE_BYTES = 256 * 1024
-const PIECE_ENTRIES = 1000
 /** A value is on the heap as text, and once more decoded. */
 const VALUE_COPIES = 2
 
@@ -52,21 +51,15 @@ export class MutatorReads {
     const pieces = { highWaterMarkBytes: PIECE_BYTES, pieceSize: PIECE_BYTES }
     const iterator = tx.iterator<Key, unknown>({ ...options, ...pieces })
     const estimate = (): number => 2 * PIECE_BYTES + (options.values ? this.#sizes.largest : 0)
-    const all: Array<[Key, unknown]> = []
-    try {
-      for (let count = 0; all.length < iterator.limit; count++) {
-        const piece = await this.#account.run(estimate, () => {
-          // A range of one piece takes two reads, and is never refused.
-          if (count > 1) this.#assertRoom(Math.max(READ_BYTES, estimate()))
-          return iterator.nextv(PIECE_ENTRIES)
-        })
-        if (piece.length === 0) break
-        all.push(...piece)
-      }
-      return all
-    } finally {
-      await iterator.close()
-    }
+    let steps = 0
+    const next = (): Promise<Array<[Key, unknown]>> => this.#account.run(estimate, () => {
+      // A range of one piece takes two reads, and is never refused.
+      if (++steps > 2) this.#assertRoom(Math.max(READ_BYTES, estimate()))
+      return iterator.nextv(STEP_ENTRIES)
+    })
+    // The mutator has asked for the whole range, so only the heap limits its size.
+    const reading = readPiece({ firstStep: STEP_ENTRIES, next, sizeOf: () => 0 }, iterator.limit, Infinity)
+    return (await reading.finally(() => iterator.close())).items
   }
 
   /** The error is transient, because other mutators may have filled the heap. */

@@ -1,5 +1,7 @@
 import type { AbstractIterator } from 'abstract-level'
 import type { AnyLevel } from '../../base/any-level.ts'
+import type { TextEntry } from '../../base/bounded-reads.ts'
+import { lengthOfEntry, readPiece } from '../../base/bounded-reads.ts'
 import { tooLarge } from '../../database/too-large.ts'
 import type { TtlReader } from '../../replicator/kernel/ttl-at.ts'
 import type { EntriesPiece } from '../../wire/client-messages.ts'
@@ -22,35 +24,28 @@ const FIRST_ENTRIES = 16
 
 const EMPTY = new Uint8Array(0)
 
-/**
- * Returns how many of a piece's `count` entries to read next, given the `entries` and `bytes` so far. Some stores do
- * not limit a read's bytes, so reads grow only while entries are small.
- */
-export function nextReadSize (count: number, entries: number, bytes: number, sizes: SizeEstimator): number {
-  if (entries > 0) return Math.min(count - entries, Math.ceil((PIECE_BYTES - bytes) / (1 + bytes / entries)))
-  return count <= 2 * FIRST_ENTRIES && sizes.ofAny <= SMALL_BYTES ? count : Math.min(count, FIRST_ENTRIES)
+function firstStepOf (count: number, sizes: SizeEstimator): number {
+  return count <= 2 * FIRST_ENTRIES && sizes.ofAny <= SMALL_BYTES ? count : FIRST_ENTRIES
 }
 
 /** Reads `count` entries, or all that are left, and closes the iterator. Throws if they do not fit into a piece. */
 export async function readTextPiece (
   iterator: AbstractIterator<AnyLevel, string, string>, count: number, sizes: SizeEstimator
-): Promise<Array<[string, string]>> {
-  const entries: Array<[string, string]> = []
-  try {
-    for (let length = 0; entries.length < count;) {
-      const step = await iterator.nextv(nextReadSize(count, entries.length, length, sizes))
-      if (step.length === 0) break
-      sizes.onRead(step.map(([key]) => key), step.map(([, value]) => value))
-      for (const [key, value] of step) length += key.length + value.length
-      if (length >= PIECE_BYTES) throw tooLarge('These entries are too large for one call: use an iterator')
-      entries.push(...step)
-    }
-    return entries
-  } finally {
-    await iterator.close()
-  }
+): Promise<TextEntry[]> {
+  const { items, bytes } = await readPiece({
+    firstStep: firstStepOf(count, sizes),
+    async next (size) {
+      const step = await iterator.nextv(size)
+      if (step.length > 0) sizes.onRead(step.map(([key]) => key), step.map(([, value]) => value))
+      return step
+    },
+    sizeOf: lengthOfEntry
+  }, count, PIECE_BYTES).finally(() => iterator.close())
+  if (bytes >= PIECE_BYTES) throw tooLarge('These entries are too large for one call: use an iterator')
+  return items
 }
 
+type StoreEntry = [key: Uint8Array, value: Uint8Array | undefined]
 type StoreIterator = AbstractIterator<AnyLevel, Uint8Array, Uint8Array | undefined>
 
 /** The range that a cursor reads. */
@@ -83,8 +78,8 @@ export class Cursor implements HeldResource {
   #isReading = false
   #isAtEnd = false
   #isClosed = false
-  /** Entries that were read but not yet sent, in reverse order. */
-  #ahead: Array<[Uint8Array, Uint8Array | undefined]> = []
+  /** Entries that were read but not yet sent. */
+  #ahead: StoreEntry[] = []
 
   constructor (source: CursorSource, rights: Rights, sizes: SizeEstimator) {
     this.#source = source
@@ -135,19 +130,15 @@ export class Cursor implements HeldResource {
   }
 
   async #piece (count: number): Promise<EntriesPiece> {
-    const entries: Array<{ key: Uint8Array, value: Uint8Array }> = []
-    const keys: Uint8Array[] = []
-    let bytes = 0
-    while (entries.length < count && bytes < PIECE_BYTES) {
-      if (this.#ahead.length === 0) await this.#read(nextReadSize(count, entries.length, bytes, this.#sizes))
-      const entry = this.#ahead.pop()
-      if (entry === undefined) break
-      const value = this.#source.hasValues ? entry[1] ?? EMPTY : EMPTY
-      const [key] = entry
-      keys.push(key)
-      entries.push({ key: this.#rights.toClient(key), value })
-      bytes += key.length + value.length
-    }
+    const valueOf = ([, value]: StoreEntry): Uint8Array => this.#source.hasValues ? value ?? EMPTY : EMPTY
+    const { items, bytes, surplus } = await readPiece<StoreEntry>({
+      firstStep: firstStepOf(count, this.#sizes),
+      next: size => this.#ahead.length > 0 ? Promise.resolve(this.#ahead.splice(0)) : this.#read(size),
+      sizeOf: entry => entry[0].length + valueOf(entry).length
+    }, count, PIECE_BYTES)
+    this.#ahead.push(...surplus)
+    const keys = items.map(([key]) => key)
+    const entries = items.map(entry => ({ key: this.#rights.toClient(entry[0]), value: valueOf(entry) }))
     if (this.#source.readTtls !== null && keys.length > 0) {
       const ttls = await this.#source.readTtls(keys)
       for (const [i, entry] of entries.entries()) entry.value = encode(valueWithTtl, { ttlMs: ttls[i] ?? 0, ...entry })
@@ -158,17 +149,17 @@ export class Cursor implements HeldResource {
     return { entries, isEnd: this.#isAtEnd }
   }
 
-  async #read (count: number): Promise<void> {
+  async #read (count: number): Promise<StoreEntry[]> {
     const entries = await (this.#iterator ?? this.#resume()).nextv(count)
     if (this.#isClosed) throw lostError()
     const [lastKey] = entries.at(-1) ?? []
-    if (lastKey === undefined) return
+    if (lastKey === undefined) return entries
     const { hasValues } = this.#source
     if (hasValues) this.#sizes.onRead(entries.map(([key]) => key), entries.map(([, value]) => value))
     // Without values, the store still holds the block of the last key.
     this.#readBytes = entries.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0) +
       (hasValues ? 0 : this.#sizes.known(lastKey))
-    this.#ahead = entries.reverse()
+    return entries
   }
 
   #resume (): StoreIterator {

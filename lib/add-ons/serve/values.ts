@@ -1,4 +1,5 @@
 /** Point reads for clients, in steps of bounded size. */
+import { readPiece } from '../../base/bounded-reads.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import { readHash } from '../../core/model/read-set.ts'
 import type { Data } from '../../database/private-api.ts'
@@ -49,17 +50,14 @@ export function stepEnd (
 export async function readInSteps<Item extends Value> (
   getMany: GetMany<Item>, keys: Uint8Array[], sizes: SizeEstimator, keep = (value: Item): Item => value
 ): Promise<Item[]> {
-  const values: Item[] = []
-  for (let sum = 0; values.length < keys.length;) {
-    const step = keys.slice(values.length, stepEnd(keys, values.length, sizes))
-    for (const value of await readAtOnce(getMany, step, sizes)) {
-      const kept = keep(value)
-      sum += kept?.length ?? 0
-      values.push(kept)
-    }
-    assertFits(sum)
-  }
-  return values
+  const { items, bytes } = await readPiece<Item>({
+    firstStep: STEP_KEYS,
+    // The recorded sizes are a better guide than the mean.
+    next: async (_, at) => (await readAtOnce(getMany, keys.slice(at, stepEnd(keys, at, sizes)), sizes)).map(keep),
+    sizeOf: value => value?.length ?? 0
+  }, keys.length, fixedLimits.clientBytes.value + 1)
+  assertFits(bytes)
+  return items
 }
 
 /** Makes one store read, fetching duplicate keys only once. */
