@@ -11,8 +11,8 @@ export const liveMutants: readonly Mutant[] = [
   {
     name: 'live: a live copy keeps its data after a logout',
     file: 'lib/add-ons/live/client/leader.ts',
-    find: 'await this.#reset()\n          throw error',
-    replace: 'throw error',
+    find: 'await this.#reset()\n      throw failure',
+    replace: 'throw failure',
     test: 'test/unit/add-ons/live/client.test.ts'
   },
   {

@@ -26,6 +26,12 @@ export interface Report {
 }
 
 /**
+ * Each request begins `syncing`, and is `live` from its `ready` event until it ends or the server resets it. A
+ * failed request may be followed by `paused`. A request that is syncing is never interrupted, or it might never finish.
+ */
+type Phase = 'syncing' | 'live' | 'paused'
+
+/**
  * The one push in progress. It is `sent` by the present request, until its answer is stored or its failure handled.
  * Without a response within `SLOW_MS` it becomes `slow`, and waits in the background while other requests read. It is
  * then `answered` or `failed`, `ended` resolves, and the next request takes that result over.
@@ -51,6 +57,8 @@ const PAUSE_MAX_MS = 15_000
 const BLIND_AFTER = 3
 /** The request of a copy without mutators. */
 const READING: OutgoingRequest = { sentBefore: 0, watched: null }
+/** The reason of an abort that only makes way for the next request. */
+const INTERRUPTED = {}
 /** The codes of errors that end one attempt. Any other is a failure of the store. */
 const ATTEMPT_ERRORS = /^LEVEL_(UNAUTHORIZED|PROTOCOL_ERROR|CONNECTION_LOST|TIMEOUT)$/
 
@@ -59,6 +67,7 @@ function pauseOf (failures: number): number {
   return Math.random() * Math.min(PAUSE_MAX_MS, PAUSE_FIRST_MS * 2 ** failures)
 }
 
+/** Resolves with true after `ms`, or with false once the promise settles. */
 function isSlow (promise: Promise<unknown>, ms: number): Promise<boolean> {
   return new Promise(resolve => {
     const timer = setTimeout(resolve, ms, true)
@@ -71,8 +80,8 @@ function isSlow (promise: Promise<unknown>, ms: number): Promise<boolean> {
 }
 
 /**
- * Runs in the one mirror of a database that holds the connection, and stores the server's stream. The copy is syncing
- * until a request's `ready` event, and then live until a read fails or the server resets it.
+ * Runs in the one mirror of a database that holds the connection, and stores the server's stream. The copy is live from
+ * a request's `ready` event until a read fails or the server resets it, even while the next request is syncing.
  */
 export class Leader {
   readonly #store: Store
@@ -98,8 +107,11 @@ export class Leader {
   #failures = 0
   /** Whether a server has ever streamed to this copy, even in an earlier page, which shows that the URL is right. */
   #hasWorked = false
-  /** Starts the next request immediately, unless the current one is still catching up. */
-  #startNextRequest = (): void => {}
+  /** The URLs that are not gone. */
+  #urls: readonly string[] = []
+  #phase: Phase = 'syncing'
+  /** Ends the current request or pause. */
+  #current: AbortController | undefined
 
   constructor (
     store: Store, outbox: Outbox | null, owner: string, settings: Settings, term: AbortSignal,
@@ -134,84 +146,102 @@ export class Leader {
    */
   async run (urls: readonly string[]): Promise<void> {
     const stop = this.#term
-    onAbort(stop, () => { clearTimeout(this.#pushTimer) })
+    onAbort(stop, () => {
+      clearTimeout(this.#pushTimer)
+      this.#current?.abort()
+    })
     const stored = await this.#store.read()
     if (stored?.owner === this.#state.owner) this.#state = stored
     else await this.#reset()
     this.#isClaimed = true
     this.#hasWorked = this.#state.position !== ''
-    const plausible = new Set(urls)
+    const plausible = new Set(this.#urls = urls)
     this.#report()
     for (let turn = Math.floor(Math.random() * urls.length); !stop.aborted;) {
-      const attempt = new AbortController()
-      const unlisten = onAbort(stop, () => { attempt.abort() })
-      const url = urls[turn % urls.length] as string
+      const attempt = this.#begin('syncing')
+      const url = this.#urls[turn % this.#urls.length] as string
       const isBesidePush = this.#push?.is === 'slow'
       try {
         // After a slow push, switch URLs: its server may be down.
-        if (await this.#follow(url, attempt) === true) turn++
+        if (await this.#follow(url, attempt) === 'slow') turn++
         else attempt.abort()
       } catch (error) {
         attempt.abort()
-        const failure = error as CopyError
-        const { code, status } = failure
-        const push = this.#push
-        if (stop.aborted || !ATTEMPT_ERRORS.test(String(code))) throw error
-        if (attempt.signal.reason === this) continue
+        if (stop.aborted || !ATTEMPT_ERRORS.test((error as CopyError).code as string)) throw error
+        if (attempt.signal.reason === INTERRUPTED) continue
         turn++
-        if (push?.is === 'sent') {
-          // Reads may work although a push failed. The next request, a GET, will show.
-          await this.#onPushFailure(push.sending, failure)
-          if (isRefused(failure) && status !== 429) continue
-        } else if (isBesidePush && code === 'LEVEL_CONNECTION_LOST') {
-          // The server ends this stream whenever the push advances. If the server is down, the push will fail.
-          if (push?.is === 'slow') await this.#pause(stop)
-          continue
-        } else if (code === 'LEVEL_UNAUTHORIZED') {
-          await this.#reset()
-          throw error
-        } else if (code === 'LEVEL_PROTOCOL_ERROR') {
-          // While a server is being deployed, its proxy may answer 404, or with a page.
-          plausible.delete(url)
-          if (status === 410) urls = urls.filter(other => other !== url)
-          if (urls.length === 0 || (!this.#hasWorked && plausible.size === 0)) throw error
-        }
-        this.#isLive = false
-        this.#error = failure
-        await this.#pause(stop)
-      } finally {
-        unlisten()
+        await this.#afterFailure(error as CopyError, url, plausible, isBesidePush)
       }
     }
   }
 
-  /**
-   * Runs one request. Resolves when the next should start immediately, with true if this one continues as a slow push.
-   */
-  async #follow (url: string, attempt: AbortController): Promise<true | void> {
+  #begin (phase: Phase): AbortController {
+    this.#phase = phase
+    return (this.#current = new AbortController())
+  }
+
+  #startNextRequest (): void {
+    if (this.#phase !== 'syncing') this.#current?.abort(INTERRUPTED)
+  }
+
+  /** Resolves when the next request is due, after a pause if one is needed. Rejects to give up. */
+  async #afterFailure (failure: CopyError, url: string, plausible: Set<string>, isBesidePush: boolean): Promise<void> {
+    const { code, status } = failure
+    const push = this.#push
+    if (push?.is === 'sent') {
+      // Reads may work although a push failed. The next request, a GET, will show.
+      await this.#onPushFailure(push.sending, failure)
+      if (isRefused(failure) && status !== 429) return
+    } else if (isBesidePush && code === 'LEVEL_CONNECTION_LOST') {
+      // The server ends this stream whenever the push advances. If the server is down, the push will fail.
+      if (push?.is === 'slow') await this.#pause()
+      return
+    } else if (code === 'LEVEL_UNAUTHORIZED') {
+      await this.#reset()
+      throw failure
+    } else if (code === 'LEVEL_PROTOCOL_ERROR') {
+      // While a server is being deployed, its proxy may answer 404, or with a page.
+      plausible.delete(url)
+      if (status === 410) this.#urls = this.#urls.filter(other => other !== url)
+      if (this.#urls.length === 0 || (!this.#hasWorked && plausible.size === 0)) throw failure
+    }
+    this.#isLive = false
+    this.#error = failure
+    await this.#pause()
+  }
+
+  /** Runs one request. Resolves when the next should start immediately; a slow push continues beside that. */
+  async #follow (url: string, attempt: AbortController): Promise<'next' | 'slow'> {
     const asked = [...this.#pendingSyncs]
-    const [policy, settings, before] = [this.#policy, this.#settings, this.#push]
-    this.#startNextRequest = () => {}
+    const before = this.#push
     if (before?.is === 'failed') await this.#onPushFailure(before.sending, before.error)
     // A slow push's stream starts at an old position, so a GET replaces it and reuses its answer.
     const answered = before?.is === 'answered' ? before : undefined
-    const plan = { ...policy.plan(settings.timeoutMs), ...before?.ended && { limit: 0 } }
+    const plan = { ...this.#policy.plan(this.#settings.timeoutMs), ...before?.ended && { limit: 0 } }
     const sending = answered?.sending ?? await this.#outbox?.next(this.#isLive, plan, this.#term) ?? READING
     const push = answered ? undefined : sending.push
-    const stream = connect(url, this.#state.position, settings, attempt, push, sending.watched)
+    const stream = connect(url, this.#state.position, this.#settings, attempt, push, sending.watched)
     let chunk = stream.next()
     if (push) {
       clearTimeout(this.#pushTimer)
-      ;[this.#push, this.#pushTimer] = [{ is: 'sent', sending }, undefined]
-      if (await isSlow(chunk, Math.min(SLOW_MS, settings.timeoutMs / 2))) return this.#detach(sending, chunk, attempt)
+      this.#pushTimer = undefined
+      this.#push = { is: 'sent', sending }
+      if (await isSlow(chunk, Math.min(SLOW_MS, this.#settings.timeoutMs / 2))) {
+        this.#detach(sending, chunk, attempt)
+        return 'slow'
+      }
     }
     for (let received = nothingAfter(this.#state, answered?.answer); ; chunk = stream.next()) {
       const events = (await chunk).value
       for (const event of events) {
         if (event.type === 'open') {
-          [this.#heartbeatMs, this.#hasWorked] = [event.heartbeatMs, true]
+          this.#heartbeatMs = event.heartbeatMs
+          this.#hasWorked = true
           const lacksProgress = this.#lacksProgress(sending, { ...answered?.answer, ...event })
-          if (lacksProgress || sending.isProbe) return await this.#endAtOpen(sending, lacksProgress, attempt)
+          if (lacksProgress || sending.isProbe) {
+            await this.#endAtOpen(sending, lacksProgress)
+            return 'next'
+          }
         }
         if (isRestart(event)) {
           // Emptying a copy with mutators would hide its pending mutations.
@@ -221,8 +251,8 @@ export class Leader {
         received = receive(received, event, this.#state)
       }
       const update = updateOf(received, this.#state)
-      if (update) received = await this.#apply(update, received, sending, asked, attempt)
-      if (events.at(-1)?.type === 'reconnect') return
+      if (update) received = await this.#apply(update, received, sending, asked)
+      if (events.at(-1)?.type === 'reconnect') return 'next'
     }
   }
 
@@ -232,8 +262,8 @@ export class Leader {
   }
 
   /** Ends a probe, or a request whose stream could not settle the mutations in doubt. */
-  #endAtOpen ({ push }: OutgoingRequest, lacksProgress: boolean, attempt: AbortController): Promise<void> | void {
-    attempt.abort()
+  #endAtOpen ({ push }: OutgoingRequest, lacksProgress: boolean): Promise<void> | void {
+    this.#current?.abort()
     if (!push && this.#push) return this.#push.ended
     this.#push = undefined
     return lacksProgress ? this.#policy.repeatAll() : this.#policy.onProbe()
@@ -241,24 +271,25 @@ export class Leader {
 
   /** Stores and reports an update, and resolves with what remains. `asked` has the `sync()` calls that `ready` ends. */
   async #apply (
-    update: Update, { state, isReady, answer }: Received, sending: OutgoingRequest, asked: string[],
-    attempt: AbortController
+    update: Update, { state, isReady, answer }: Received, sending: OutgoingRequest, asked: string[]
   ): Promise<Received> {
-    const [outbox, policy, term] = [this.#outbox, this.#policy, this.#term]
     if (state !== this.#state) {
-      await (outbox?.write(update, sending, state, term) ?? this.#store.write(term, update.changes, state))
+      await (this.#outbox?.write(update, sending, state, this.#term) ??
+        this.#store.write(this.#term, update.changes, state))
     }
     this.#state = state
     // Checked at each heartbeat too: a tab may have died before announcing its mutation.
-    if (outbox !== null) this.#hasPending = await outbox.hasPending(term)
-    if (!this.#hasPending || (isReady && sending.push)) policy.onSuccess(this.#hasPending)
+    if (this.#outbox !== null) this.#hasPending = await this.#outbox.hasPending(this.#term)
+    if (!this.#hasPending || (isReady && sending.push)) this.#policy.onSuccess(this.#hasPending)
     const synced = isReady ? asked.splice(0) : []
     if (isReady) {
       for (const id of synced) this.#pendingSyncs.delete(id)
       if (sending.push) this.#push = undefined
-      if (policy.isWaiting) this.#schedulePush(synced.length > 0 || policy.failures === 1)
-      ;[this.#isLive, this.#error, this.#failures] = [true, null, 0]
-      this.#startNextRequest = () => { attempt.abort(this) }
+      if (this.#policy.isWaiting) this.#schedulePush(synced.length > 0 || this.#policy.failures === 1)
+      this.#isLive = true
+      this.#error = null
+      this.#failures = 0
+      this.#phase = 'live'
     }
     this.#continue()
     this.#report(update.changes.length > 0 || update.isReplacement || update.answer !== undefined, synced)
@@ -272,7 +303,7 @@ export class Leader {
   }
 
   /** Awaits a slow push's answer in the background, while other requests read. */
-  #detach (sending: OutgoingRequest, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController): true {
+  #detach (sending: OutgoingRequest, chunk: Promise<IteratorResult<LiveEvent[]>>, attempt: AbortController): void {
     const unlisten = onAbort(this.#term, () => { attempt.abort() })
     const ended: Promise<void> = chunk.then(
       ({ value }) => { this.#push = { is: 'answered', sending, ended, answer: value[0] } },
@@ -283,7 +314,6 @@ export class Leader {
       this.#startNextRequest()
     })
     this.#push = { is: 'slow', sending, ended }
-    return true
   }
 
   async #onPushFailure (sending: OutgoingRequest, failure: CopyError): Promise<void> {
@@ -298,7 +328,8 @@ export class Leader {
     else {
       // The timer survives new requests, or short-lived streams would postpone pushes forever.
       this.#pushTimer ??= setTimeout(() => {
-        [this.#policy.isWaiting, this.#pushTimer] = [false, undefined]
+        this.#policy.isWaiting = false
+        this.#pushTimer = undefined
         this.#continue()
       }, pauseOf(this.#policy.backoff - 1))
     }
@@ -307,7 +338,7 @@ export class Leader {
   /** Marks the copy as stale, and keeps the current request running until the next `ready`. */
   #suspend (): void {
     this.#isLive = false
-    this.#startNextRequest = () => {}
+    this.#phase = 'syncing'
     this.#report()
   }
 
@@ -319,25 +350,18 @@ export class Leader {
     this.#report(true)
   }
 
-  #pause (stop: AbortSignal): Promise<void> {
-    const pauseMs = pauseOf(this.#failures++)
-    return new Promise(resolve => {
-      const timer = setTimeout(() => { this.#startNextRequest() }, pauseMs)
-      this.#startNextRequest = () => {
-        clearTimeout(timer)
-        stop.removeEventListener('abort', this.#startNextRequest)
-        resolve()
-      }
-      stop.addEventListener('abort', this.#startNextRequest)
-      this.#report()
-    })
+  async #pause (): Promise<void> {
+    const { signal } = this.#begin('paused')
+    this.#report()
+    await isSlow(new Promise<void>(resolve => { onAbort(signal, resolve) }), pauseOf(this.#failures++))
   }
 
   #report (changed = false, synced: readonly string[] = []): void {
     // A report says that the data are this owner's.
     if (!this.#isClaimed || this.#term.aborted) return
     const withinMs = 2 * (this.#heartbeatMs + this.#settings.timeoutMs)
-    const [{ complete }, isFirst] = [this.#state, this.#reports++ === 0]
+    const { complete } = this.#state
+    const isFirst = this.#reports++ === 0
     const error = this.#error ?? this.#policy.error
     this.#onReport({ isFirst, isLive: this.#isLive, complete, changed, synced, withinMs, error })
   }
