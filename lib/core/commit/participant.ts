@@ -84,13 +84,12 @@ export class Participant {
       this.#host.emit({ type: 'diverged', position: message.common, peer: coordinator })
       return
     }
-    if (
-      differs ||
-      message.common > end ||
-      message.common < committed ||
-      (this.#hasView && message.common < end) ||
-      !tail.isBoundary(message.common)
-    ) {
+    const isCommonPrefix = !differs && message.common <= end && tail.isBoundary(message.common)
+    // Every later view contains the committed entries, so a correct coordinator never cuts one.
+    const cutsCommitted = message.common < committed
+    // A member that has stored the view may have voted in it, and those votes remain valid.
+    const cutsVoted = this.#hasView && message.common < end
+    if (!isCommonPrefix || cutsCommitted || cutsVoted) {
       this.#host.emit({ type: 'disconnect', peer: coordinator, reason: 'asks to cut what is committed' })
       return
     }
