@@ -22,6 +22,9 @@ export interface Timer {
   cancel (): void
 }
 
+/** The simulations that are running. Virtual time does not wait for other threads, so no work may go to them then. */
+export const simulations = { running: 0 }
+
 const nextTurn: (fn: () => void) => void = typeof setImmediate === 'function'
   ? (fn) => { setImmediate(fn) }
   : viaMessageChannel()

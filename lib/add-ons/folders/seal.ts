@@ -2,6 +2,7 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:
 import { promisify } from 'node:util'
 import { brotliCompress, brotliCompressSync, brotliDecompress, brotliDecompressSync, constants } from 'node:zlib'
 import { isBytes } from '../../base/bytes.ts'
+import { simulations } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import { decodeFile } from '../../files/text.ts'
 
@@ -44,7 +45,7 @@ export function readKey (key: Key | undefined): Uint8Array | null {
 export async function seal (
   name: string, content: Uint8Array, key: Uint8Array | null, format = 1
 ): Promise<Uint8Array> {
-  const compressed = content.length <= SMALL_BYTES
+  const compressed = content.length <= SMALL_BYTES || simulations.running > 0
     ? brotliCompressSync(content, BROTLI_OPTIONS)
     : await compressAsync(content, { ...BROTLI_OPTIONS, chunkSize: CHUNK_BYTES })
   const head = Buffer.from([...MAGIC, format, key === null ? 0 : ENCRYPTED])
@@ -102,7 +103,8 @@ export async function unseal (
     }
   }
   try {
-    if (compressed.length <= SMALL_BYTES / 4) return brotliDecompressSync(compressed, { maxOutputLength })
+    const isSync = compressed.length <= SMALL_BYTES / 4 || simulations.running > 0
+    if (isSync) return brotliDecompressSync(compressed, { maxOutputLength })
     return await decompressAsync(compressed, { maxOutputLength, chunkSize: CHUNK_BYTES })
   } catch (error) {
     if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE') {

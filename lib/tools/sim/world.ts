@@ -1,3 +1,4 @@
+import { simulations } from '../../base/env.ts'
 import { withDefaults } from '../../base/options.ts'
 import { Random } from './random.ts'
 
@@ -72,6 +73,15 @@ export class World {
 
   /** Runs events until `done()` or until `untilMs` of virtual time. Returns whether it is done. */
   async run (done: () => boolean, untilMs: number): Promise<boolean> {
+    simulations.running++
+    try {
+      return await this.#run(done, untilMs)
+    } finally {
+      simulations.running--
+    }
+  }
+
+  async #run (done: () => boolean, untilMs: number): Promise<boolean> {
     // Let earlier calls schedule their events.
     await drainMicrotasks()
     for (;;) {

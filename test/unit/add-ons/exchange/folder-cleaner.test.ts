@@ -23,3 +23,17 @@ test("a site keeps its delta until it has read all pieces of another site's repl
   folder.before = () => {}
   t.ok(await cluster.run(() => !folder.files.has(own), 100_000), 'until they can be read')
 })
+
+test('no virtual time passes while a large file is compressed or decompressed', { timeout: 60_000 }, async (t) => {
+  const value = Array.from({ length: 20_000 }, (_, i) => i ** 3).join()
+  async function exchangeValue (): Promise<unknown> {
+    const sites = new SimSites()
+    const [a, b] = [await sites.start('a'), await sites.start('b')]
+    await sites.cluster.until(a.machine.db.put('large', value))
+    await a.flush()
+    await b.flush()
+    t.deepEqual(await b.keys(), ['large'])
+    return [sites.cluster.world.now, sites.cluster.world.events]
+  }
+  t.deepEqual(await exchangeValue(), await exchangeValue(), 'the same seed gives the same run')
+})
