@@ -11,7 +11,7 @@ const secret = bytesOf(0, 16).toString('hex')
 function refusalOf (text: string): string {
   const lines = text.split(/(?<=\n)/)
   try {
-    for (const i of lines.keys()) readLine(lines, i, `line ${i + 1}`)
+    for (const i of lines.keys()) readLine(lines[i]!, `line ${i + 1}`)
     return ''
   } catch (error) {
     return (error as Error).message
@@ -21,7 +21,7 @@ function refusalOf (text: string): string {
 /** The numbers of the lines that are accepted with a doubt. */
 function doubtsOf (text: string): number[] {
   const lines = text.split(/(?<=\n)/)
-  return [...lines.keys()].flatMap(i => readLine(lines, i, `line ${i + 1}`)?.doubt === undefined ? [] : i + 1)
+  return [...lines.keys()].flatMap(i => readLine(lines[i]!, `line ${i + 1}`)?.doubt === undefined ? [] : i + 1)
 }
 
 const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'tenants.eu-west-1', 'shop/geschäftskunden', 'team-2026-reports']
@@ -50,20 +50,6 @@ test('a right is not taken for a part of a name', { timeout }, async (t) => {
   t.deepEqual([...joined, '{{tenant}}', 'a!b'].filter(isAccepted), [])
   t.deepEqual(['a, read-only', 'a;', 'en,ro'].filter(name => !isDoubtful(name)), [])
   t.deepEqual(['read-only', 'users-read-only', 'a,b', 'a:b', '[a]', '$SYS_A'].filter(isDoubtful), [])
-})
-
-test('wrapped base64 is doubtful, and separate secrets are not', { timeout }, async (t) => {
-  for (const size of [64, 128, 256]) {
-    for (const width of [64, 76]) {
-      const parts = bytesOf(1, size).toString('base64').match(new RegExp(`.{1,${width}}`, 'g'))!
-      t.deepEqual(doubtsOf(`${parts.join('\r\n')} read-only`), [...parts.keys()].slice(1))
-      t.deepEqual(doubtsOf(`${parts.join('\n\n')} read-only`), [])
-    }
-  }
-  for (const size of [24, 32, 48, 64]) {
-    t.deepEqual(doubtsOf(`${bytesOf(1, 48).toString('base64')}\n${bytesOf(2, size).toString('base64')} read-only`), [])
-  }
-  t.deepEqual(doubtsOf(`${secret}${secret}\n${bytesOf(2, 16).toString('base64')} read-only`), [])
 })
 
 test('the secrets of generators and of people are accepted', { timeout }, async (t) => {

@@ -29,7 +29,7 @@ async function readingsOf (text: string): Promise<Array<[secret: unknown, doubts
   if (/[^!-~]/.test(text)) return [[secret, ofMembers]]
   const ofToken: string[] = []
   const token = await adminToken(flags, { QUORUM_LEVEL_ADMIN_TOKEN: text }, ofToken)
-  const line = readLine([text], 0, 'the list', true)
+  const line = readLine(text, 'the list', true)
   return [[secret, ofMembers], [token, ofToken], [line?.word, [line?.doubt]]]
 }
 

@@ -1,5 +1,5 @@
 /** The lists of secrets and the log of `quorum-level serve`. */
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { appendFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
@@ -22,6 +22,7 @@ import { defer, errorCode, eventually, tempDirectory } from '../../../support/to
 const timeout = 60_000
 const [old, fresh] = ['0b7e5d1c9a3f48e2b6d0c4a8f1e3975d', '5f2a8c0e4b6d1937a5c3e1f0d8b6a492']
 const base64 = (bytes: number): string => Buffer.concat([Buffer.from('xyz'), randomBytes(bytes - 3)]).toString('base64')
+const bytesOf = (outputLength: number): Buffer => createHash('shake256', { outputLength }).update(String(outputLength)).digest()
 const windows = (lines: string[]): string => `\uFEFF${lines.join('\r\n')}\r\n`
 
 /** How shells and editors save lines. */
@@ -92,7 +93,7 @@ test('a list that may be correct is in force, and its doubtful lines are logged'
   const file = join(await tempDirectory(t), 'clients')
   const cases: Array<[entries: string[], doubtful: number[]]> = [
     [[old, '{k3J9x_Qp7Lm2Zr8Vt}'], [2]],
-    [[base64(48), `${base64(32)} read-only`], []],
+    [[`${base64(48)} # shop`, `${base64(32)} read-only`], []],
     [[old, 'correct-horse-battery: read-only'], [2]],
     [[`${old} sublevel=tenant;`], [1]],
     [[old, `${base64(32)} read-only`], []]
@@ -111,18 +112,41 @@ test('a list that may be correct is in force, and its doubtful lines are logged'
   }
 })
 
-test('a comment, or the beginning of a wrapped secret, gets no rights', { timeout }, async (t) => {
+test('a comment gets no rights', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'list')
-  const wrapped = [[64, 64], [128, 64], [256, 64], [72, 76], [96, 76], [114, 76], [128, 76]]
-    .map(([bytes, width]) => `${base64(bytes!).match(new RegExp(`.{1,${width}}`, 'g'))!.join('\n')} read-only`)
   const comments = ['{reporting-service-2026}', '//reporting-service', ';reporting-service', 'REPORTING_SERVICE_SECRET=', `//${fresh}`, `;${fresh} read-only`]
-  for (const text of [...wrapped, ...comments]) {
+  for (const text of comments) {
     await writeFile(file, `${old}\n${text}\n`)
-    for (const kind of [clientSecrets, dataTokens]) {
-      const [, ...others] = await new AccessList(kind, file, [], {}).read()
-      t.deepEqual(others.map(({ readOnly }) => readOnly), wrapped.includes(text) ? [true] : [], text)
+    for (const kind of [clientSecrets, dataTokens]) t.equal((await new AccessList(kind, file, [], {}).read()).length, 1, text)
+  }
+})
+
+/** The secrets of a list, or why it is refused. */
+const secretsIn = (text: string): Promise<string[] | string> => new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: text })
+  .read().then(entries => entries.map(({ secret }) => String(secret)), (error: Error) => error.message)
+
+test('a wrapped secret of any size is refused', { timeout }, async (t) => {
+  const accepted: string[] = []
+  for (const [encoding, width] of [['base64', 64], ['base64', 76], ['base64url', 64], ['base64url', 76], ['hex', 76]] as const) {
+    for (let size = 39; size <= 260; size++) {
+      const parts = bytesOf(size).toString(encoding).match(new RegExp(`.{1,${width}}`, 'g'))!
+      if (parts.length === 1) continue
+      for (const text of [`${parts.join('\n')}\n`, `${parts.join('\r\n')} read-only # reports\r\n`]) {
+        if (!/^The secret in line 2 .* may continue/.test(String(await secretsIn(`${old}\n${text}`)))) accepted.push(text)
+      }
     }
   }
+  t.deepEqual(accepted, [])
+})
+
+test('a secret from `openssl rand -hex 32` may stand beside any other, and others may be kept apart', { timeout }, async (t) => {
+  const added = bytesOf(32).toString('hex')
+  for (const other of [old, bytesOf(33).toString('hex', 1), base64(24), base64(32), base64(48), base64(57), base64(64)]) {
+    t.deepEqual(await secretsIn(`${other}\n${added} read-only`), [other, added])
+    t.deepEqual(await secretsIn(`${added}\n${other} read-only`), [added, other])
+  }
+  const [first, second] = [base64(48), base64(32)]
+  for (const gap of ['\n\n', '\n# reports\n', ' # shop\n', ' read-only\n']) t.deepEqual(await secretsIn(first + gap + second), [first, second])
 })
 
 test('a changed file revokes each secret whose line it lacks, even if it is refused', { timeout }, async (t) => {
@@ -173,22 +197,20 @@ test('no call takes an unexpanded variable as a secret or a token', { timeout },
   }
 })
 
-test('the beginning of a wrapped data token gets no rights, also in a changed file', { timeout }, async (t) => {
+test('a wrapped data token in a changed file gets no rights, and the other tokens keep theirs', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'tokens')
-  const token = randomBytes(64).toString('base64')
+  const token = base64(72)
   const list = new AccessList(dataTokens, file, [], {})
   const { log, lines } = logOf()
   const stop = new AbortController()
-  await writeFile(file, `${old}\n`)
+  await writeFile(file, `${base64(48)}\n`)
   await list.read()
   await appendFile(file, `${token.slice(0, 64)}\n${token.slice(64)} read-only\n`)
-  let tokens: string[] = []
-  const following = list.follow(entries => { tokens = entries.map(({ secret }) => String(secret)) }, log, stop.signal)
+  const following = list.follow(() => { t.fail('the tokens have changed') }, log, stop.signal)
   await eventually(() => lines.length > 0)
   stop.abort()
   await following
-  t.deepEqual(tokens, [old, token.slice(64)])
-  t.deepEqual(lines.map(({ event, line }) => [event, line]), [['list-applied', undefined], ['list-doubtful', 2]])
+  t.equal(lines[0]?.event, 'list-refused')
 })
 
 test('a secret that is appended to a line without its newline changes nothing', { timeout }, async (t) => {
