@@ -1,3 +1,4 @@
+import type { Source } from '../../base/bounded-reads.ts'
 import { readPiece } from '../../base/bounded-reads.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { optionLimits } from '../../config/limits.ts'
@@ -42,9 +43,9 @@ export async function * readPieces<Item extends object> (
   reads: Reads, reader: RangeReader, itemOf: (entry: [Uint8Array, Uint8Array]) => Item
 ): AsyncGenerator<Item[], void> {
   // A reader continues after the last entry that it has returned, so no step may have a surplus.
-  const next = (): Promise<Array<[Uint8Array, Uint8Array]>> => reader.next().then(entry => entry ? [entry] : [])
-  const read = async (): Promise<Item[]> =>
-    (await readPiece({ firstStep: 1, next, sizeOf }, Infinity, PIECE_SIZE)).items.map(itemOf)
+  const source: Source<[Uint8Array, Uint8Array]> =
+    { firstStep: 1, next: () => reader.next().then(entry => entry ? [entry] : []), sizeOf }
+  const read = async (): Promise<Item[]> => (await readPiece(source, Infinity, PIECE_SIZE)).items.map(itemOf)
   try {
     for (let items; (items = await reads.run(read, reader)).length > 0;) yield items as Item[]
   } finally {
