@@ -6,13 +6,14 @@ export class UsageError extends Error {}
 
 /** How long and how much, in a full run and with --quick. Each is an option, too: `windowMs` is --window-ms. */
 const presets = {
-  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores, existing and run' },
+  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores, existing, run and forward' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
   costMs: { full: 600, quick: 200, about: 'for which one round of the scenarios costs and adapters is measured' },
   countedRequests: { full: 300, quick: 150, about: 'in one round of the scenario counts' },
   libraryCalls: { full: 256, quick: 128, about: 'in one round of the scenario existing' },
   runRequests: { full: 1000, quick: 400, about: 'in one round of the scenario run; more or fewer in some rows' },
   adoptMegabytes: { full: 300, quick: 30, about: 'that it adopts' },
+  forwardRequests: { full: 20_000, quick: 5000, about: 'in one round of the scenario forward; fewer in some rows' },
   checkoutRounds: { full: 5, quick: 3, about: 'of each contender in each row of the scenarios checkout and embedded' },
   checkoutMs: { full: 500, quick: 300, about: 'for which one of them is measured' },
   warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two, and to dynalite; the warm-up of each row is in proportion' },
@@ -92,7 +93,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing', 'run']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing', 'run', 'forward']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 

@@ -84,14 +84,18 @@ export class Caller {
     if (!this.#socket.destroyed) this.#events.onWaiting(this)
   }
 
-  /** Resets both sides, but lets a reply finish that the program has ended. */
+  /** Like `reset()`, but first lets a reply finish that the program has ended. */
   cut (): void {
-    if (this.#socket.writableEnded && this.#program !== null) {
-      if (this.#socket.writableFinished) this.#socket.destroy()
-      else this.#socket.once('finish', () => this.#socket.destroy())
-    } else {
-      reset(this.#socket)
-    }
+    const socket = this.#socket
+    if (socket.writableEnded && !socket.writableFinished) socket.once('finish', () => { this.reset() })
+    else this.reset()
+  }
+
+  /** Ends both sides now. A reply that is whole in the kernel's buffer still arrives. */
+  reset (): void {
+    if (this.#socket.writableFinished) this.#socket.destroy()
+    else reset(this.#socket)
+    if (this.#program !== null) reset(this.#program)
   }
 
   readonly #onEarlyData = (chunk: Buffer): void => {

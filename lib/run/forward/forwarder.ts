@@ -62,20 +62,20 @@ export class Forwarder {
 
   close (): void {
     this.refuse()
-    for (const caller of this.#callers) caller.cut()
+    for (const caller of this.#callers) caller.reset()
   }
 
   readonly #events: CallerEvents = {
     onWaiting: caller => {
       const key = laneOf(caller)
       this.#lanes.set(key, (this.#lanes.get(key) ?? new Set<Caller>()).add(caller))
-      this.#retry ??= setTimeout(() => {
-        this.#retry = null
-        this.#retryLanes()
-      }, RETRY_MS)
+      this.#retrySoon()
     },
     onJoined: caller => {
-      for (const other of this.#leaveLane(caller)) if (!other.isDialing) this.#dial(other)
+      const lane = this.#laneWith(caller)
+      if (lane === undefined) return
+      this.#lanes.delete(laneOf(caller))
+      for (const other of lane) if (other !== caller && !other.isDialing) this.#dial(other)
     },
     onRefused: reason => {
       if (this.#refusals.size === 0) unrefTimer(setTimeout(() => { this.#reportRefusals() }, REPORT_MS))
@@ -83,8 +83,11 @@ export class Forwarder {
     },
     onClosed: caller => {
       this.#callers.delete(caller)
-      const [next] = this.#leaveLane(caller)
-      if (next !== undefined) this.#events.onWaiting(next)
+      const lane = this.#laneWith(caller)
+      if (lane === undefined) return
+      lane.delete(caller)
+      if (lane.size === 0) this.#lanes.delete(laneOf(caller))
+      else this.#retrySoon()
     },
     onHeldBytes: change => (this.#heldBytes += change) <= ALL_HELD_BYTES
   }
@@ -105,19 +108,22 @@ export class Forwarder {
     else caller.dial(this.#route.term, addressesFor(caller.arrival, this.#route), port)
   }
 
+  #retrySoon (): void {
+    this.#retry ??= setTimeout(() => {
+      this.#retry = null
+      this.#retryLanes()
+    }, RETRY_MS)
+  }
+
   #retryLanes (): void {
     for (const [first] of this.#lanes.values()) {
       if (first?.isDialing === false && this.#route?.targets[first.index] != null) this.#dial(first)
     }
   }
 
-  /** Returns the rest of the caller's lane, or nothing if it was in none. */
-  #leaveLane (caller: Caller): Iterable<Caller> {
-    if (this.#lanes.size === 0) return []
-    const lane = this.#lanes.get(laneOf(caller))
-    if (lane?.delete(caller) !== true) return []
-    if (lane.size === 0) this.#lanes.delete(laneOf(caller))
-    return lane
+  #laneWith (caller: Caller): Set<Caller> | undefined {
+    const lane = this.#lanes.size === 0 ? undefined : this.#lanes.get(laneOf(caller))
+    return lane?.has(caller) === true ? lane : undefined
   }
 
   #cut (term: string): void {

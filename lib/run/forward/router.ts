@@ -142,9 +142,18 @@ async function readHolder (replicator: Replicator<any>): Promise<Holder | null> 
   return { id, term: id, isStopping: false, forwards: [] }
 }
 
+function ownAddresses (): string[] {
+  try {
+    return Object.values(networkInterfaces()).flat()
+      .flatMap(one => one === undefined || isLocalHost(one.address) || one.scopeid ? [] : [one.address])
+  } catch {
+    // systemd's RestrictAddressFamilies can forbid the list. The address at which a caller arrives still works.
+    return []
+  }
+}
+
 function locationOf (addresses: readonly string[]): Location {
-  const own = Object.values(networkInterfaces()).flat()
-    .flatMap(one => one === undefined || isLocalHost(one.address) || one.scopeid ? [] : [one.address])
+  const own = ownAddresses()
   const isHere = addresses.some(address => isLocalHost(address) || own.includes(address))
   return { isHere, addresses: isHere ? own : addresses }
 }

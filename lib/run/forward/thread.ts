@@ -17,6 +17,15 @@ const advice: Record<string, string> = {
   EADDRNOTAVAIL: 'This machine does not have that address. For all addresses, write 0.0.0.0 or [::]'
 }
 
+function startWorker (workerData: Settings): Worker {
+  const url = import.meta.url
+  if (!url.endsWith('.ts')) return new Worker(bundlePath('forward'), { workerData, execArgv: [], env: {} })
+  // The sources have no bundle, and Node.js 20 does not pass their loader on to a worker.
+  const from = JSON.stringify(url)
+  const code = `require('node:module').createRequire(${from})('tsx/cjs/api').require('./worker.ts', ${from})`
+  return new Worker(code, { eval: true, workerData, execArgv: [] })
+}
+
 export class ForwardingThread {
   readonly callersMax: number
   onRefused: (reason: Refusal, count: number) => void = () => {}
@@ -26,7 +35,7 @@ export class ForwardingThread {
   /** The worker's `error` has no listener, so a failure ends the supervisor, and its guard ends the program. */
   private constructor (settings: Settings) {
     this.callersMax = settings.callersMax
-    this.#worker = new Worker(bundlePath('forward'), { workerData: settings, execArgv: [], env: {} })
+    this.#worker = startWorker(settings)
     this.#exited = new Promise(resolve => this.#worker.on('exit', resolve))
     this.#worker.on('message', (report: Report) => {
       if (report.type === 'refused') this.onRefused(report.reason, report.count)

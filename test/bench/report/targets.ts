@@ -4,6 +4,7 @@
  */
 import { checkoutRowName, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import { queueRatios } from '../scenarios/queues.ts'
+import { forwardDownloads, forwardMachines, forwardRequests } from '../scenarios/forward.ts'
 import { runRequests } from '../scenarios/run.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
 import { bulkRowNames } from '../scenarios/table-bulk.ts'
@@ -163,4 +164,11 @@ const supervising: Target[] = [
   { name: 'adopt, CPU time for each GB', unit: 's', digits: 1, atMost: 15, compute: (find) => find('run', 'adopt', 'cpuPerGigabyte') }
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving, ...supervising]
+const forwarding: Target[] = [
+  ...forwardRequests.flatMap(({ name, atMost }) => atMost === undefined
+    ? []
+    : forwardMachines.map(machine => ratio(`forward, CPU of a ${name}, ${machine} / nginx`, (find) => find('forward', `${name}, ${machine}`, 'ratio'), { atMost }))),
+  ...forwardDownloads.map(({ name }) => ratio(`forward, ${name}: writes / those beside nginx`, (find) => find('forward', name, 'writesRatio'), { atLeast: 1 }))
+]
+
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving, ...supervising, ...forwarding]

@@ -58,7 +58,7 @@ export async function startEmbedded ({ installed, folder, started }: Place): Pro
   return { port, pids: members.map(({ pid }) => pid), untilAllLive }
 }
 
-interface Machine { readonly name: string, readonly port: number, readonly monitor: string, readonly programPort: number }
+interface Machine { readonly name: string, readonly port: number, readonly monitor: string, readonly programPort: number, readonly flags: readonly string[] }
 interface Active { readonly machine: Machine, readonly supervisor: Server, readonly pid: number }
 
 /** Three supervisors. At first, the coordinator is active, as in `startEmbedded()`: a participant's writes cost more. */
@@ -78,11 +78,12 @@ export class Supervised implements System {
     this.#cluster = JSON.parse(execFileSync(process.execPath, words, { cwd: join(place.folder, name), encoding: 'utf8', stdio: 'pipe' })).cluster
   }
 
-  static async start (place: Place): Promise<Supervised> {
-    const machines = []
+  /** `flags` has further flags for each machine. */
+  static async start (place: Place, flags: ReadonlyArray<readonly string[]> = []): Promise<Supervised> {
+    const machines: Machine[] = []
     for (const name of ['db0', 'db1', 'db2']) {
       const [port, monitorPort, programPort] = await freePorts(3) as [number, number, number]
-      machines.push({ name, port, programPort, monitor: `${host}:${monitorPort}` })
+      machines.push({ name, port, programPort, monitor: `${host}:${monitorPort}`, flags: flags[machines.length] ?? [] })
     }
     const system = new Supervised(place, machines)
     for (const machine of machines) system.#boot(machine)
@@ -95,6 +96,12 @@ export class Supervised implements System {
 
   get port (): number { return this.#active.machine.programPort }
   get pids (): number[] { return [this.#active.pid, ...[...this.#supervisors.values()].map(({ pid }) => pid)] }
+
+  /** The active one first, each with the index of its machine. */
+  get supervisors (): Array<{ index: number, pid: number }> {
+    return [...new Set([this.#active.machine, ...this.#machines])]
+      .map(machine => ({ index: this.#machines.indexOf(machine), pid: this.#supervisors.get(machine)!.pid }))
+  }
 
   async untilAllLive (): Promise<void> {
     for (const { monitor } of this.#machines) {
@@ -137,7 +144,7 @@ export class Supervised implements System {
     const { name, port, monitor, programPort } = machine
     const supervisor = new Server(process.execPath, [
       command, 'run', 'node', ...this.#machines.map(peer => `${host}:${peer.port}`), '--cluster', this.#cluster, '--level', 'data', '--json',
-      '--name', name, '--host', host, '--bind', host, '--port', String(port), '--monitor', monitor,
+      '--name', name, '--host', host, '--bind', host, '--port', String(port), '--monitor', monitor, ...machine.flags,
       '--', process.execPath, ...dynaliteOf(installed, programPort)
     ], { cwd: join(folder, name), env: { ...process.env, QUORUM_LEVEL_SECRET: secret } })
     this.#supervisors.set(machine, supervisor)

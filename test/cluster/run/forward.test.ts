@@ -1,13 +1,16 @@
 /** `run --forward` with real supervisors. `test/unit/run/forward` has the connections' details. */
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
+import { join } from 'node:path'
 import test from 'tape'
 import type { Test } from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
+import { End, program } from '../../support/program/forwarding.ts'
 import type { Machine, Started } from '../../support/program/machines.ts'
-import { isAlive, site } from '../../support/program/machines.ts'
+import { isAlive, loneMachine, site } from '../../support/program/machines.ts'
 import { untilStandbys } from '../../support/program/status.ts'
-import { eventually } from '../../support/toolkit.ts'
+import { defer, eventually } from '../../support/toolkit.ts'
 
 const timeout = 300_000
 
@@ -72,4 +75,50 @@ test('every machine leads to the program, and callers wait through a stop and a 
   await eventually(() => !isAlive(pid), timeout)
   const late = await Promise.all(all.filter(({ machine }) => machine.name !== active).map(({ port }) => ask(port, `late ${port}`)))
   t.same(late.filter(reply => !/^db\d 1$/.test(reply) || reply.startsWith(active ?? '')), [])
+})
+
+test('a port that is in use ends the supervisor before its node has joined', { timeout }, async t => {
+  const [{ machines: [db1, db2] }, { port }] = [await site(t), await program(t)]
+  await db1.adopt()
+  const supervisor = db2.install(COUNTER).join({ flags: ['--level', 'db', '--forward', `${port}:1`] })
+  t.is(await supervisor.exited, 2)
+  t.match(supervisor.events('exit')[0]?.message ?? '', /^--forward cannot listen on 127.0.0.1:\d+ \(EADDRINUSE\)/)
+  t.notOk(existsSync(join(db2.directory, 'CURRENT')))
+})
+
+test('a port that closes below an unknown wrapper ends the term, and a caller waits for the next', { timeout }, async t => {
+  if (process.platform !== 'linux') return t.comment('The ports are checked only on Linux')
+  const [machine, [port = 0, target]] = [await loneMachine(t), await freePorts(2)]
+  const supervisor = machine.install(`${COUNTER}; stay(); process.on('SIGUSR2', () => server.close(() => console.log('closed')))`)
+    .alone({ flags: ['--level', 'db', '--forward', `${port}:${target}`, '--hang-timeout', '8s'], env: { PORT: target, NAME: 'db1' } })
+  await supervisor.prints(/up/)
+  process.kill(supervisor.program, 'SIGUSR2')
+  await supervisor.prints(/closed/)
+  t.is(await ask(port, 'held'), 'db1 1')
+  t.match(await supervisor.programEnds(), new RegExp(`It has not listened on port ${target} for 8 s`))
+})
+
+test("callers take at most half of the descriptors, and the program's writes continue", { timeout }, async t => {
+  if (process.platform !== 'linux') return t.comment('The limit is read only on Linux')
+  const [machine, [port = 0, target = 0]] = [await loneMachine(t), await freePorts(2)]
+  const supervisor = machine.install(COUNTER).alone({
+    flags: ['--level', 'db', '--forward', `${port}:${target}`],
+    env: { PORT: target, NAME: 'db1' },
+    before: ['sh', '-c', 'ulimit -n 4000 && exec "$@"', 'sh']
+  })
+  await supervisor.prints(/up/)
+  const callers: End[] = []
+  defer(t, () => { for (const { socket } of callers) socket.destroy() })
+  while (callers.length < 1100) {
+    const socket = connect(port, '127.0.0.1')
+    callers.push(new End(socket))
+    await new Promise(resolve => socket.on('connect', resolve).on('close', resolve))
+  }
+  await eventually(() => callers.every(({ text, socket }) => text !== '' || socket.destroyed))
+  const admitted = callers.filter(({ text }) => text !== '')
+  t.is(admitted.length, 1000)
+  for (const [i, { socket }] of admitted.entries()) socket.write(`line ${i}`)
+  await Promise.all(admitted.map(({ outcome }) => outcome))
+  t.same(new Set(admitted.map(({ text }) => text)), new Set(['db1 1']))
+  t.match((await supervisor.until(() => supervisor.events('caller-reset')[0])).message, /limit of 1000 connections/)
 })
