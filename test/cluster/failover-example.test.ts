@@ -7,11 +7,11 @@ import { npmEnvironment } from '../support/from-npm.ts'
 
 const timeout = 600_000
 
-test('npm run failover kills the active dynalite twice, and loses nothing', { timeout }, async t => {
+test('npm run failover moves and kills dynalite behind a forwarded port, and neither refuses nor loses a write', { timeout }, async t => {
   const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', 'scripts/failover.ts'], { timeout, env: npmEnvironment() })
-  const takeovers = [...stdout.matchAll(/Killing (\w) with SIGKILL.*\n +(\w) is active/g)]
-  t.same(takeovers.map(([, victim, successor]) => victim !== successor), [true, true])
-  t.match(stdout, /has (1\d\d) of \1 acknowledged items: 0 lost/)
+  t.match(stdout, /switchover NODE --to b\n +b is active.*\n.* Refused connections: 0\./)
+  t.match(stdout, /Killing b with SIGKILL.*\n +[ac] is active.*\n.* Refused connections: 0\./)
+  t.match(stdout, /has (\d{3,}) of \1 acknowledged items: 0 lost/)
 })
 
 test('npm start and npm test install none of the programs that are tried under run', { timeout }, async t => {

@@ -13,7 +13,8 @@ import type { Route } from './messages.ts'
 import { targetsOf } from './targets.ts'
 
 /** No record shows a member's address, a lost lock or a holder of 1.2.0, so those are polled. */
-const POLL_MS = 250
+const POLL_MS = 1000
+const RETRY_MS = 25
 const TERM_KEY = [Buffer.from(programKeys.term), Buffer.from(`${programKeys.term}\0`)] as const
 
 /** A term that has not ended. */
@@ -61,7 +62,7 @@ export class Router {
     // A read can wait for a takeover, during which the holder's address is lost.
     const timer = setInterval(() => { this.#publish() }, POLL_MS)
     onAbort(ended, () => { clearInterval(timer) })
-    const pause = (): Promise<void> => sleep(realEnvironment, POLL_MS / 10, ended)
+    const pause = (): Promise<void> => sleep(realEnvironment, RETRY_MS, ended)
     // An outage fails the watch or a read.
     const attempt = (): Promise<unknown> =>
       withSignal([ended, this.#unchanged.signal], done => this.#watch(replicator, done))
@@ -69,10 +70,11 @@ export class Router {
   }
 
   async #watch (replicator: Replicator<any>, done: AbortSignal): Promise<unknown> {
-    // A watch adds to the cost of each write, so the active machine has none.
-    while (this.#own !== null || replicator.status !== 'ready') await sleep(realEnvironment, POLL_MS, done)
-    const watch = requireKernel(replicator).watch(TERM_KEY, done)
     const changes = new Conditions(realEnvironment)
+    // The active machine needs no reads.
+    await changes.until(() => this.#own === null, { signal: done })
+    while (replicator.status !== 'ready') await sleep(realEnvironment, RETRY_MS, done)
+    const watch = requireKernel(replicator).watch(TERM_KEY, done)
     let hasChanged = true
     const listen = async (): Promise<never> => {
       for (; ; changes.check()) hasChanged = await watch.next().then(() => true)

@@ -53,20 +53,38 @@ async function fronts (t: Test): Promise<[Front, Front, Front]> {
   return all as [Front, Front, Front]
 }
 
-test('every machine leads to the program, and callers wait through a stop and a kill', { timeout }, async t => {
+test('every machine leads to the program, and callers wait through a switchover, a restart, a stop and a kill', { timeout }, async t => {
   const all = await fronts(t)
   t.same(await Promise.all(all.map(({ port }) => ask(port, `first ${port}`))), ['db1 1', 'db1 1', 'db1 1'])
 
   const [first, ...others] = all
-  const state = { isStopped: false }
-  const replies: string[] = []
-  const calling = Promise.all([...others, ...others].map(async ({ port }, caller) => {
-    for (let i = 0; !state.isStopped || replies.at(-1)?.startsWith('db1') === true; i++) replies.push(await ask(port, `${caller} ${i}`))
-  }))
-  t.is(await first.supervisor.stop(), 0)
-  state.isStopped = true
-  await calling
-  t.same(replies.filter(reply => !/^db\d 1$/.test(reply)), [], 'no call has failed, or was delivered twice')
+  let lines = 0
+  /** Makes new connections throughout the action. Resolves with the distinct replies. */
+  async function repliesDuring (callers: readonly Front[], action: () => Promise<unknown>): Promise<string[]> {
+    const [state, replies] = [{ isOver: false }, new Set<string>()]
+    const calling = Promise.all(callers.map(async ({ port }) => {
+      while (!state.isOver) replies.add(await ask(port, `line ${lines++}`))
+      replies.add(await ask(port, `line ${lines++}`))
+    }))
+    await eventually(() => replies.size)
+    await action().finally(() => { state.isOver = true })
+    await calling
+    return [...replies]
+  }
+  async function steer (verb: string, ...flags: string[]): Promise<void> {
+    const { code, stderr } = await first.machine.command(['program', verb, first.machine.monitor, '--yes', ...flags])
+    if (code !== 0) throw new Error(stderr)
+  }
+  t.same(await repliesDuring(all, () => steer('switchover', '--to', 'db3')), ['db1 1', 'db3 1'])
+  t.same(await repliesDuring(all, () => steer('restart')), ['db3 1'])
+
+  await steer('stop')
+  const held = Promise.all(all.map(({ port }) => ask(port, `held ${port}`)))
+  await steer('start')
+  t.same((await held).filter(reply => !/^db\d 1$/.test(reply)), [], 'callers wait while the program is stopped')
+
+  if ((await untilStandbys(first.machine, 2)).program?.machine !== 'db1') await steer('switchover', '--to', 'db1')
+  t.match((await repliesDuring(others, () => first.supervisor.stop())).join(), /^db1 1,db[23] 1$/)
 
   first.start()
   const active = (await untilStandbys(first.machine, 2)).program?.machine
