@@ -10,7 +10,7 @@
 import type { Socket } from 'node:net'
 import type { Refusal } from './messages.ts'
 import { HELD_BYTES, HOLD_MS } from './messages.ts'
-import { dial, ignore, passData, passEnd, reset } from './sockets.ts'
+import { dial, ignore, pass, passEnd, reset } from './sockets.ts'
 
 /** A caller whose first dial takes longer counts as held. */
 const SLOW_MS = 1000
@@ -68,7 +68,7 @@ export class Caller {
   dial (term: string, addresses: readonly string[], port: number): void {
     if (this.#socket.destroyed) return
     if (addresses.length === 0) return this.wait()
-    this.#cancelDial = dial(addresses, port, program => {
+    this.#cancelDial = dial(addresses, port, this.#socket, program => {
       this.#cancelDial = null
       if (program === null) this.wait()
       else if (this.#socket.destroyed) program.destroy()
@@ -149,8 +149,9 @@ export class Caller {
     this.#program = program
     for (const chunk of early) program.write(chunk)
     socket.off('data', this.#onEarlyData)
-    passData(socket, program)
-    passData(program, socket)
+    socket.on('data', (chunk: Buffer) => { if (!pass(chunk, program)) socket.pause() })
+    socket.on('drain', () => { if (socket.writableLength === 0) program.resume() })
+    program.on('drain', () => socket.resume())
     if (socket.readableEnded) passEnd(socket, program)
     else socket.resume()
     program.on('end', () => { passEnd(program, socket) })

@@ -1,5 +1,5 @@
 /** Connects to the program, and joins two sockets so that each sees the other's bytes, half-close and reset. */
-import type { Socket } from 'node:net'
+import type { OnReadOpts, Socket } from 'node:net'
 import { connect } from 'node:net'
 
 /** With a mark of one byte, a socket is not read while its last chunk waits for the other one. */
@@ -7,18 +7,25 @@ export const SOCKET_OPTIONS = {
   allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000, highWaterMark: 1
 } as const
 const DIAL_MS = 5000
+/** A connection reads into the smaller buffer, except while the program sends more than that. */
+const [SMALL_BYTES, LARGE_BYTES] = [2 ** 12, 2 ** 16]
 const EMPTY = Buffer.alloc(0)
 
 /** A socket's error is followed by its `close`, which is handled. */
 export function ignore (): void {}
 
-/** Tries the addresses in order. Returns a function that cancels this, after which `done` is not called. */
-export function dial (addresses: readonly string[], port: number, done: (socket: Socket | null) => void): () => void {
+/**
+ * Tries the addresses in order. The socket writes its data to `caller`, and must be resumed at that one's `drain`.
+ * Returns a function that cancels this, after which `done` is not called.
+ */
+export function dial (
+  addresses: readonly string[], port: number, caller: Socket, done: (socket: Socket | null) => void
+): () => void {
   let cancel = ignore
   function attempt (index: number): void {
     const host = addresses[index]
     if (host === undefined) return done(null)
-    const socket = connect({ ...SOCKET_OPTIONS, host, port }).on('error', ignore)
+    const socket = connect({ ...SOCKET_OPTIONS, host, port, onread: readingInto(caller) }).on('error', ignore)
     const timer = setTimeout(() => socket.destroy(), DIAL_MS)
     const next = (): void => {
       clearTimeout(timer)
@@ -39,9 +46,24 @@ export function dial (addresses: readonly string[], port: number, done: (socket:
   return () => { cancel() }
 }
 
-export function passData (from: Socket, to: Socket): void {
-  from.on('data', (chunk: Buffer) => { if (!to.write(chunk) && to.writableLength > 0) from.pause() })
-  to.on('drain', () => from.resume())
+/** Reuses a buffer, which saves an allocation for each read. So reading stops until the kernel has taken all of it. */
+function readingInto (to: Socket): OnReadOpts {
+  let buffer = Buffer.allocUnsafeSlow(SMALL_BYTES)
+  return {
+    buffer: () => buffer,
+    callback (bytes: number): boolean {
+      const isTaken = pass(buffer.subarray(0, bytes), to)
+      const size = bytes < SMALL_BYTES ? SMALL_BYTES : LARGE_BYTES
+      if (size !== buffer.length) buffer = Buffer.allocUnsafeSlow(size)
+      return isTaken
+    }
+  }
+}
+
+/** Returns whether the kernel has taken the whole chunk. Otherwise `drain` follows. */
+export function pass (chunk: Buffer, to: Socket): boolean {
+  to.write(chunk)
+  return to.writableLength === 0
 }
 
 /** Call this when `from` has ended. libuv reports a reset that follows data as an end, which a write uncovers. */

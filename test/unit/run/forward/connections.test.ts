@@ -1,4 +1,5 @@
 /** What one connection keeps through the forwarder, and which callers are held. */
+import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { networkInterfaces } from 'node:os'
@@ -62,14 +63,18 @@ test('a caller that does not read stops the program, and then gets everything', 
   forwarder.setRoute(routeTo('one', served.port))
   const caller = connect(port, '127.0.0.1').pause()
   const { socket } = await eventually(() => served.ends[0])
-  const piece = Buffer.alloc(2 ** 20)
+  const [sent, received] = [createHash('sha1'), createHash('sha1')]
+  const nextPiece = (): Buffer => {
+    const piece = randomBytes(2 ** 20)
+    sent.update(piece)
+    return piece
+  }
   let pieces = 0
-  while (++pieces < 200 && (socket.write(piece) || await Promise.race([once(socket, 'drain'), delay(200, false)]))) continue
+  while (++pieces < 200 && (socket.write(nextPiece()) || await Promise.race([once(socket, 'drain'), delay(200, false)]))) continue
   t.ok(pieces < 200, `the program has stalled after ${pieces} MiB`)
   socket.end()
-  let bytes = 0
-  for await (const chunk of caller) bytes += chunk.length
-  t.is(bytes, pieces * piece.length)
+  for await (const chunk of caller) received.update(chunk)
+  t.is(received.digest('hex'), sent.digest('hex'))
 })
 
 test('a held caller that has closed, half-closed or sent 64 KiB is never delivered', { timeout }, async t => {
