@@ -128,7 +128,7 @@ export const forward: Scenario = {
       const nginx = await startNginx(place, target)
       const ports = await freePorts(3)
       const system = await Supervised.start(place, ports.map(port => ['--forward', `${port}:${target}`]))
-      const [active, standby] = system.supervisors.map(({ index, pid }) => ({ port: ports[index]!, pids: [pid] })) as [Proxy, Proxy]
+      const [active, standby] = system.supervisors.map(({ index, pid }): Proxy => ({ port: ports[index]!, pids: [pid] })) as [Proxy, Proxy]
       return [...await requestRows(bench, [nginx, active, standby]), ...await downloadRows(bench, [nginx, active], origin, system)]
     } finally {
       await Promise.all(place.started.map(process => process.kill()))

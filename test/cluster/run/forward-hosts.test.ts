@@ -59,7 +59,7 @@ test('callers of any host reach the program, never look local, and leave a host 
   const active = supervisors[successor] as Started
   process.kill(active.program, 'SIGUSR2')
   const { health, summary } = await statusWhen(({ program }) => program?.isLoopbackOnly)
-  t.same([health, summary.includes('only on loopback')], ['bad', true])
+  t.same([health, summary.text.includes('only on loopback')], ['bad', true])
   t.match(active.events('loopback-only')[0]?.message ?? '', /port 8080/)
   const remote = new End((await network.connect(`db${successor + 1}`, 80)).resume())
   t.same([await remote.outcome, remote.text], ['ECONNRESET', ''], 'a remote caller is held for 30 s, and is not led to loopback')
