@@ -61,6 +61,8 @@ export interface Supervision {
 interface Ending {
   readonly message: string
   readonly ranMs: number
+  /** Whether the command has exited with 0, as a script would. */
+  readonly hasSucceeded: boolean
 }
 
 /** Resolves once `ended` has aborted, and the node may close. */
@@ -133,16 +135,16 @@ async function runTerms (
     const unlisten = onAbort(halt, () => { reporter.onStopping() })
     const onOpened = (): void => { reporter.onOpened() }
     // The status needs no token, so it gets no message that could name a path or a key.
-    const { message, summary } = await launch(db, records, { signal, halt, onOpened, callers }).then(
-      exit => ({ message: `The program ${exit.description}`, summary: summaryOf(exit) }),
-      (error: Error) =>
-        ({ message: `The program cannot continue on this machine. ${error.message}`, summary: 'see its log' })
+    const { message, summary, code } = await launch(db, records, { signal, halt, onOpened, callers }).then(
+      exit => ({ message: `The program ${exit.description}`, summary: summaryOf(exit), code: exit.code }),
+      ({ message }: Error) =>
+        ({ message: `The program cannot continue on this machine. ${message}`, summary: 'see its log', code: null })
     )
     unlisten()
     const wasAsked = halt.aborted
     await reporter.end(wasAsked ? null : summary)
     if (wasAsked) log.write('info', message, { event: 'program-stopped' })
-    return wasAsked ? null : { message, ranMs: performance.now() - began }
+    return wasAsked ? null : { message, ranMs: performance.now() - began, hasSucceeded: code === 0 }
   }
 
   const scripts = new Scripts({ replicator, eligibility, launch, log, ended })
@@ -154,7 +156,8 @@ async function runTerms (
       if (ending === null) continue
       own.exits++
       pauseMs = ending.ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
-      const message = `${ending.message}. This machine is a standby again in ${pauseMs / 1000} s`
+      const advice = ending.hasSucceeded ? ". To run a script only once, use 'quorum-level exec' instead of 'run'" : ''
+      const message = `${ending.message}. This machine is a standby again in ${pauseMs / 1000} s${advice}`
       log.write('error', message, { event: 'program-ended' }, null)
       // After `program stop`, the operator's `start` does not wait for the rest of the pause.
       await withSignal([ended], done => Promise.race([sleep(realEnvironment, pauseMs, done), orders.untilStop(done)]))

@@ -105,5 +105,12 @@ export function shutdownSignal (): AbortSignal {
   return controller.signal
 }
 
+/** Like `shutdownSignal()`, for a command that may be meant to outlive its terminal. */
+export function daemonSignal (): AbortSignal {
+  // Ignore SIGHUP without a terminal: nohup does that too, but Node.js undoes it.
+  if (process.stdout.isTTY !== true && process.stdin.isTTY !== true) process.on('SIGHUP', () => {})
+  return shutdownSignal()
+}
+
 /** Commands by name, in the order of the help text. Each is loaded when needed, and listed under its `group`. */
 export type Commands = Readonly<Record<string, { (): Promise<Command>, readonly group?: string }>>

@@ -56,6 +56,13 @@ test("a script gets the program's folder and environment, and the caller's input
   const parent = machine.start(['exec', machine.directory, '--', 'sh', '-c', 'sleep 600 & echo up $!'])
   t.same([await parent.exited, isAlive(await pidOf(parent))], [0, false], 'none of its processes stays')
 
+  const detached = machine.exec("console.log('up', process.pid); await process.stdin.toArray(); process.on('SIGUSR2', () => process.exit(0)); console.log('waits'); stay()",
+    { before: ['sh', '-c', 'exec "$@" 0>/dev/null', '-'] })
+  await detached.prints(/waits/)
+  detached.child.kill('SIGHUP')
+  process.kill(await pidOf(detached), 'SIGUSR2')
+  t.equal(await detached.exited, 0, 'as under nohup: the input cannot be read, and the terminal hangs up')
+
   const undeclared = machine.exec("await new ClassicLevel('other').open()")
   t.equal(await undeclared.exited, 2)
   t.match(undeclared.stderr, /The script was ended\..*other/)
@@ -167,6 +174,14 @@ test('a script that loses its caller, its supervisor or its term has failed, and
   }
   t.equal((await db1.steer('start', '--force')).code, 0)
   t.equal(await valueOf(db1, 'runs'), String(runs))
+})
+
+test('a script that is started plainly, or with run, is told of exec', { timeout }, async t => {
+  const machine = await loneMachine(t)
+  const plain = machine.install(OPEN).plain()
+  t.equal(await plain.exited, 1)
+  t.match(plain.stderr, /start-the-program-with-quorum-level-run.*quorum-level exec/)
+  t.match((await machine.once(OPEN)).ending, /exited with code 0.*only once, use 'quorum-level exec'/)
 })
 
 test('a script runs only where the program could', { timeout }, async t => {

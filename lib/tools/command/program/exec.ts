@@ -8,7 +8,7 @@ import { socketIn } from '../../../run/carrier.ts'
 import type { Reply, ScriptResult } from '../../../run/script-socket.ts'
 import { messagesOf, scriptFolderIn, sendLine } from '../../../run/script-socket.ts'
 import { isAddress } from '../ask-monitor.ts'
-import { command, shutdownSignal, UsageError } from '../command.ts'
+import { command, daemonSignal, UsageError } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
 import type { Output } from '../output.ts'
 import { printableInLine } from '../printable.ts'
@@ -36,7 +36,7 @@ is the script's, or 2 if it was refused or interrupted.`,
     if ((words[0] ?? '') === '') throw new UsageError("Put the script's command after --")
     const socket = await connectTo(directoryOf(directory))
     void sendLine(socket, { command: words })
-    onAbort(shutdownSignal(), () => { void sendLine(socket, { interrupt: true }) })
+    onAbort(daemonSignal(), () => { void sendLine(socket, { interrupt: true }) })
     const { code, message, hasBegun } = await relay(socket, output)
     if (!hasBegun) throw new UsageError(`The script was not started. ${message}`)
     if (code !== 0) output.note(`quorum-level: ${printableInLine(message)}. ${AFTER_FAILURE}`)
@@ -68,7 +68,11 @@ async function relay (socket: Socket, output: Output): Promise<ScriptResult> {
   let pieces: AsyncIterator<string | Uint8Array> | undefined
   async function sendInput (): Promise<void> {
     input ??= output.input instanceof Readable ? output.input : Readable.from(output.input)
-    const { done, value } = await (pieces ??= input[Symbol.asyncIterator]()).next()
+    const { done, value } = await (pieces ??= input[Symbol.asyncIterator]()).next().catch(error => {
+      // nohup replaces a terminal by a file that cannot be read.
+      if ((error as NodeJS.ErrnoException).code !== 'EBADF') throw error
+      return { done: true, value: '' }
+    })
     await sendLine(socket, { input: done === true ? null : Buffer.from(value).toString('base64') })
   }
   let cause = 'The supervisor has ended'
