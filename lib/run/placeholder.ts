@@ -1,5 +1,5 @@
 /**
- * On disk, a replicated directory is a placeholder: its file CURRENT names a MANIFEST that does not exist. So the
+ * On disk, a replicated directory is a placeholder: its file CURRENT names a MANIFEST that LevelDB cannot use. So the
  * program finds its directory, and a real LevelDB refuses it. See "Records" in spec/run.md.
  */
 import { constants, existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -8,6 +8,8 @@ import { access, lstat, mkdir, readFile, rename, rm, writeFile } from 'node:fs/p
 import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { makeDirectory, removeIfEmpty, replaceFile, syncDirectory, unless } from '../files/disk.ts'
+import { tags } from '../store/leveldb/manifest.ts'
+import { manifestWith } from '../store/leveldb/manifest-writer.ts'
 import type { Layout } from './declarations.ts'
 import { BARRIER, OLD_TABLES } from './file-rules.ts'
 import { SetupError } from './setup-error.ts'
@@ -16,6 +18,8 @@ import { SetupError } from './setup-error.ts'
 export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
 /** LevelDB's error quotes this text. */
 const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-run'
+/** 1.2.0 accepts no other text in CURRENT. So this is the MANIFEST's comparator, which LevelDB quotes too. */
+const ADVICE = `${MARK}. To run a script once, such as a migration, use 'quorum-level exec'. This placeholder`
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
 const TABLE = /^\d+\.(ldb|sst)$/
 const DATA_FILE = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+)$/
@@ -38,7 +42,7 @@ export type Contents = Placeholder | 'database' | null
 
 /** Whether LevelDB or a placeholder may need this name in its directory. */
 export function isOwnEntry (name: string): boolean {
-  return DATA_FILE.test(name) || OTHER_FILE.test(name) || name === OLD_TABLES
+  return DATA_FILE.test(name) || OTHER_FILE.test(name) || name === OLD_TABLES || name.startsWith(MARK)
 }
 
 export function contentsOf (path: string): Contents {
@@ -115,6 +119,17 @@ export async function assertWritable (path: string): Promise<void> {
 export async function writePlaceholder (path: string, placeholder: Placeholder): Promise<void> {
   await mkdir(join(path, BARRIER), { recursive: true })
   await writeFile(join(path, 'CURRENT'), textOf(placeholder))
+  await writeAdvice(path, placeholder)
+}
+
+/** Leaves out the directories within a folder, whose names are paths, and of which there may be thousands. */
+async function writeAdvice (path: string, placeholder: Placeholder): Promise<void> {
+  if (placeholder.name.includes('/')) return
+  await writeFile(join(path, textOf(placeholder).trimEnd()), manifestWith([tags.comparator, Buffer.from(ADVICE)]))
+}
+
+export async function removeAdvice (path: string): Promise<void> {
+  for (const name of filesIn(path)) if (name.startsWith(MARK)) await rm(join(path, name), { force: true })
 }
 
 /** Turns a database into a placeholder, which `completePlaceholders()` finishes. The caller holds its lock. */
@@ -140,6 +155,7 @@ export async function completePlaceholders (found: readonly Found[]): Promise<vo
         for (const name of files) await rename(join(path, name), join(folder, name))
       })
     }
+    await writeAdvice(path, contents)
     await syncDirectory(path, async () => { await mkdir(join(path, BARRIER), { recursive: true }) })
   }
 }
@@ -152,6 +168,7 @@ export async function reviveDatabase (path: string): Promise<void> {
 /** An adopted directory keeps its placeholder, as it keeps its old tables. */
 export async function removePlaceholder (path: string, layout: Layout): Promise<void> {
   if (hasOldTables(path) || filesIn(path).some(name => name === ORIGINAL_CURRENT || TABLE.test(name))) return
+  await removeAdvice(path)
   await rm(join(path, 'CURRENT'), { force: true })
   await removeIfEmpty(join(path, BARRIER))
   // LevelDB cannot remove a directory through a link either, and the link would then lead to nothing.

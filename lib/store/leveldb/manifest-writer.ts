@@ -35,8 +35,13 @@ export function manifestOf ({ tables, sequence }: ImageLayout, first: number): {
     tags.lastSequence, sequence,
     ...tables.flatMap(({ level, size, bounds }, i) => [tags.newTable, level, first + i, size, ...bounds])
   ]
+  return { name: `MANIFEST-${String(log + 1).padStart(6, '0')}`, bytes: manifestWith(edit) }
+}
+
+/** A MANIFEST with one edit, given as its tags and their values. */
+export function manifestWith (edit: ReadonlyArray<number | Uint8Array>): Uint8Array {
   const fields = edit.flatMap(field => typeof field === 'number' ? [varint(field)] : [varint(field.length), field])
-  return { name: `MANIFEST-${String(log + 1).padStart(6, '0')}`, bytes: framed(Buffer.concat(fields)) }
+  return framed(Buffer.concat(fields))
 }
 
 /** A file with this one record, in fragments that each fill a block. */
