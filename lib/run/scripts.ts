@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto'
 import { runActive } from '../add-ons/lock/index.ts'
-import { queuedMembers } from '../add-ons/monitor/program.ts'
+import { ticketOwners } from '../add-ons/monitor/program.ts'
 import type { ProgramRecords, ScriptRun, Stop } from '../add-ons/monitor/program-records.ts'
 import { parseStop, programKeys, readProgramRecords, runningScript, UTF8 } from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
@@ -81,7 +81,7 @@ export class Scripts {
   async #check (): Promise<Stop> {
     const { replicator } = this.#host
     const stop = this.#stopIn(await readProgramRecords(replicator.db))
-    const [holder] = await queuedMembers(replicator)
+    const [holder] = await ticketOwners(replicator)
     const running = runningScript(stop, holder)
     if (running !== undefined) throw new Error(`Another script is running on ${running.name}`)
     return stop
