@@ -77,11 +77,11 @@ export async function acceptScripts (
   directory: string, run: (script: Script) => Promise<ScriptResult>, log: Log
 ): Promise<() => Promise<void>> {
   const folder = scriptFolderIn(directory)
-  const callers = new Set<Caller>()
+  const connections = new Set<ScriptConnection>()
   const server = createServer(socket => {
-    const caller = new Caller(socket, run)
-    callers.add(caller)
-    void caller.ended.then(() => callers.delete(caller))
+    const connection = new ScriptConnection(socket, run)
+    connections.add(connection)
+    void connection.ended.then(() => connections.delete(connection))
   })
   // The node and the program outlast a full disk.
   const report = ({ message }: Error): void => {
@@ -100,13 +100,13 @@ export async function acceptScripts (
   return async () => {
     server.close()
     socket?.release()
-    await Promise.all(Array.from(callers, caller => caller.close()))
+    await Promise.all(Array.from(connections, connection => connection.close()))
     await rm(folder, { recursive: true, force: true })
   }
 }
 
 /** One connection, which runs at most one script. */
-class Caller {
+class ScriptConnection {
   /** Resolves when the connection and its script have ended. */
   readonly ended: Promise<unknown>
   readonly #socket: Socket

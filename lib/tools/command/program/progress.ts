@@ -37,7 +37,9 @@ export class Progress {
       throw new UsageError(printableInLine(`${name} knows of no program of 'quorum-level run'. If it has 1.2.0, or ` +
         'is not ready, give the address of another node'))
     }
-    if (program === null) throw new Error(printableInLine(`${name} cannot tell where the program runs. ${summary.text}`))
+    if (program === null) {
+      throw new Error(printableInLine(`${name} cannot tell where the program runs. ${summary.text}`))
+    }
     this.#members = nodes.length
     return program
   }
