@@ -17,16 +17,16 @@ const SLOW_MS = 1000
 
 export interface CallerEvents {
   /** The caller needs another `dial()`. */
-  onWaiting (caller: Caller): void
-  onJoined (caller: Caller): void
+  onWaiting (caller: ForwardedCaller): void
+  onJoined (caller: ForwardedCaller): void
   onRefused (reason: Refusal): void
   /** Both sockets are closed. */
-  onClosed (caller: Caller): void
+  onClosed (caller: ForwardedCaller): void
   /** Counts bytes that held callers keep or release. Returns whether the total is within its limit. */
   onHeldBytes (change: number): boolean
 }
 
-export class Caller {
+export class ForwardedCaller {
   /** The index of the forward. */
   readonly index: number
   /** This machine's address at which the caller has arrived. */

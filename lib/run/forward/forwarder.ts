@@ -4,7 +4,7 @@ import type { Server, Socket } from 'node:net'
 import { createServer } from 'node:net'
 import { unrefTimer } from '../../base/env.ts'
 import type { CallerEvents } from './caller.ts'
-import { Caller } from './caller.ts'
+import { ForwardedCaller } from './caller.ts'
 import { isLoopback } from './loopback.ts'
 import type { Refusal, Report, Route, Settings } from './messages.ts'
 import { ignore, reset, SOCKET_OPTIONS } from './sockets.ts'
@@ -21,9 +21,9 @@ export class Forwarder {
   readonly #settings: Settings
   readonly #report: (report: Report) => void
   readonly #servers: Server[] = []
-  readonly #callers = new Set<Caller>()
+  readonly #callers = new Set<ForwardedCaller>()
   /** The held callers, grouped by where they go. Only the first of a lane dials, and its success releases the rest. */
-  readonly #lanes = new Map<string, Set<Caller>>()
+  readonly #lanes = new Map<string, Set<ForwardedCaller>>()
   readonly #refusals = new Map<Refusal, number>()
   #route: Route | null = null
   #retry: NodeJS.Timeout | null = null
@@ -68,7 +68,7 @@ export class Forwarder {
   readonly #events: CallerEvents = {
     onWaiting: caller => {
       const key = laneOf(caller)
-      this.#lanes.set(key, (this.#lanes.get(key) ?? new Set<Caller>()).add(caller))
+      this.#lanes.set(key, (this.#lanes.get(key) ?? new Set<ForwardedCaller>()).add(caller))
       this.#retrySoon()
     },
     onJoined: caller => {
@@ -97,12 +97,12 @@ export class Forwarder {
       this.#events.onRefused('full')
       return reset(socket.on('error', ignore))
     }
-    const caller = new Caller(socket, index, this.#events)
+    const caller = new ForwardedCaller(socket, index, this.#events)
     this.#callers.add(caller)
     this.#dial(caller)
   }
 
-  #dial (caller: Caller): void {
+  #dial (caller: ForwardedCaller): void {
     const port = this.#route?.targets[caller.index] ?? null
     if (this.#route === null || port === null) caller.wait()
     else caller.dial(this.#route.term, addressesFor(caller.arrival, this.#route), port)
@@ -121,7 +121,7 @@ export class Forwarder {
     }
   }
 
-  #laneWith (caller: Caller): Set<Caller> | undefined {
+  #laneWith (caller: ForwardedCaller): Set<ForwardedCaller> | undefined {
     const lane = this.#lanes.size === 0 ? undefined : this.#lanes.get(laneOf(caller))
     return lane?.has(caller) === true ? lane : undefined
   }
@@ -137,7 +137,7 @@ export class Forwarder {
   }
 }
 
-function laneOf ({ index, arrival }: Caller): string { return `${index} ${arrival}` }
+function laneOf ({ index, arrival }: ForwardedCaller): string { return `${index} ${arrival}` }
 
 /** Programs trust callers on loopback, so only one that has arrived there reaches the program there. */
 function addressesFor (arrival: string, { isHere, addresses }: Route): readonly string[] {

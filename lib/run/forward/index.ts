@@ -3,6 +3,7 @@
  * that flag. In the supervisor's thread, `router.ts` follows the terms, and `listeners.ts` checks the program's ports.
  * In a thread of its own, `forwarder.ts` has the ports, and `caller.ts` each connection. See `spec/run.md`.
  */
+import { hostname } from 'node:os'
 import type { ForwardRecord, TermRecord } from '../../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../../base/env.ts'
 import { onAbort, sleep, withSignal } from '../../base/wait.ts'
@@ -12,6 +13,7 @@ import type { Log } from '../log.ts'
 import { listeningOn } from './listeners.ts'
 import type { Forward, Refusal } from './messages.ts'
 import { HELD_BYTES, HOLD_MS } from './messages.ts'
+import { ownAddresses } from './own-addresses.ts'
 import { Router } from './router.ts'
 import { recordOf } from './targets.ts'
 import { ForwardingThread } from './thread.ts'
@@ -94,8 +96,8 @@ export class Forwarding {
               'longer to start, raise --hang-timeout'
           )
         }
-        const isSpread = replicator.stats().peers.some(({ address }) => address !== null && !isLocalHost(address.host))
-        const hidden = this.forwards.find((one, i) => states?.[i] === 'loopback' && (isSpread || !one.isLoopback))
+        const hidden = this.forwards.find(({ isLoopback }, i) =>
+          states?.[i] === 'loopback' && (!isLoopback || hasOtherMachines(replicator)))
         if (states === null || wasHidden === (hidden !== undefined)) continue
         onLoopbackOnly(wasHidden = hidden !== undefined)
         if (hidden === undefined) continue
@@ -117,4 +119,11 @@ export class Forwarding {
     this.#closed.abort()
     await this.#thread.close()
   }
+}
+
+function hasOtherMachines (replicator: Replicator<any>): boolean {
+  const { members, peers } = replicator.stats()
+  const own = [hostname(), ...ownAddresses()]
+  return peers.some(({ id, address }) =>
+    members.includes(id) && address !== null && !isLocalHost(address.host) && !own.includes(address.host))
 }

@@ -1,6 +1,5 @@
 /** Follows where the program runs, and turns that into routes. */
 import { lookup } from 'node:dns/promises'
-import { networkInterfaces } from 'node:os'
 import { queuedMembers } from '../../add-ons/monitor/program.ts'
 import type { ForwardRecord, TermRecord } from '../../add-ons/monitor/program-records.ts'
 import { parseTerm, programKeys, UTF8 } from '../../add-ons/monitor/program-records.ts'
@@ -9,6 +8,7 @@ import { Conditions, onAbort, retry, sleep, withSignal } from '../../base/wait.t
 import type { Replicator } from '../../factory.ts'
 import { isLocalHost } from '../../net/peer-address.ts'
 import { requireKernel } from '../../replicator/kernel/kernel.ts'
+import { ownAddresses } from './own-addresses.ts'
 import type { Route } from './messages.ts'
 import { targetsOf } from './targets.ts'
 
@@ -142,16 +142,6 @@ async function readHolder (replicator: Replicator<any>): Promise<Holder | null> 
   if (reports) return recorded?.id === id ? recorded : null
   // A supervisor of 1.2.0 writes no record.
   return { id, term: id, isStopping: false, forwards: [] }
-}
-
-function ownAddresses (): string[] {
-  try {
-    return Object.values(networkInterfaces()).flat()
-      .flatMap(one => one === undefined || isLocalHost(one.address) || one.scopeid ? [] : [one.address])
-  } catch {
-    // systemd's RestrictAddressFamilies can forbid the list. The address at which a caller arrives still works.
-    return []
-  }
 }
 
 function locationOf (addresses: readonly string[]): Location {
