@@ -279,7 +279,9 @@ export class Outbound implements LinkHandler {
   /** `peer`: the node that refuses us; null if not known. */
   #onRefused (code: ErrorCode, peer: Identity | null): void {
     if (peer !== null && code !== codes.duplicate) this.#context.refused(peer, code, this.#address)
-    this.#conclude(code, `refused by that node, ${reasonFor(code)}`)
+    const mayBeStranger = code === codes.unauthorized && this.#context.secrets.length === 0
+    const advice = mayBeStranger ? '. If neither has a secret, that node needs trustNetwork: true' : ''
+    this.#conclude(code, `refused by that node, ${reasonFor(code)}${advice}`)
   }
 
   #conclude (code: ErrorCode, reason: string): void {

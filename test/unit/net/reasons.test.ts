@@ -84,7 +84,10 @@ test('a node that refuses another says why, and so does the other', { timeout },
     const server = new Node('2', { secret: theirs })
     const refused = once(server, 'failure')
     const why = /^refused by that node, since their secrets differ.*'secret' must be the same/
-    t.match(await reason(t, await server.listen(), { secret: own }), why)
+    const told = await reason(t, await server.listen(), { secret: own })
+    t.match(told, why)
+    // A dialler without a secret gets the same refusal from another machine that has none either.
+    t.equal(/trustNetwork: true/.test(String(told)), own === null)
     t.match((await refused as [Error])[0].message, /^Cannot accept a connection: the other side .*'secret' must be the same/)
     await closeAll(server)
   }

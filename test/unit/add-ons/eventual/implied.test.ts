@@ -40,4 +40,6 @@ test('a write that depends on a read needs eventual consistency to be asked for'
     if (name === 'implied') t.deepEqual(await node.db.keys().all(), ['old'])
     for (const call of others) t.equal(await errorCode(call(node)), 'resolved', `${name}: ${call}`)
   }
+  const advice = await nodes.implied.db.put('new', '1', { ifAbsent: true }).catch(error => error.message)
+  t.match(advice, /consistency: 'eventual'.*'strong' needs a new cluster/)
 })

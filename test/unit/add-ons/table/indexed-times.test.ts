@@ -42,6 +42,19 @@ onBoth('each kind of write refuses a new indexed time in another form, and check
   }
 })
 
+onBoth('the advice of the refusal keeps the times of old rows unique', async (t, { owner }) => {
+  const indexes = { by: { fields: ['at'], unique: true } }
+  const declare = (at?: z.ZodType) => table(owner, 'slots', { key: ['id'], indexes, ...at && { schema: z.object({ id, at }) } })
+  await declare().ready()
+  await declare().put({ id: 'a', at: short })
+  const timed = declare(time)
+  await timed.ready()
+  const { message } = await caught(timed.put({ id: 'b', at: short }))
+  t.match(message, /stored rows .* check\(\).*precision: 0/)
+  t.deepEqual((await timed.check()).otherTimeForms, ['a'])
+  t.equal(await errorCode(declare(z.iso.datetime({ precision: 0 })).put({ id: 'b', at: short })), 'LEVEL_CONDITION_FAILED')
+})
+
 onBoth('only the described times of a key or an index count', async (t, { owner, users }) => {
   const schema = z.object({ id, text: id, second: z.iso.datetime({ precision: 0 }), other: time })
   const indexes = { by: ['text', 'second'] }
