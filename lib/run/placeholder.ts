@@ -22,7 +22,7 @@ const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-
 const ADVICE = `${MARK}. To run a script once, such as a migration, use 'quorum-level exec'. This placeholder`
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
 const TABLE = /^\d+\.(ldb|sst)$/
-const DATA_FILE = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+)$/
+export const DATA_FILE = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+)$/
 const OTHER_FILE = /^(CURRENT(\.before-adoption)?(\.draft)?|LOCK|LOG(\.old)?|\d+\.dbtmp)$/
 /** The errors of a path that leads to nothing. */
 const ABSENT = ['ENOENT', 'ENOTDIR', 'EISDIR', 'ENAMETOOLONG', 'ELOOP']
@@ -145,6 +145,8 @@ export async function retireDatabase (path: string, placeholder: Placeholder): P
 export async function completePlaceholders (found: readonly Found[]): Promise<void> {
   for (const { path, contents } of found) {
     if (contents === 'database' || (existsSync(join(path, BARRIER)) && !hasOriginal(path))) continue
+    // An export may have replaced the placeholder since the listing.
+    if (contentsOf(path) === 'database') continue
     const [folder, files] = [join(path, OLD_TABLES), filesIn(path).filter(name => DATA_FILE.test(name))]
     if (hasOriginal(path)) files.push(ORIGINAL_CURRENT)
     if (files.length > 0) {
@@ -170,9 +172,14 @@ export async function removePlaceholder (path: string, layout: Layout): Promise<
   if (hasOldTables(path) || filesIn(path).some(name => name === ORIGINAL_CURRENT || TABLE.test(name))) return
   await removeAdvice(path)
   await rm(join(path, 'CURRENT'), { force: true })
-  await removeIfEmpty(join(path, BARRIER))
+  await removeBarrier(path)
   // LevelDB cannot remove a directory through a link either, and the link would then lead to nothing.
   if (!layout.isLinkTarget(path)) await removeIfEmpty(path)
+}
+
+/** A killed `export --in-place` may have left its draft in there. */
+export function removeBarrier (path: string): Promise<void> {
+  return rm(join(path, BARRIER), { recursive: true, force: true })
 }
 
 export function hasOriginal (path: string): boolean { return existsSync(join(path, ORIGINAL_CURRENT)) }

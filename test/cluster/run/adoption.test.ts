@@ -1,6 +1,5 @@
 /** `adopt` and `export` change no table, survive kills, and let no mistake start the program on the wrong data. */
 import { execFileSync } from 'node:child_process'
-import { createHash } from 'node:crypto'
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
@@ -8,6 +7,7 @@ import test from 'tape'
 import { root } from '../../support/folders.ts'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { fill, plainEntries, site } from '../../support/program/machines.ts'
+import { killer, tablesOf } from '../../support/program/on-disk.ts'
 import { sampler } from '../../support/tier.ts'
 import { eventually } from '../../support/toolkit.ts'
 
@@ -16,29 +16,8 @@ const DB = ['--level', 'db']
 const DBS = ['--level-folder', 'dbs']
 const show = (path = 'db'): string => `const db = new ClassicLevel('${path}'); console.log('value', await db.get('k'));`
 
-/** The hashes of the files that hold data. */
-function tablesOf (path: string): Record<string, string> {
-  return Object.fromEntries(readdirSync(path).filter(name => /\.(ldb|log)$|^MANIFEST/.test(name))
-    .map(name => [name, createHash('sha256').update(readFileSync(join(path, name))).digest('hex')]))
-}
-
 const OLD = 'tables-before-adoption'
 const valuesOf = (all: readonly Started[]): string[] => all.flatMap(({ stdout }) => stdout.match(/(?<=value ).*/g) ?? [])
-
-/** Kills the command before its Nth change of a file, or opening of a database. */
-function killer (machine: Machine, step: number): { env: object } {
-  const file = join(machine.home, '..', 'kill.cjs')
-  writeFileSync(file, `
-    let left = ${step}
-    const count = (owner, name) => {
-      const real = owner[name]
-      owner[name] = function (...args) { if (--left === 0) process.kill(process.pid, 'SIGKILL'); return real.apply(this, args) }
-    }
-    for (const name of ['rename', 'rm', 'mkdir']) count(require('node:fs/promises'), name)
-    require('node:module').syncBuiltinESMExports()
-    for (const name of ['_open', '_close']) count(require('classic-level').ClassicLevel.prototype, name)`)
-  return { env: { NODE_OPTIONS: `--require ${file}`, TMPDIR: join(machine.home, '..') } }
-}
 
 test('adopt copies only what is declared, changes no table, and bars the plain program', { timeout }, async t => {
   const [machine] = (await site(t)).machines
