@@ -36,6 +36,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'cluster/recovery': ALL,
   'cluster/rocksdb': ALL,
   'cluster/run/same-as-leveldb': ALL,
+  'cluster/run/storm': ALL,
   'cluster/stale-reads': ALL,
   'cluster/upgrade': ALL,
   'fuzz/client': ['clients: whatever a client sends, it stays'],

@@ -6,6 +6,7 @@ import { eventually } from '../toolkit.ts'
 
 const host = '127.0.0.1'
 const REQUEST_MS = 60_000
+const NEW_CONNECTION = { connection: 'close' }
 
 export type Records = Record<string, string>
 
@@ -16,6 +17,10 @@ export interface Client {
   change? (port: number): Promise<void>
   /** Resolves with the program's acknowledgement. */
   write (port: number, id: string, body: string): Promise<void>
+  /** Adds 1 to a counter, on a new connection. Unlike with `write()`, a repeated request would show. */
+  add? (port: number, id: string): Promise<void>
+  /** The counters of `add()`. */
+  counts? (port: number): Promise<Map<string, number>>
   /** The records, by each way in which the program offers them. */
   read (port: number): Promise<Records[]>
   /** Resolves with other data, and with what that should be after `change()`. */
@@ -28,7 +33,8 @@ export interface RealProgram {
   /** The flags for its files beside Level. */
   readonly files?: readonly string[]
   readonly project: string
-  start (port: number): { command: string[], env?: object }
+  /** By default, it listens on 127.0.0.1. */
+  start (port: number, bind?: string): { command: string[], env?: object }
   readonly client: Client
 }
 
@@ -45,16 +51,27 @@ async function request (port: number, method: string, path: string, body?: objec
 
 export function dynalite (): RealProgram {
   const project = installFromNpm('dynalite-4.0.0', ['dynalite@4.0.0'])
-  const call = (port: number, action: string, input: object): Promise<any> => request(port, 'POST', '/', { TableName: 'items', ...input }, {
+  const call = (port: number, action: string, input: object, headers = {}): Promise<any> => request(port, 'POST', '/', { TableName: 'items', ...input }, {
+    ...headers,
     'content-type': 'application/x-amz-json-1.0',
     'x-amz-target': `DynamoDB_20120810.${action}`,
     'x-amz-date': '20260101T000000Z',
     authorization: 'AWS4-HMAC-SHA256 Credential=none, SignedHeaders=host, Signature=none'
   })
+  async function scan (port: number): Promise<any[]> {
+    const items = []
+    let ExclusiveStartKey
+    do {
+      const page: any = await call(port, 'Scan', { Limit: 100, ExclusiveStartKey })
+      items.push(...page.Items)
+      ExclusiveStartKey = page.LastEvaluatedKey
+    } while (ExclusiveStartKey !== undefined)
+    return items
+  }
   return {
     project,
     declaration: '--level',
-    start: port => ({ command: [join(project, 'node_modules/.bin/dynalite'), '--host', host, '--port', String(port), '--path', 'data'] }),
+    start: (port, bind = host) => ({ command: [join(project, 'node_modules/.bin/dynalite'), '--host', bind, '--port', String(port), '--path', 'data'] }),
     client: {
       async setUp (port) {
         await call(port, 'CreateTable', {
@@ -65,16 +82,9 @@ export function dynalite (): RealProgram {
         await eventually(async () => (await call(port, 'DescribeTable', {})).Table.TableStatus === 'ACTIVE')
       },
       write: (port, id, body) => call(port, 'PutItem', { Item: { id: { S: id }, body: { S: body } } }),
-      async read (port) {
-        const records: Records = {}
-        let ExclusiveStartKey
-        do {
-          const page: any = await call(port, 'Scan', { Limit: 100, ExclusiveStartKey })
-          for (const { id, body } of page.Items) records[id.S] = body.S
-          ExclusiveStartKey = page.LastEvaluatedKey
-        } while (ExclusiveStartKey !== undefined)
-        return [records]
-      }
+      read: async port => [Object.fromEntries((await scan(port)).map(({ id, body }) => [id.S, body.S]))],
+      add: (port, id) => call(port, 'UpdateItem', { Key: { id: { S: id } }, AttributeUpdates: { n: { Action: 'ADD', Value: { N: '1' } } } }, NEW_CONNECTION),
+      counts: async port => new Map((await scan(port)).map(({ id, n }) => [id.S, Number(n.N)]))
     }
   }
 }
@@ -99,8 +109,8 @@ export function pouchdbServer (): RealProgram {
     project,
     declaration: '--level-folder',
     files: ['--file', 'config.json', '--local', 'log.txt'],
-    start: port => ({
-      command: [join(project, 'node_modules/.bin/pouchdb-server'), '--host', host, '--port', String(port), '--dir', 'data', '--no-stdout-logs']
+    start: (port, bind = host) => ({
+      command: [join(project, 'node_modules/.bin/pouchdb-server'), '--host', bind, '--port', String(port), '--dir', 'data', '--no-stdout-logs']
     }),
     client: {
       async setUp (port) {
@@ -114,6 +124,15 @@ export function pouchdbServer (): RealProgram {
         await request(port, 'DELETE', '/doomed')
       },
       write: (port, id, body) => request(port, 'PUT', `/shop/${id}`, { body }),
+      // The server chooses a new id for each document.
+      add: (port, counter) => request(port, 'POST', '/shop', { counter }, NEW_CONNECTION),
+      async counts (port) {
+        const counts = new Map<string, number>()
+        for (const { doc: { counter } } of await rowsOf(port, '_all_docs?include_docs=true')) {
+          if (counter !== undefined) counts.set(counter, (counts.get(counter) ?? 0) + 1)
+        }
+        return counts
+      },
       async read (port) {
         const documents = (await rowsOf(port, '_all_docs?include_docs=true')).filter(({ id }) => !id.startsWith('_design/'))
         const ways = [documents.map(({ id, doc }) => [id, doc.body])]

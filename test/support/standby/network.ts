@@ -5,7 +5,7 @@
 import { execFileSync, spawn } from 'node:child_process'
 import type { ChildProcess, StdioOptions } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { join } from 'node:path'
@@ -44,6 +44,19 @@ export class Host {
     return spawn('nsenter', this.enter(command), { env: { ...process.env, ...variables }, stdio })
   }
 
+  /** Signals every process on this host, except the one that keeps its namespaces. */
+  signalAll (signal: NodeJS.Signals): void {
+    const network = readlinkSync(`/proc/${this.pid}/ns/net`)
+    for (const pid of readdirSync('/proc').map(Number).filter(pid => pid > 0 && pid !== this.pid)) {
+      try {
+        if (readlinkSync(`/proc/${pid}/ns/net`) === network) process.kill(pid, signal)
+      } catch (error) {
+        // The process has ended, or is another user's.
+        if (!['ENOENT', 'ESRCH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+      }
+    }
+  }
+
   sh (script: string): string {
     return execFileSync('nsenter', this.enter(['sh', '-ec', script]), { encoding: 'utf8', stdio: 'pipe' })
   }
@@ -56,7 +69,7 @@ export interface Network {
   connect (host: string, port: number): Promise<Socket>
   accepts (host: string, port: number): Promise<boolean>
   /** Returns a port of the test's 127.0.0.1 that leads there, for clients that take an address. */
-  forward (host: string, port: number): Promise<number>
+  forward (host: string, port: number, onRefused?: (error: Error) => void): Promise<number>
   /** Drops or passes the host's packets, at the switch. */
   setLink (host: Host, state: 'up' | 'down'): void
 }
@@ -102,12 +115,14 @@ export async function privateNetwork (t: Test, parent: string): Promise<Network>
     dialer.send({ id: ids, host, port }, error => { if (error !== null) reject(error) })
   })
 
-  async function forward (host: string, port: number): Promise<number> {
+  async function forward (host: string, port: number, onRefused?: (error: Error) => void): Promise<number> {
     const server = createServer({ noDelay: true }, near => {
       // The client learns of any failure from its closed connection.
       const close = (): void => { near.destroy() }
       near.on('error', close)
-      connect(host, port).then(far => pipeline(near, far, near).finally(() => far.destroy())).catch(close)
+      const connecting = connect(host, port)
+      connecting.catch((error: Error) => onRefused?.(error))
+      connecting.then(far => pipeline(near, far, near).finally(() => far.destroy())).catch(close)
     }).listen(0, '127.0.0.1')
     defer(t, () => server.close())
     await once(server, 'listening')
