@@ -61,7 +61,9 @@ cluster/restart-heap lib/store lib/database lib/node/disk.ts
 cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
 cluster/run lib/run lib/tools/command/program lib/tools/command/serve
+cluster/run/compose examples/program
 cluster/run/guide docs/existing-programs.md
+cluster/run/kubernetes examples/program examples/data-nodes
 cluster/run/runbooks docs/backup.md docs/deploying.md docs/recovery.md
 cluster/run/status lib/add-ons/monitor
 cluster/run/steering lib/add-ons/monitor

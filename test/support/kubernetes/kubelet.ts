@@ -24,6 +24,7 @@ interface Container {
   image: string
   args?: string[]
   env?: Variable[]
+  ports?: Array<{ name: string, containerPort: number }>
   volumeMounts?: Array<{ name: string, mountPath: string }>
   lifecycle?: { preStop?: { exec: { command: [string, ...string[]] } } }
   startupProbe?: Probe
@@ -36,6 +37,7 @@ interface PodObject {
   spec: {
     nodeName?: string
     subdomain?: string
+    restartPolicy?: string
     terminationGracePeriodSeconds: number
     containers: [Container]
     volumes?: Array<{ name: string, persistentVolumeClaim?: { claimName: string } }>
@@ -54,6 +56,7 @@ export interface Pod {
   readonly ip: string
   /** The directories of its volumes, by their mount paths. */
   readonly mounts: ReadonlyMap<string, string>
+  readonly env: Readonly<Record<string, string>>
   readonly program: Program
   isReady: boolean
   /** When it last passed its probes. Null: never. */
@@ -71,6 +74,8 @@ export class Kubelet {
   readonly history: Pod[] = []
   /** Called when a pod is about to be stopped. */
   onTerminate: (pod: Pod) => void = () => {}
+  /** The variables of every image. */
+  imageEnv: Record<string, string> = {}
   /** Rejects if the stand-in fails, and resolves after the test. */
   readonly ended: Promise<void>
   readonly #plane: ControlPlane
@@ -116,6 +121,12 @@ export class Kubelet {
       .sort((a, b) => a.name.localeCompare(b.name))
   }
 
+  /** The directory of a bound claim. */
+  async directoryOf (claim: string): Promise<string> {
+    const { spec } = await this.#call<{ spec: { volumeName: string } }>('GET', `persistentvolumeclaims/${claim}`)
+    return join(this.#directory, spec.volumeName)
+  }
+
   async #run (): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const { items } = await this.#call<{ items: PodObject[] }>('GET', 'pods')
@@ -146,15 +157,13 @@ export class Kubelet {
     const mounts = new Map<string, string>()
     for (const { name, mountPath } of volumeMounts) {
       const claim = object.spec.volumes?.find(volume => volume.name === name)?.persistentVolumeClaim?.claimName
-      if (claim === undefined) continue
-      const { spec } = await this.#call<{ spec: { volumeName: string } }>('GET', `persistentvolumeclaims/${claim}`)
-      mounts.set(mountPath, join(this.#directory, spec.volumeName))
+      if (claim !== undefined) mounts.set(mountPath, await this.directoryOf(claim))
     }
     const ip = `${this.#subnet}.${this.history.length + 1}`
-    const env: Record<string, string> = { STAND_IN_IP: ip, STAND_IN_NAMES: join(this.#directory, 'names.json') }
+    const env: Record<string, string> = { ...this.imageEnv, STAND_IN_IP: ip, STAND_IN_NAMES: join(this.#directory, 'names.json') }
     const expand = (text: string): string => text
       .replaceAll(/\$\((\w+)\)/g, (reference, name) => env[name] ?? reference)
-      .replace(/^\/[^/]+/, top => mounts.get(top) ?? top)
+      .replace(/(?<=^|=)\/[^/]+/, top => mounts.get(top) ?? top)
     for (const variable of variables) {
       const value = variable.valueFrom === undefined ? expand(variable.value ?? '') : await this.#valueOf(variable, object)
       if (value !== undefined) env[variable.name] = value
@@ -162,7 +171,7 @@ export class Kubelet {
     const words = ['--import', pathToFileURL(this.#preload).href, ...this.#scriptOf(image), ...args.map(expand)]
     const program = new Program(process.execPath, words, env)
     const state = { isReady: false, passedAt: null, isTerminating: false, isDeleted: false }
-    const pod = { name: object.metadata.name, object, image, ip, mounts, program, ...state }
+    const pod = { name: object.metadata.name, object, image, ip, mounts, env, program, ...state }
     this.history.push(pod)
     await this.#report(pod)
   }
@@ -181,6 +190,7 @@ export class Kubelet {
   async #probe (pod: Pod): Promise<void> {
     const [{ startupProbe, livenessProbe, readinessProbe }] = pod.object.spec.containers
     const isRunning = pod.program.result === null
+    if (!isRunning && pod.object.spec.restartPolicy === 'Never') return await this.#report(pod, pod.program.result === 0 ? 'Succeeded' : 'Failed')
     let passes = isRunning
     for (const probe of pod.isReady ? [readinessProbe] : [startupProbe, livenessProbe, readinessProbe]) {
       if (probe === undefined) continue
@@ -197,9 +207,9 @@ export class Kubelet {
     await this.#report(pod)
   }
 
-  async #report ({ name, object, ip, isReady }: Pod): Promise<void> {
+  async #report ({ name, object, ip, isReady }: Pod, phase = 'Running'): Promise<void> {
     const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }]
-    const status = { phase: 'Running', podIP: ip, podIPs: [{ ip }], conditions }
+    const status = { phase, podIP: ip, podIPs: [{ ip }], conditions }
     await this.#call('PATCH', `pods/${name}/status`, { metadata: { uid: object.metadata.uid }, status }).catch(ignoreIfGone)
   }
 

@@ -31,7 +31,8 @@ Object.assign(dns, {
 
 const listen: (options: ListenOptions, callback?: () => void) => Server = Server.prototype.listen
 Object.assign(Server.prototype, {
-  listen (this: Server, where: ListenOptions | number, callback?: () => void) {
-    return listen.call(this, { ...typeof where === 'object' ? where : { port: where }, host: STAND_IN_IP }, callback)
+  listen (this: Server, where: ListenOptions | number | string, ...rest: unknown[]) {
+    const options = typeof where === 'object' ? where : Number.isNaN(Number(where)) ? { path: String(where) } : { port: Number(where) }
+    return listen.call(this, { ...options, host: STAND_IN_IP }, rest.find(one => typeof one === 'function') as () => void)
   }
 })
