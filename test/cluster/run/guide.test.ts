@@ -1,19 +1,19 @@
-/** The commands of docs/existing-programs.md work as they are printed, on three hosts behind nginx. */
+/** The commands of docs/existing-programs.md work as they are printed, on three hosts. */
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import type { Test } from 'tape'
 import test from 'tape'
+import type { Status } from '../../../lib/add-ons/monitor/index.ts'
 import { installFromNpm } from '../../support/from-npm.ts'
 import { commandPath } from '../../support/program/machines.ts'
-import { replaced } from '../../support/recipes.ts'
 import type { Host } from '../../support/standby/network.ts'
 import { guide, startSite } from '../../support/standby/site.ts'
 import { tempDirectory } from '../../support/toolkit.ts'
 
-const PORT = 8080
+const [FORWARDED_PORT, PORT] = [8000, 8080]
 
 /** A folder with dynalite, and the command `quorum-level`. */
 async function install (t: Test): Promise<{ project: string, env: Record<string, string> }> {
@@ -29,10 +29,10 @@ function makeHome (home: string): void {
   for (const name of ['secret', 'token']) writeFileSync(join(home, name), `the-${name}-of-this-test-0123456789\n`)
 }
 
-test('dynalite is adopted, survives its machine, and goes back to plain Level', { timeout: 900_000 }, async t => {
+test('dynalite is adopted, moved, stopped, migrated and restarted, survives its machine, and goes back to plain Level', { timeout: 900_000 }, async t => {
   const { project, env } = await install(t)
   const site = await startSite(t, project)
-  const { hosts, hosts: [first], until } = site
+  const { hosts, hosts: [first, second, third], until } = site
   for (const { folder } of hosts) makeHome(join(folder, 'app'))
   const shell = ({ name }: Host, script: string): string[] => ['unshare', '--uts', 'sh', '-ec', `hostname ${name}; cd app; ${script}`]
   const complete = async (host: Host, block: string): Promise<string> => {
@@ -43,14 +43,15 @@ test('dynalite is adopted, survives its machine, and goes back to plain Level', 
   }
   const startPlain = (): ChildProcess => site.launch(first, shell(first, `exec ../../node_modules/.bin/dynalite --path ./data --port ${PORT}`))
   const supervisors = new Map<Host, ChildProcess>()
-  const start = async (host: Host, flags = ''): Promise<void> => {
-    supervisors.set(host, site.launch(host, shell(host, `exec ${replaced(guide.block('run'), '-- npx', `${flags} -- npx`)}`), env))
+  const start = async (host: Host, block = 'run'): Promise<void> => {
+    supervisors.set(host, site.launch(host, shell(host, `exec ${guide.block(block)}`), env))
     const monitor = await site.forward(host.name, 9000)
     await until(() => fetch(`http://127.0.0.1:${monitor}/readyz`, { method: 'HEAD' }).then(({ ok }) => ok, () => false))
   }
 
-  await site.startNginx()
-  const url = `http://127.0.0.1:${await site.forward('127.0.0.1', 80)}`
+  let url = ''
+  const callAt = async ({ name }: Host, port: number): Promise<void> => { url = `http://127.0.0.1:${await site.forward(name, port)}` }
+  await callAt(first, PORT)
   const call = (action: string, body: object): Promise<any> => until(() => fetch(url, {
     method: 'POST',
     body: JSON.stringify({ TableName: 'items', ...body }),
@@ -73,28 +74,51 @@ test('dynalite is adopted, survives its machine, and goes back to plain Level', 
   await site.stop(plain, 'SIGTERM')
   env.ID = /--cluster (\w+)/.exec(await complete(first, 'adopt'))?.[1] ?? ''
   await Promise.all(hosts.map(host => start(host)))
+  await callAt(third, FORWARDED_PORT)
   await put('replicated')
-  const victim = await site.active(PORT)
-  await site.stop(supervisors.get(victim), 'SIGKILL')
+  const standbys = (count: number): Promise<unknown> => until(async () => {
+    const { program } = await (await fetch(`http://127.0.0.1:${await site.forward(second.name, 9000)}/status.json`)).json() as Status
+    return program?.state === 'running' && program.standbys.length === count
+  })
+  await standbys(2)
+  await complete(third, 'switchover')
+  t.equal(await site.active(PORT), second)
+  await complete(first, 'restart')
+  t.equal(await site.active(PORT), second)
+  await put('moved')
+  await site.stop(supervisors.get(second), 'SIGKILL')
   await put('taken over')
+  await start(second)
+
+  await complete(first, 'stop')
+  t.same(await Promise.all(hosts.map(({ name }) => site.accepts(name, PORT))), [false, false, false])
+  await complete(second, 'start')
+  writeFileSync(join(third.folder, 'app/migrate.js'), `const db = new (require('level').Level)('./data')
+    db.iterator().all().then(entries => {
+      const [[key, value]] = entries.filter(([, value]) => value.includes('"before"'))
+      return db.put(key, value.replace('"before"', '"before, migrated"'))
+    })`)
+  await complete(third, 'migration')
+
+  t.equal(await site.stop(supervisors.get(third), 'SIGTERM'), 0)
+  for (const folder of ['app/data', 'node']) rmSync(join(third.folder, folder), { recursive: true })
+  await start(third, 'third machine')
+  await standbys(1)
+  const victim = await site.active(PORT)
+  await callAt(victim === first ? second : first, FORWARDED_PORT)
+  await site.stop(supervisors.get(victim), 'SIGKILL')
+  await put('with a small third machine')
   await start(victim)
-  // A person's shell goes on after a command has failed.
-  const home = join(first.folder, 'app')
-  mkdirSync(join(home, '../plain/data'), { recursive: true })
-  const [refused] = await once(first.spawn(shell(first, `set +e; ${guide.block('export')}`), env), 'exit')
-  t.same([refused, existsSync(join(home, 'data/CURRENT'))], [2, true], 'an earlier export is not taken for the refused one')
-  rmSync(join(home, '../plain'), { recursive: true })
-  for (const host of hosts) {
-    t.equal(await site.stop(supervisors.get(host), 'SIGTERM'), 0)
-    await start(host, '--node-only')
-  }
+
   await complete(first, 'export')
   for (const host of hosts) await site.stop(supervisors.get(host), 'SIGTERM')
   startPlain()
-  t.same((await call('Scan', {})).Items.map(({ id }: any) => id.S).sort(), ['before', 'replicated', 'taken over'])
+  await callAt(first, PORT)
+  const expected = ['before, migrated', 'moved', 'replicated', 'taken over', 'with a small third machine']
+  t.same((await call('Scan', {})).Items.map(({ id }: any) => id.S).sort(), expected)
 })
 
-test('three nodes on one machine are green, and take the admin token', { timeout: 900_000 }, async t => {
+test('three nodes on one machine are green, take the admin token, and forward', { timeout: 900_000 }, async t => {
   const { project, env } = await install(t)
   const site = await startSite(t, project)
   const [host] = site.hosts
@@ -109,4 +133,5 @@ test('three nodes on one machine are green, and take the admin token', { timeout
   })
   t.same(status.nodes.map(({ self }: any) => self !== null), [true, true, true], "the page has each node's figures")
   t.match(await output('quorum-level members 127.0.0.1:9001 --token-file token'), /n3/)
+  for (const n of [1, 2, 3]) t.match(await output(`'${process.execPath}' -e "fetch('http://127.0.0.1:800${n}').then(one => one.text()).then(console.log)"`), /healthy/)
 })

@@ -73,7 +73,7 @@ export async function startSite (t: Test, project: string): Promise<Site> {
   async function startNginx (): Promise<void> {
     const { callers } = network
     const prefix = execFileSync(process.execPath, ['scripts/programs/install-nginx.js'], { encoding: 'utf8', env: npmEnvironment() }).trim()
-    writeFileSync(join(callers.folder, 'nginx.conf'), replaced(guide.block('nginx.conf'), '/usr', prefix))
+    writeFileSync(join(callers.folder, 'nginx.conf'), replaced(manual('docs/reference/run.md').block('nginx.conf'), '/usr', prefix))
     // The namespace has no user but root.
     const foreground = 'daemon off; user root; pid nginx.pid; error_log stderr crit;'
     const nginx = launch(callers, [join(prefix, 'sbin/nginx'), '-p', callers.folder, '-c', 'nginx.conf', '-e', 'stderr', '-g', foreground])
