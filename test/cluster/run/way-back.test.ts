@@ -94,7 +94,7 @@ test('after a kill at each step, every directory is whole or barred, and a repet
     t.same([tablesOf(at(`db/${OLD}`)), tablesOf(at(`dbs/doomed/${OLD}`))], old, 'the old tables are kept')
     const contents = readdirSync(machine.home).filter(name => name.startsWith('config')).map(name => readFileSync(at(name), 'utf8'))
     t.same([...contents, readFileSync(at('dbs/notes.txt'), 'utf8')], ['saved', 'stale', 'shipped'], 'and so are all files')
-    t.same((readdirSync(machine.home, { recursive: true }) as string[]).filter(path => /dbtmp/.test(path)), [], 'no draft is left')
+    t.same((readdirSync(machine.home, { recursive: true }) as string[]).filter(path => /dbtmp|is-replicated/.test(path)), [], 'no draft is left')
     t.same(await plainEntries(at('dbs/doomed')), {}, 'a destroyed directory can be created again')
     if (code === 0) break
     t.equal(code, 'SIGKILL')

@@ -22,7 +22,8 @@ import { assertDeclared } from '../../../run/directories.ts'
 import { BARRIER } from '../../../run/file-rules.ts'
 import type { Found } from '../../../run/placeholder.ts'
 import {
-  assertUnused, assertWritable, completePlaceholders, contentsOf, DATA_FILE, listDirectories, removeBarrier
+  assertUnused, assertWritable, completePlaceholders, contentsOf, DATA_FILE, listDirectories, removeAdvice,
+  removeBarrier
 } from '../../../run/placeholder.ts'
 import { place } from '../../../run/placing.ts'
 import type { AdminClient } from '../admin/client.ts'
@@ -87,7 +88,7 @@ export async function exportInPlace (
       for (const path of drafted) {
         await syncDirectory(path, () => rename(join(draftOf(path), 'CURRENT'), join(path, 'CURRENT')))
       }
-      for (const path of paths.values()) await syncDirectory(path, () => removeBarrier(path))
+      for (const path of paths.values()) await removeGuards(path)
       await assertUnchanged()
       return {
         directories: [...counts].map(([name, entries]) => ({ name, path: paths.get(name) as string, entries })),
@@ -135,6 +136,11 @@ async function assertStopped (client: AdminClient): Promise<Stop> {
 /** The barrier is on the directory's file system, and no supervisor takes its contents for a database. */
 function draftOf (path: string): string { return join(path, BARRIER, 'export') }
 
+/** Removes the parts of a placeholder other than CURRENT. */
+function removeGuards (path: string): Promise<void> {
+  return syncDirectory(path, () => removeAdvice(path).then(() => removeBarrier(path)))
+}
+
 /** Only a killed export leaves tables or logs beside a completed placeholder. LevelDB would replay such a log. */
 async function removeLeftovers (path: string): Promise<void> {
   for (const name of await readdir(path)) if (DATA_FILE.test(name)) await rm(join(path, name))
@@ -153,7 +159,7 @@ async function moveTables (path: string): Promise<void> {
 /** Lets the plain program create the directory again. CURRENT goes last, since a repetition searches for that. */
 async function removeDestroyed (path: string, layout: Layout): Promise<void> {
   await syncDirectory(path, () => removeLeftovers(path))
-  await syncDirectory(path, () => removeBarrier(path))
+  await removeGuards(path)
   await syncDirectory(path, () => rm(join(path, 'CURRENT')))
   if (!layout.isLinkTarget(path)) await removeIfEmpty(path)
 }
