@@ -88,21 +88,24 @@ async function storm (t: Test, program: RealProgram, seed: number): Promise<void
 
   /** A fault hits the machine that has or gets the role, or another order overtakes this one, or its command dies. */
   async function disturbed (order: Order, disturbance: Fault | Order | 'interruption'): Promise<void> {
-    const [asked, second, target, pauseMs] = [random.pick(hosts), random.pick(hosts), random.pick(standbys()), random.integer(0, 1200)]
+    const [asked, second, target, pauseMs] = [random.pick(hosts), random.pick(hosts), random.pick(standbys()), random.pick([0, 100, 400, 1200])]
     const victim = order === 'script' ? target : random.pick([active, target])
+    const { program: pid } = fleet.supervisorOf(active)
     const give = (one: Order, host: Host): Started => one === 'script'
       ? startScript(host, 1500)
       : fleet.steer(one, host, ...one === 'switchover' ? ['--to', target.name] : [])
     if (order === 'script') await succeeds('stop', fleet.steer('stop', asked))
     const commands = [give(order, order === 'script' ? target : asked)]
+    const [first] = commands as [Started]
+    // A command takes a while to start, so most pauses begin with its first effect.
+    if (random.next() < 0.75) await eventually(() => first.hasExited || (order === 'script' ? first.stdout !== '' : !exists(pid)), timeout)
     await delay(pauseMs)
-    if (disturbance === 'interruption') await commands[0]?.kill()
+    if (disturbance === 'interruption') await first.kill()
     else if (disturbance === 'kill' || disturbance === 'freeze') await strike(disturbance, victim)
     else commands.push(order === 'script' && disturbance === 'restart' ? fleet.steer('start', second) : give(disturbance, second))
     // A command may wait for a machine that is down, or for a program that another one has stopped.
     await Promise.race([Promise.all(commands.map(({ exited }) => exited)), delay(10_000)])
-    const healed = fleet.heal()
-    await Promise.all([healed, ...commands.map(({ exited }) => exited)])
+    await Promise.all([fleet.heal(), ...commands.map(({ exited }) => exited)])
   }
 
   const rounds: Array<[string, () => Promise<unknown>]> = ORDERS.map(order => [order, () => alone(order)])

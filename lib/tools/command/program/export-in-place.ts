@@ -166,11 +166,11 @@ async function removeDestroyed (path: string, layout: Layout): Promise<void> {
 
 /** A sink that rejects at its end unless the real LevelDB has the same entries, as after an earlier export. */
 function comparisonWith (path: string): Sink {
-  const cluster = new Digest()
+  const cluster = new EntryDigest()
   return {
     put (key, value) { cluster.add(key, value); return undefined },
     async finish () {
-      const own = new Digest()
+      const own = new EntryDigest()
       await withShadow(path, async db => {
         for await (const [key, value] of db.iterator<Buffer, Buffer>(BYTES)) own.add(key, value)
       })
@@ -180,7 +180,7 @@ function comparisonWith (path: string): Sink {
   }
 }
 
-class Digest {
+class EntryDigest {
   readonly #hash = createHash('sha256')
 
   add (key: Buffer, value: Buffer): void {
