@@ -39,7 +39,9 @@ function wrapSpawn (carrier: Carrier, onChild: () => void): void {
   }
 }
 
-function wrapSynchronous (carrier: Carrier, name: 'spawnSync' | 'execFileSync' | 'execSync', onChild: () => void): void {
+function wrapSynchronous (
+  carrier: Carrier, name: 'spawnSync' | 'execFileSync' | 'execSync', onChild: () => void
+): void {
   const original = childProcess[name] as (...args: unknown[]) => unknown
   function wrapped (file: string, ...rest: unknown[]): unknown {
     onChild()
