@@ -113,7 +113,9 @@ export class CoreLoop {
     const now = this.#env.now()
     this.#tracer.onInput(input, now)
     try {
-      for (const effect of core.step(input, now, this.#env.wall())) {
+      const effects = core.step(input, now, this.#env.wall())
+      this.#info.onStep?.()
+      for (const effect of effects) {
         this.#hasUnsent ||= effect.type === 'send'
         this.#effects.execute(effect)
       }

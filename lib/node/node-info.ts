@@ -23,6 +23,8 @@ export class NodeInfo implements LinkOwner {
   repairedAt = -1
   /** The keys that reads have hidden lately, each as if it were deleted after the position that was then visible. */
   hidden: RecentWrites | null = null
+  /** Called after each step of the core, before any of its effects. */
+  declare onStep?: (() => void) | undefined
   readonly #settings: Settings
   readonly #env: Environment
 

@@ -8,7 +8,7 @@ import { delimiter, join } from 'node:path'
 import { CHANNEL_VARIABLE, PROTOCOL_VERSION } from './protocol.ts'
 
 /** The files in a term's folder. `running` is deleted when the stop begins. */
-export const termFiles = { socket: 'socket', script: 'node', running: 'running' } as const
+export const termFiles = { socket: 'socket', script: 'node', running: 'running', lease: 'lease' } as const
 /** The limit of macOS. That of Linux is 107. */
 const SOCKET_PATH_BYTES_MAX = 103
 

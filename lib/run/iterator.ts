@@ -1,17 +1,22 @@
 /** Reads the pages of the program's iterators. Their positions are kept by the preload. */
+import { isUtf8 } from 'node:buffer'
+import { getHeapStatistics } from 'node:v8'
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Item, RangeItems } from './protocol.ts'
+import { ENTRY_MAX, forms } from './protocol.ts'
 
-/** One reply has at most this many bytes and one more entry, whatever the program's high-water mark. */
-const REPLY_BYTES = 2 ** 20
-/** Empty entries have no bytes, so a reply also needs this limit. */
-const REPLY_ENTRIES = 10_000
-const READ_ENTRIES = 1000
+/** A reply has at most this size and one more entry, whatever the program asks for. Empty entries have no bytes. */
+const REPLY = { bytes: 2 ** 20, entries: 10_000 }
+/** The limits of one call of the addon. */
+const READ = { bytes: 64 * 2 ** 10, entries: 1000 }
 /** A term keeps this many idle cursors, and none whose last read has exceeded this size. */
 const IDLE_MAX = { cursors: 64, bytes: 128 * 2 ** 10 }
+/** Unlike a buffer, text is on the heap, where the largest value can take four times its size. Others read buffers. */
+const TEXT_READS_MAX = getHeapStatistics().heap_size_limit / 4 / (4 * ENTRY_MAX.valueBytes)
 
-type Entry = [key: Buffer, value: Buffer | undefined]
+type Stored = Buffer | string
+type Entry = [key: Stored, value: Stored | undefined]
 
 /** A range of the program, as the options of a read on the whole database. */
 export interface Bounds {
@@ -36,24 +41,26 @@ export function boundsOf (whole: { gte: Buffer, lt: Buffer }, range: RangeItems<
 }
 
 export interface PageRequest {
-  /** Identifies the program's iterator within the term. */
+  /** Identifies the program's snapshot within the term. All its iterators have the same range and forms. */
   readonly id: string
-  /** Whether the page follows that iterator's last one, without a seek. */
-  readonly continues: boolean
   readonly prefix: Buffer
   /** Its limit is the number of entries to read. */
   readonly bounds: Bounds
-  readonly keys: boolean
-  readonly values: boolean
-  readonly highWaterMark: number
+  /** Two of `forms`. */
+  readonly keys: number
+  readonly values: number
+  readonly bytes: number
 }
 
 /** An iterator of the node, which stands behind the last page. */
 interface Cursor {
-  readonly iterator: AbstractIterator<any, Buffer, Buffer | undefined>
+  readonly iterator: AbstractIterator<any, Stored, Stored | undefined>
+  readonly hasText: boolean
   /** The entries that were read but not handed out, last first. */
   ahead: Entry[]
   lastReadBytes: number
+  /** The stored key of the last entry that was handed out; undefined at the end. */
+  last: Buffer | undefined
 }
 
 /** Any page can be read with a new cursor. Keeping those of the latest pages only saves a seek. */
@@ -61,49 +68,106 @@ export class Cursors {
   readonly #db: AnyLevel
   /** The least recently used is first. */
   readonly #idle = new Map<string, Cursor>()
+  #reading = 0
 
   constructor (db: AnyLevel) { this.#db = db }
 
   /** Resolves with the reply to `calls.page`. If the iterator was closed meanwhile, call `close()` again. */
   async page (request: PageRequest, snapshot: AbstractSnapshot): Promise<Item[]> {
-    const { id, continues, bounds, values } = request
-    if (!continues) await this.close(id)
-    const cursor = this.#idle.get(id) ??
-      { iterator: this.#db.iterator({ ...bounds.options, values, snapshot }), ahead: [], lastReadBytes: 0 }
-    this.#idle.delete(id)
-    let items: Item[] = []
+    const mayBeText = ++this.#reading <= TEXT_READS_MAX
+    try {
+      return await this.#page(request, snapshot, mayBeText) ?? await this.#page(request, snapshot, false) as Item[]
+    } finally {
+      this.#reading--
+    }
+  }
+
+  async close (id: string): Promise<void> { await this.#take(id)?.iterator.close() }
+
+  async #page (request: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Promise<Item[] | null> {
+    const { id, bounds: { options } } = request
+    const [idle, behind] = [this.#idle.get(id), options.reverse ? options.lt : options.gt]
+    const continues = behind !== undefined && idle?.last?.equals(behind) === true && (mayBeText || !idle.hasText)
+    const cursor = continues ? this.#take(id) as Cursor : this.#open(request, snapshot, mayBeText)
+    let items: Item[] | null = null
     try {
       items = await readPage(cursor, request)
     } finally {
-      if (items[0] === undefined || cursor.lastReadBytes > IDLE_MAX.bytes) await cursor.iterator.close()
-      else this.#idle.set(id, cursor)
+      const isKept = items?.[0] !== undefined && cursor.lastReadBytes <= IDLE_MAX.bytes
+      const closed = isKept ? this.#take(id) : cursor
+      if (isKept) this.#idle.set(id, cursor)
+      await closed?.iterator.close()
     }
     if (this.#idle.size > IDLE_MAX.cursors) await this.close(this.#idle.keys().next().value as string)
     return items
   }
 
-  async close (id: string): Promise<void> {
+  #open ({ bounds, keys, values, bytes }: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Cursor {
+    const { gt, gte, lt, lte } = bounds.options
+    // Text keys make the bounds text too.
+    const hasTextKeys = mayBeText && keys !== forms.bytes && bounds.isBarred === undefined &&
+      isUtf8((gt ?? gte) as Buffer) && isUtf8((lt ?? lte) as Buffer)
+    const hasTextValues = mayBeText && values === forms.text
+    const iterator = this.#db.iterator<Stored, Stored>({
+      ...bounds.options,
+      snapshot,
+      values: values !== forms.none,
+      keyEncoding: hasTextKeys ? 'utf8' : 'buffer',
+      valueEncoding: hasTextValues ? 'utf8' : 'buffer',
+      highWaterMarkBytes: Math.min(bytes, READ.bytes)
+    } as object)
+    return { iterator, hasText: hasTextKeys || hasTextValues, ahead: [], lastReadBytes: 0, last: undefined }
+  }
+
+  #take (id: string): Cursor | undefined {
     const cursor = this.#idle.get(id)
     this.#idle.delete(id)
-    await cursor?.iterator.close()
+    return cursor
   }
 }
 
-/** Ends a page where the real addon does, because that decides how much of a `limit` is left after a seek. */
-async function readPage (cursor: Cursor, { prefix, bounds, keys, highWaterMark }: PageRequest): Promise<Item[]> {
-  const items: Item[] = [undefined]
-  let [left, room] = [Math.min(bounds.limit, REPLY_ENTRIES), Math.min(highWaterMark, REPLY_BYTES)]
-  for (let isFirst = true; left > 0 && room >= 0; left--, isFirst = false) {
+/** Resolves with null if text has a replacement character, whose bytes are unknown. */
+async function readPage (cursor: Cursor, { prefix, bounds, keys, bytes }: PageRequest): Promise<Item[] | null> {
+  const parts: Stored[] = []
+  let last: Stored | undefined
+  for (let left = Math.min(bounds.limit, REPLY.entries), room = Math.min(bytes, REPLY.bytes); left > 0 && room >= 0;) {
     if (cursor.ahead.length === 0) {
-      cursor.ahead = (await cursor.iterator.nextv(Math.min(left, READ_ENTRIES))).reverse()
-      cursor.lastReadBytes = cursor.ahead.reduce((sum, [key, value]) => sum + key.length + (value?.length ?? 0), 0)
+      cursor.ahead = (await cursor.iterator.nextv(Math.min(left, READ.entries))).reverse()
+      cursor.lastReadBytes = cursor.ahead.reduce((sum, entry) => sum + entry[0].length + (entry[1]?.length ?? 0), 0)
     }
-    const [stored, value] = cursor.ahead.pop() ?? []
-    const key = isFirst && stored && bounds.isBarred?.(stored) === true ? undefined : stored?.subarray(prefix.length)
-    items[0] = key
-    if (key === undefined) break
-    items.push(keys ? key : undefined, value)
-    room -= (keys ? key.length : 0) + (value?.length ?? 0)
+    const entry = cursor.ahead.pop()
+    last = parts.length === 0 && entry && bounds.isBarred?.(entry[0] as Buffer) === true ? undefined : entry?.[0]
+    if (last === undefined) break
+    // The prefix is ASCII.
+    const [key, value] = [keys === forms.none ? '' : last.slice(prefix.length), entry?.[1] ?? '']
+    parts.push(key, value)
+    room -= key.length + value.length
+    left--
   }
-  return items
+  if (isLossy(last)) return null
+  cursor.last = last === undefined ? undefined : Buffer.from(last)
+  const packed = pack(parts)
+  return packed && [cursor.last?.subarray(prefix.length), new Uint8Array(packed.sizes.buffer), packed.data]
 }
+
+function pack (parts: readonly Stored[]): { sizes: Uint32Array, data: Stored } | null {
+  const text = parts.every(part => typeof part === 'string') ? parts.join('') : undefined
+  if (text === undefined ? parts.some(isLossy) : isLossy(text)) return null
+  const isAscii = text !== undefined && Buffer.byteLength(text) === text.length
+  const sizes = new Uint32Array(parts.length)
+  let bytes = 0
+  for (let i = 0; i < parts.length; i++) {
+    const part = parts[i] as Stored
+    bytes += sizes[i] = isAscii ? part.length : Buffer.byteLength(part)
+  }
+  if (text !== undefined) return { sizes, data: text }
+  const data = Buffer.allocUnsafe(bytes)
+  for (let i = 0, at = 0; i < parts.length; at += sizes[i++] as number) {
+    const part = parts[i] as Stored
+    if (typeof part !== 'string') data.set(part, at)
+    else if (part !== '') data.write(part, at)
+  }
+  return { sizes, data }
+}
+
+function isLossy (part: Stored | undefined): boolean { return typeof part === 'string' && part.includes('\ufffd') }

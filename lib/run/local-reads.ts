@@ -1,6 +1,9 @@
 import type { AnyLevel } from '../base/any-level.ts'
+import type { Currency } from '../replicator/kernel/currency.ts'
 import { catalogKeys } from './catalog.ts'
+import type { Bounds } from './iterator.ts'
 import { Cursors } from './iterator.ts'
+import { ReadLease } from './read-lease.ts'
 import type { VisibleLog } from './snapshots.ts'
 import { Snapshots } from './snapshots.ts'
 
@@ -14,20 +17,21 @@ interface NodeState {
   readonly visibleLog: VisibleLog
 }
 
-/**
- * Reads that bypass the node's wait for a lease, and so check the lease themselves. With one, they are current: the
- * program is the only writer, and its earlier writes of these keys have settled.
- */
+/** Reads that bypass the waits of the node's consistent reads, and so check themselves that they are current. */
 export class LocalReads {
   readonly snapshots: Snapshots
   readonly cursors: Cursors
+  readonly lease: ReadLease
   readonly #db: AnyLevel
   readonly #node: NodeState
+  readonly #currency: Pick<Currency, 'isCurrent' | 'lease'>
   #slowUntil = 0
 
-  constructor (db: AnyLevel, node: NodeState) {
+  constructor (db: AnyLevel, node: NodeState, currency: Pick<Currency, 'isCurrent' | 'lease'>) {
     this.snapshots = new Snapshots(db, node)
     this.cursors = new Cursors(db)
+    this.lease = new ReadLease(currency)
+    this.#currency = currency
     this.#db = db
     this.#node = node
   }
@@ -38,11 +42,20 @@ export class LocalReads {
    */
   async get (key: Buffer): Promise<Buffer | undefined> {
     const began = performance.now()
-    if (began < this.#slowUntil || !this.#node.hasLease) return await this.#db.get(key)
+    if (began < this.#slowUntil || !this.#currency.isCurrent([key])) return await this.#db.get(key)
     const value = this.#db.getSync(key)
     const elapsed = performance.now() - began
     if (elapsed > CACHED_MS) this.#slowUntil = began + SLOW_FACTOR * elapsed
     return value
+  }
+
+  /**
+   * Undefined if a snapshot would have every acknowledged write of these keys, such as an operator's. Otherwise waits
+   * for them, by a consistent read.
+   */
+  untilVisible (keys: Buffer[] | Bounds['options']): Promise<unknown> | undefined {
+    if (this.#currency.isCurrent(keys)) return undefined
+    return Array.isArray(keys) ? this.#db.hasMany(keys) : this.#db.keys({ ...keys, limit: 1 }).all()
   }
 
   /** Waits as a consistent read does, so that a machine which was cut off serves nothing from a snapshot. */

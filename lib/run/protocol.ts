@@ -35,8 +35,8 @@ export const calls = {
   /** the size of a write that exceeds `CALL_BYTES_MAX`. The reply is an error. */
   oversized: 12,
   /**
-   * database, snapshot, range, whether the range begins behind that snapshot's last page, whether to read keys, whether
-   * to read values, high-water mark → the last key, unless the range has ended; then a key and a value for each entry
+   * database, snapshot, range, the form of keys, the form of values, bytes → the last key, unless the range has ended;
+   * the sizes of each entry's key and value, in 32 bits each; their bytes. A page ends once it exceeds the given bytes.
    */
   page: 14,
   /** database, start, end → bytes */
@@ -56,6 +56,19 @@ export const calls = {
   /** the real path of a folder or a file `CURRENT` that is about to be copied or read */
   copy: 33
 } as const
+
+/** Whether a page has keys or values, and how the program wants them. The addon makes text faster than buffers. */
+export const forms = { none: 0, bytes: 1, text: 2 } as const
+
+/** The length of a lease for shared reads. The node's own lease usually has more than this left. */
+export const LEASE_MS = 200
+const { hrtime } = process
+
+/** The monotonic clock in milliseconds. Unlike `performance.now()`, it is the same in all processes. */
+export function leaseClock (): number {
+  const [seconds, nanoseconds] = hrtime()
+  return 1e3 * seconds + nanoseconds / 1e6
+}
 
 /** The supervisor's frames. A `part` has the first items of a result, and an `error` has a message and a code. */
 export const replies = { result: 0, part: 1, error: 2, ping: 3 } as const

@@ -7,8 +7,11 @@
 import type { Duplex } from 'node:stream'
 import { realEnvironment } from '../base/env.ts'
 import { Conditions } from '../base/wait.ts'
+import type { KeyRange } from './key-counts.ts'
+import { KeyCounts, textOf } from './key-counts.ts'
 import { LevelError, Refusal } from './level-error.ts'
 import type { Log } from './log.ts'
+import { Postponed } from './postponed.ts'
 import type { Frame, Item } from './protocol.ts'
 import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from './protocol.ts'
 import type { Backend, Step } from './steps.ts'
@@ -54,7 +57,7 @@ export class ProgramSession {
   readonly #shared: SharedState
   readonly #steps: Steps
   readonly #log: Log
-  readonly #queue: Buffer[] = []
+  #queue: Buffer[] = []
   #isStarting = false
   /** The numbers of running steps: all, those that read or write, and those that load values. */
   readonly #running = { all: 0, ordered: 0, writes: 0, loads: 0 }
@@ -98,31 +101,53 @@ export class ProgramSession {
     if (type === calls.pong) {
       this.#isPinged = false
       this.#silentTicks = 0
-    } else if (this.#queue.push(frame) === 1 && !this.#isStarting) {
-      this.#startAll().catch((error: Error) => { this.#shared.fail(error) })
+    } else if (this.#queue.push(frame) === 1) {
+      if (this.#isStarting) this.#shared.progress.check()
+      else this.#startAll().catch((error: Error) => { this.#shared.fail(error) })
     }
   }
 
   async #startAll (): Promise<void> {
-    const shared = this.#shared
     this.#isStarting = true
-    for (let frame; shared.failure === null && (frame = this.#queue.shift()) !== undefined;) {
+    // A call can arrive before this task continues.
+    while (this.#queue.length > 0 && this.#shared.failure === null) await this.#startQueued(null)
+    this.#isStarting = false
+    this.#shared.progress.check()
+  }
+
+  /** Starts the queued calls, or during a `clear()` those that `postponed` does not take. */
+  async #startQueued (postponed: Postponed | null): Promise<void> {
+    const shared = this.#shared
+    const goesOn = (): boolean => shared.failure === null && (postponed === null || this.#running.writes > 0)
+    for (let frame; goesOn() && (frame = this.#queue.shift()) !== undefined;) {
       // A decoded batch takes many times the memory of its frame.
-      while (frame[4] === calls.write && shared.failure === null && !this.#mayWrite()) {
+      while (frame[4] === calls.write && postponed === null && shared.failure === null && !this.#mayWrite()) {
         await shared.until(() => this.#mayWrite())
       }
       const call = decodeFrame(frame, ITEMS_MAX)
+      if (postponed?.takes(frame, this.#steps.footprintOf(call.type, call.items)) === true) continue
       const step = this.#stepOf(call)
       const [read, written] = [Array.isArray(step.reads) ? step.reads.map(textOf) : [], step.writes?.map(textOf) ?? []]
       const mayStart = this.#conditionOf(step, read, written)
       // Another session may take the room between the check and this task's turn.
       while (shared.failure === null && !mayStart()) await shared.until(mayStart)
+      const prepared = shared.failure === null ? step.prepare?.() : undefined
+      if (prepared !== undefined) await this.#run(0, { run: () => prepared.then(() => {}) }, [], [])
       if (shared.failure !== null) break
       const running = this.#run(call.id, step, read, written)
-      if (step.isBarrier === true) await running
+      if (step.clears !== undefined) await this.#readDuring(running, new Postponed(step.clears))
+      else if (step.isBarrier === true) await running
     }
-    this.#isStarting = false
-    shared.progress.check()
+  }
+
+  async #readDuring (clearing: Promise<void>, postponed: Postponed): Promise<void> {
+    const [shared, isClearing] = [this.#shared, (): boolean => this.#running.writes > 0]
+    while (shared.failure === null && isClearing()) {
+      await this.#startQueued(postponed)
+      await shared.until(() => !isClearing() || this.#queue.length > 0)
+    }
+    await clearing
+    this.#queue = [...postponed.frames, ...this.#queue]
   }
 
   #stepOf ({ type, items }: Frame): Step {
@@ -219,30 +244,4 @@ function ignoreWriteErrors (socket: Duplex): void {
   const [write, writev] = [socket._write.bind(socket), socket._writev?.bind(socket)]
   socket._write = (chunk, encoding, done) => { write(chunk, encoding, () => { done() }) }
   if (writev !== undefined) socket._writev = (chunks, done) => { writev(chunks, () => { done() }) }
-}
-
-type KeyRange = Partial<Record<'gt' | 'gte' | 'lt' | 'lte', Buffer>>
-
-/** Latin-1 strings sort as their bytes do. */
-function textOf (key: Buffer): string { return key.toString('latin1') }
-
-class KeyCounts {
-  readonly #counts = new Map<string, number>()
-
-  has (key: string): boolean { return this.#counts.has(key) }
-
-  /** Takes both bounds as inclusive. */
-  hasAnyIn ({ gt, gte, lt, lte }: KeyRange): boolean {
-    const [lower, upper] = [textOf((gt ?? gte) as Buffer), textOf((lt ?? lte) as Buffer)]
-    for (const key of this.#counts.keys()) if (key >= lower && key <= upper) return true
-    return false
-  }
-
-  add (keys: readonly string[], change: number): void {
-    for (const key of keys) {
-      const count = (this.#counts.get(key) ?? 0) + change
-      if (count === 0) this.#counts.delete(key)
-      else this.#counts.set(key, count)
-    }
-  }
 }

@@ -10,6 +10,7 @@ import { boundsOf } from './iterator.ts'
 import { LevelError, nameErrorOf } from './level-error.ts'
 import type { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
+import type { Footprint } from './postponed.ts'
 import type { DecodedItem, Item, RangeItems } from './protocol.ts'
 import { calls, RANGE_ITEMS } from './protocol.ts'
 import type { SharedSnapshot } from './snapshots.ts'
@@ -32,6 +33,10 @@ export interface Step {
   readonly weight?: number
   /** Whether it runs after all earlier reads and writes have settled, and before any later call starts. */
   readonly isBarrier?: boolean
+  /** The range of a `clear()`. That is a barrier which reads of other keys pass. */
+  readonly clears?: Bounds['options']
+  /** Called once it may start. If that returns a promise, the step and all later ones wait for it. */
+  readonly prepare?: () => Promise<unknown> | undefined
   /** Whether its reply can be large, so that only a few such steps may run at once. */
   readonly loads?: boolean
   /** Whether it may outlast its connection, so that it does not delay a takeover. */
@@ -79,7 +84,7 @@ export class Steps {
   /** Throws a `LevelError` for a handle that is not open, or a write that is too large. */
   stepOf (type: number, items: DecodedItem[]): Step {
     const [handle, second] = items as [number, number | undefined]
-    const { store, reads, files, directories } = this.#backend
+    const { store, files, directories } = this.#backend
     switch (type) {
       case calls.write: return this.#write(items)
       case calls.oversized: throw tooLarge('write', handle)
@@ -90,12 +95,7 @@ export class Steps {
       case calls.close: return second === undefined
         ? { isBarrier: true, run: () => this.#close(handle) }
         : { run: () => this.#closeSnapshot(this.#database(handle), second) }
-      case calls.snapshot: {
-        const [{ range, snapshots }, given] = [this.#database(handle), this.#snapshot(handle, items[2])]
-        const { options } = boundsOf(range, items.slice(3) as RangeItems<Buffer, number>)
-        const run = (): void => { snapshots.set(second as number, reads.snapshots.hold(given, options)) }
-        return { reads: given === undefined ? options : [], run }
-      }
+      case calls.snapshot: return this.#newSnapshot(items)
       case calls.size: return {
         run: async () => [await store.approximateSize(...this.#keys(items, 1) as [Buffer, Buffer], BYTES)]
       }
@@ -118,6 +118,27 @@ export class Steps {
         run: () => this.#onDirectory(type, items).catch(error => answerBadName(type, String(items[1]), error))
       }
       default: throw new Error(`The program has made an unknown call (${type})`)
+    }
+  }
+
+  /** Null unless the call reads or writes an open database. Unlike a step, this needs no snapshot to exist yet. */
+  footprintOf (type: number, items: DecodedItem[]): Footprint | null {
+    const [database, snapshot, original] = items as Array<number | undefined>
+    const range = this.#databases.get(database as number)?.range
+    if (range === undefined) return null
+    switch (type) {
+      case calls.get:
+      case calls.has: return { reads: snapshot === undefined ? this.#keys(items, 2) : [], snapshots: [snapshot] }
+      case calls.page: return { snapshots: [snapshot] }
+      case calls.close: return snapshot === undefined ? null : { snapshots: [snapshot] }
+      case calls.clear: return { writes: this.#bounds(items).options, snapshots: [snapshot] }
+      case calls.snapshot:
+        return { reads: original === undefined ? this.#bounds(items, 3).options : [], snapshots: [snapshot, original] }
+      case calls.write: {
+        if (items.length > 2 * ORDINARY.operations) return { writes: range, snapshots: [] }
+        return { writes: this.#keys(items.filter((_, i) => i === 0 || i % 2 === 1), 1), snapshots: [] }
+      }
+      default: return null
     }
   }
 
@@ -147,7 +168,7 @@ export class Steps {
     const isBarrier = bytes > ORDINARY.bytes || operations.length > ORDINARY.operations
     const run = (): Promise<void> => {
       reads.snapshots.beforeWrite()
-      return db.batch(operations).catch(rethrowRefusal)
+      return db.batch(operations).then(() => { reads.lease.onWritten() }, rethrowRefusal)
     }
     return { writes: isBarrier ? [] : operations.map(({ key }) => key), weight, isBarrier, run }
   }
@@ -155,8 +176,10 @@ export class Steps {
   #read (type: number, items: DecodedItem[]): Step {
     const [{ db, reads }, keys, given] = [this.#backend, this.#keys(items, 2), this.#snapshot(items[0], items[1])]
     const run: Step['run'] = async sendPart => {
+      reads.lease.onRead()
       if (given === undefined && type === calls.has) return await db.hasMany(keys)
       if (given === undefined && keys.length === 1) return [await reads.get(keys[0] as Buffer)]
+      if (given === undefined) await reads.untilVisible(keys)
       return await reads.snapshots.read(given, async snapshot => {
         const getMany = async (some: Buffer[]): Promise<Item[]> => {
           const found = await (type === calls.has ? db.hasMany(some, { snapshot }) : db.getMany(some, { snapshot }))
@@ -170,13 +193,21 @@ export class Steps {
     return { reads: given === undefined ? keys : [], loads: true, run }
   }
 
+  #newSnapshot (items: DecodedItem[]): Step {
+    const [{ reads }, { snapshots }] = [this.#backend, this.#database(items[0])]
+    const [given, { options }] = [this.#snapshot(items[0], items[2]), this.#bounds(items, 3)]
+    const run = (): void => {
+      reads.lease.onRead()
+      snapshots.set(items[1] as number, reads.snapshots.hold(given, options))
+    }
+    return given === undefined ? { reads: options, prepare: () => reads.untilVisible(options), run } : { run }
+  }
+
   #page (items: DecodedItem[]): Step {
-    const [continues, keys, values, highWaterMark] = items.slice(2 + RANGE_ITEMS) as [number, number, number, number]
+    const [keys, values, bytes] = items.slice(2 + RANGE_ITEMS) as [number, number, number]
     const [{ reads }, { range, snapshots }, handle] = [this.#backend, this.#database(items[0]), items[1] as number]
     const [id, shared, bounds] = [this.#idOf(handle), this.#snapshot(items[0], handle), this.#bounds(items)]
-    const request = {
-      id, continues: continues === 1, prefix: range.gte, bounds, keys: keys === 1, values: values === 1, highWaterMark
-    }
+    const request = { id, prefix: range.gte, bounds, keys, values, bytes }
     const run = (): Promise<Item[]> => reads.snapshots.read(shared, async snapshot => {
       const page = await reads.cursors.page(request, snapshot)
       if (!snapshots.has(handle)) await reads.cursors.close(id)
@@ -198,6 +229,7 @@ export class Steps {
     return {
       writes: [],
       isBarrier: true,
+      clears: options,
       run: () => given === undefined ? clear() : this.#backend.reads.snapshots.read(given, clear)
     }
   }
@@ -239,8 +271,9 @@ export class Steps {
     return items.slice(start).map(key => Buffer.concat([prefix, key as Buffer]))
   }
 
-  #bounds (items: DecodedItem[]): Bounds {
-    return boundsOf(this.#database(items[0]).range, items.slice(2, 2 + RANGE_ITEMS) as RangeItems<Buffer, number>)
+  #bounds (items: DecodedItem[], start = 2): Bounds {
+    const range = items.slice(start, start + RANGE_ITEMS) as RangeItems<Buffer, number>
+    return boundsOf(this.#database(items[0]).range, range)
   }
 }
 

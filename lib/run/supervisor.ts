@@ -19,6 +19,7 @@ import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
 import { isSuccessorCluster } from '../core/members/successor-cluster.ts'
 import type { Replicator } from '../factory.ts'
+import { Currency } from '../replicator/kernel/currency.ts'
 import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
@@ -109,7 +110,8 @@ async function runTerms (
     const layout = await layoutNow()
     const files = new ProgramFiles(db, layout, { id, name }, given.log ?? log)
     await files.prepare(records)
-    return await runProgram({ ...settings, ...given, layout, db, reads: new LocalReads(db, kernel), files })
+    const reads = new LocalReads(db, kernel, new Currency(replicator.db))
+    return await runProgram({ ...settings, ...given, layout, db, reads, files })
   }))
   const orders = new Orders(replicator)
 

@@ -6,6 +6,7 @@ import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
 import { Bypasses } from './bypasses.ts'
+import { termFiles } from './carrier.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
@@ -94,6 +95,7 @@ export async function runProgram (settings: TermSettings): Promise<Exit> {
   let exit: Exit = { description: 'was not started', code: null }
   try {
     await writeFile(join(carrier.folder, RULES_FILE), JSON.stringify(files.rules))
+    reads.lease.open(join(carrier.folder, termFiles.lease), error => { shared.fail(error) })
     server.on('error', error => { shared.fail(error) })
     signal.throwIfAborted()
     if (halt.aborted) return exit
@@ -118,6 +120,7 @@ export async function runProgram (settings: TermSettings): Promise<Exit> {
     })
   } finally {
     exit = await program?.close() ?? exit
+    reads.lease.close()
     server.close()
     // A process that could not be killed ends itself when its connection does.
     await withSignal([], done => Promise.race([ended(sessions), sleep(realEnvironment, DISCONNECT_MS, done)]))

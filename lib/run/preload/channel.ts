@@ -1,6 +1,7 @@
 import { readSync, writeSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { connect } from 'node:net'
+import { setTimeout } from 'node:timers'
 import { isMainThread } from 'node:worker_threads'
 import type { DecodedItem, Item } from '../protocol.ts'
 import {
@@ -8,7 +9,9 @@ import {
 } from '../protocol.ts'
 
 /** Captured before the program can replace them, as Bluebird and fake timers do. */
-const [NativePromise, nextTick] = [Promise, process.nextTick]
+const [NativePromise, nextTick, later] = [Promise, process.nextTick, setTimeout]
+/** How long a frame of `tellLater()` waits for another one, and how many bytes may wait. */
+const HELD_MAX = { ms: 20, bytes: 16 * 2 ** 10 }
 
 interface Pending {
   readonly bytes: number
@@ -24,9 +27,9 @@ interface PipeHandle {
 }
 
 /**
- * One thread's connection to the supervisor. Each call is written before it returns, so calls arrive in order, and none
- * stays behind in this process. Replies come through the event loop, except while the thread blocks: for a synchronous
- * call, for room in the window, and at its exit.
+ * One thread's connection to the supervisor. Calls arrive in order. Each that can change data is written before it
+ * returns, so none stays behind in this process. Replies come through the event loop, except while the thread blocks:
+ * for a synchronous call, for room in the window, and at its exit.
  */
 export class Channel {
   readonly #socket: Socket
@@ -37,6 +40,8 @@ export class Channel {
   #pendingBytes = 0
   /** The bytes sent by `tell()` since the last call with a reply. The next such call carries them in the window. */
   #toldBytes = 0
+  /** The frames that go out with the next one. */
+  readonly #held = { frames: [] as Buffer[], bytes: 0, hasTimer: false, hasTick: false }
   #lastId = 0
   #lastHandle = 0
   #isExiting = false
@@ -60,6 +65,11 @@ export class Channel {
     return new NativePromise((resolve, reject) => { this.#call(type, items, resolve, reject) })
   }
 
+  /** Like `ask()`, for a call without an effect. Behind an unanswered call, those of one tick share a system call. */
+  read (type: number, items: readonly Item[]): Promise<DecodedItem[]> {
+    return new NativePromise((resolve, reject) => { this.#call(type, items, resolve, reject, this.#pending.size > 0) })
+  }
+
   askSync (type: number, items: readonly Item[]): DecodedItem[] {
     let outcome: DecodedItem[] | Error | undefined
     const settle = (settled: DecodedItem[] | Error): void => { outcome = settled }
@@ -71,10 +81,22 @@ export class Channel {
 
   /** Sends a call without a result. It can fail only on a closed handle, which the next read of that handle reports. */
   tell (type: number, items: readonly Item[]): void {
+    this.tellLater(type, items)
+    this.#flush()
+  }
+
+  /** Like `tell()`, but shares the system call of the next frame, if that follows soon. */
+  tellLater (type: number, items: readonly Item[]): void {
     if (this.#toldBytes > WINDOW.bytes / 16) return this.#call(type, items, () => {}, () => {})
     const frame = this.#encode(type, 0, items)
     this.#toldBytes += frame.length
-    this.#write(frame)
+    this.#hold(frame)
+    if (this.#held.hasTimer) return
+    this.#held.hasTimer = true
+    later(() => {
+      this.#held.hasTimer = false
+      this.#flush()
+    }, HELD_MAX.ms).unref()
   }
 
   /** Has the supervisor end the program. An exception would not do, since many programs ignore errors. */
@@ -84,7 +106,9 @@ export class Channel {
     return loseSupervisor()
   }
 
-  #call (type: number, items: readonly Item[], resolve: Pending['resolve'], reject: Pending['reject']): void {
+  #call (
+    type: number, items: readonly Item[], resolve: Pending['resolve'], reject: Pending['reject'], mayWait = false
+  ): void {
     const id = this.#lastId = this.#lastId % 0xffff_ffff + 1
     const frame = this.#encode(type, id, items)
     this.#blockUntil(() => this.#pending.size < WINDOW.calls && this.#pendingBytes < WINDOW.bytes)
@@ -92,7 +116,8 @@ export class Channel {
     this.#toldBytes = 0
     this.#pendingBytes += bytes
     if (this.#pending.set(id, { bytes, resolve, reject, items: [] }).size === 1) this.#socket.ref()
-    this.#write(frame)
+    if (mayWait) this.#writeAtTick(frame)
+    else this.#write(frame)
     if (this.#isExiting) this.#blockUntil(() => this.#pending.size === 0)
   }
 
@@ -102,7 +127,33 @@ export class Channel {
     return encodeFrame(type, id, items, length)
   }
 
+  #hold (frame: Buffer): void {
+    this.#held.frames.push(frame)
+    if ((this.#held.bytes += frame.length) > HELD_MAX.bytes) this.#flush()
+  }
+
+  #writeAtTick (frame: Buffer): void {
+    this.#hold(frame)
+    if (this.#held.hasTick) return
+    this.#held.hasTick = true
+    nextTick(() => {
+      this.#held.hasTick = false
+      this.#flush()
+    })
+  }
+
   #write (frame: Buffer): void {
+    // A large frame is not copied.
+    if (frame.length > HELD_MAX.bytes) this.#flush()
+    this.#held.frames.push(frame)
+    this.#flush()
+  }
+
+  #flush (): void {
+    const { frames } = this.#held
+    if (frames.length === 0) return
+    const frame = frames.length === 1 ? frames[0] as Buffer : Buffer.concat(frames)
+    frames.length = this.#held.bytes = 0
     let written = 0
     const writeSome = (): void => { written += writeSync(this.#pipe.fd, frame, written) }
     attempt(writeSome)
@@ -111,6 +162,7 @@ export class Channel {
 
   #blockUntil (isDone: () => boolean): void {
     if (isDone()) return
+    this.#flush()
     this.#repeatBlocking(() => { this.#onData(readSync(this.#pipe.fd, this.#buffer) || loseSupervisor()) }, isDone)
   }
 

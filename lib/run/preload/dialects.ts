@@ -4,9 +4,11 @@
  */
 import { calls } from '../protocol.ts'
 import type { Channel } from './channel.ts'
+import { IteratorProxy } from './iterator-proxy.ts'
 import type { Options, Range } from './ranges.ts'
 import { classicRange, dataOf, keyOf, legacyRange, leveldownRange } from './ranges.ts'
-import { BatchProxy, DatabaseProxy, IteratorProxy, pathsOf, SnapshotProxy } from './proxies.ts'
+import { BatchProxy, DatabaseProxy, pathsOf, SnapshotProxy } from './proxies.ts'
+import type { RecentReads } from './recent-reads.ts'
 
 /** The result of a call on a directory of `--local`, which the real addon has to repeat. */
 export const LOCAL = Symbol('local')
@@ -52,8 +54,8 @@ function fn (signature: string, call: AddonFunction['call']): AddonFunction {
   return { signature: signature.split(' ').filter(type => type !== ''), call }
 }
 
-export function dialectsOf (channel: Channel): Dialect[] {
-  const common = commonFunctions(channel)
+export function dialectsOf (channel: Channel, recent: RecentReads): Dialect[] {
+  const common = commonFunctions(channel, recent)
   const legacy = leveldown(common, legacyRange)
   const clearing: Functions = {
     ...leveldown(common, leveldownRange),
@@ -77,7 +79,7 @@ interface Common {
   readonly async: Functions
 }
 
-function commonFunctions (channel: Channel): Common {
+function commonFunctions (channel: Channel, recent: RecentReads): Common {
   const onPath = (type: number): AddonFunction => fn('text', async (location: string) => {
     const [isLocal] = await channel.ask(type, pathsOf(location))
     return isLocal === 1 ? LOCAL : undefined
@@ -86,7 +88,7 @@ function commonFunctions (channel: Channel): Common {
     (await channel.ask(type, [db.handle, keyOf(start), keyOf(end)]))[0])
   return {
     sync: {
-      db_init: fn('', () => new DatabaseProxy(channel)),
+      db_init: fn('', () => new DatabaseProxy(channel, recent)),
       db_get_property: fn('db text', (db: Db, name) =>
         String(channel.askSync(calls.property, [db.handle, keyOf(name)]))),
       iterator_seek: fn('iterator data', (iterator: IteratorProxy, target) => { iterator.seek(dataOf(target)) }),

@@ -1,19 +1,26 @@
-/** The objects that stand in for an addon's databases, batches, snapshots and iterators. */
+/** The objects that stand in for an addon's databases, batches and snapshots. */
+import { setImmediate } from 'node:timers'
 import type { Data, DecodedItem, Item, RangeItems } from '../protocol.ts'
 import { CALL_BYTES_MAX, calls, frameLength } from '../protocol.ts'
 import type { Channel } from './channel.ts'
 import type { Options, Range } from './ranges.ts'
 import { keyOf } from './ranges.ts'
+import type { RecentReads } from './recent-reads.ts'
 
 export type Output = string | Buffer
 
 /** A list of keys is sent in calls of at most this size, and one more key. */
 const CALL_MAX = { keys: 2000, bytes: 2 ** 20 }
 const WHOLE: RangeItems = [undefined, false, undefined, false, false, -1, undefined]
+/** Captured before the program can replace them. */
+const [NativePromise, immediately] = [Promise, setImmediate]
 
 export class DatabaseProxy {
   readonly channel: Channel
+  readonly recent: RecentReads
   handle = 0
+  /** Whether it was opened with `multithreading`. */
+  hasOtherWriters = false
   /** The real addon's database, while this one is open in a directory of `--local`. */
   native: unknown
   /** The buffer in which classic-level passes the key of `getSync()`. */
@@ -21,7 +28,10 @@ export class DatabaseProxy {
   /** The number of times that this database was closed, which ends its iterators. */
   closings = 0
 
-  constructor (channel: Channel) { this.channel = channel }
+  constructor (channel: Channel, recent: RecentReads) {
+    this.channel = channel
+    this.recent = recent
+  }
 
   /** Resolves with false if the directory is local. */
   async open (location: string, { createIfMissing, errorIfExists, multithreading }: Options): Promise<boolean> {
@@ -29,11 +39,13 @@ export class DatabaseProxy {
     const flags = [createIfMissing !== false, errorIfExists === true, multithreading === true]
     const [isLocal] = await this.channel.ask(calls.open, [...pathsOf(location), handle, ...flags])
     this.handle = handle
+    this.hasOtherWriters = multithreading === true
     return isLocal === 0
   }
 
   async close (): Promise<void> {
     this.closings++
+    this.recent.forget()
     await this.channel.ask(calls.close, [this.handle])
   }
 
@@ -42,17 +54,22 @@ export class DatabaseProxy {
     const items = ([this.handle] as Item[]).concat(operations)
     for (let i = 1; i < items.length; i += 2) items[i] = keyOf(items[i])
     const bytes = frameLength(items)
+    this.recent.forget()
     await (bytes > CALL_BYTES_MAX ? this.channel.ask(calls.oversized, [bytes]) : this.channel.ask(calls.write, items))
   }
 
   async get (keys: unknown[], asBuffer: boolean, snapshot?: SnapshotProxy): Promise<Array<Output | undefined>> {
-    const values = await this.#read(calls.get, keys, snapshot)
-    return values.map(value => value === undefined ? undefined : outputOf(value, asBuffer))
+    const key = keys.length === 1 && snapshot === undefined ? keyOf(keys[0]) : undefined
+    const values = await (key === undefined
+      ? this.#read(calls.get, keys, snapshot)
+      : this.readShared(`${this.handle}k${nameOf(key)}`, calls.get, [this.handle, undefined, key]))
+    if (key !== undefined) this.recent.weigh((values[0] as Buffer | undefined)?.length ?? 0)
+    return values.map(value => value === undefined ? undefined : outputOf(value as Buffer, asBuffer))
   }
 
   getSync (key: unknown, asBuffer: boolean, snapshot?: SnapshotProxy): Output | undefined {
     const [value] = this.channel.askSync(calls.get, [this.handle, snapshot?.handle, keyOf(key)])
-    return value === undefined ? undefined : outputOf(value, asBuffer)
+    return value === undefined ? undefined : outputOf(value as Buffer, asBuffer)
   }
 
   async has (keys: unknown[], snapshot?: SnapshotProxy): Promise<boolean[]> {
@@ -60,7 +77,16 @@ export class DatabaseProxy {
   }
 
   async clear (range: Range, snapshot?: SnapshotProxy): Promise<void> {
+    this.recent.forget()
     await this.channel.ask(calls.clear, [this.handle, snapshot?.handle, ...range.items])
+  }
+
+  /** Repeats the reply to an equal read, if that is still current. The caller weighs the reply. */
+  readShared (name: string, type: number, items: readonly Item[]): Promise<DecodedItem[]> {
+    const known = this.recent.find<Promise<DecodedItem[]>>(name)
+    if (known === undefined) return this.recent.add(name, this.channel.read(type, items))
+    // Like the addons, this takes a turn of the event loop, so that a program can poll a key.
+    return nextTurn().then(() => known)
   }
 
   /** A long list goes in several calls on one snapshot, so that the supervisor never has to hold all of it. */
@@ -76,7 +102,7 @@ export class DatabaseProxy {
       bytes += key.length
     }
     const own = given === undefined && lists.length > 1 ? new SnapshotProxy(this) : undefined
-    const parts = lists.map(list => this.channel.ask(type, [this.handle, (given ?? own)?.handle, ...list]))
+    const parts = lists.map(list => this.channel.read(type, [this.handle, (given ?? own)?.handle, ...list]))
     own?.close()
     return parts.length === 1 ? parts[0] as Promise<DecodedItem[]> : Promise.all(parts).then(all => all.flat())
   }
@@ -96,107 +122,36 @@ export class BatchProxy {
 
 export class SnapshotProxy {
   readonly handle: number
+  /** Equal iterators share a snapshot. It is closed when this is 0. */
+  holders = 1
   readonly #channel: Channel
   readonly #database: number
 
-  /** The snapshot has the state of `original`, or else the earlier writes within `range`. */
-  constructor ({ channel, handle }: DatabaseProxy, original?: SnapshotProxy, range = WHOLE) {
+  /**
+   * The snapshot has the state of `original`, or else the earlier writes within `range`. An iterator's goes out with
+   * its first read, unless another thread could write meanwhile.
+   */
+  constructor ({ channel, handle, hasOtherWriters }: DatabaseProxy, original?: SnapshotProxy, range = WHOLE) {
     this.#channel = channel
     this.#database = handle
     this.handle = channel.newHandle()
-    channel.tell(calls.snapshot, [handle, this.handle, original?.handle, ...range])
-  }
-
-  close (): void { this.#channel.tell(calls.close, [this.#database, this.handle]) }
-}
-
-export interface IteratorSettings {
-  readonly range: Range
-  readonly snapshot?: SnapshotProxy | undefined
-  readonly keys: boolean
-  readonly values: boolean
-  readonly keyAsBuffer: boolean
-  readonly valueAsBuffer: boolean
-  readonly highWaterMark: unknown
-  /** The byte through which classic-level 2 and 3 learn that the iterator has ended. */
-  readonly state?: Uint8Array | undefined
-}
-
-/** Keeps the iterator's position, so that one which the program forgets costs the supervisor almost nothing. */
-export class IteratorProxy {
-  isAborted = false
-  /** Whether nothing was read since the start or the last seek. */
-  isAtStart = true
-  readonly #db: DatabaseProxy
-  readonly #settings: IteratorSettings
-  readonly #snapshot: SnapshotProxy
-  /** The database's `closings` while this iterator is open. */
-  #closings: number
-  /** The last key, or the target of a seek, in Latin-1, since a buffer retains its pool. Null at the end. */
-  #position: string | null | undefined
-  /** The entries that the limit still allows. */
-  #left: number
-
-  constructor (db: DatabaseProxy, settings: IteratorSettings) {
-    const { range: { items }, snapshot } = settings
-    this.#db = db
-    this.#settings = settings
-    this.#snapshot = new SnapshotProxy(db, snapshot, items)
-    this.#closings = db.closings
-    this.#left = items[5] < 0 ? Infinity : items[5]
-  }
-
-  seek (target: Data): void {
-    this.#assertOpen()
-    this.isAtStart = true
-    this.#position = this.#settings.range.admits(target) ? Buffer.from(keyOf(target)).toString('latin1') : null
-  }
-
-  /** One reply is bounded, but a program may rely on a full page, so this may take several. */
-  async next (count: number): Promise<[entries: Array<[Output, Output]>, hasEnded: boolean]> {
-    this.#assertOpen()
-    const { keyAsBuffer, valueAsBuffer, highWaterMark, state } = this.#settings
-    const [wanted, entries] = [Math.max(1, count >>> 0), [] as Array<[Output, Output]>]
-    let room = typeof highWaterMark === 'number' ? highWaterMark >>> 0 : 16 * 1024
-    const hasRoom = (): boolean => entries.length < wanted && room >= 0 && this.#closings === this.#db.closings
-    while (hasRoom() && this.#position !== null && this.#left > 0 && !this.isAborted) {
-      const items = await this.#askPage(Math.min(wanted - entries.length, this.#left), room)
-      this.#position = (items[0] as Buffer | undefined)?.toString('latin1') ?? null
-      for (let i = 1; i < items.length; i += 2, this.#left--) {
-        const [key, value] = [items[i], items[i + 1]] as Array<Buffer | undefined>
-        entries.push([outputOf(key, keyAsBuffer), outputOf(value, valueAsBuffer)])
-        room -= (key?.length ?? 0) + (value?.length ?? 0)
-      }
-    }
-    if (this.isAborted) {
-      throw Object.assign(new Error('Operation has been aborted'), { code: 'LEVEL_ABORTED', name: 'AbortError' })
-    }
-    const hasEnded = hasRoom() || this.#position === null
-    if (state !== undefined) state[0] = Number(hasEnded)
-    return [entries, hasEnded]
+    const items = [handle, this.handle, original?.handle, ...range]
+    if (hasOtherWriters || range === WHOLE) channel.tell(calls.snapshot, items)
+    else channel.tellLater(calls.snapshot, items)
   }
 
   close (): void {
-    this.#closings = -1
-    this.#snapshot.close()
+    if (--this.holders === 0) this.#channel.tellLater(calls.close, [this.#database, this.handle])
   }
+}
 
-  #askPage (count: number, room: number): Promise<DecodedItem[]> {
-    const [{ channel, handle }, { range, keys, values }, isAtStart] = [this.#db, this.#settings, this.isAtStart]
-    const [lower, includesLower, upper, includesUpper, reverse, , guard] = range.items
-    const position = typeof this.#position === 'string' ? Buffer.from(this.#position, 'latin1') : undefined
-    const rest: RangeItems = position === undefined
-      ? [lower, includesLower, upper, includesUpper, reverse, count, guard]
-      : reverse
-        ? [lower, includesLower, position, isAtStart, reverse, count, undefined]
-        : [position, isAtStart, upper, includesUpper, reverse, count, undefined]
-    this.isAtStart = false
-    return channel.ask(calls.page, [handle, this.#snapshot.handle, ...rest, !isAtStart, keys, values, room])
-  }
+export function nextTurn (): Promise<void> { return new NativePromise(resolve => { immediately(resolve) }) }
 
-  #assertOpen (): void {
-    if (this.#closings !== this.#db.closings) throw new Error('iterator has ended')
-  }
+/** Identifies a key or a flag within the name of a read. */
+export function nameOf (item: Item): string {
+  if (typeof item === 'string') return `${item.length}s${item}`
+  if (typeof item !== 'object') return `${item},`
+  return `${item.length}b${(Buffer.isBuffer(item) ? item : Buffer.from(item)).toString('latin1')}`
 }
 
 /** The path is not normalised, because `..` after a symbolic link leads elsewhere. For the addons, it ends at a NUL. */
@@ -205,11 +160,10 @@ export function pathsOf (location: string): [absolute: Data, given: Data] {
   return [keyOf(given.startsWith('/') ? given : `${process.cwd()}/${given}`), keyOf(given)]
 }
 
-/** Like the addons, returns a buffer with its own memory. */
-function outputOf (item: DecodedItem, asBuffer: boolean): Output {
-  const bytes = item as Buffer | undefined
-  if (!asBuffer) return bytes?.toString() ?? ''
-  const copy = Buffer.allocUnsafeSlow(bytes?.length ?? 0)
-  bytes?.copy(copy)
+/** Like the addons, returns a buffer with its own memory. So a caller cannot change a shared reply either. */
+export function outputOf (bytes: Buffer, asBuffer: boolean, start = 0, end = bytes.length): Output {
+  if (!asBuffer) return bytes.toString(undefined, start, end)
+  const copy = Buffer.allocUnsafeSlow(end - start)
+  bytes.copy(copy, 0, start, end)
   return copy
 }

@@ -4,7 +4,9 @@ import { dirname, join } from 'node:path'
 import type { Channel } from './channel.ts'
 import type { AddonFunction, Dialect } from './dialects.ts'
 import { argumentTypes, dialectsOf, LOCAL } from './dialects.ts'
-import { BatchProxy, DatabaseProxy, IteratorProxy, SnapshotProxy } from './proxies.ts'
+import { IteratorProxy } from './iterator-proxy.ts'
+import { BatchProxy, DatabaseProxy, SnapshotProxy } from './proxies.ts'
+import type { RecentReads } from './recent-reads.ts'
 
 type Addon = Record<string, (...args: any[]) => any>
 type Callback = (error: Error | null, ...results: unknown[]) => void
@@ -18,8 +20,8 @@ export function isLevel (exports: unknown): exports is Addon {
   return typeof open === 'function' || typeof leveldown === 'function'
 }
 
-export function substitute (native: Addon, file: string, channel: Channel): Addon {
-  const dialect = recognise(native, file, channel)
+export function substitute (native: Addon, file: string, channel: Channel, recent: RecentReads): Addon {
+  const dialect = recognise(native, file, dialectsOf(channel, recent), channel)
   return Object.fromEntries(Object.entries(dialect.functions).map(([name, replacement]) => {
     const remote = remoteFunction(dialect, replacement, args => callLocal(native, name, args))
     const checks = replacement.signature.map(type => argumentTypes[type] as (value: unknown) => boolean)
@@ -38,9 +40,9 @@ export function substitute (native: Addon, file: string, channel: Channel): Addo
 }
 
 /** Goes by the functions, since a bundler may have renamed the file, and moved it out of its package. */
-function recognise (native: Addon, file: string, channel: Channel): Dialect {
+function recognise (native: Addon, file: string, dialects: Dialect[], channel: Channel): Dialect {
   const namesOf = (functions: object): string => Object.keys(functions).sort().join()
-  const dialect = dialectsOf(channel).find(({ functions }) => namesOf(functions) === namesOf(native))
+  const dialect = dialects.find(({ functions }) => namesOf(functions) === namesOf(native))
   const { name, version } = packageOf(file)
   const isOtherMajor = name === dialect?.package && dialect?.majors.includes(parseInt(String(version))) !== true
   // The package `rocksdb` has the functions of leveldown.

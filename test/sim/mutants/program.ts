@@ -36,21 +36,21 @@ export const programMutants: readonly Mutant[] = [
   {
     name: 'program: clear() deletes a later write',
     file: `${folder}/steps.ts`,
-    find: 'writes: [],\n      isBarrier: true,',
-    replace: 'writes: [],',
+    find: 'isBarrier: true,\n      clears: options,',
+    replace: '',
     test
   },
   {
     name: 'program: a write that the node refuses ends the program',
     file: `${folder}/steps.ts`,
-    find: '.catch(rethrowRefusal)',
-    replace: '',
+    find: ', rethrowRefusal)',
+    replace: ')',
     test
   },
   {
     name: 'program: a machine without a lease answers gets',
     file: `${folder}/local-reads.ts`,
-    find: ' || !this.#node.hasLease',
+    find: ' || !this.#currency.isCurrent([key])',
     replace: '',
     test
   },
@@ -88,6 +88,20 @@ export const programMutants: readonly Mutant[] = [
     find: ' && !this.#omitted.some(isRead)',
     replace: '',
     test
+  },
+  {
+    name: 'program: a read passes a write that waits for clear()',
+    file: `${folder}/postponed.ts`,
+    find: 'this.#keys.has(key) || ',
+    replace: '',
+    test
+  },
+  {
+    name: 'program: a write does not revoke the lease of shared reads',
+    file: 'lib/replicator/kernel/currency.ts',
+    find: 'core.end === end && ',
+    replace: '',
+    test: 'test/unit/run/shared-reads.test.ts'
   },
   {
     name: 'program: gt takes precedence over gte',

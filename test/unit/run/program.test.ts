@@ -1,85 +1,26 @@
 /** The parts of `quorum-level run` that need no process. `cluster/run` has the tests with real programs. */
 import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
-import { Duplex } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
-import type { Test } from 'tape'
-import { runActive } from '../../../lib/add-ons/lock/index.ts'
 import type { AnyLevel } from '../../../lib/base/any-level.ts'
-import { requireKernel } from '../../../lib/replicator/kernel/kernel.ts'
 import { BYTES, catalogKeys, componentsOf, nameIn } from '../../../lib/run/catalog.ts'
-import { Layout } from '../../../lib/run/declarations.ts'
-import { readDeclarations } from '../../../lib/tools/command/program/flags.ts'
-import { Directories } from '../../../lib/run/directories.ts'
-import { LocalReads } from '../../../lib/run/local-reads.ts'
 import { completePlaceholders, contentsOf, retireDatabase } from '../../../lib/run/placeholder.ts'
 import { classicRange } from '../../../lib/run/preload/ranges.ts'
-import type { DecodedItem, Item } from '../../../lib/run/protocol.ts'
-import { calls, decodeFrame, encodeFrame, frameSplitter, replies } from '../../../lib/run/protocol.ts'
-import { ProgramSession, SharedState } from '../../../lib/run/session.ts'
+import type { Item } from '../../../lib/run/protocol.ts'
+import { calls, decodeFrame, encodeFrame, forms, frameSplitter } from '../../../lib/run/protocol.ts'
 import { Snapshots } from '../../../lib/run/snapshots.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { Random } from '../../support/check/random.ts'
 import { fill } from '../../support/program/machines.ts'
+import { adopted, DB, ID, openSession } from '../../support/program/session.ts'
 import { runCommand } from '../../support/run-command.ts'
 import { searchSeeds } from '../../support/tier.ts'
-import { cluster, defer, eventually, tempDirectory } from '../../support/toolkit.ts'
+import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 60_000
-const ID = '0123456789abcdef'
-const DB = 1
-const log = { write () {} }
-
-/** Makes `db` a cluster that has adopted the empty folder `dbs`. */
-async function adopted (t: Test, db: AnyLevel): Promise<{ folder: string, prepare: (db: AnyLevel) => Promise<Directories> }> {
-  const home = await tempDirectory(t)
-  const folder = join(home, 'dbs')
-  const layout = await Layout.resolve(readDeclarations({ level: [], 'level-folder': [folder], file: [], local: [] }), join(home, 'node'))
-  await db.batch([{ type: 'put', key: catalogKeys.id, value: ID }, { type: 'put', key: catalogKeys.declared('dbs'), value: 'folder' }])
-  return { folder, prepare: db => Directories.prepare(db, layout, log) }
-}
-
-/** A session on a term of three nodes, with the directory `dbs/a` open. */
-async function openSession (t: Test, options = {}) {
-  const { a, board } = await cluster(t, { minConsensus: 1, ...options })
-  const stop = new AbortController()
-  const db = await new Promise<AnyLevel>(resolve => {
-    const active = runActive(a.replicator, 'program', async (signal, term) => {
-      resolve(term.open(BYTES))
-      await eventually(() => signal.aborted)
-    }, { signal: stop.signal })
-    defer(t, () => Promise.allSettled([active, stop.abort()]))
-  })
-  const { folder, prepare } = await adopted(t, db)
-  const waiting = new Map<number, { items: DecodedItem[], resolve: (items: string[]) => void }>()
-  const receive = frameSplitter(frame => {
-    const { type, id, items } = decodeFrame(frame)
-    const pending = waiting.get(id)
-    pending?.items.push(...items)
-    if (type !== replies.part) pending?.resolve(pending.items.map(String))
-  })
-  const socket = new Duplex({ read () {}, write (chunk, _, done) { receive(chunk); done() } })
-  const shared = new SharedState(() => {})
-  const kernel = requireKernel(a.replicator)
-  // Every other get takes the path of a node without a lease.
-  let asked = 0
-  const reads = new LocalReads(db, { get hasLease () { return asked++ % 2 === 0 && kernel.hasLease }, get visibleLog () { return kernel.visibleLog } })
-  const session = new ProgramSession(socket, { db, store: a.db as never, reads, directories: await prepare(db), log, released: async () => {}, files: null as never, onOpened () {} }, shared)
-  defer(t, () => { session.disconnect() })
-  const call = (type: number, ...items: Item[]): Promise<string[]> => new Promise(resolve => {
-    socket.push(encodeFrame(type, waiting.set(waiting.size + 1, { items: [], resolve }).size, items))
-  })
-  await call(calls.open, join(folder, 'a'), 'a', DB, true, false, false)
-  const cutOff = (): Promise<unknown> => {
-    board.unplug(a.port)
-    defer(t, () => board.plug(a.port))
-    return eventually(() => !kernel.hasLease)
-  }
-  return { call, shared, cutOff, root: a.db }
-}
 
 test('frames survive any cuts of the stream', { timeout }, async t => {
   const sent: Item[][] = [[], [undefined, 1.5, true, '€', new Uint8Array(0)], [Buffer.alloc(300, 1), -1]]
@@ -93,15 +34,15 @@ test('frames survive any cuts of the stream', { timeout }, async t => {
 })
 
 test('calls that nobody awaits give the results of calls in turn', { timeout }, async t => {
-  const { call, shared } = await openSession(t)
+  const { call, scan, shared } = await openSession(t)
   const [model, keys] = [new Map<string, string>(), [...'abcdef']]
-  let handle = DB
   for (const seed of searchSeeds(30, 3)) {
     const random = new Random(seed)
     const [results, expected] = [[] as Array<Promise<unknown>>, [] as unknown[]]
     for (let step = 0; step < 60; step++) {
       const [key, kind] = [random.pick(keys), random.pick(['put', 'put', 'put', 'del', 'get', 'getMany', 'clear', 'iterate', 'turn'])]
-      const { items } = classicRange({ gte: key })
+      const range = { gte: key, lte: random.pick([key, key, 'd', 'z']) }
+      const covers = (one: string): boolean => one >= range.gte && one <= range.lte
       if (kind === 'put' || kind === 'del') {
         const value = kind === 'put' ? `${seed}.${step}` : undefined
         void call(calls.write, DB, key, value)
@@ -112,12 +53,11 @@ test('calls that nobody awaits give the results of calls in turn', { timeout }, 
         results.push(call(calls.get, DB, undefined, ...wanted))
         expected.push(wanted.map(one => String(model.get(one))))
       } else if (kind === 'clear') {
-        void call(calls.clear, DB, undefined, ...items)
-        for (const one of keys) if (one >= key) model.delete(one)
+        void call(calls.clear, DB, undefined, ...classicRange(range).items)
+        for (const one of keys.filter(covers)) model.delete(one)
       } else if (kind === 'iterate') {
-        const iterator = ++handle
-        results.push(call(calls.snapshot, DB, iterator, undefined, ...items).then(() => call(calls.page, DB, iterator, ...items, false, true, true, 1e6)))
-        expected.push(['undefined', ...[...model].filter(([one]) => one >= key).sort().flat()])
+        results.push(scan(range))
+        expected.push([...model].filter(([one]) => covers(one)).sort().flat().join(''))
       } else {
         await nextTurn()
       }
@@ -125,6 +65,25 @@ test('calls that nobody awaits give the results of calls in turn', { timeout }, 
     t.same(await Promise.all(results), expected, `seed ${seed}`)
   }
   t.equal(shared.failure, null)
+})
+
+test('reads of other keys pass a clear(), and the writes that wait for it', { timeout }, async t => {
+  const { call, scan, db } = await openSession(t)
+  await call(calls.write, DB, 'a', '1', 'c1', '2', 'w', '3')
+  const [clear, gate] = [db.clear.bind(db), { isOpen: false }]
+  db.clear = options => eventually(() => gate.isOpen).then(() => clear(options))
+  const answered: string[] = []
+  const waiting = Object.entries({
+    clear: call(calls.clear, DB, undefined, ...classicRange({ gte: 'c', lt: 'd' }).items),
+    cleared: call(calls.get, DB, undefined, 'c1'),
+    write: call(calls.write, DB, 'w', '4', 'c2', '5'),
+    written: call(calls.get, DB, undefined, 'w'),
+    all: scan({})
+  }).map(([name, reply]) => reply.finally(() => answered.push(name)))
+  t.same(await Promise.all([call(calls.get, DB, undefined, 'a'), scan({ lt: 'b' })]), [['1'], 'a1'])
+  t.same(answered, [])
+  gate.isOpen = true
+  t.same(await Promise.all(waiting), [[], ['undefined'], [], ['4'], 'a1c25w4'])
 })
 
 test('a write that the node refuses gets an error, and has no effect', { timeout }, async t => {
@@ -146,7 +105,7 @@ test('a machine that is cut off answers no read', { timeout }, async t => {
   await cutOff()
   const answered: string[] = []
   for (const name of ['get', 'another get']) void call(calls.get, DB, undefined, 'k').then(() => answered.push(name))
-  void call(calls.page, DB, 2, ...items, false, true, true, 0).then(() => answered.push('page'))
+  void call(calls.page, DB, 2, ...items, forms.bytes, forms.bytes, 0).then(() => answered.push('page'))
   void call(calls.get, DB, 2, 'k').then(() => answered.push('a get from a snapshot'))
   await eventually(() => shared.failure)
   t.same(answered, [])

@@ -1,0 +1,100 @@
+/** When a program may repeat a reply, and how many round trips its requests take. */
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import test from 'tape'
+import type { Test } from 'tape'
+import { Currency } from '../../../lib/replicator/kernel/currency.ts'
+import type { Channel } from '../../../lib/run/preload/channel.ts'
+import { IteratorProxy } from '../../../lib/run/preload/iterator-proxy.ts'
+import { DatabaseProxy } from '../../../lib/run/preload/proxies.ts'
+import type { Options } from '../../../lib/run/preload/ranges.ts'
+import { classicRange } from '../../../lib/run/preload/ranges.ts'
+import { RecentReads } from '../../../lib/run/preload/recent-reads.ts'
+import type { Item } from '../../../lib/run/protocol.ts'
+import { calls, LEASE_MS } from '../../../lib/run/protocol.ts'
+import { DB, openSession } from '../../support/program/session.ts'
+import type { TestNode } from '../../support/toolkit.ts'
+import { cluster, defer, eventually, tempDirectory } from '../../support/toolkit.ts'
+
+const timeout = 60_000
+
+async function leasedSession (t: Test) {
+  const [session, path] = [await openSession(t), join(await tempDirectory(t), 'lease')]
+  session.reads.lease.open(path, t.error)
+  defer(t, () => { session.reads.lease.close() })
+  return { ...session, recent: new RecentReads(path) }
+}
+
+test("a read sees an operator's write as soon as that has returned, even if replies are shared", { timeout }, async t => {
+  const { call, scan, recent, root, other } = await leasedSession(t)
+  const isShared = async (): Promise<boolean> => {
+    const known = recent.find('k')
+    if (known === undefined) await recent.add('k', call(calls.get, DB, undefined, 'k'))
+    return known !== undefined
+  }
+  for (let round = 0; round < 12; round++) {
+    await eventually(isShared)
+    const value = String(round)
+    await (round % 4 === 0 ? root : other).sublevel('dbs/a').put('k', value)
+    t.equal(recent.find('k'), undefined)
+    const read = [() => call(calls.get, DB, undefined, 'k'), () => call(calls.get, DB, undefined, 'k', 'k'), () => scan({})][round % 3]
+    t.match(String(await read?.()), new RegExp(`^k?${value}`))
+  }
+})
+
+test('a lease ends when a key expires, even if its deletion cannot commit', { timeout }, async t => {
+  const { nodes, board } = await cluster(t, { minConsensus: 2 })
+  const { db, port } = nodes.find(({ replicator }) => !replicator.stats().isCoordinator) as TestNode
+  const [currency, lease] = [new Currency(db), { isHeld: false }]
+  await db.put('k', 'v', { ttlMs: 300 } as object)
+  // Such a cluster needs no read leases, so this node stays readable.
+  board.unplug(port)
+  defer(t, () => board.plug(port))
+  await eventually(() => {
+    if (db.getSync('k') === undefined) return true
+    lease.isHeld = currency.lease(LEASE_MS, () => { lease.isHeld = false })
+    return false
+  })
+  t.notOk(lease.isHeld)
+})
+
+test('requests take few round trips', { timeout }, async t => {
+  const { ask, folder, recent } = await leasedSession(t)
+  let [trips, handle] = [0, DB]
+  const send = (type: number, items: Item[]): Promise<unknown> => ask(type, ...items)
+  const trip = (type: number, items: Item[]): Promise<unknown> => send(type, items).finally(() => trips++)
+  const db = new DatabaseProxy({ newHandle: () => ++handle, ask: trip, read: trip, tell: trip, tellLater: send } as unknown as Channel, recent)
+  await db.open(join(folder, 'b'), {})
+  const numbers = (length: number): number[] => Array.from({ length }, (_, i) => 1000 + i)
+  await db.write(['design', '{}', ...numbers(10).flatMap(i => [`item${i}`, '{}'])])
+
+  /** Reads as the addons' callers do: one entry, and then up to a thousand. */
+  async function range (options: Options): Promise<void> {
+    const iterator = new IteratorProxy(db, { range: classicRange(options), keys: true, values: true, keyAsBuffer: false, valueAsBuffer: false, highWaterMark: undefined })
+    for (let count = 1; !(await iterator.next(count))[1];) count = 1000
+    iterator.close()
+  }
+  const get = (key: string): Promise<unknown> => db.get([key], false)
+  let fresh = 0
+  const requests: Array<[name: string, tripsMax: number, request: () => Promise<unknown>]> = [
+    ['a range of ten', 1, () => range({ gte: 'item', lt: `j${fresh++}` })],
+    ["dynalite's GetItem: the table, and an item", 1, () => get('design').then(() => get(`new${fresh++}`))],
+    ["dynalite's Query: the table, and a range", 1, () => get('design').then(() => range({ gte: 'item', lt: `j${fresh++}` }))],
+    // 1.2.0 sent 603 messages.
+    ["PouchDB's _bulk_docs: for each of 100 documents, the design documents and its old version; then a batch", 150, async () => {
+      await Promise.all(numbers(100).map(() => range({ gte: 'design', lt: 'e' }).then(() => get('design'))))
+      await Promise.all(numbers(100).map(i => get(`doc${i}`)))
+      await db.write(numbers(100).flatMap(i => [`doc${i}`, '{}']))
+    }]
+  ]
+  for (const [name, tripsMax, request] of requests) {
+    // A new node gives no lease yet, and one can run out on a busy machine.
+    let fewest = Infinity
+    for (const end = Date.now() + 10_000; fewest > tripsMax && Date.now() < end; await delay(1)) {
+      trips = 0
+      await request()
+      fewest = Math.min(fewest, trips)
+    }
+    t.ok(fewest <= tripsMax, `${name}: ${fewest}`)
+  }
+})
