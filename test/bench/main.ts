@@ -19,6 +19,7 @@ import type { Results } from './results.ts'
 import { measureRuns } from './runs.ts'
 import type { Row, Scenario } from './scenario.ts'
 import { scenarios } from './scenarios.ts'
+import { surveyTables, writeSurveyTables } from './survey/pages.ts'
 
 const data = join(scratch, 'data')
 
@@ -107,11 +108,14 @@ function choose (names: readonly string[]): readonly Scenario[] {
 
 async function show (results: Results, path: string): Promise<void> {
   console.log(report(results, scenarios))
+  const tables = surveyTables(results)
+  for (const table of Object.values(tables)) console.log(`\n${table}`)
   console.log(`\nresults: ${path}`)
   const { commit, begun, machine } = results
   const chart = drawChart(results.runs, `commit ${commit ?? 'unknown'}, ${begun.slice(0, 10)}, ${machine.processors}, three nodes each`)
   const chartPath = `${path.replace(/\.json$/, '')}.svg`
   if (isInManual(chartPath)) refuseIf(whyNotForManual(results), chartPath)
+  if (isInManual(path)) await writeSurveyTables(tables)
   if (chart === null) {
     // That of an earlier run would pass for this one's.
     await rm(chartPath, { force: true })

@@ -6,9 +6,10 @@ export class UsageError extends Error {}
 
 /** How long and how much, in a full run and with --quick. Each is an option, too: `windowMs` is --window-ms. */
 const presets = {
-  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores, existing, run and forward' },
+  rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores, survey, existing, run and forward' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
   costMs: { full: 600, quick: 200, about: 'for which one round of the scenarios costs and adapters is measured' },
+  surveyMs: { full: 100, quick: 50, about: 'that one round of the scenario survey should take at most, unless one call takes longer' },
   countedRequests: { full: 300, quick: 150, about: 'in one round of the scenario counts' },
   libraryCalls: { full: 256, quick: 128, about: 'in one round of the scenario existing' },
   runRequests: { full: 1000, quick: 400, about: 'in one round of the scenario run; more or fewer in some rows' },
@@ -74,6 +75,10 @@ export interface Lineup {
   against: string[]
   /** Parts of the other scenarios. Absent: all. */
   parts?: string[]
+  /** The folder of another quorum-level, which the survey measures too. */
+  installed?: string
+  /** A regular expression for the rows of the survey. */
+  matching?: string
 }
 
 export interface BenchOptions {
@@ -93,7 +98,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing', 'run', 'forward']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing', 'survey', 'run', 'forward']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 
@@ -117,6 +122,11 @@ For the scenario compare; the last two also choose the commits of client-sizes, 
   --with A,B                these contenders beside this tree; default etcd,redis,redis-grouped,bare; "--with tree" for none
   --against COMMIT          this commit as a contender; repeatable; default ${baseline}, but none after --with
 
+For the scenario survey:
+
+  --installed FOLDER        also measures this installed quorum-level, such as the last release
+  --matching REGEXP         only the rows whose name matches, such as "dynalite: Query"
+
 How long and how much, with the defaults in full and with --quick:
 
 ${names.map((name) => `  ${`--${kebab(name)} N`.padEnd(29)}${presets[name].full}, ${presets[name].quick}: ${presets[name].about}`).join('\n')}
@@ -132,12 +142,20 @@ export function parseOptions (args: string[]): BenchOptions {
   const hasLineup = (rows ?? others ?? against) !== null
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
   const parts = list('parts')
+  const { installed, matching } = values as Pick<Lineup, 'installed' | 'matching'>
   const takesCommits = ['client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
   if (hasLineup && !scenarios.includes('compare') && !(rows === null && takesCommits)) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     runs: number('runs', quick || withRounds.includes(scenarios.join()) ? 1 : runsDefault),
     scenarios,
-    lineup: { rows: rows ?? [], with: others, against: against ?? (others === null ? [baseline] : []), ...parts !== null && { parts } },
+    lineup: {
+      rows: rows ?? [],
+      with: others,
+      against: against ?? (others === null ? [baseline] : []),
+      ...parts !== null && { parts },
+      ...installed !== undefined && { installed },
+      ...matching !== undefined && { matching }
+    },
     settings: Object.fromEntries(names.map((name) => [name, number(kebab(name), presets[name][preset])])) as Settings,
     out,
     resume,
@@ -173,6 +191,8 @@ function parse (args: string[]): Record<string, string | string[] | boolean | un
         against: list,
         out: { type: 'string' },
         report: { type: 'string' },
+        installed: { type: 'string' },
+        matching: { type: 'string' },
         runs: number,
         quick: flag,
         resume: flag,

@@ -13,6 +13,8 @@ export const dexiePackage = 'dexie@4.4.7'
 export const dexieHooksPackage = 'dexie-react-hooks@4.4.0'
 export const searchIndexPackage = 'search-index@6.0.1'
 export const dynalitePackage = 'dynalite@4.0.0'
+export const pouchdbServerPackage = 'pouchdb-server@4.2.0'
+export const norchPackage = 'norch@1.0.1'
 export const rocksdbPackage = '@nxtedition/rocksdb@12.2.12'
 
 /**

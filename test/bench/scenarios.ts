@@ -36,10 +36,11 @@ import { slowMember } from './scenarios/slow-member.ts'
 import { sql } from './scenarios/sql.ts'
 import { storeMemory } from './scenarios/store-memory.ts'
 import { stores } from './scenarios/stores.ts'
+import { survey } from './scenarios/survey.ts'
 import { tableBulk } from './scenarios/table-bulk.ts'
 import { tables } from './scenarios/tables.ts'
 import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, existing, run, forward, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, stores, storeMemory, views, failover, active, existing, survey, run, forward, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

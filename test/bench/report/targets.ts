@@ -5,10 +5,10 @@
 import { checkoutRowName, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import { queueRatios } from '../scenarios/queues.ts'
 import { forwardDownloads, forwardMachines, forwardRequests } from '../scenarios/forward.ts'
-import { runRequests } from '../scenarios/run.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
 import { bulkRowNames } from '../scenarios/table-bulk.ts'
 import { tableRates, tableRatios } from '../scenarios/tables.ts'
+import { surveyTargets, WORST_ROW } from '../survey/targets.ts'
 import type { Compute } from './figures.ts'
 
 export interface Target {
@@ -158,7 +158,8 @@ const queueing: Target[] =
   Object.values(queueRatios).map(({ name, target }) => ratio(`queue, ${name}`, (find) => find('queues', name, 'ratio'), target))
 
 const supervising: Target[] = [
-  ...runRequests.map(({ name, atMost }) => ratio(`run, CPU of a ${name} / runActive()`, (find) => find('run', name, 'ratio'), { atMost })),
+  ...surveyTargets.flatMap(({ row, atMost }) => atMost === undefined ? [] : ratio(`run, CPU of ${row} / plain`, (find) => find('survey', row, 'ratio'), { atMost })),
+  ratio('run, CPU of the worst row / --installed', (find) => find('survey', WORST_ROW, 'change'), { atMost: 1.1 }),
   ...([['kill', 1500], ['freeze', 7000]] as const).map(([row, atMost]): Target =>
     ({ name: `run, from a ${row} to the next start`, unit: 'ms', digits: 0, atMost, compute: (find) => find('run', row, 'startedMs') })),
   { name: 'adopt, CPU time for each GB', unit: 's', digits: 1, atMost: 15, compute: (find) => find('run', 'adopt', 'cpuPerGigabyte') }

@@ -1,30 +1,20 @@
-/** dynalite on its own LevelDB, under `runActive()`, and under `quorum-level run`. */
+/** dynalite under `quorum-level run`. */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
+import { root } from '../../support/folders.ts'
 import { eventually } from '../../support/toolkit.ts'
 import { scratch } from '../build.ts'
-import { Child } from '../child.ts'
-import type { DynaliteMethods } from '../processes/dynalite.ts'
 import { Server } from '../server.ts'
 
 export const command = join(scratch, 'build/bin/quorum-level.js')
 const host = '127.0.0.1'
 const secret = 'a secret for this bench only'
 
-export interface System {
-  /** Of dynalite. */
-  readonly port: number
-  /** Of all processes. */
-  readonly pids: readonly number[]
-  /** Resolves when all members are live: a demoted one would make writes look cheaper than they are. */
-  untilAllLive (): Promise<unknown>
-}
-
 export interface Place {
-  /** The folder with dynalite's `node_modules`. */
+  /** The folder with the program's `node_modules`. */
   readonly installed: string
   readonly folder: string
   /** Collects the processes that must be killed. */
@@ -34,35 +24,16 @@ export interface Place {
 const dynaliteOf = (installed: string, port: number): string[] =>
   [join(installed, 'node_modules/dynalite/cli.js'), '--host', host, '--port', String(port), '--path', 'data']
 
-export async function startPlain ({ installed, folder, started }: Place): Promise<System> {
-  const [port] = await freePorts(1) as [number]
-  const server = new Server(process.execPath, dynaliteOf(installed, port), { cwd: folder })
-  started.push(server)
-  await server.logged(/listening/)
-  return { port, pids: [server.pid], untilAllLive: async () => {} }
-}
-
-export async function startEmbedded ({ installed, folder, started }: Place): Promise<System> {
-  const [port, ...ports] = await freePorts(4) as [number, ...number[]]
-  const shared = { host, peers: ports.map(port => `${host}:${port}`), secret, autopilot: { members: 3 } }
-  const members = await Promise.all(ports.map((port, i) =>
-    Child.start<DynaliteMethods>('dynalite', { installed, folder: join(folder, `embedded${i}`), replicator: { ...shared, name: `db${i}`, port } })))
-  started.push(...members)
-  const untilAllLive = (): Promise<Child<DynaliteMethods>> => eventually(async () => {
-    const stats = await Promise.all(members.map(member => member.call('stats')))
-    return members[stats.findIndex(({ isCoordinator, live }) => isCoordinator && live.length === 3)]
-  })
-  const coordinator = await untilAllLive()
-  await coordinator.call('becomeActive', port)
-  for (const member of members) if (member !== coordinator) await member.call('standBy')
-  return { port, pids: members.map(({ pid }) => pid), untilAllLive }
+/** Completes the build for `quorum-level run`. */
+export function bundlePreload (): void {
+  execFileSync(process.execPath, ['scripts/build/bundle-preload.js', join(scratch, 'build/lib/run')], { cwd: root })
 }
 
 interface Machine { readonly name: string, readonly port: number, readonly monitor: string, readonly programPort: number, readonly flags: readonly string[] }
 interface Active { readonly machine: Machine, readonly supervisor: Server, readonly pid: number }
 
-/** Three supervisors. At first, the coordinator is active, as in `startEmbedded()`: a participant's writes cost more. */
-export class Supervised implements System {
+/** Three supervisors. At first, the coordinator is active: a participant's writes cost more. */
+export class Supervised {
   readonly #place: Place
   readonly #machines: readonly Machine[]
   readonly #cluster: string
@@ -103,6 +74,7 @@ export class Supervised implements System {
       .map(machine => ({ index: this.#machines.indexOf(machine), pid: this.#supervisors.get(machine)!.pid }))
   }
 
+  /** A demoted member would make writes look cheaper than they are. */
   async untilAllLive (): Promise<void> {
     for (const { monitor } of this.#machines) {
       await eventually(() => fetch(`http://${monitor}/readyz`, { method: 'HEAD' }).then(({ ok }) => ok, () => delay(100, false)))

@@ -6,7 +6,7 @@ import { httpConnection } from '../processes/http-connection.ts'
 export type Action = 'PutItem' | 'GetItem'
 
 const TableName = 'items'
-const headersOf = (action: string): Record<string, string> => ({
+export const headersOf = (action: string): Record<string, string> => ({
   'content-type': 'application/x-amz-json-1.0',
   'x-amz-target': `DynamoDB_20120810.${action}`,
   'x-amz-date': '20260101T000000Z',
