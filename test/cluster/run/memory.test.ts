@@ -33,6 +33,15 @@ test('a program whose snapshots exceed the bound is restarted, and its node stay
   t.equal(await supervisor.stop(), 0)
 })
 
+test('so is one that forgets an iterator after each write', { timeout }, async t => {
+  const supervisor = (await loneMachine(t)).install(`${OPEN}
+    console.log('starts')
+    for (let i = 0; ; i++) await Promise.all([db.put('k' + i % 100, 'v'.repeat(200)), db.iterator().next()])`).alone({ nodeFlags })
+  t.match(await supervisor.programEnds(timeout), /open iterators and snapshots take \d+ MiB.*has to close them/)
+  await supervisor.prints(/starts\nstarts/)
+  t.equal(await supervisor.stop(), 0)
+})
+
 testIf(process.platform === 'linux', '/proc')('getMany() of large values holds few of them at a time', { timeout }, async t => {
   const machine = await loneMachine(t)
   await machine.once(`${OPEN}await db.put('large', 'v'.repeat(8e6))`)
