@@ -1,7 +1,7 @@
 import type { Data, DecodedItem, RangeItems } from '../protocol.ts'
 import { calls, forms } from '../protocol.ts'
 import type { DatabaseProxy, Output } from './proxies.ts'
-import { nameOf, nextTurn, outputOf, SnapshotProxy } from './proxies.ts'
+import { nameOf, outputOf, SnapshotProxy } from './proxies.ts'
 import type { Range } from './ranges.ts'
 import { keyOf } from './ranges.ts'
 
@@ -76,17 +76,10 @@ export class IteratorProxy {
     const [wanted, entries] = [Math.max(1, count >>> 0), [] as Array<[Output, Output]>]
     let room = typeof highWaterMark === 'number' ? highWaterMark >>> 0 : HIGH_WATER_MARK
     const hasRoom = (): boolean => entries.length < wanted && room >= 0 && this.#closings === this.#db.closings
-    let hasWaited = false
     while (hasRoom() && this.#left > 0 && !this.isAborted && (this.#page !== undefined || this.#position !== null)) {
-      if (this.#page !== undefined) {
-        room -= this.#handOut(this.#page, entries)
-      } else {
-        this.#onPage(await this.#askPage(wanted - entries.length, room))
-        hasWaited = true
-      }
+      if (this.#page === undefined) this.#onPage(await this.#askPage(wanted - entries.length, room))
+      else room -= this.#handOut(this.#page, entries)
     }
-    // Like the addons, a scan lets the event loop turn.
-    if (!hasWaited && entries.length > FIRST_ENTRIES) await nextTurn()
     if (this.isAborted) {
       throw Object.assign(new Error('Operation has been aborted'), { code: 'LEVEL_ABORTED', name: 'AbortError' })
     }

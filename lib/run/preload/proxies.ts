@@ -86,7 +86,7 @@ export class DatabaseProxy {
     const known = this.recent.find<Promise<DecodedItem[]>>(name)
     if (known === undefined) return this.recent.add(name, this.channel.read(type, items))
     // Like the addons, this takes a turn of the event loop, so that a program can poll a key.
-    return nextTurn().then(() => known)
+    return new NativePromise(resolve => { immediately(() => { resolve(known) }) })
   }
 
   /** A long list goes in several calls on one snapshot, so that the supervisor never has to hold all of it. */
@@ -144,8 +144,6 @@ export class SnapshotProxy {
     if (--this.holders === 0) this.#channel.tellLater(calls.close, [this.#database, this.handle])
   }
 }
-
-export function nextTurn (): Promise<void> { return new NativePromise(resolve => { immediately(resolve) }) }
 
 /** Identifies a key or a flag within the name of a read. */
 export function nameOf (item: Item): string {

@@ -71,7 +71,7 @@ test('reads of other keys pass a clear(), and the writes that wait for it', { ti
   const { call, scan, db } = await openSession(t)
   await call(calls.write, DB, 'a', '1', 'c1', '2', 'w', '3')
   const [clear, gate] = [db.clear.bind(db), { isOpen: false }]
-  db.clear = options => eventually(() => gate.isOpen).then(() => clear(options))
+  db.clear = (options = {}) => eventually(() => gate.isOpen).then(() => clear(options))
   const answered: string[] = []
   const waiting = Object.entries({
     clear: call(calls.clear, DB, undefined, ...classicRange({ gte: 'c', lt: 'd' }).items),
