@@ -121,8 +121,8 @@ export class ProgramSession {
     const goesOn = (): boolean => shared.failure === null && (postponed === null || this.#running.writes > 0)
     for (let frame; goesOn() && (frame = this.#queue.shift()) !== undefined;) {
       // A decoded batch takes many times the memory of its frame.
-      while (frame[4] === calls.write && postponed === null && shared.failure === null && !this.#mayWrite()) {
-        await shared.until(() => this.#mayWrite())
+      if (frame[4] === calls.write && postponed === null) {
+        while (shared.failure === null && !this.#mayWrite()) await shared.until(() => this.#mayWrite())
       }
       const call = decodeFrame(frame, ITEMS_MAX)
       if (postponed?.takes(frame, this.#steps.footprintOf(call.type, call.items)) === true) continue

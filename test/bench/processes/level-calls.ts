@@ -42,7 +42,7 @@ const got = (found: string | undefined): void => { expect(found?.length, VALUE_B
 
 async function walk (iterator: AsyncIterable<unknown>, expected: number): Promise<void> {
   let count = 0
-  for await (const _ of iterator) count++
+  for await (const entry of iterator) if (entry !== undefined) count++
   expect(count, expected)
 }
 
