@@ -19,9 +19,10 @@ async function compare ({ settings }: Bench, request: Request, sides: readonly S
     if (prepare !== undefined) await side.measure(1, () => prepare(side.port))
     return await side.measure(count, () => run(side.port, count))
   }
+  const warmUpCount = Math.ceil(request.count * settings.surveyWarmUpPercent / 100)
   let { count } = request
   for (const side of rounds === Infinity ? sides : []) {
-    count = Math.min(count, Math.ceil(1000 * settings.surveyMs / (await sample(side, request.count)).wallMicros))
+    count = Math.min(count, Math.ceil(1000 * settings.surveyMs / (await sample(side, warmUpCount)).wallMicros))
   }
   const series = sides.map(side => ({ side, samples: [] as Sample[] }))
   for (let round = 0; round < Math.min(settings.rounds, rounds); round++) {
