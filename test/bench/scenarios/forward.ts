@@ -1,10 +1,6 @@
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { join } from 'node:path'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
-import { root } from '../../support/folders.ts'
-import { scratch } from '../build.ts'
 import { Child } from '../child.ts'
 import { cpuMs, hasCpuTimes, untilQuiet } from '../compare/cpu.ts'
 import { orderOf } from '../compare/rounds.ts'
@@ -15,7 +11,7 @@ import { median, medianRatio } from '../report/statistics.ts'
 import type { Proxy } from '../run/nginx.ts'
 import { startNginx } from '../run/nginx.ts'
 import type { Place } from '../run/systems.ts'
-import { Supervised } from '../run/systems.ts'
+import { bundlePreload, Supervised } from '../run/systems.ts'
 import { Table } from '../run/table.ts'
 import type { Bench, Row, Scenario } from '../scenario.ts'
 
@@ -119,7 +115,7 @@ export const forward: Scenario = {
       note('the CPU time of requests needs Linux')
       return []
     }
-    execFileSync(process.execPath, ['scripts/build/bundle-preload.js', join(scratch, 'build/lib/run')], { cwd: root })
+    bundlePreload()
     const place: Place = { installed: installPackage(dynalitePackage, note), folder, started: [] }
     try {
       const origin = await Child.start<OriginMethods>('origin', {})
