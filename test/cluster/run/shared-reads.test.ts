@@ -31,16 +31,16 @@ test('a polling program sees each acknowledged write, even if it or its supervis
   const operator = machines.find((_, i) => all[i] !== active) as Machine
   const [program, supervisor] = [await pidOf(active), active.child.pid as number]
   for (const [i, frozen] of [undefined, program, undefined, supervisor].entries()) {
-    await eventually(() => all.some(({ stdout }) => stdout.includes(`saw ${i}`)), timeout)
+    await eventually(() => all.some(({ stdout }) => stdout.includes(`saw ${i}`)), 120_000)
     if (frozen !== undefined) process.kill(frozen, 'SIGSTOP')
-    const { code, stderr } = await operator.command(['put', operator.monitor, 'k', String(i + 1), '--sublevel', 'db'])
+    const { code, stderr } = await operator.command(['put', operator.monitor, 'k', String(i + 1), '--sublevel', 'db', '--yes'])
     t.equal(code, 0, stderr)
     writeFileSync(`${acknowledged}~`, String(i + 1))
     renameSync(`${acknowledged}~`, acknowledged)
     await delay(300)
     if (frozen !== undefined) process.kill(frozen, 'SIGCONT')
   }
-  await eventually(() => all.some(({ stdout }) => stdout.includes('saw 4')), timeout)
+  await eventually(() => all.some(({ stdout }) => stdout.includes('saw 4')), 120_000)
   t.same(all.flatMap(({ stdout }) => stdout.match(/stale.*/) ?? []), [])
 })
 
