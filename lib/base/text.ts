@@ -20,3 +20,9 @@ export function toBytes (data: string | Uint8Array): Uint8Array {
 export function toText (bytes: Uint8Array): string {
   return decoder.decode(bytes)
 }
+
+/** One character for each byte, so that the text sorts like the bytes, and can be the key of a `Map`. */
+export function keyString (key: Uint8Array): string {
+  if (key.length <= 4096) return String.fromCharCode.apply(null, key as unknown as number[])
+  return keyString(key.subarray(0, key.length >> 1)) + keyString(key.subarray(key.length >> 1))
+}

@@ -82,6 +82,17 @@ export async function syncHandle (handle: FileHandle): Promise<void> {
   }
 }
 
+/** Fills `buffer` from a position of the file, and returns the filled part: less at the end of the file. */
+export async function readAt (file: FileHandle, buffer: Uint8Array, position: number): Promise<Uint8Array> {
+  let length = 0
+  while (length < buffer.length) {
+    const { bytesRead } = await file.read(buffer, length, buffer.length - length, position + length)
+    if (bytesRead === 0) break
+    length += bytesRead
+  }
+  return buffer.subarray(0, length)
+}
+
 /**
  * Reads a file from its start as UTF-8, and leaves it open. With Yarn's `createReadStream()`, the stream and the handle
  * both close the descriptor, which by the second time may belong to another file.

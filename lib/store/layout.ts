@@ -153,10 +153,7 @@ export function logKey (first: number): Uint8Array {
 
 /** The key of the record of a peer's newest known incarnation. */
 export function sightingKey (id: string): Uint8Array {
-  const bytes = new Uint8Array(sightingsStart.length + ID_BYTES)
-  bytes.set(sightingsStart)
-  bytes.set(fromHex(id), sightingsStart.length)
-  return bytes
+  return concat(sightingsStart, fromHex(id))
 }
 
 /** The id in a key made by `sightingKey`. */

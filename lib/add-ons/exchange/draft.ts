@@ -1,5 +1,6 @@
 import { compareBytes, successorOf } from '../../base/bytes.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { keyString } from '../../base/text.ts'
 import type { KeyRange } from '../../core/model/read-set.ts'
 import { IMPORT_KEY } from '../../replicator/feeds/imports.ts'
 import { ByteWriter } from '../../wire/bytes.ts'
@@ -272,9 +273,4 @@ export function required (bytes: Uint8Array | undefined): Uint8Array {
 function isSame (a: Row, b: Row): boolean {
   return a.isPending === b.isPending && a.isConflict === b.isConflict &&
     a.versions.length === b.versions.length && a.versions.every((version, i) => version === b.versions[i])
-}
-
-export function keyString (key: Uint8Array): string {
-  if (key.length <= 4096) return String.fromCharCode.apply(null, key as unknown as number[])
-  return keyString(key.subarray(0, key.length >> 1)) + keyString(key.subarray(key.length >> 1))
 }

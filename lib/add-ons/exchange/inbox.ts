@@ -1,8 +1,9 @@
 /** Imports deltas, staging large ones in the site's single inbox. Runs only when all local writes have versions. */
 import { compareBytes, successorOf } from '../../base/bytes.ts'
+import { keyString } from '../../base/text.ts'
 import type { Receipt } from './delta-transport.ts'
 import type { StepDraft, Slot } from './draft.ts'
-import { keyString, required } from './draft.ts'
+import { required } from './draft.ts'
 import type { Header, Item, Piece, Remainder } from './model/delta.ts'
 import { canContinue, damagedError, decodePiece, encodeHeader, isFull } from './model/delta.ts'
 import type { Inbox, Parked } from './model/head.ts'

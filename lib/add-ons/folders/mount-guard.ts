@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { unless } from '../../files/disk.ts'
 
 /** Notices that a directory has vanished, or that its disk is unmounted, so that nothing is written in its place. */
 export class MountGuard {
@@ -33,12 +34,7 @@ export class MountGuard {
 }
 
 async function deviceOf (path: string): Promise<number | null> {
-  try {
-    return (await stat(path)).dev
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
-    throw error
-  }
+  return (await unless(['ENOENT'], stat(path)))?.dev ?? null
 }
 
 /** The highest directory above or at `path` that is on the same file system; null if the path does not exist. */

@@ -11,6 +11,7 @@ import { RESERVED } from '../../store/keys.ts'
 import type { Table } from '../../store/leveldb/manifest.ts'
 import { ManifestTail } from '../../store/leveldb/manifest-tail.ts'
 import { Manifest } from '../../store/leveldb/manifest.ts'
+import { overlaps } from '../../store/leveldb/transfers.ts'
 import { tableVersions } from '../../store/leveldb/versions.ts'
 import type { Store } from '../../store/store.ts'
 import { idOf, keyOf } from '../split-keys/native-store.ts'
@@ -182,8 +183,4 @@ export class TableEraser {
     const root = rootOf(privateApi(this.#db)) as unknown as Compactable
     await root.compactRange(span[0], last, { keyEncoding: 'view', [UNGATED]: true })
   }
-}
-
-function overlaps ({ smallest, largest }: Table, first: Uint8Array, last: Uint8Array): boolean {
-  return compareBytes(smallest, last) <= 0 && compareBytes(largest, first) >= 0
 }

@@ -1,9 +1,9 @@
 /** Finds out why a directory of another program cannot be used as it is. See `spec/leveldb.md`. */
 import fs from 'node:fs/promises'
 import { join } from 'node:path'
-import { retryIfBusy, unless } from '../../files/disk.ts'
+import { readAt, retryIfBusy, unless } from '../../files/disk.ts'
 import { retryOnce, TableChecker } from './checker.ts'
-import { Damage, readAt } from './format.ts'
+import { Damage } from './format.ts'
 import type { Table } from './manifest.ts'
 import { Manifest, recordsFrom } from './manifest.ts'
 

@@ -1,5 +1,4 @@
 // The elements that LevelDB's file formats share. See `spec/leveldb.md`.
-import type { FileHandle } from 'node:fs/promises'
 
 /** A file of LevelDB does not hold what LevelDB wrote. The message says what is wrong, as a part of a sentence. */
 export class Damage extends Error {}
@@ -55,15 +54,4 @@ export function masked (crc: number): number {
 /** Whether four stored bytes are this CRC-32C. */
 export function isChecksum (stored: Uint8Array, crc: number): boolean {
   return new RecordCursor(stored).fixed(4) === masked(crc)
-}
-
-/** Fills `buffer` from a position of the file, and returns the filled part: less at the end of the file. */
-export async function readAt (file: FileHandle, buffer: Uint8Array, position: number): Promise<Uint8Array> {
-  let length = 0
-  while (length < buffer.length) {
-    const { bytesRead } = await file.read(buffer, length, buffer.length - length, position + length)
-    if (bytesRead === 0) break
-    length += bytesRead
-  }
-  return buffer.subarray(0, length)
 }

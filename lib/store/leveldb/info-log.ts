@@ -1,7 +1,6 @@
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { unless } from '../../files/disk.ts'
-import { readAt } from './format.ts'
+import { readAt, unless } from '../../files/disk.ts'
 
 /** Only the beginning of this opening's log matters, and the end of the one before. */
 const READ_BYTES = 64 * 1024

@@ -1,9 +1,9 @@
 import type { FileHandle } from 'node:fs/promises'
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { retryIfBusy, unless } from '../../files/disk.ts'
+import { readAt, retryIfBusy, unless } from '../../files/disk.ts'
 import { crc32c } from '../../wire/crc32c.ts'
-import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
+import { RecordCursor, Damage, isChecksum } from './format.ts'
 import { userKeyOf } from './internal-key.ts'
 
 export const BLOCK_BYTES = 32 * 1024

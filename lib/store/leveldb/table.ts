@@ -1,10 +1,11 @@
 import { readSync } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { compareBytes } from '../../base/bytes.ts'
+import { readAt } from '../../files/disk.ts'
 import { crc32c } from '../../wire/crc32c.ts'
 import { toHex } from '../../wire/hex.ts'
 import type { Throttle } from '../store-guard.ts'
-import { RecordCursor, Damage, isChecksum, readAt } from './format.ts'
+import { RecordCursor, Damage, isChecksum } from './format.ts'
 import { isBefore, userKeyOf } from './internal-key.ts'
 import { uncompress } from './snappy.ts'
 

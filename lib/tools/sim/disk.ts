@@ -1,4 +1,5 @@
 import { countWhile } from '../../base/binary-search.ts'
+import { keyString } from '../../base/text.ts'
 import type { AsideKind, AutopilotState } from '../../replicator/autopilot/volume.ts'
 import type { DirectoryImage } from './directory.ts'
 import { SimDirectory } from './directory.ts'
@@ -257,18 +258,7 @@ export class SimDisk {
   }
 }
 
-/** An argument count that every JavaScript engine accepts. */
-const ARGUMENTS_MAX = 8192
-
-export function toText (bytes: Uint8Array): string {
-  // Convert in bulk: appending single characters builds a rope with a node for each.
-  if (bytes.length <= ARGUMENTS_MAX) return String.fromCharCode.apply(null, bytes as unknown as number[])
-  const parts: string[] = []
-  for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) {
-    parts.push(toText(bytes.subarray(at, at + ARGUMENTS_MAX)))
-  }
-  return parts.join('')
-}
+export const toText: (bytes: Uint8Array) => string = keyString
 
 export function toBytes (text: string): Uint8Array {
   const bytes = new Uint8Array(text.length)

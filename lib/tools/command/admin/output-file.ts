@@ -12,9 +12,7 @@ export type Write = (data: string | Uint8Array) => Promise<void>
 
 /** Resolves symbolic links in `file`. Returns null if the user declines to overwrite it. */
 export async function confirmedPath (file: string, output: Output, yes: boolean): Promise<string | null> {
-  const there = await stat(file).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ENOENT') throw error
-  })
+  const there = await unless(['ENOENT'], stat(file))
   if (there === undefined) return file
   if (!there.isFile()) throw new UsageError(`${file} is not a regular file: omit it, and use > instead`)
   return await confirm(output, `This replaces ${file} (${size(there.size)})`, yes) ? await realpath(file) : null
