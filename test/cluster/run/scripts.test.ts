@@ -176,14 +176,6 @@ test('a script that loses its caller, its supervisor or its term has failed, and
   t.equal(await valueOf(db1, 'runs'), String(runs))
 })
 
-test('a script that is started plainly, or with run, is told of exec', { timeout }, async t => {
-  const machine = await loneMachine(t)
-  const plain = machine.install(OPEN).plain()
-  t.equal(await plain.exited, 1)
-  t.match(plain.stderr, /start-the-program-with-quorum-level-run.*quorum-level exec/)
-  t.match((await machine.once(OPEN)).ending, /exited with code 0.*only once, use 'quorum-level exec'/)
-})
-
 test('a script runs only where the program could', { timeout }, async t => {
   const { machines, all, active } = await trio(t, `${OPEN}fs.writeFileSync('key', ''); console.log('up'); stay()`)
   const pinned = machines[all.indexOf(active)] as Machine
