@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import test from 'tape'
 import { importFromNpm } from '../../support/from-npm.ts'
 import { Callers } from '../../support/program/callers.ts'
@@ -54,7 +54,8 @@ test('dynalite under Compose: adoption, switchover, kill, roll-out and the way b
       const [source, target] = mounts.find(([, path]) => new RegExp(`(^|=)${path}(/|$)`).test(word)) ?? []
       return source === undefined ? word : word.replace(new RegExp(`(?<=^|=)${target}`), join(folder, source))
     }
-    const writable = mounts.filter(([, , mode]) => mode !== 'ro').map(([source]) => `'${join(folder, source)}'`)
+    // Only in tests does the command write a code cache beside itself.
+    const writable = [dirname(commandPath()), ...mounts.flatMap(([source, , mode]) => mode === 'ro' ? [] : join(folder, source))].map(path => `'${path}'`)
     const script = `hostname ${hostname}; for path in ${writable.join(' ')}; do mount --bind "$path" "$path"; done
       ${isReadOnly ? `mount -o remount,bind,ro "$(findmnt -no TARGET -T '${app}')"` : ''}; cd '${app}'; exec "$@"`
     const variables = Object.entries(environment).map(([key, value]) => [key, value.replace(/\$\{(\w+):-\}/, (_, one) => dotEnv[one] ?? '')])

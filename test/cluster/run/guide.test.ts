@@ -93,11 +93,10 @@ test('dynalite is adopted, moved, stopped, migrated and restarted, survives its 
   await complete(first, 'stop')
   t.same(await Promise.all(hosts.map(({ name }) => site.accepts(name, PORT))), [false, false, false])
   await complete(second, 'start')
-  writeFileSync(join(third.folder, 'app/migrate.js'), `const db = new (require('level').Level)('./data')
-    db.iterator().all().then(entries => {
-      const [[key, value]] = entries.filter(([, value]) => value.includes('"before"'))
-      return db.put(key, value.replace('"before"', '"before, migrated"'))
-    })`)
+  writeFileSync(join(third.folder, 'app/migrate.js'), `import { Level } from 'level'
+    const db = new Level('./data')
+    const [key, value] = (await db.iterator().all()).find(([, value]) => value.includes('"before"'))
+    await db.put(key, value.replace('"before"', '"before, migrated"'))`)
   await complete(third, 'migration')
 
   t.equal(await site.stop(supervisors.get(third), 'SIGTERM'), 0)

@@ -164,6 +164,8 @@ export class Kubelet {
     const expand = (text: string): string => text
       .replaceAll(/\$\((\w+)\)/g, (reference, name) => env[name] ?? reference)
       .replace(/(?<=^|=)\/[^/]+/, top => mounts.get(top) ?? top)
+      // A worker thread does not get the preload.
+      .replace('=0.0.0.0:', `=${ip}:`)
     for (const variable of variables) {
       const value = variable.valueFrom === undefined ? expand(variable.value ?? '') : await this.#valueOf(variable, object)
       if (value !== undefined) env[variable.name] = value
