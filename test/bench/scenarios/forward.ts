@@ -54,14 +54,21 @@ async function requestRows ({ settings, note }: Bench, proxies: readonly Proxy[]
   const rows: Row[] = []
   for (const { name, callers, perConnection, share } of forwardRequests) {
     const each = Math.ceil(share * settings.forwardRequests / callers)
-    const seriesOf = await inTurns(settings.rounds, proxies, async ({ port, pids }) => {
-      const before = sum(pids.map(cpuMs))
+    const seriesOf = await inTurns(settings.rounds, proxies, async ({ port }) => {
+      const spent = (): number[] => proxies.map(({ pids }) => sum(pids.map(cpuMs)))
+      const [before, began] = [spent(), performance.now()]
       await Promise.all(Array.from({ length: callers }, async () => {
         for (let left = each; left > 0; left -= perConnection) await call(port, Math.min(left, perConnection))
       }))
-      return { micros: 1000 * (sum(pids.map(cpuMs)) - before) / (each * callers) }
+      return { ms: performance.now() - began, ...Object.fromEntries(spent().map((ms, i) => [`cpu${i}`, ms - before[i]!])) }
     })
-    const [nginx = [], ...ours] = seriesOf('micros')
+    const durations = seriesOf('ms')
+    const [nginx = [], ...ours] = proxies.map((_, i) => {
+      const cpu = seriesOf(`cpu${i}`)
+      // A node has its heartbeats behind nginx too. Their share of a core shows during nginx's turns.
+      const idleShare = i === 0 ? 0 : sum(cpu[0]!) / sum(durations[0]!)
+      return cpu[i]!.map((ms, round) => 1000 * (ms - idleShare * durations[i]![round]!) / (each * callers))
+    })
     for (const [i, micros] of ours.entries()) {
       const values = { nginxMicros: median(nginx), micros: median(micros), ratio: medianRatio(micros, nginx) }
       rows.push({ name: `${name}, ${forwardMachines[i]}`, values })
@@ -97,7 +104,7 @@ export const forward: Scenario = {
   name: 'forward',
   title: 'Forwarding',
   about: 'Three supervisors run dynalite, and forward a port to a server that only sends 100 bytes or a download. So does nginx, in turn with them. ' +
-    "The CPU time is that of nginx's workers, or of the whole supervisor at which the callers arrive. During a download through the active " +
+    "The CPU time is that of nginx's workers, or of the supervisor at which the callers arrive, less what it uses while idle. During a download through the active " +
     "machine's port, one caller writes to dynalite directly.",
   columns: [
     { key: 'nginxMicros', title: 'nginx CPU µs', digits: 1 },
