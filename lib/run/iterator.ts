@@ -55,6 +55,8 @@ export interface PageRequest {
 /** An iterator of the node, which stands behind the last page. */
 interface Cursor {
   readonly iterator: AbstractIterator<any, Stored, Stored | undefined>
+  /** The bound at which its range begins. */
+  readonly start: Buffer
   readonly hasText: boolean
   /** The entries that were read but not handed out, last first. */
   ahead: Entry[]
@@ -63,7 +65,7 @@ interface Cursor {
   last: Buffer | undefined
 }
 
-/** Any page can be read with a new cursor. Keeping those of the latest pages only saves a seek. */
+/** Any page can be read with a new cursor. Keeping those of the latest pages only saves opening one. */
 export class Cursors {
   readonly #db: AnyLevel
   /** The least recently used is first. */
@@ -85,10 +87,9 @@ export class Cursors {
   async close (id: string): Promise<void> { await this.#take(id)?.iterator.close() }
 
   async #page (request: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Promise<Item[] | null> {
-    const { id, bounds: { options } } = request
-    const [idle, behind] = [this.#idle.get(id), options.reverse ? options.lt : options.gt]
-    const continues = behind !== undefined && idle?.last?.equals(behind) === true && (mayBeText || !idle.hasText)
-    const cursor = continues ? this.#take(id) as Cursor : this.#open(request, snapshot, mayBeText)
+    const [{ id, bounds }, idle] = [request, this.#idle.get(request.id)]
+    const isReused = idle !== undefined && (mayBeText || !idle.hasText) && moveTo(idle, bounds)
+    const cursor = isReused ? this.#take(id) as Cursor : this.#open(request, snapshot, mayBeText)
     let items: Item[] | null = null
     try {
       items = await readPage(cursor, request)
@@ -103,10 +104,11 @@ export class Cursors {
   }
 
   #open ({ bounds, keys, values, bytes }: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Cursor {
-    const { gt, gte, lt, lte } = bounds.options
+    const { gt, gte, lt, lte, reverse } = bounds.options
+    const [lower, upper] = [gt ?? gte, lt ?? lte] as [Buffer, Buffer]
     // Text keys make the bounds text too.
     const hasTextKeys = mayBeText && keys !== forms.bytes && bounds.isBarred === undefined &&
-      isUtf8((gt ?? gte) as Buffer) && isUtf8((lt ?? lte) as Buffer)
+      isUtf8(lower) && isUtf8(upper)
     const hasTextValues = mayBeText && values === forms.text
     const iterator = this.#db.iterator<Stored, Stored>({
       ...bounds.options,
@@ -116,7 +118,8 @@ export class Cursors {
       valueEncoding: hasTextValues ? 'utf8' : 'buffer',
       highWaterMarkBytes: Math.min(bytes, READ.bytes)
     } as object)
-    return { iterator, hasText: hasTextKeys || hasTextValues, ahead: [], lastReadBytes: 0, last: undefined }
+    const start = reverse ? upper : lower
+    return { iterator, start, hasText: hasTextKeys || hasTextValues, ahead: [], lastReadBytes: 0, last: undefined }
   }
 
   #take (id: string): Cursor | undefined {
@@ -124,6 +127,17 @@ export class Cursors {
     this.#idle.delete(id)
     return cursor
   }
+}
+
+/** Returns false if the cursor cannot be moved to the start of these bounds. Their end is that of the cursor. */
+function moveTo (cursor: Cursor, { options: { gt, gte, lt, lte, reverse }, isBarred }: Bounds): boolean {
+  const [behind, target] = reverse ? [lt, lte] : [gt, gte]
+  if (isBarred !== undefined) return false
+  if (target === undefined) return cursor.last?.equals(behind as Buffer) === true
+  if ((reverse ? -1 : 1) * target.compare(cursor.start) <= 0 || (cursor.hasText && !isUtf8(target))) return false
+  cursor.iterator.seek(target)
+  cursor.ahead = []
+  return true
 }
 
 /** Resolves with null if text has a replacement character, whose bytes are unknown. */
@@ -147,22 +161,24 @@ async function readPage (cursor: Cursor, { prefix, bounds, keys, bytes }: PageRe
   if (isLossy(last)) return null
   cursor.last = last === undefined ? undefined : Buffer.from(last)
   const packed = pack(parts)
-  return packed && [cursor.last?.subarray(prefix.length), new Uint8Array(packed.sizes.buffer), packed.data]
+  return packed && [cursor.last?.subarray(prefix.length), packed.sizes, packed.data]
 }
 
-function pack (parts: readonly Stored[]): { sizes: Uint32Array, data: Stored } | null {
+function pack (parts: readonly Stored[]): { sizes: Buffer, data: Stored } | null {
   const text = parts.every(part => typeof part === 'string') ? parts.join('') : undefined
   if (text === undefined ? parts.some(isLossy) : isLossy(text)) return null
   const isAscii = text !== undefined && Buffer.byteLength(text) === text.length
-  const sizes = new Uint32Array(parts.length)
+  const sizes = Buffer.allocUnsafe(4 * parts.length)
   let bytes = 0
   for (let i = 0; i < parts.length; i++) {
     const part = parts[i] as Stored
-    bytes += sizes[i] = isAscii ? part.length : Buffer.byteLength(part)
+    const size = isAscii ? part.length : Buffer.byteLength(part)
+    sizes.writeUInt32LE(size, 4 * i)
+    bytes += size
   }
   if (text !== undefined) return { sizes, data: text }
   const data = Buffer.allocUnsafe(bytes)
-  for (let i = 0, at = 0; i < parts.length; at += sizes[i++] as number) {
+  for (let i = 0, at = 0; i < parts.length; at += sizes.readUInt32LE(4 * i++)) {
     const part = parts[i] as Stored
     if (typeof part !== 'string') data.set(part, at)
     else if (part !== '') data.write(part, at)

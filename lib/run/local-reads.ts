@@ -11,6 +11,8 @@ import { Snapshots } from './snapshots.ts'
 const CACHED_MS = 0.25
 /** After such a read, gets use the thread pool for this many times as long, so a cold disk hardly blocks the node. */
 const SLOW_FACTOR = 20
+/** The synchronous reads of one call end at this size. */
+const CACHED_BYTES = 2 ** 20
 
 interface NodeState {
   readonly hasLease: boolean
@@ -37,16 +39,23 @@ export class LocalReads {
   }
 
   /**
-   * The program has already waited for the socket, so a cached value is not also handed to another thread. This takes
-   * no snapshot, on which `getSync()` can fail where `get()` waits: see "Split keys" in spec/leveldb.md.
+   * Returns the values of the first keys, for as long as they are current, cached and small. The program has already
+   * waited for the socket, so these are not also handed to another thread. This takes no snapshot, on which `getSync()`
+   * can fail where `get()` waits: see "Split keys" in spec/leveldb.md.
    */
-  async get (key: Buffer): Promise<Buffer | undefined> {
-    const began = performance.now()
-    if (began < this.#slowUntil || !this.#currency.isCurrent([key])) return await this.#db.get(key)
-    const value = this.#db.getSync(key)
-    const elapsed = performance.now() - began
-    if (elapsed > CACHED_MS) this.#slowUntil = began + SLOW_FACTOR * elapsed
-    return value
+  getCached (keys: readonly Buffer[]): Array<Buffer | undefined> {
+    const values: Array<Buffer | undefined> = []
+    let began = performance.now()
+    if (began < this.#slowUntil || !this.#currency.isCurrent(keys)) return values
+    for (let bytes = 0; values.length < keys.length && bytes < CACHED_BYTES && began >= this.#slowUntil;) {
+      const value = this.#db.getSync(keys[values.length])
+      values.push(value)
+      bytes += value?.length ?? 0
+      const now = performance.now()
+      if (now - began > CACHED_MS) this.#slowUntil = began + SLOW_FACTOR * (now - began)
+      began = now
+    }
+    return values
   }
 
   /**

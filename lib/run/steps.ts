@@ -178,16 +178,21 @@ export class Steps {
     const run: Step['run'] = async sendPart => {
       reads.lease.onRead()
       if (given === undefined && type === calls.has) return await db.hasMany(keys)
-      if (given === undefined && keys.length === 1) return [await reads.get(keys[0] as Buffer)]
-      if (given === undefined) await reads.untilVisible(keys)
+      const cached = given === undefined ? reads.getCached(keys) : []
+      const rest = keys.slice(cached.length)
+      if (rest.length === 0) return cached
+      if (given === undefined && keys.length === 1) return [await db.get(keys[0])]
+      // The rest is read from a snapshot of the same moment.
+      if (given === undefined && cached.length === 0) await reads.untilVisible(keys)
       return await reads.snapshots.read(given, async snapshot => {
         const getMany = async (some: Buffer[]): Promise<Item[]> => {
           const found = await (type === calls.has ? db.hasMany(some, { snapshot }) : db.getMany(some, { snapshot }))
           await reads.untilCurrent()
           return found
         }
-        const isSmall = type === calls.has || keys.length <= 1
-        return await (isSmall ? getMany(keys) : this.#lists.send(keys, getMany, sendPart))
+        if (cached.length > 0) await sendPart(cached.splice(0))
+        const isSmall = type === calls.has || rest.length === 1
+        return await (isSmall ? getMany(rest) : this.#lists.send(rest, getMany, sendPart))
       })
     }
     return { reads: given === undefined ? keys : [], loads: true, run }

@@ -24,9 +24,9 @@ export interface IteratorSettings {
   readonly state?: Uint8Array | undefined
 }
 
-/** The entries of a reply, and the offsets of the first one that was not handed out. */
+/** The entries of a reply, and the offsets in both buffers of the first one that was not handed out. */
 interface Page {
-  readonly sizes: Uint32Array
+  readonly sizes: Buffer
   readonly data: Buffer
   index: number
   at: number
@@ -107,11 +107,11 @@ export class IteratorProxy {
   /** Adds the page's next entry to `entries`, and returns its size. */
   #handOut (page: Page, entries: Array<[Output, Output]>): number {
     const { sizes, data, index, at: start } = page
-    const middle = start + (sizes[index] as number)
-    const end = page.at = middle + (sizes[index + 1] as number)
+    const middle = start + sizes.readUInt32LE(index)
+    const end = page.at = middle + sizes.readUInt32LE(index + 4)
     const { keyAsBuffer, valueAsBuffer } = this.#settings
     entries.push([outputOf(data, keyAsBuffer, start, middle), outputOf(data, valueAsBuffer, middle, end)])
-    if ((page.index += 2) === sizes.length) this.#page = undefined
+    if ((page.index += 8) === sizes.length) this.#page = undefined
     this.#left--
     return end - start
   }
@@ -137,8 +137,7 @@ export class IteratorProxy {
     const [last, sizes, data] = reply as [Buffer | undefined, Buffer, Buffer]
     if (this.#position === undefined) this.#db.recent.weigh(data.length)
     this.#position = last?.toString('latin1') ?? null
-    // The copy is aligned.
-    if (sizes.length > 0) this.#page = { sizes: new Uint32Array(new Uint8Array(sizes).buffer), data, index: 0, at: 0 }
+    if (sizes.length > 0) this.#page = { sizes, data, index: 0, at: 0 }
   }
 
   #assertOpen (): void {

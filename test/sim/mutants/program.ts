@@ -50,7 +50,7 @@ export const programMutants: readonly Mutant[] = [
   {
     name: 'program: a machine without a lease answers gets',
     file: `${folder}/local-reads.ts`,
-    find: ' || !this.#currency.isCurrent([key])',
+    find: ' || !this.#currency.isCurrent(keys)',
     replace: '',
     test
   },
