@@ -125,13 +125,13 @@ test('a comment gets no rights', { timeout }, async (t) => {
 const secretsIn = (text: string): Promise<string[] | string> => new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: text })
   .read().then(entries => entries.map(({ secret }) => String(secret)), (error: Error) => error.message)
 
-test('a wrapped secret of any size is refused', { timeout }, async (t) => {
+test('a wrapped secret of any size is refused if it has restrictions', { timeout }, async (t) => {
   const accepted: string[] = []
   for (const [encoding, width] of [['base64', 64], ['base64', 76], ['base64url', 64], ['base64url', 76], ['hex', 76]] as const) {
     for (let size = 39; size <= 260; size++) {
       const parts = bytesOf(size).toString(encoding).match(new RegExp(`.{1,${width}}`, 'g'))!
       if (parts.length === 1) continue
-      for (const text of [`${parts.join('\n')}\n`, `${parts.join('\r\n')} read-only # reports\r\n`]) {
+      for (const text of [`${parts.join('\n')} sublevel=a\n`, `${parts.join('\r\n')} read-only # reports\r\n`]) {
         if (!/^The secret in line 2 .* may continue/.test(String(await secretsIn(`${old}\n${text}`)))) accepted.push(text)
       }
     }
@@ -147,6 +147,28 @@ test('a secret from `openssl rand -hex 32` may stand beside any other, and other
   }
   const [first, second] = [base64(48), base64(32)]
   for (const gap of ['\n\n', '\n# reports\n', ' # shop\n', ' read-only\n']) t.deepEqual(await secretsIn(first + gap + second), [first, second])
+})
+
+test('secrets that each fill a line stay in force, unless restrictions follow the last', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'clients')
+  const cases: Array<[entries: string[], doubtful: number[]]> = [
+    [[base64(48), base64(48)], [1]],
+    [[base64(48), `${base64(32)} # new`], [1]],
+    [[base64(32), base64(48)], []],
+    [[base64(48), base64(48), base64(32), `${base64(32)} read-only`], [1, 2]],
+    [[base64(48), base64(48), `${old} read-only`], [1]],
+    [[`${base64(48)} read-only`, `${base64(48)} read-only`], []]
+  ]
+  for (const [entries, doubtful] of cases) {
+    await writeFile(file, `${entries.join('\n')}\n`)
+    for (const kind of [clientSecrets, dataTokens]) {
+      const list = new AccessList(kind, file, [], {})
+      t.deepEqual((await list.read()).map(({ secret }) => String(secret)), entries.map(entry => entry.split(' ')[0]))
+      const { log, lines } = logOf()
+      await list.follow(() => {}, log, AbortSignal.abort())
+      t.deepEqual(lines.map(({ event, line }) => [event, line]), doubtful.map(line => ['list-doubtful', line]))
+    }
+  }
 })
 
 test('a changed file revokes each secret whose line it lacks, even if it is refused', { timeout }, async (t) => {
