@@ -43,7 +43,7 @@ onBoth('each kind of write refuses a new indexed time in another form, and check
 })
 
 onBoth('the advice of the refusal keeps the times of old rows unique', async (t, { owner }) => {
-  const indexes = { by: { fields: ['at'], unique: true } }
+  const indexes = { by: { fields: ['at'], unique: true } } as const
   const declare = (at?: z.ZodType) => table(owner, 'slots', { key: ['id'], indexes, ...at && { schema: z.object({ id, at }) } })
   await declare().ready()
   await declare().put({ id: 'a', at: short })
