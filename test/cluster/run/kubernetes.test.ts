@@ -6,7 +6,6 @@ import type { AddressInfo } from 'node:net'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as delay } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
 import test from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { programs } from '../../support/cluster/programs.ts'
@@ -28,10 +27,10 @@ test('dynalite in Kubernetes: adoption, switchover and a roll-out', { timeout },
   const preload = join(programs({ network: 'test/support/kubernetes/pod-network.ts' }), 'network.js')
   const plane = await startControlPlane(t)
   const kubelet = await Kubelet.start(t, plane, preload, () => [commandPath()])
-  kubelet.imageEnv = {
-    PATH: [join(project, 'node_modules/.bin'), dirname(process.execPath)].join(delimiter),
-    NODE_OPTIONS: `--import ${pathToFileURL(preload).href}`
-  }
+  kubelet.imageEnv = { PATH: [join(project, 'node_modules/.bin'), dirname(process.execPath)].join(delimiter) }
+  // Pods on loopback addresses are one machine to the forwarder, so it looks for the program at 127.0.0.1.
+  const [direct, programPort] = await freePorts(2) as [number, number]
+  kubelet.adapt = word => word === 'dynalite' ? [word, '--host=127.0.0.1'] : [word.replace(/8080$/, String(programPort))]
   const directory = await tempDirectory(t)
   symlinkSync(resolve('examples'), join(directory, 'examples'))
   writeFileSync(join(directory, 'roll-out.sh'), manual('examples/data-nodes/kubernetes.md').block('script'))
@@ -74,7 +73,6 @@ test('dynalite in Kubernetes: adoption, switchover and a roll-out', { timeout },
   const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } }
   await plane.call('POST', `/api/v1/namespaces/${plane.namespace}/persistentvolumeclaims`, { metadata: { name: 'app-old' }, spec })
   await run("kubectl wait pvc/app-old --for=jsonpath='{.status.phase}'=Bound --timeout=5m")
-  const [direct] = await freePorts(1) as [number]
   const plain = new Started(t, start(direct).command, await kubelet.directoryOf('app-old'))
   await plain.prints(/listening/)
   await client.setUp?.(direct)
@@ -98,6 +96,6 @@ test('dynalite in Kubernetes: adoption, switchover and a roll-out', { timeout },
   t.same([order, pods().map(({ image }) => image)], [['app-1', 'app-0', 'app-2'], Array(3).fill('program:2')], 'the active pod is last')
   await check('the roll-out')
   t.equal(pods().filter(({ program }) => program.output.includes('listening')).length, 1, 'the program has moved once')
-  t.same(kubelet.history.filter(({ isDeleted }) => isDeleted).map(({ program }) => program.result), [0, 0, 0, 0], 'each container has ended with 0')
+  t.same(kubelet.history.map(({ program }) => program.result), [0, 0, 0, 0, null, null, null], 'the adoption and the old pods have ended with 0')
   await callers.stop()
 })

@@ -76,6 +76,8 @@ export class Kubelet {
   onTerminate: (pod: Pod) => void = () => {}
   /** The variables of every image. */
   imageEnv: Record<string, string> = {}
+  /** Replaces an argument of a container. */
+  adapt: (word: string) => string[] = word => [word]
   /** Rejects if the stand-in fails, and resolves after the test. */
   readonly ended: Promise<void>
   readonly #plane: ControlPlane
@@ -170,7 +172,7 @@ export class Kubelet {
       const value = variable.valueFrom === undefined ? expand(variable.value ?? '') : await this.#valueOf(variable, object)
       if (value !== undefined) env[variable.name] = value
     }
-    const words = ['--import', pathToFileURL(this.#preload).href, ...this.#scriptOf(image), ...args.map(expand)]
+    const words = ['--import', pathToFileURL(this.#preload).href, ...this.#scriptOf(image), ...args.map(expand).flatMap(word => this.adapt(word))]
     const program = new Program(process.execPath, words, env)
     const state = { isReady: false, passedAt: null, isTerminating: false, isDeleted: false }
     const pod = { name: object.metadata.name, object, image, ip, mounts, env, program, ...state }
