@@ -7,8 +7,8 @@ import { ReadLease } from './read-lease.ts'
 import type { VisibleLog } from './snapshots.ts'
 import { Snapshots } from './snapshots.ts'
 
-/** A read that takes longer has waited for the disk. */
-const CACHED_MS = 0.25
+/** A call that takes longer has waited for the disk. */
+const CACHED_MS = { first: 0.25, further: 0.03 }
 /** After such a read, gets use the thread pool for this many times as long, so a cold disk hardly blocks the node. */
 const SLOW_FACTOR = 20
 /** The synchronous reads of one call end at this size. */
@@ -45,15 +45,14 @@ export class LocalReads {
    */
   getCached (keys: readonly Buffer[]): Array<Buffer | undefined> {
     const values: Array<Buffer | undefined> = []
-    let began = performance.now()
+    const began = performance.now()
     if (began < this.#slowUntil || !this.#currency.isCurrent(keys)) return values
     for (let bytes = 0; values.length < keys.length && bytes < CACHED_BYTES && began >= this.#slowUntil;) {
       const value = this.#db.getSync(keys[values.length])
       values.push(value)
       bytes += value?.length ?? 0
-      const now = performance.now()
-      if (now - began > CACHED_MS) this.#slowUntil = began + SLOW_FACTOR * (now - began)
-      began = now
+      const [elapsed, allowed] = [performance.now() - began, CACHED_MS.first + (values.length - 1) * CACHED_MS.further]
+      if (elapsed > allowed) this.#slowUntil = began + SLOW_FACTOR * elapsed
     }
     return values
   }
