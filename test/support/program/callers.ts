@@ -62,7 +62,6 @@ export class Callers {
   /** Asserts that the program at this port has each acknowledged or once seen call, and none twice. */
   async compare (when: string, port: number): Promise<void> {
     const acknowledged = this.calls.flatMap(({ id, outcome }) => outcome === 'acknowledged' ? id : [])
-    // A pooled connection may lead to a program that has ended.
     let failure: unknown
     const counts = await eventually(() => this.#client.counts(port).catch(error => { failure = error; return delay(PAUSE_MS, null) }), WAIT_MS)
       .catch(() => { throw new Error(`${when}: the counters cannot be read: ${String(failure)}`) })

@@ -6,6 +6,7 @@ import { eventually } from '../toolkit.ts'
 
 const host = '127.0.0.1'
 const REQUEST_MS = 60_000
+/** Reads need it too: `fetch()` would give their idle connection to a later request, even one with this header. */
 const NEW_CONNECTION = { connection: 'close' }
 
 export type Records = Record<string, string>
@@ -62,7 +63,7 @@ export function dynalite (): RealProgram {
     const items = []
     let ExclusiveStartKey
     do {
-      const page: any = await call(port, 'Scan', { Limit: 100, ExclusiveStartKey })
+      const page: any = await call(port, 'Scan', { Limit: 100, ExclusiveStartKey }, NEW_CONNECTION)
       items.push(...page.Items)
       ExclusiveStartKey = page.LastEvaluatedKey
     } while (ExclusiveStartKey !== undefined)
@@ -93,7 +94,7 @@ export function dynalite (): RealProgram {
 export function pouchdbServer (): RealProgram {
   const project = installFromNpm('pouchdb-server-4.2.0', ['pouchdb-server@4.2.0'])
   const views = new Set<string>()
-  const rowsOf = async (port: number, path: string): Promise<any[]> => (await request(port, 'GET', `/shop/${path}`)).rows
+  const rowsOf = async (port: number, path: string): Promise<any[]> => (await request(port, 'GET', `/shop/${path}`, undefined, NEW_CONNECTION)).rows
 
   async function addView (port: number, name: string): Promise<void> {
     await request(port, 'PUT', `/shop/_design/${name}`, { views: { all: { map: `function (${name}) { emit(${name}._id, ${name}.body) }` } } })
