@@ -14,7 +14,7 @@ const guideRows = [
 ]
 
 /** Markdown tables by their names; none if the survey was not measured. */
-export function surveyTables ({ runs, lineup: { installed } }: Results): Record<string, string> {
+export function surveyTables ({ runs }: Results): Record<string, string> {
   const figure = (row: string, key: string): number | undefined => computeAll(runs, find => find('survey', row, key))?.median
   const cell = (row: string, key: string): string => {
     const value = figure(row, key)
@@ -24,11 +24,10 @@ export function surveyTables ({ runs, lineup: { installed } }: Results): Record<
   const measured = runs[0]?.survey?.map(({ name }) => name) ?? []
   if (measured.length === 0) return {}
   const targeted = surveyTargets.filter(({ row }) => measured.includes(row))
-  const before = installed === undefined ? [] : ['installedRatio']
   return {
-    'survey-targets': formatMarkdown([
-      ['CPU time, divided by that of the plain program', ...before.map(() => 'last release'), '`run`', 'target'],
-      ...targeted.map(({ row, atMost }) => [label(row), ...[...before, 'ratio'].map(key => cell(row, key)), String(atMost ?? '')])
+    'survey-cpu': formatMarkdown([
+      ['call or request', 'CPU time, divided by that of the plain program'],
+      ...targeted.map(({ row }) => [label(row), cell(row, 'ratio')])
     ]),
     'survey-costs': formatMarkdown([
       ['request', 'ms on a local LevelDB', 'ms under `run`', 'times slower'],
