@@ -1,11 +1,16 @@
 /** `quorum-level program` moves, restarts, stops and starts the program, and reports only what it has seen. */
+import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import test from 'tape'
 import type { Test } from 'tape'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { isAlive, loneMachine, site } from '../../support/program/machines.ts'
 import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
+import { defer } from '../../support/toolkit.ts'
 
 const timeout = 600_000
 const flags = ['--level', 'db', '--local', 'slow', '--local', 'broken']
@@ -170,4 +175,27 @@ test('on one machine: a start that does not last, wrong words, and a wrong token
   t.equal((await machine.steer('stop')).code, 0, 'a crash loop can be stopped')
   repair()
   t.equal((await machine.steer('start')).code, 0)
+})
+
+test('a command waits for a node that cannot tell for a moment where the program runs', { timeout }, async t => {
+  const machine = await loneMachine(t)
+  const supervisor = machine.install(COUNTS_STOPS).alone({ flags })
+  await untilStandbys(machine, 0)
+  // A node gives this status during a takeover, and if its read of the records takes over half a second.
+  let blindLooks = 0
+  const proxy = createServer((incoming, outgoing) => {
+    const { url, method, headers } = incoming
+    incoming.pipe(request(`http://${machine.monitor}${url}`, { method, headers }, reply => {
+      if (url !== '/status.json' || blindLooks-- <= 0) reply.pipe(outgoing.writeHead(reply.statusCode as number, reply.headers))
+      else void json(reply).then(status => outgoing.end(JSON.stringify({ ...status as object, program: null })))
+    }))
+  }).listen(0, '127.0.0.1')
+  defer(t, () => proxy.close())
+  await once(proxy, 'listening')
+  for (const action of ['restart', 'stop', 'start']) {
+    blindLooks = 2
+    const { code, stderr } = await machine.command(['program', action, `127.0.0.1:${(proxy.address() as AddressInfo).port}`, '--yes'])
+    t.equal(code, 0, `${action} ${stderr}`)
+  }
+  t.same(startsOf([supervisor]), ['0,1,2'])
 })

@@ -30,18 +30,13 @@ export class Progress {
     this.#output = output
   }
 
+  /** For the checks before a request. Waits while the node is busy, or in a takeover. */
   async look (): Promise<ProgramReport> {
-    const tls = requestTlsOf(this.#tls, [this.#url])
-    const { name, program, nodes, summary } = await askMonitor<Status>(this.#url, 'status.json', ['nodes'], tls)
-    if (program === undefined) {
-      throw new UsageError(printableInLine(`${name} knows of no program of 'quorum-level run'. If it has 1.2.0, or ` +
-        'is not ready, give the address of another node'))
+    for (const began = performance.now(); ; await delay(POLL_MS)) {
+      const seen = await this.#ask()
+      if (typeof seen !== 'string') return seen
+      if (performance.now() - began > BLIND_MS) throw new AdminError({ message: seen, outcome: 'aborted' })
     }
-    if (program === null) {
-      throw new Error(printableInLine(`${name} cannot tell where the program runs. ${summary.text}`))
-    }
-    this.#members = nodes.length
-    return program
   }
 
   describe (report: ProgramReport): string {
@@ -52,10 +47,11 @@ export class Progress {
   async until (verdict: Verdict): Promise<boolean> {
     const began = performance.now()
     for (let [state, since, seenAt] = ['', began, began]; ; await delay(POLL_MS)) {
-      const program = await this.look().catch((error: Error) => {
-        if (performance.now() - seenAt > BLIND_MS) throw unknown(`The request is stored, but ${error.message}`)
-      })
-      if (program === undefined) continue
+      const program = await this.#ask().catch(({ message }: Error) => message)
+      if (typeof program === 'string') {
+        if (performance.now() - seenAt > BLIND_MS) throw unknown(`The request is stored, but ${program}`)
+        continue
+      }
       seenAt = performance.now()
       const current = JSON.stringify([program.state, program.machine, program.term])
       if (current !== state) [state, since] = [current, seenAt]
@@ -68,6 +64,18 @@ export class Progress {
       if (seenAt - began > WAIT_MS) throw unknown(`The request is stored, but has had no result yet. ${text}`)
       this.#output.count(() => text)
     }
+  }
+
+  /** Resolves with the node's report, or with the reason why it has none just now. */
+  async #ask (): Promise<ProgramReport | string> {
+    const tls = requestTlsOf(this.#tls, [this.#url])
+    const { name, program, nodes, summary } = await askMonitor<Status>(this.#url, 'status.json', ['nodes'], tls)
+    if (program === undefined) {
+      throw new UsageError(printableInLine(`${name} knows of no program of 'quorum-level run'. If it has 1.2.0, or ` +
+        'is not ready, give the address of another node'))
+    }
+    this.#members = nodes.length
+    return program ?? printableInLine(`${name} cannot tell where the program runs. ${summary.text}`)
   }
 }
 
