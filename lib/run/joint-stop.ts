@@ -5,7 +5,7 @@
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep } from '../base/wait.ts'
 import type { Kernel } from '../replicator/kernel/kernel.ts'
-import { STOP_MS } from './term.ts'
+import { DRAIN_MAX_MS, STOP_MS } from './term.ts'
 
 /** An ephemeral key, so it ends with its node. It is outside the catalog, which 1.2.0 would refuse with it. */
 const STOPPING_KEY = '!quorum-level.stop!program'
@@ -33,7 +33,7 @@ export async function announcingStop<Result> (
 
 export async function untilProgramHasStopped (kernel: Kernel): Promise<void> {
   if (kernel.status !== 'ready' || kernel.members <= 1) return
-  const deadline = performance.now() + TOGETHER_MS + STOP_MS
+  const deadline = performance.now() + TOGETHER_MS + DRAIN_MAX_MS + STOP_MS
   await sleep(realEnvironment, TOGETHER_MS)
   // A consistent read would wait for the members that have left meanwhile.
   while (performance.now() < deadline && kernel.db.status === 'open' && kernel.db.getSync(STOPPING_KEY) !== undefined) {

@@ -22,6 +22,8 @@ import type { Backend } from './steps.ts'
 
 /** How long the program may take to stop after SIGTERM. */
 export const STOP_MS = 30_000
+/** How long SIGTERM waits for the program to accept its forwarded callers. It may hang, or have other callers. */
+export const DRAIN_MAX_MS = 5000
 /** How long the connections of killed processes may take to end. */
 const DISCONNECT_MS = 200
 /** The placeholders that are checked each second. */
@@ -110,7 +112,7 @@ export async function runProgram (settings: TermSettings): Promise<Exit> {
       onAbort(done, onAbort(signal, () => { if (!stop.aborted) shared.fail(signal.reason) }))
       await withSignal([signal, halt, done], asked => Promise.race([started.exited, untilAborted(asked)]))
       if (!(stop.aborted || halt.aborted) || done.aborted) return
-      await settings.callers?.drain()
+      await settings.callers?.drain(done)
       await checkOpenFiles(files, started).catch((error: Error) => { shared.fail(error) })
       const stopped = started.terminate(done).then(() => ended(sessions))
       const late = sleep(realEnvironment, STOP_MS, done).then(() => {

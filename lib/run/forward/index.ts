@@ -1,36 +1,34 @@
 /**
  * `run --forward`: every machine accepts callers, and passes their bytes on to the program. It is loaded only with
- * that flag. In the supervisor's thread, `router.ts` follows the terms, and `listeners.ts` checks the program's ports.
+ * that flag. In the supervisor's thread, `router.ts` follows the terms, and `port-watch.ts` checks the program's ports.
  * In a thread of its own, `forwarder.ts` has the ports, and `caller.ts` each connection. See `spec/run.md`.
  */
-import { hostname } from 'node:os'
 import type { ForwardRecord, TermRecord } from '../../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../../base/env.ts'
 import { onAbort, sleep, withSignal } from '../../base/wait.ts'
 import type { Replicator } from '../../factory.ts'
-import { isLocalHost } from '../../net/peer-address.ts'
 import type { Log } from '../log.ts'
-import { listeningOn } from './listeners.ts'
+import { DRAIN_MAX_MS } from '../term.ts'
+import { hasBacklog } from './listeners.ts'
 import type { Forward, Refusal } from './messages.ts'
 import { HELD_BYTES, HOLD_MS } from './messages.ts'
-import { ownAddresses } from './own-addresses.ts'
+import { watchPorts } from './port-watch.ts'
 import { Router } from './router.ts'
 import { recordOf } from './targets.ts'
 import { ForwardingThread } from './thread.ts'
 
-/** After the record `stopping` has committed, the other machines read it, and the program accepts its backlog. */
+/** After the record `stopping` has committed, the other machines need this long to read it. */
 const DRAIN_MS = 150
 /** A cluster that cannot commit that record must not delay the stop. */
 const COMMIT_MS = 1000
-/** The tables of a busy machine are long, so ports that are open are checked only at this interval. */
-const OPEN_SECONDS = 10
+const POLL_MS = 50
 
 /** The forwarding's part in a term of this machine. */
 export interface Callers {
   /** Rejects if a port of the program stays closed, or when `done` aborts. */
   watch (done: AbortSignal): Promise<void>
-  /** Resolves when no machine sends the program new callers, and it may get SIGTERM. */
-  drain (): Promise<void>
+  /** Resolves when no machine sends new callers, and the program has accepted the earlier ones, or at `done`. */
+  drain (done: AbortSignal): Promise<void>
 }
 
 export class Forwarding {
@@ -81,37 +79,14 @@ export class Forwarding {
     replicator: Replicator<any>, hangSeconds: number, log: Log, onLoopbackOnly: (isSo: boolean) => void
   ): Callers {
     const draining = new AbortController()
-    const watch = async (done: AbortSignal): Promise<void> => {
-      let closedSeconds = this.forwards.map(() => 0)
-      for (let wasHidden = false, seconds = 1; ; seconds = closedSeconds.some(Boolean) ? 1 : OPEN_SECONDS) {
-        await sleep(realEnvironment, 1000 * seconds, done)
-        // Without descriptors, nothing is known.
-        const states = await listeningOn(this.forwards.map(({ target }) => target)).catch(() => null)
-        if (draining.signal.aborted) return
-        closedSeconds = closedSeconds.map((count, i) => states?.[i] === 'closed' ? count + 1 : 0)
-        const closed = this.forwards.find((_, i) => (closedSeconds[i] as number) >= hangSeconds)
-        if (closed !== undefined) {
-          throw new Error(
-            `It has not listened on port ${closed.target} for ${hangSeconds} s. Check --forward, or if it needs ` +
-              'longer to start, raise --hang-timeout'
-          )
-        }
-        const hidden = this.forwards.find(({ isLoopback }, i) =>
-          states?.[i] === 'loopback' && (!isLoopback || hasOtherMachines(replicator)))
-        if (states === null || wasHidden === (hidden !== undefined)) continue
-        onLoopbackOnly(wasHidden = hidden !== undefined)
-        if (hidden === undefined) continue
-        const message = `The program listens on port ${hidden.target} only on loopback, so callers from other ` +
-          'machines cannot reach it. Have it listen on 0.0.0.0 or ::, behind a firewall'
-        log.write('warn', message, { event: 'loopback-only' })
+    const settings = { forwards: this.forwards, replicator, hangSeconds, log, onLoopbackOnly }
+    return {
+      watch: done => watchPorts(settings, draining.signal, done),
+      drain: done => {
+        draining.abort()
+        return this.#drain(done)
       }
     }
-    const drain = async (): Promise<void> => {
-      draining.abort()
-      await withSignal([], done => Promise.race([this.#written, sleep(realEnvironment, COMMIT_MS, done)]))
-      await sleep(realEnvironment, DRAIN_MS)
-    }
-    return { watch, drain }
   }
 
   /** Resets the remaining connections. */
@@ -119,11 +94,15 @@ export class Forwarding {
     this.#closed.abort()
     await this.#thread.close()
   }
-}
 
-function hasOtherMachines (replicator: Replicator<any>): boolean {
-  const { members, peers } = replicator.stats()
-  const own = [hostname(), ...ownAddresses()]
-  return peers.some(({ id, address }) =>
-    members.includes(id) && address !== null && !isLocalHost(address.host) && !own.includes(address.host))
+  async #drain (done: AbortSignal): Promise<void> {
+    const deadline = performance.now() + DRAIN_MAX_MS
+    await withSignal([], settled => Promise.race([this.#written, sleep(realEnvironment, COMMIT_MS, settled)]))
+    await sleep(realEnvironment, DRAIN_MS)
+    // A program that closes its port resets its backlog. Without descriptors, nothing is known of that.
+    const ports = this.forwards.map(({ target }) => target)
+    while (!done.aborted && performance.now() < deadline && await hasBacklog(ports).catch(() => false)) {
+      await sleep(realEnvironment, POLL_MS)
+    }
+  }
 }

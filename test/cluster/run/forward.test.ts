@@ -1,6 +1,6 @@
 /** `run --forward` with real supervisors. `test/unit/run/forward` has the connections' details. */
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import test from 'tape'
@@ -9,7 +9,7 @@ import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { End, program } from '../../support/program/forwarding.ts'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { isAlive, loneMachine, site } from '../../support/program/machines.ts'
-import { untilStandbys } from '../../support/program/status.ts'
+import { statusWhen, untilStandbys } from '../../support/program/status.ts'
 import { defer, eventually } from '../../support/toolkit.ts'
 
 const timeout = 300_000
@@ -93,6 +93,27 @@ test('every machine leads to the program, and callers wait through a switchover,
   await eventually(() => !isAlive(pid), timeout)
   const late = await Promise.all(all.filter(({ machine }) => machine.name !== active).map(({ port }) => ask(port, `late ${port}`)))
   t.same(late.filter(reply => !/^db\d 1$/.test(reply) || reply.startsWith(active ?? '')), [])
+})
+
+test('a busy program gets SIGTERM only when it has accepted its backlog', { timeout }, async t => {
+  if (process.platform !== 'linux') return t.comment('The backlog is known only on Linux')
+  const [machine, [port = 0, target]] = [await loneMachine(t), await freePorts(2)]
+  // Like a server that hashes a password for each caller. The file keeps the backlog until the stop has begun.
+  const supervisor = machine.install(`${COUNTER}
+    server.on('connection', () => block(100))
+    process.on('SIGUSR2', () => { console.log('busy'); while (fs.existsSync('busy')) block(10) })`)
+    .alone({ flags: ['--level', 'db', '--local', 'busy', '--forward', `${port}:${target}`], env: { PORT: target, NAME: 'db1' } })
+  await untilStandbys(machine, 0)
+  await supervisor.prints(/up/)
+  writeFileSync(join(machine.home, 'busy'), '')
+  process.kill(supervisor.program, 'SIGUSR2')
+  await supervisor.prints(/busy/)
+  const replies = Promise.all(Array.from({ length: 10 }, (_, i) => ask(port, `line ${i}`)))
+  const restarted = machine.steer('restart')
+  await statusWhen(machine, ({ program }) => program?.state === 'stopping')
+  rmSync(join(machine.home, 'busy'))
+  t.same(await replies, Array(10).fill('db1 1'))
+  t.is((await restarted).code, 0)
 })
 
 test('a port that is in use ends the supervisor before its node has joined', { timeout }, async t => {
