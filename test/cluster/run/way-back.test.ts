@@ -131,11 +131,19 @@ test('export --in-place needs the stop and all declarations, and replaces no rea
   t.match(await refusal([...FLAGS, '--live']), /cannot be --live/)
   t.match(await refusal(['--level', 'db=dbs/empty', '--level-folder', 'dbs=other', '--file', 'config.json']), /stands for 'dbs\/empty'/)
   for (const words of [[], ['copy', ...FLAGS]]) t.match((await machine.command(['export', machine.monitor, ...words])).stderr, /either/)
-  const script = machine.start(['exec', machine.directory, '--', process.execPath, '-e', "console.log('up'); setInterval(() => {}, 1000)"])
+  const execWords = ['exec', machine.directory, '--', process.execPath, '-e', "console.log('up'); process.stdin.resume()"]
+  const script = machine.start(execWords, { hasInput: true })
   await script.prints(/up/)
   t.match(await refusal(), /a script of 'exec' is running/)
   await script.stop()
   await eventually(async () => !/quorum-level run/.test((await machine.command(['locks', machine.monitor])).stdout), timeout)
+  t.match(await refusal(), /A script has failed on db1.*--force/, 'the plain program would serve half a migration')
+  const forced = at('../forced')
+  mkdirSync(forced)
+  t.equal((await exportInPlace([...FLAGS, '--force'], { cwd: forced })).code, 0)
+  t.same(await entries(forced), EXPECTED)
+  t.match((await machine.command(['export', machine.monitor, 'copy', '--force'])).stderr, /--force is only for --in-place/)
+  t.equal((await machine.command(execWords)).code, 0)
   await fill(at('dbs/other'), { k: 'mine' })
   t.match(await refusal(), /dbs\/other holds a real LevelDB that differs/)
   rmSync(at('dbs/other'), { recursive: true })
@@ -180,6 +188,36 @@ test('export --in-place notices a script that has run since its snapshot', { tim
   t.equal(await paused.exited, 2)
   t.match(paused.stderr, /a script has run during the export/)
   t.match(String((await entries()).db), /quorum-level/)
+})
+
+test('export --in-place fails if the program was started between its renames, and a later one has its writes', { timeout }, async t => {
+  const { machine, supervisor, at, steer, exportInPlace, entries } = await afterProgram(t)
+  await steer('stop')
+  const pause = at('../pause.cjs')
+  writeFileSync(pause, `const promises = require('node:fs/promises'), { rename } = promises
+    let isPaused = false
+    promises.rename = (from, to) => {
+      if (!isPaused && from.endsWith('export/CURRENT')) {
+        isPaused = true
+        console.log('paused')
+        process.kill(process.pid, 'SIGSTOP')
+      }
+      return rename(from, to)
+    }
+    require('node:module').syncBuiltinESMExports()`)
+  const paused = machine.start(['export', machine.monitor, '--in-place', ...FLAGS], { env: { NODE_OPTIONS: `--require ${pause}` } })
+  await paused.prints(/paused/)
+  machine.install("await new ClassicLevel('db').put('k', 'later'); console.log('again'); stay()")
+  await steer('start')
+  await supervisor.prints(/again/)
+  paused.child.kill('SIGCONT')
+  t.equal(await paused.exited, 2)
+  t.match(paused.stderr, /The program or a script has run during the export/)
+  await steer('stop')
+  t.match((await exportInPlace()).stderr, /db holds a real LevelDB that differs/)
+  renameSync(at('db'), at('aside'))
+  t.equal((await exportInPlace()).code, 0)
+  t.same(await entries(), { ...EXPECTED, db: { k: 'later', kept: 'adopted' } })
 })
 
 test('a pinned --file keeps the contents that only its machine has', { timeout }, async t => {

@@ -35,20 +35,20 @@ import { printableInLine } from '../printable.ts'
 import { DurableCopy } from './durable-copy.ts'
 import type { Exported, Sink } from './export-source.ts'
 import { fetchCatalog, isProgramActive, presentIn, readCluster } from './export-source.ts'
-import { readStop } from './records.ts'
+import { AFTER_FAILED_SCRIPT, readStop } from './records.ts'
 import { assertClosed, withLock } from './source.ts'
 
 /** The export does not know the node's directory. No declared path is in this one. */
 const NO_NODE = '/dev/null'
 
 export async function exportInPlace (
-  client: AdminClient, declarations: readonly Declaration[], output: Output
+  client: AdminClient, declarations: readonly Declaration[], force: boolean, output: Output
 ): Promise<Exported> {
   const data = dataOf(client, output)
   const layout = await Layout.resolve(declarations, NO_NODE)
   const expected = await fetchCatalog(data)
   const found = await checkMachine(expected, layout)
-  const stop = await assertStopped(client)
+  const stop = await assertStopped(client, force)
   const assertUnchanged = async (): Promise<void> => {
     if (isDeepStrictEqual(await readStop(client), stop)) return
     throw new Error('The program or a script has run during the export, which may lack its writes. Export again')
@@ -122,13 +122,17 @@ async function checkMachine (catalog: Catalog, layout: Layout): Promise<Found[]>
 }
 
 /** Rejects unless the program is stopped. Resolves with the stop's record, which any start or script changes. */
-async function assertStopped (client: AdminClient): Promise<Stop> {
+async function assertStopped (client: AdminClient, force: boolean): Promise<Stop> {
   const stop = await readStop(client)
   if (stop === null) {
     throw new UsageError("First run 'quorum-level program stop', so that no machine serves the cluster's data later")
   }
   if (await isProgramActive(client)) {
     throw new UsageError("The program is still stopping, or a script of 'exec' is running. Export when it has ended")
+  }
+  const failed = stop.unfinished.at(-1)
+  if (failed !== undefined && !force) {
+    throw new UsageError(printableInLine(`A script has failed on ${failed.name}. ${AFTER_FAILED_SCRIPT}`))
   }
   return stop
 }

@@ -8,6 +8,10 @@ import { base64 } from '../admin/client.ts'
 import { dataOf } from '../admin/data.ts'
 import type { AdminError } from '../command.ts'
 
+/** The advice of each command that would let the program serve the data of a failed script. */
+export const AFTER_FAILED_SCRIPT = 'The data may be half changed. If the script is safe to repeat, run the same ' +
+  "command with 'exec' again. Otherwise repair the data, and add --force"
+
 export async function readRecord (client: AdminClient, key: string): Promise<Buffer | null> {
   const entry = await dataOf(client).get(Buffer.from(key))
   return entry === null ? null : bytesOf(entry.value)
