@@ -112,7 +112,7 @@ export async function runProgram (settings: TermSettings): Promise<Exit> {
       onAbort(done, onAbort(signal, () => { if (!stop.aborted) shared.fail(signal.reason) }))
       await withSignal([signal, halt, done], asked => Promise.race([started.exited, untilAborted(asked)]))
       if (!(stop.aborted || halt.aborted) || done.aborted) return
-      await settings.callers?.drain(done)
+      await settings.callers?.drain(DRAIN_MAX_MS, done)
       await checkOpenFiles(files, started).catch((error: Error) => { shared.fail(error) })
       const stopped = started.terminate(done).then(() => ended(sessions))
       const late = sleep(realEnvironment, STOP_MS, done).then(() => {

@@ -8,7 +8,6 @@ import { realEnvironment } from '../../base/env.ts'
 import { onAbort, sleep, withSignal } from '../../base/wait.ts'
 import type { Replicator } from '../../factory.ts'
 import type { Log } from '../log.ts'
-import { DRAIN_MAX_MS } from '../term.ts'
 import { hasBacklog } from './listeners.ts'
 import type { Forward, Refusal } from './messages.ts'
 import { HELD_BYTES, HOLD_MS } from './messages.ts'
@@ -27,8 +26,8 @@ const POLL_MS = 50
 export interface Callers {
   /** Rejects if a port of the program stays closed, or when `done` aborts. */
   watch (done: AbortSignal): Promise<void>
-  /** Resolves when no machine sends new callers, and the program has accepted the earlier ones, or at `done`. */
-  drain (done: AbortSignal): Promise<void>
+  /** Resolves when no machine sends new callers, and the program has accepted the earlier ones, or at the limit. */
+  drain (limitMs: number, done: AbortSignal): Promise<void>
 }
 
 export class Forwarding {
@@ -82,9 +81,9 @@ export class Forwarding {
     const settings = { forwards: this.forwards, replicator, hangSeconds, log, onLoopbackOnly }
     return {
       watch: done => watchPorts(settings, draining.signal, done),
-      drain: done => {
+      drain: (limitMs, done) => {
         draining.abort()
-        return this.#drain(done)
+        return this.#drain(limitMs, done)
       }
     }
   }
@@ -95,8 +94,8 @@ export class Forwarding {
     await this.#thread.close()
   }
 
-  async #drain (done: AbortSignal): Promise<void> {
-    const deadline = performance.now() + DRAIN_MAX_MS
+  async #drain (limitMs: number, done: AbortSignal): Promise<void> {
+    const deadline = performance.now() + limitMs
     await withSignal([], settled => Promise.race([this.#written, sleep(realEnvironment, COMMIT_MS, settled)]))
     await sleep(realEnvironment, DRAIN_MS)
     // A program that closes its port resets its backlog. Without descriptors, nothing is known of that.
