@@ -103,7 +103,8 @@ testIf(process.platform === 'linux', '/proc')("neither the program nor its guard
   const [, ...pids] = await supervisor.prints(/up (\d+) (\d+)/)
   const nodeFilesOf = (pid: unknown): string[] => readdirSync(`/proc/${pid}/fd`)
     .flatMap(fd => { try { return readlinkSync(`/proc/${pid}/fd/${fd}`) } catch { return [] } })
-    .filter(path => path.startsWith(machine.directory))
+    // The preload itself opens the term's lease.
+    .filter(path => path.startsWith(machine.directory) && !/\/quorum-level-term-\w+\/lease$/.test(path))
   t.notSame(nodeFilesOf(supervisor.child.pid), [])
   t.same(pids.flatMap(nodeFilesOf), [])
 })
