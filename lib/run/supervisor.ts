@@ -88,6 +88,7 @@ async function runTerms (
   await endEarlierTerms(directory)
   if (command !== null) await assertSocketWorks(directory)
   await untilReadyIn(cluster.toLowerCase(), replicator, ended)
+  await forwarding?.listen(stop)
   if (command === null) return
   const reserver = new Reserver(kernel, layoutNow, log)
   const report = (error: Error): void => {

@@ -57,7 +57,7 @@ export class Forwarder {
 
   /** Closes the ports. Callers that were accepted continue. */
   refuse (): void {
-    for (const server of this.#servers) server.close()
+    for (const server of this.#servers.splice(0)) server.close()
   }
 
   close (): void {

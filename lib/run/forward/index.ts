@@ -44,11 +44,17 @@ export class Forwarding {
     this.#router = new Router(this.forwards, route => { thread.post({ route }) })
   }
 
-  /** Opens the ports, and holds their callers. From `stop` on, new callers are refused, so they try another machine. */
-  static async listen (forwards: readonly Forward[], stop: AbortSignal): Promise<Forwarding> {
+  /** Rejects unless the ports can be opened. Leaves them closed, so that callers try a machine that has joined. */
+  static async prepare (forwards: readonly Forward[]): Promise<Forwarding> {
     const thread = await ForwardingThread.start(forwards)
-    onAbort(stop, () => { thread.post('refuse') })
+    thread.post('refuse')
     return new Forwarding(forwards, thread)
+  }
+
+  /** Opens the ports. From `stop` on, new callers are refused again. */
+  async listen (stop: AbortSignal): Promise<void> {
+    await this.#thread.listen()
+    onAbort(stop, () => { this.#thread.post('refuse') })
   }
 
   /** Leads callers to the program until `close()`. */

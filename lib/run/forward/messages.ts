@@ -27,8 +27,8 @@ export interface Route {
   readonly targets: ReadonlyArray<number | null>
 }
 
-/** `route` is null between terms. `refuse` closes the ports, and `close` also resets all connections. */
-export type Order = { readonly route: Route | null } | 'refuse' | 'close'
+/** `route` is null between terms. `listen` opens the ports, `refuse` closes them, and `close` also resets callers. */
+export type Order = { readonly route: Route | null } | 'listen' | 'refuse' | 'close'
 
 /** Why a caller was reset before it had reached the program. */
 export type Refusal = 'full' | 'late' | 'large' | 'ended'

@@ -1,5 +1,5 @@
 /** The supervisor's handle on the thread of `worker.ts`. */
-import { once } from 'node:events'
+import { on } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import { hostAndPort } from '../../base/host-and-port.ts'
 import { bundlePath } from '../bundles.ts'
@@ -47,13 +47,22 @@ export class ForwardingThread {
     const descriptors = Number(/^Max open files +(\d+)/m.exec(await readProc('self/limits'))?.[1] ?? USUAL_DESCRIPTORS)
     // A caller takes two descriptors, and half of all are left to the node.
     const thread = new ForwardingThread({ forwards, callersMax: Math.min(CALLERS_MAX, Math.floor(descriptors / 4)) })
-    const [report] = await once(thread.#worker, 'message') as [Report]
-    if (report.type !== 'cannot-listen') return thread
-    await thread.close()
-    const { forward, code } = report
-    throw new SetupError(
-      `--forward cannot listen on ${hostAndPort(forward)} (${code}). ${advice[code] ?? 'Choose another address'}`
-    )
+    await thread.listen()
+    return thread
+  }
+
+  /** Opens the ports, also after `refuse`. If one cannot be opened, this closes the thread, and rejects. */
+  async listen (): Promise<void> {
+    this.post('listen')
+    for await (const [report] of on(this.#worker, 'message') as AsyncIterable<[Report]>) {
+      if (report.type === 'listening') return
+      if (report.type !== 'cannot-listen') continue
+      await this.close()
+      const { forward, code } = report
+      throw new SetupError(
+        `--forward cannot listen on ${hostAndPort(forward)} (${code}). ${advice[code] ?? 'Choose another address'}`
+      )
+    }
   }
 
   post (order: Order): void { this.#worker.postMessage(order) }

@@ -6,9 +6,11 @@ import type { Order, Settings } from './messages.ts'
 const forwarder = new Forwarder(workerData as Settings, report => { parentPort?.postMessage(report) })
 
 parentPort?.on('message', (order: Order) => {
-  if (order === 'refuse') return forwarder.refuse()
-  if (order !== 'close') return forwarder.setRoute(order.route)
-  forwarder.close()
-  setImmediate(() => process.exit())
+  if (order === 'listen') void forwarder.listen()
+  else if (order === 'refuse') forwarder.refuse()
+  else if (order !== 'close') forwarder.setRoute(order.route)
+  else {
+    forwarder.close()
+    setImmediate(() => process.exit())
+  }
 })
-void forwarder.listen()

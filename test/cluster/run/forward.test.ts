@@ -125,6 +125,22 @@ test('a port that is in use ends the supervisor before its node has joined', { t
   t.notOk(existsSync(join(db2.directory, 'CURRENT')))
 })
 
+test('a machine refuses callers until its node has joined, so that they try another', { timeout }, async t => {
+  const [{ machines: [db1, db2, db3] }, [port = 0, taken = 0, target]] = [await site(t), await freePorts(3)]
+  await db1.adopt()
+  const start = (machine: Machine, ...flags: string[]): Started =>
+    machine.install(COUNTER).join({ flags: ['--level', 'db', ...flags], env: { PORT: target, NAME: machine.name } })
+  const early = [start(db2, '--node-only', '--forward', `${port}:${target}`), start(db3, '--forward', `${taken}:${target}`)] as const
+  for (const one of early) await one.until(() => one.events('no-archive')[0])
+  t.is(await ask(port, 'early'), 'ECONNREFUSED')
+
+  await program(t, () => {}, taken)
+  start(db1, '--forward', `${(await freePorts(1))[0]}:${target}`)
+  await eventually(async () => (await ask(port, 'later')).startsWith('db1 '), timeout)
+  t.is(await early[1].exited, 2, 'a port that was taken meanwhile ends the supervisor')
+  t.match(early[1].events('exit')[0]?.message ?? '', /^--forward cannot listen on .*EADDRINUSE/)
+})
+
 test('a port that closes below an unknown wrapper ends the term, and a caller waits for the next', { timeout }, async t => {
   if (process.platform !== 'linux') return t.comment('The ports are checked only on Linux')
   const [machine, [port = 0, target]] = [await loneMachine(t), await freePorts(2)]
