@@ -9,8 +9,10 @@ import { Snapshots } from './snapshots.ts'
 
 /** A call that takes longer has waited for the disk. */
 const CACHED_MS = { first: 0.25, further: 0.03 }
-/** After such a read, gets use the thread pool for this many times as long, so a cold disk hardly blocks the node. */
+/** After such a wait, gets use the thread pool for this many times as long, so a cold disk hardly blocks the node. */
 const SLOW_FACTOR = 20
+/** A garbage collection looks like such a wait, so the waits count only once they add up to this. */
+const TOLERATED_MS = 10
 /** The synchronous reads of one call end at this size. */
 const CACHED_BYTES = 2 ** 20
 
@@ -47,12 +49,16 @@ export class LocalReads {
     const values: Array<Buffer | undefined> = []
     const began = performance.now()
     if (began < this.#slowUntil || !this.#currency.isCurrent(keys)) return values
-    for (let bytes = 0; values.length < keys.length && bytes < CACHED_BYTES && began >= this.#slowUntil;) {
+    let due = began + CACHED_MS.first
+    for (let bytes = 0; values.length < keys.length && bytes < CACHED_BYTES; due += CACHED_MS.further) {
       const value = this.#db.getSync(keys[values.length])
       values.push(value)
       bytes += value?.length ?? 0
-      const [elapsed, allowed] = [performance.now() - began, CACHED_MS.first + (values.length - 1) * CACHED_MS.further]
-      if (elapsed > allowed) this.#slowUntil = began + SLOW_FACTOR * elapsed
+      const now = performance.now()
+      if (now <= due) continue
+      this.#slowUntil = Math.max(this.#slowUntil, now - SLOW_FACTOR * TOLERATED_MS) + SLOW_FACTOR * (now - due)
+      if (now < this.#slowUntil) break
+      due = now
     }
     return values
   }

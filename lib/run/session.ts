@@ -127,14 +127,14 @@ export class ProgramSession {
       const call = decodeFrame(frame, ITEMS_MAX)
       if (postponed?.takes(frame, this.#steps.footprintOf(call.type, call.items)) === true) continue
       const step = this.#stepOf(call)
-      const [read, written] = [Array.isArray(step.reads) ? step.reads.map(textOf) : [], step.writes?.map(textOf) ?? []]
-      const mayStart = this.#conditionOf(step, read, written)
+      const written = step.writes?.map(textOf) ?? []
+      const mayStart = this.#conditionOf(step, written)
       // Another session may take the room between the check and this task's turn.
       while (shared.failure === null && !mayStart()) await shared.until(mayStart)
       const prepared = shared.failure === null ? step.prepare?.() : undefined
-      if (prepared !== undefined) await this.#run(0, { run: () => prepared.then(() => {}) }, [], [])
+      if (prepared !== undefined) await this.#run(0, { run: () => prepared.then(() => {}) }, [])
       if (shared.failure !== null) break
-      const running = this.#run(call.id, step, read, written)
+      const running = this.#run(call.id, step, written)
       if (step.clears !== undefined) await this.#readDuring(running, new Postponed(step.clears))
       else if (step.isBarrier === true) await running
     }
@@ -167,11 +167,13 @@ export class ProgramSession {
   }
 
   /** No later step starts while this one waits, so each of these conditions stays true once it is. */
-  #conditionOf ({ reads, writes, isBarrier, loads }: Step, read: string[], written: string[]): () => boolean {
+  #conditionOf ({ reads, writes, isBarrier, loads }: Step, written: string[]): () => boolean {
     const [running, keys] = [this.#running, this.#keys]
     const followsReads = isBarrier === true || written.some(key => keys.read.has(key))
     const followsWrites = running.writes > 0 && reads !== undefined &&
-      (Array.isArray(reads) ? read.some(key => keys.written.has(key)) : keys.written.hasAnyIn(reads as KeyRange))
+      (Array.isArray(reads)
+        ? reads.some(key => keys.written.has(textOf(key)))
+        : keys.written.hasAnyIn(reads as KeyRange))
     return () => !(followsReads && running.ordered > 0) && !(followsWrites && running.writes > 0) &&
       (loads !== true || (running.loads < LOADS_MAX && this.#hasRoom())) &&
       (writes === undefined || this.#mayWrite())
@@ -179,8 +181,8 @@ export class ProgramSession {
 
   #mayWrite (): boolean { return this.#shared.writesWeight < WRITES_WEIGHT_MAX }
 
-  async #run (id: number, step: Step, read: string[], written: string[]): Promise<void> {
-    const count = (change: 1 | -1): void => {
+  async #run (id: number, step: Step, written: string[]): Promise<void> {
+    const count = (read: string[], change: 1 | -1): void => {
       const [running, isWrite] = [this.#running, step.writes !== undefined]
       if (step.isDetached !== true) running.all += change
       if (isWrite || step.loads === true) running.ordered += change
@@ -194,9 +196,14 @@ export class ProgramSession {
       this.#send(replies.part, id, items)
       await this.#shared.until(() => this.#hasRoom())
     }
-    count(1)
+    /** Null for a step that has ended at its start, like most gets, since nothing can wait for it. */
+    let read: string[] | null = null
     try {
-      const result = await step.run(sendPart)
+      let result = step.run(sendPart)
+      if (result instanceof Promise) {
+        count(read = Array.isArray(step.reads) ? step.reads.map(textOf) : [], 1)
+        result = await result
+      }
       if (id !== 0) this.#send(replies.result, id, result ?? [])
     } catch (error) {
       if (error instanceof Refusal) {
@@ -207,7 +214,7 @@ export class ProgramSession {
       if (!(error instanceof LevelError)) this.#shared.fail(error as Error)
       else if (id !== 0) this.#send(replies.error, id, [error.message, error.code])
     }
-    count(-1)
+    if (read !== null) count(read, -1)
     this.#shared.progress.check()
   }
 

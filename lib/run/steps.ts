@@ -42,7 +42,7 @@ export interface Step {
   /** Whether it may outlast its connection, so that it does not delay a takeover. */
   readonly isDetached?: boolean
   /** `sendPart` sends the first items of the result, and resolves when there is room for more. */
-  readonly run: (sendPart: (items: Item[]) => Promise<void>) => Promise<readonly Item[] | void> | void
+  readonly run: (sendPart: (items: Item[]) => Promise<void>) => Promise<readonly Item[] | void> | readonly Item[] | void
 }
 
 /** The resources of a term, which all connections share. */
@@ -175,12 +175,14 @@ export class Steps {
 
   #read (type: number, items: DecodedItem[]): Step {
     const [{ db, reads }, keys, given] = [this.#backend, this.#keys(items, 2), this.#snapshot(items[0], items[1])]
-    const run: Step['run'] = async sendPart => {
+    const run: Step['run'] = sendPart => {
       reads.lease.onRead()
-      if (given === undefined && type === calls.has) return await db.hasMany(keys)
+      if (given === undefined && type === calls.has) return db.hasMany(keys)
       const cached = given === undefined ? reads.getCached(keys) : []
+      return cached.length === keys.length ? cached : readRest(cached, sendPart)
+    }
+    const readRest = async (cached: Item[], sendPart: (items: Item[]) => Promise<void>): Promise<Item[] | void> => {
       const rest = keys.slice(cached.length)
-      if (rest.length === 0) return cached
       if (given === undefined && keys.length === 1) return [await db.get(keys[0])]
       // The rest is read from a snapshot of the same moment.
       if (given === undefined && cached.length === 0) await reads.untilVisible(keys)

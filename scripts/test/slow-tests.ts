@@ -149,6 +149,7 @@ released/history/tls lib/net
 released/live lib/add-ons/live
 released/program lib/run lib/tools/command/program
 released/program-forward lib/run/forward
+released/program-shared-reads lib/run lib/replicator/kernel/currency.ts
 released/program-status lib/run lib/add-ons/monitor
 released/program-steering lib/run lib/tools/command/program lib/add-ons/monitor
 released/program-upgrade lib/run

@@ -7,7 +7,9 @@ import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { testIf } from '../../support/conditional-test.ts'
 import type { Machine } from '../../support/program/machines.ts'
 import { loneMachine, pidOf, trio } from '../../support/program/machines.ts'
+import { pollingWriter } from '../../support/program/polling.ts'
 import { pouchdbServer } from '../../support/program/real-programs.ts'
+import { statusWhen } from '../../support/program/status.ts'
 import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 600_000
@@ -42,6 +44,25 @@ test('a polling program sees each acknowledged write, even if it or its supervis
   }
   await eventually(() => all.some(({ stdout }) => stdout.includes('saw 4')), 120_000)
   t.same(all.flatMap(({ stdout }) => stdout.match(/stale.*/) ?? []), [])
+})
+
+test('no read is stale across a switchover, or around a script', { timeout }, async t => {
+  const { code, raise, published } = await pollingWriter(t)
+  const { machines, all, active } = await trio(t, code)
+  const other = machines.find((_, i) => all[i] !== active) as Machine
+  await statusWhen(other, ({ program }) => program?.standbys.length === 2)
+  const steer = async (action: string): Promise<void> => {
+    const { code, text } = await other.steer(action)
+    t.equal(code, 0, text)
+  }
+  await steer('switchover')
+  await eventually(() => readFileSync(published, 'utf8') === '2', 120_000)
+  await steer('stop')
+  const script = other.exec(raise)
+  t.equal(await script.exited, 0, script.stderr)
+  await steer('start')
+  await eventually(() => readFileSync(published, 'utf8') === '4', 120_000)
+  t.same([...all, script].flatMap(({ stdout }) => stdout.match(/stale.*/) ?? []), [])
 })
 
 test('no read is answered long after the supervisor has frozen, since another machine may take over', { timeout }, async t => {

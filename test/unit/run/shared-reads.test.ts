@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import type { Test } from 'tape'
 import { Currency } from '../../../lib/replicator/kernel/currency.ts'
+import { LocalReads } from '../../../lib/run/local-reads.ts'
 import type { Channel } from '../../../lib/run/preload/channel.ts'
 import { IteratorProxy } from '../../../lib/run/preload/iterator-proxy.ts'
 import { DatabaseProxy } from '../../../lib/run/preload/proxies.ts'
@@ -56,6 +57,31 @@ test('a lease ends when a key expires, even if its deletion cannot commit', { ti
     return false
   })
   t.notOk(lease.isHeld)
+})
+
+test('synchronous gets outlast a garbage collection, but a cold disk blocks the node only briefly', { timeout }, async t => {
+  /** Reads lists for ten simulated seconds. Returns how many were cut short, and for how long the node was blocked. */
+  function simulate (length: number, msOf: (read: number) => number): { cut: number, blockedMs: number } {
+    let [now, count, cut, blockedMs] = [1000, 0, 0, 0]
+    const getSync = (): void => {
+      const ms = msOf(++count)
+      now += ms
+      blockedMs += ms
+    }
+    const reads = new LocalReads({ getSync } as never, null as never, { isCurrent: () => true, lease: () => false })
+    const keys = Array<Buffer>(length).fill(Buffer.of())
+    performance.now = () => now
+    try {
+      for (; now < 11_000; now += length / 10) if (reads.getCached(keys).length < length) cut++
+    } finally {
+      Reflect.deleteProperty(performance, 'now')
+    }
+    return { cut, blockedMs }
+  }
+  for (const length of [1, 10, 1000]) {
+    t.equal(simulate(length, read => read % 2000 === 1 ? 3 : 0.01).cut, 0)
+    t.ok(simulate(length, () => 5).blockedMs < 600)
+  }
 })
 
 test('requests take few round trips', { timeout }, async t => {
