@@ -28,7 +28,7 @@ export interface Route {
 }
 
 /** `route` is null between terms. `listen` opens the ports, `refuse` closes them, and `close` also resets callers. */
-export type Order = { readonly route: Route | null } | 'listen' | 'refuse' | 'close'
+export type Instruction = { readonly route: Route | null } | 'listen' | 'refuse' | 'close'
 
 /** Why a caller was reset before it had reached the program. */
 export type Refusal = 'full' | 'late' | 'large' | 'ended'

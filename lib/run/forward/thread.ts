@@ -5,7 +5,7 @@ import { hostAndPort } from '../../base/host-and-port.ts'
 import { bundlePath } from '../bundles.ts'
 import { readProc } from '../open-files.ts'
 import { SetupError } from '../setup-error.ts'
-import type { Forward, Order, Refusal, Report, Settings } from './messages.ts'
+import type { Forward, Instruction, Refusal, Report, Settings } from './messages.ts'
 
 const CALLERS_MAX = 16_384
 /** Where `/proc` does not tell: the limit of macOS. */
@@ -65,7 +65,7 @@ export class ForwardingThread {
     }
   }
 
-  post (order: Order): void { this.#worker.postMessage(order) }
+  post (instruction: Instruction): void { this.#worker.postMessage(instruction) }
 
   async close (): Promise<void> {
     this.post('close')

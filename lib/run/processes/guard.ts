@@ -9,7 +9,7 @@ import { markerOf } from '../carrier.ts'
 import { Processes } from './processes.ts'
 
 /** The supervisor's first message. */
-export interface Orders extends Launch {
+export interface Start extends Launch {
   /** The term's folder. */
   readonly folder: string
 }
@@ -37,7 +37,7 @@ function closeInheritedFiles (): void {
   }
 }
 
-function guard ({ file, args, env, folder }: Orders): void {
+function guard ({ file, args, env, folder }: Start): void {
   const processes = new Processes(markerOf(folder))
   const command = spawn(file, args, { detached: true, stdio: 'inherit', env })
   command.on('error', ({ message }) => { report({ description: `could not be started (${message})`, code: null }) })

@@ -9,7 +9,7 @@ import { sleep } from '../../base/wait.ts'
 import { bundlePath } from '../bundles.ts'
 import type { Carrier } from '../carrier.ts'
 import { termFiles } from '../carrier.ts'
-import type { Beat, Exit, Orders, Report } from './guard.ts'
+import type { Beat, Exit, Start, Report } from './guard.ts'
 import { programEnvironment } from './own-process.ts'
 import { Processes, send } from './processes.ts'
 
@@ -55,7 +55,7 @@ export class Program {
       guard.on('message', (report: Report) => { if ('pid' in report) resolve(this.processes.session = report.pid) })
     })
     // A message is lost only if the guard has ended, which `exited` reports.
-    const post = (message: Orders | Beat): void => { if (guard.connected) guard.send(message, () => {}) }
+    const post = (message: Start | Beat): void => { if (guard.connected) guard.send(message, () => {}) }
     post({ ...carrier.launch({ file, args, env }), folder: carrier.folder })
     post(silentSeconds())
     this.#beats = setInterval(() => { post(silentSeconds()) }, BEAT_MS)
