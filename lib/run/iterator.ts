@@ -55,6 +55,8 @@ export interface PageRequest {
 /** An iterator of the node, which stands behind the last page. */
 interface Cursor {
   readonly iterator: AbstractIterator<any, Stored, Stored | undefined>
+  /** `Snapshots` may replace this by an equal one, and the iterator then fails. */
+  readonly snapshot: AbstractSnapshot
   /** The bound at which its range begins. */
   readonly start: Buffer
   readonly hasText: boolean
@@ -88,7 +90,7 @@ export class Cursors {
 
   async #page (request: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Promise<Item[] | null> {
     const [{ id, bounds }, idle] = [request, this.#idle.get(request.id)]
-    const isReused = idle !== undefined && (mayBeText || !idle.hasText) && moveTo(idle, bounds)
+    const isReused = idle?.snapshot === snapshot && (mayBeText || !idle.hasText) && moveTo(idle, bounds)
     const cursor = isReused ? this.#take(id) as Cursor : this.#open(request, snapshot, mayBeText)
     let items: Item[] | null = null
     try {
@@ -118,8 +120,8 @@ export class Cursors {
       valueEncoding: hasTextValues ? 'utf8' : 'buffer',
       highWaterMarkBytes: Math.min(bytes, READ.bytes)
     } as object)
-    const start = reverse ? upper : lower
-    return { iterator, start, hasText: hasTextKeys || hasTextValues, ahead: [], lastReadBytes: 0, last: undefined }
+    const [start, hasText] = [reverse ? upper : lower, hasTextKeys || hasTextValues]
+    return { iterator, snapshot, start, hasText, ahead: [], lastReadBytes: 0, last: undefined }
   }
 
   #take (id: string): Cursor | undefined {

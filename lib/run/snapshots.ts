@@ -96,7 +96,6 @@ export class Snapshots {
     if (shared === undefined || shared.bytes === BYTES.snapshot || shared.readers > 0) return
     const { position, unapplied } = this.#node.visibleLog
     if (position !== shared.position || unapplied.length > 0) return
-    // This resolves only when the cursors of the old snapshot have closed.
     void shared.snapshot.close()
     shared.snapshot = this.#db.snapshot()
     this.#bytes -= shared.bytes - BYTES.snapshot

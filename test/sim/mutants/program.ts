@@ -27,6 +27,13 @@ export const programMutants: readonly Mutant[] = [
     test
   },
   {
+    name: 'program: a scan keeps the cursor of a replaced snapshot',
+    file: `${folder}/iterator.ts`,
+    find: 'idle?.snapshot === snapshot',
+    replace: 'idle !== undefined',
+    test
+  },
+  {
     name: 'program: a read overtakes an earlier write',
     file: `${folder}/session.ts`,
     find: 'const followsWrites = running.writes > 0 &&',

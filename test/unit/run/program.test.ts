@@ -7,6 +7,7 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import { BYTES, catalogKeys, componentsOf, nameIn } from '../../../lib/run/catalog.ts'
+import { boundsOf, Cursors } from '../../../lib/run/iterator.ts'
 import { completePlaceholders, contentsOf, retireDatabase } from '../../../lib/run/placeholder.ts'
 import { classicRange } from '../../../lib/run/preload/ranges.ts'
 import type { Item } from '../../../lib/run/protocol.ts'
@@ -156,6 +157,25 @@ test('snapshots are shared until the next write, and count the unapplied writes 
   const snapshots = new Snapshots(db, { visibleLog: { position: 1, unapplied } })
   const [below, above, around] = ['aj', 'lz', 'az'].map(([gte = '', lt = '']) => snapshots.hold(undefined, { gte: Buffer.from(gte), lt: Buffer.from(lt) }))
   t.same([below === above, below === around, Number(below?.bytes) < 10_000, Number(around?.bytes) > 150_000], [true, false, true, true])
+})
+
+test('a scan continues after a write has replaced its snapshot', { timeout }, async t => {
+  const db: AnyLevel = new MemoryLevel(BYTES)
+  await db.batch(['!a', '!b', '!c'].map(key => ({ type: 'put', key, value: '' })))
+  const body = encodeOperations([{ type: 'put', key: Buffer.from('!c'), value: Buffer.alloc(0) }])
+  const node = { visibleLog: { position: 1, unapplied: [{ entries: [{ kind: 'write', body }] }] as never } }
+  const [snapshots, cursors, whole] = [new Snapshots(db, node), new Cursors(db), { gte: Buffer.from('!'), lt: Buffer.from('"') }]
+  const shared = snapshots.hold()
+  const keysAfter = async (gt: string, limit: number): Promise<string> => {
+    const bounds = boundsOf(whole, [Buffer.from(gt), 0, undefined, 0, 0, limit, undefined])
+    const request = { id: 'scan', prefix: whole.gte, bounds, keys: forms.text, values: forms.none, bytes: 1000 }
+    return String((await snapshots.read(shared, snapshot => cursors.page(request, snapshot)))[2])
+  }
+  t.equal(await keysAfter('', 1), 'a')
+  node.visibleLog = { position: 1, unapplied: [] as never }
+  snapshots.beforeWrite()
+  await db.put('!d', '')
+  t.equal(await keysAfter('a', 10), 'bc')
 })
 
 test('a conversion that is interrupted after any move is finished by the next', { timeout }, async t => {
