@@ -18,7 +18,7 @@ export const alwaysSelected: readonly string[] = [
   'sim/active-takeover',
   // `quorum-level run`, whose code runs in child processes, where no bug is planted and no reach is measured
   ...['adoption', 'habits', 'idle', 'refusals', 'same-as-leveldb', 'supervision'].map(name => `cluster/run/${name}`),
-  ...['bypasses', 'children', 'guard', 'stop'].map(name => `cluster/run/${name}`), 'released/program-upgrade',
+  ...['bypasses', 'children', 'forward', 'guard', 'steering', 'stop'].map(name => `cluster/run/${name}`), 'released/program-upgrade',
   // The checks themselves
   'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
 ]
