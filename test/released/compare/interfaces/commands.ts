@@ -104,6 +104,7 @@ const whileRunning: readonly Line[] = [
   ['adopt DIR/adopted --level DIR/app/program --allow-empty --json', { since: '1.2.0', shape }],
   ['run DIR/adopted --level DIR/app/program --json', { since: '1.2.0', process: 'to its end' }],
   ['program unpin NODE --json', { since: '2.0.0' }],
+  ['exec DIR/adopted --json', { since: '2.0.0' }],
   ['export NODE DIR/exported --json', { since: '1.2.0' }]
 ]
 
