@@ -58,12 +58,13 @@ console.log(`     $ quorum-level run node PEERS --cluster ${cluster} --level dat
 await Promise.all(machines.map(boot))
 await retry(async () => {
   const { program } = await (await fetch(`http://${host}:${c.monitorPort}/status.json`)).json()
-  if (program?.standbys.length !== 2) throw new Error('There are no two standbys')
+  if (program?.state !== 'running' || program.standbys.length !== 2) throw new Error('It does not run with two standbys')
 })
 console.log(`   A client writes only to the forwarded port of c, at http://${host}:${c.forwardedPort}`)
 
-console.log('\n4. An operator moves the program to b\n     $ quorum-level program switchover NODE --to b')
-await whileWriting(() => promisify(execFile)('quorum-level', ['program', 'switchover', `${host}:${c.monitorPort}`, '--to', b.name], { env }))
+const target = active === b ? a : b
+console.log(`\n4. An operator moves the program to ${target.name}\n     $ quorum-level program switchover NODE --to ${target.name}`)
+await whileWriting(() => promisify(execFile)('quorum-level', ['program', 'switchover', `${host}:${c.monitorPort}`, '--to', target.name], { env }))
 
 console.log(`\n5. Killing ${active.name} with SIGKILL, after ${acknowledged.length} acknowledged items`)
 await whileWriting(() => kill(active))
