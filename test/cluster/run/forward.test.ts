@@ -50,6 +50,9 @@ async function fronts (t: Test): Promise<[Front, Front, Front]> {
     all.push(front)
   }
   await untilStandbys(machines[0], 2)
+  // Any of them can be the first to get the lock.
+  t.is((await machines[0].steer('switchover', '--to', 'db1')).code, 0)
+  await untilStandbys(machines[0], 2)
   return all as [Front, Front, Front]
 }
 
