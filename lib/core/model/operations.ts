@@ -1,6 +1,6 @@
-/** 32-bit FNV-1a. */
+/** 32-bit FNV-1a. The result is signed, also that of no bytes. */
 function hashBytes (bytes: Uint8Array, start: number, end: number): number {
-  let hash = 0x811c9dc5
+  let hash = 0x811c9dc5 | 0
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193)
   return hash
 }

@@ -88,16 +88,17 @@ tape('the newest writes are known: for keys, so many of them at least', { timeou
 
 tape('no conflict is missed, whatever has been forgotten', { timeout }, async (t) => {
   const random = new Random(1)
+  const anyKey = (): string => random.chance(0.01) ? '' : `k${random.below(100)}`
   let [conflicts, known] = [0, 0]
   for (let run = 0; run < 100; run++) {
     const recent = new RecentWrites(0, [], 200 + random.below(3000), 1 + random.below(40))
     const written: string[][] = [[]]
     for (let position = 1; position <= 200; position++) {
-      const keys = Array.from({ length: 1 + random.below(random.chance(0.05) ? 60 : 3) }, () => `k${random.below(100)}`)
+      const keys = Array.from({ length: 1 + random.below(random.chance(0.05) ? 60 : 3) }, anyKey)
       written.push(keys)
       recent.add(position, put(...keys))
       const since = position - random.below(Math.min(position, 60))
-      const key = `k${random.below(100)}`
+      const key = anyKey()
       const isTouched = written.slice(since + 1).some(keys => keys.includes(key))
       const range: Array<[string, string]> = [[key, `${key}!`]]
       for (const changed of [recent.hasChanged(reads(since, [key])), recent.hasChanged(reads(since, [], range))]) {
