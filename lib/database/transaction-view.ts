@@ -3,7 +3,7 @@ import { isInPrefix, isRangeInPrefix } from '../core/model/replicated-prefix.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
 import type { Operation } from '../wire/operations.ts'
-import { operationBytes } from '../wire/operations.ts'
+import { operationBytes, operationsOf } from '../wire/operations.ts'
 import { toHex } from '../wire/hex.ts'
 import { Overlay } from './overlay.ts'
 import type { Data, Format } from './private-api.ts'
@@ -210,6 +210,8 @@ export class TransactionStep {
   write (operations: Iterable<Operation>): void {
     this.view.write(operations, this.#callNumber, this.after !== null)
   }
+
+  writeEncoded (body: Uint8Array): void { this.write(operationsOf(body)) }
 
   /** Makes `enter()` remove this object from `options`, so that event listeners do not see it. */
   hideIn (options: { snapshot?: unknown }): void {

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import { getHeapStatistics } from 'node:v8'
 import type { AbstractIterator, AbstractSnapshot } from 'abstract-level'
 import type { AnyLevel } from '../base/any-level.ts'
-import type { Item, RangeItems } from './protocol.ts'
+import type { RangeItems } from './protocol.ts'
 import { ENTRY_MAX, forms } from './protocol.ts'
 
 /** A reply has at most this size and one more entry, whatever the program asks for. Empty entries have no bytes. */
@@ -17,6 +17,8 @@ const TEXT_READS_MAX = getHeapStatistics().heap_size_limit / 4 / (4 * ENTRY_MAX.
 
 type Stored = Buffer | string
 type Entry = [key: Stored, value: Stored | undefined]
+/** The reply to `calls.page`. */
+type Page = [last: Buffer | undefined, sizes: Buffer, data: Stored]
 
 /** A range of the program, as the options of a read on the whole database. */
 export interface Bounds {
@@ -76,11 +78,11 @@ export class Cursors {
 
   constructor (db: AnyLevel) { this.#db = db }
 
-  /** Resolves with the reply to `calls.page`. If the iterator was closed meanwhile, call `close()` again. */
-  async page (request: PageRequest, snapshot: AbstractSnapshot): Promise<Item[]> {
+  /** If the iterator was closed meanwhile, call `close()` again. */
+  async page (request: PageRequest, snapshot: AbstractSnapshot): Promise<Page> {
     const mayBeText = ++this.#reading <= TEXT_READS_MAX
     try {
-      return await this.#page(request, snapshot, mayBeText) ?? await this.#page(request, snapshot, false) as Item[]
+      return await this.#page(request, snapshot, mayBeText) ?? await this.#page(request, snapshot, false) as Page
     } finally {
       this.#reading--
     }
@@ -88,11 +90,11 @@ export class Cursors {
 
   async close (id: string): Promise<void> { await this.#take(id)?.iterator.close() }
 
-  async #page (request: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Promise<Item[] | null> {
+  async #page (request: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Promise<Page | null> {
     const [{ id, bounds }, idle] = [request, this.#idle.get(request.id)]
     const isReused = idle?.snapshot === snapshot && (mayBeText || !idle.hasText) && moveTo(idle, bounds)
     const cursor = isReused ? this.#take(id) as Cursor : this.#open(request, snapshot, mayBeText)
-    let items: Item[] | null = null
+    let items: Page | null = null
     try {
       items = await readPage(cursor, request)
     } finally {
@@ -143,7 +145,7 @@ function moveTo (cursor: Cursor, { options: { gt, gte, lt, lte, reverse }, isBar
 }
 
 /** Resolves with null if text has a replacement character, whose bytes are unknown. */
-async function readPage (cursor: Cursor, { prefix, bounds, keys, bytes }: PageRequest): Promise<Item[] | null> {
+async function readPage (cursor: Cursor, { prefix, bounds, keys, bytes }: PageRequest): Promise<Page | null> {
   const parts: Stored[] = []
   let last: Stored | undefined
   for (let left = Math.min(bounds.limit, REPLY.entries), room = Math.min(bytes, REPLY.bytes); left > 0 && room >= 0;) {

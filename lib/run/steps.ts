@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ClassicLevel } from 'classic-level'
 import type { AnyLevel } from '../base/any-level.ts'
 import { BYTES, rangeOf } from './catalog.ts'
+import { deletionsIn } from './clear.ts'
 import type { Directories } from './directories.ts'
 import type { ProgramFiles } from './files.ts'
 import type { Bounds } from './iterator.ts'
@@ -15,7 +16,7 @@ import type { DecodedItem, Item, RangeItems } from './protocol.ts'
 import { calls, RANGE_ITEMS } from './protocol.ts'
 import type { SharedSnapshot } from './snapshots.ts'
 import { ValueLists } from './value-lists.ts'
-import { readWrite, rethrowRefusal, tooLarge } from './writes.ts'
+import { readWrite, rethrowRefusal, tooLarge, writeTo } from './writes.ts'
 
 /** A larger write runs alone, so that the session need not track its keys. */
 const ORDINARY = { operations: 2000, bytes: 4 * 2 ** 20 }
@@ -168,7 +169,7 @@ export class Steps {
     const isBarrier = bytes > ORDINARY.bytes || operations.length > ORDINARY.operations
     const run = (): Promise<void> => {
       reads.snapshots.beforeWrite()
-      return db.batch(operations).then(() => { reads.lease.onWritten() }, rethrowRefusal)
+      return writeTo(db, operations).then(() => { reads.lease.onWritten() }, rethrowRefusal)
     }
     return { writes: isBarrier ? [] : operations.map(({ key }) => key), weight, isBarrier, run }
   }
@@ -226,19 +227,13 @@ export class Steps {
 
   /** A `clear()` is several writes, so only a barrier keeps it from deleting a later one. */
   #clear (items: DecodedItem[]): Step {
-    const [{ db }, { options, limit, isBarred }] = [this.#backend, this.#bounds(items)]
-    const given = this.#snapshot(items[0], items[1])
-    const clear = async (snapshot?: object): Promise<void> => {
-      const range = { ...options, snapshot } as object
-      if (isBarred !== undefined && (await db.keys<Buffer>({ ...range, limit: 1 }).all()).some(isBarred)) return
-      await db.clear({ ...range, limit })
-    }
-    return {
-      writes: [],
-      isBarrier: true,
-      clears: options,
-      run: () => given === undefined ? clear() : this.#backend.reads.snapshots.read(given, clear)
-    }
+    const [{ db, reads }, bounds, given] = [this.#backend, this.#bounds(items), this.#snapshot(items[0], items[1])]
+    const run = (): Promise<void> => reads.snapshots.read(given, async snapshot => {
+      const id = `${this.#connection} clear`
+      for await (const deletions of deletionsIn(reads.cursors, id, bounds, snapshot)) await writeTo(db, deletions)
+    })
+    const prepare = (): Promise<unknown> | undefined => given ? undefined : reads.untilVisible(bounds.options)
+    return { writes: [], isBarrier: true, clears: bounds.options, prepare, run }
   }
 
   /** leveldown closes a database whose iterators are still open. */

@@ -1,5 +1,9 @@
 /** Turns the items of `calls.write` into operations of the node, or refuses them for their size. */
 import { getHeapStatistics } from 'node:v8'
+import type { FencedDatabase } from '../add-ons/lock/fenced-database.ts'
+import { WRITE_ENCODED } from '../add-ons/lock/fenced-database.ts'
+import type { FencedOperation } from '../add-ons/lock/operation.ts'
+import type { AnyLevel } from '../base/any-level.ts'
 import { codes } from '../base/errors.ts'
 import { Refusal } from './level-error.ts'
 import type { DecodedItem } from './protocol.ts'
@@ -10,19 +14,28 @@ export const ITEMS_MAX = Math.max(10_000, getHeapStatistics().heap_size_limit / 
 /** The estimated heap that an operation takes until it has committed. */
 const OPERATION_BYTES = 800
 
-type Operation = { type: 'put', key: Buffer, value: Buffer } | { type: 'del', key: Buffer }
+export type Operation<Key = Uint8Array> = FencedOperation & { readonly key: Key }
+
+export function deletionOf<Key extends Uint8Array> (key: Key): Operation<Key> {
+  return { type: 'del', key, keyEncoding: 'view' }
+}
+
+/** `db` is that of `term.open()`. */
+export function writeTo (db: AnyLevel, operations: readonly Operation[]): Promise<void> {
+  return (db as FencedDatabase<unknown, unknown>)[WRITE_ENCODED](operations)
+}
 
 /** The first item is the database's handle, and `prefix` is that of its keys. */
 export function readWrite (
   prefix: Buffer, items: readonly DecodedItem[]
-): { operations: Operation[], bytes: number, weight: number } {
+): { operations: Array<Operation<Buffer>>, bytes: number, weight: number } {
   if (items.length > ITEMS_MAX) {
     throw refusal(
       "A batch has too many operations for the supervisor's heap: split it, or start the supervisor with " +
         "'node --max-old-space-size=MB'"
     )
   }
-  const operations: Operation[] = []
+  const operations: Array<Operation<Buffer>> = []
   let bytes = 0
   for (let i = 1; i < items.length; i += 2) {
     const [own, value] = [items[i] as Buffer, items[i + 1] as Buffer | undefined]
@@ -33,7 +46,9 @@ export function readWrite (
     bytes += prefix.length + own.length + (value?.length ?? 0)
     if (bytes > NODE_LIMITS.writeBytesMax) throw tooLarge('write', bytes)
     const key = Buffer.concat([prefix, own])
-    operations.push(value === undefined ? { type: 'del', key } : { type: 'put', key, value })
+    operations.push(
+      value === undefined ? deletionOf(key) : { type: 'put', key, value, keyEncoding: 'view', valueEncoding: 'view' }
+    )
   }
   return { operations, bytes, weight: bytes + OPERATION_BYTES * operations.length }
 }

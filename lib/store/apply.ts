@@ -242,7 +242,7 @@ function * changesOf (
           const op = operationAt(operations)
           if (!isInPrefix(part, op.key)) continue
           yield op
-          if (expiries.mayHaveKeys || 'lasts' in op) {
+          if ('lasts' in op || ends.size > 0 || (expiries.mayHaveKeys && expiries.mayHave(operations.keyHash))) {
             yield * expiries.track(op, entry.origin, group.stamp?.age ?? 0, ends)
           }
         }

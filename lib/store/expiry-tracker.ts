@@ -166,8 +166,11 @@ export class ExpiryTracker {
       expiries.set(hash, packExpiry(going))
       return [...replaced, ...expiryOperations(key, going)]
     }
-    return this.#hasAllKeys && !this.#hasHash(hash) ? replaced : [...replaced, { type: 'del', key: expiryKey(key) }]
+    return this.mayHave(hash) ? [...replaced, { type: 'del', key: expiryKey(key) }] : replaced
   }
+
+  /** Whether the key with this hash may have an expiry record. */
+  mayHave (hash: number): boolean { return !this.#hasAllKeys || this.#hasHash(hash) }
 
   /**
    * Returns deletions for the current expiry index entries of the keys that these groups write. Otherwise each renewal

@@ -183,7 +183,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/store/replay': ['no key goes back or expires by an earlier'],
   'unit/store/reserved-keys': ALL,
   'unit/run/forward/streams': ALL,
-  'unit/run/program': ['calls that nobody awaits give the results'],
+  'unit/run/program': ['calls that nobody awaits give the results', 'a clear() of several writes'],
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],
   'unit/tools/command/deep-rows': ALL,
   'unit/tools/command/dump': ['no write but the last leaves', 'a damaged directory is named', 'a damaged key costs'],

@@ -8,12 +8,19 @@ import { sendDirectly } from '../../database/write-calls.ts'
 import { hiddenKey } from '../../replicator/kernel/hidden.ts'
 import type { LocalNode } from '../../replicator/kernel/local-node.ts'
 import type { Mark } from '../../replicator/kernel/serving.ts'
-import { encodeOperations } from '../../wire/operations.ts'
 import type { FencedOperation } from './operation.ts'
 
 const BYTES = { keyEncoding: 'view', valueEncoding: 'view' }
 /** The coordinator may have forgotten the writes since an older mark, and a conflict costs a second round trip. */
 const MARK_MS_MAX = 1000
+const NONE = new Uint8Array(0)
+
+/** Keeps the encoded write instead of adding it to the view, which no read follows. */
+class EncodingStep extends TransactionStep {
+  body: Uint8Array | null = null
+
+  override writeEncoded (body: Uint8Array): void { this.body = body }
+}
 
 /**
  * Commits a member's fenced writes without a snapshot or a read. The previous commit has shown that the ticket existed
@@ -51,13 +58,12 @@ export class DirectCommit {
   async #submit (operations: readonly FencedOperation[], since: Mark): Promise<boolean> {
     const { db, settings: { writeBytesMax } } = this.#node.kernel
     const [root, view] = [privateApi(db), new TransactionView(null, this.#reads, null, writeBytesMax, null)]
-    const step = new TransactionStep(view, 1, null)
-    const plain = operations.map(({ type, key, value = '' }) => ({ type, key: toBytes(key), value: toBytes(value) }))
-    // This call checks and encodes the operations as a transaction does, and adds them to the view before it returns.
+    const step = new EncodingStep(view, 1, null)
+    const plain = operations.map(({ type, key, value }) => ({ type, key: toBytes(key), value: toBytes(value ?? NONE) }))
+    // This call checks and encodes the operations as a transaction does, before it returns.
     void sendDirectly(root, root, plain, BYTES, step)
-    if (!step.hasEntered) return false
-    const [body, reads] = [encodeOperations([...view.writes.operations]), readsAt([this.#reads], since, 0)]
-    if (body.length + readBytes(reads) > writeBytesMax) return false
+    const [{ body }, reads] = [step, readsAt([this.#reads], since, 0)]
+    if (body === null || body.length + readBytes(reads) > writeBytesMax) return false
     try {
       await this.#node.submit(body, reads)
       return true

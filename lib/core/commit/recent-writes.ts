@@ -1,4 +1,5 @@
 import type { Entry, Group } from '../model/entry.ts'
+import { HashTable } from '../model/hash-table.ts'
 import { Operations, touches } from '../model/operations.ts'
 import type { ReadSet } from '../model/read-set.ts'
 import { rangeFinder } from '../model/read-set.ts'
@@ -24,12 +25,9 @@ export class RecentWrites {
   #base: number
   /** The total bytes scanned by range checks. */
   scannedBytes = 0
-  /**
-   * The last position that wrote each key, in two generations of about `keysMax` keys. The hashes are signed, so that
-   * V8 can store them without allocating.
-   */
-  #last = new Map<number, number>()
-  #lastBefore = new Map<number, number>()
+  /** The last position that wrote each key, by its signed hash, in two generations of about `keysMax` keys. */
+  #last = new HashTable()
+  #lastBefore = new HashTable()
   /** The positions after which `#last` and `#lastBefore` begin. */
   #keysBase: number
   #keysBaseBefore: number
@@ -58,14 +56,14 @@ export class RecentWrites {
     if (this.#last.size < this.#keysMax) return
     this.#lastBefore = this.#last
     this.#keysBaseBefore = this.#keysBase
-    this.#last = new Map()
+    this.#last = new HashTable()
     this.#keysBase = position
   }
 
   /** Whether a write after `position` may have touched the keys or ranges read. */
   hasChanged ({ position, keys, ranges }: ReadSet): boolean {
     if (keys.length > 0 && position < this.#keysBaseBefore) return true
-    if (keys.some(key => (this.#last.get(key | 0) ?? this.#lastBefore.get(key | 0) ?? 0) > position)) return true
+    if (keys.some(key => (this.#last.get(key | 0) || this.#lastBefore.get(key | 0)) > position)) return true
     if (ranges.length === 0) return false
     if (position < this.#base) return true
     const isIn = rangeFinder(ranges)
@@ -86,8 +84,8 @@ export class RecentWrites {
 
   #resetKeys (position: number): void {
     this.#keysBase = this.#keysBaseBefore = position
-    this.#last = new Map()
-    this.#lastBefore = new Map()
+    this.#last = new HashTable()
+    this.#lastBefore = new HashTable()
   }
 
   #evictOldest (): void {

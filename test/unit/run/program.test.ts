@@ -5,6 +5,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
+import type { FencedDatabase } from '../../../lib/add-ons/lock/fenced-database.ts'
+import { WRITE_ENCODED } from '../../../lib/add-ons/lock/fenced-database.ts'
 import type { AnyLevel } from '../../../lib/base/any-level.ts'
 import { BYTES, catalogKeys, componentsOf, nameIn } from '../../../lib/run/catalog.ts'
 import { boundsOf, Cursors } from '../../../lib/run/iterator.ts'
@@ -71,8 +73,9 @@ test('calls that nobody awaits give the results of calls in turn', { timeout }, 
 test('reads of other keys pass a clear(), and the writes that wait for it', { timeout }, async t => {
   const { call, scan, db } = await openSession(t)
   await call(calls.write, DB, 'a', '1', 'c1', '2', 'w', '3')
-  const [clear, gate] = [db.clear.bind(db), { isOpen: false }]
-  db.clear = (options = {}) => eventually(() => gate.isOpen).then(() => clear(options))
+  const fenced = db as FencedDatabase<unknown, unknown>
+  const [write, gate] = [fenced[WRITE_ENCODED].bind(db), { isOpen: false }]
+  fenced[WRITE_ENCODED] = operations => eventually(() => gate.isOpen).then(() => write(operations))
   const answered: string[] = []
   const waiting = Object.entries({
     clear: call(calls.clear, DB, undefined, ...classicRange({ gte: 'c', lt: 'd' }).items),
@@ -85,6 +88,31 @@ test('reads of other keys pass a clear(), and the writes that wait for it', { ti
   t.same(answered, [])
   gate.isOpen = true
   t.same(await Promise.all(waiting), [[], ['undefined'], [], ['4'], 'a1c25w4'])
+})
+
+test('a clear() of several writes deletes what LevelDB deletes', { timeout }, async t => {
+  const { call, root, shared } = await openSession(t)
+  const [plain, stored] = [new ClassicLevel<Buffer, Buffer>(await tempDirectory(t), BYTES), root.sublevel('dbs/a', BYTES)]
+  defer(t, () => plain.close())
+  for (const seed of searchSeeds(20, 4)) {
+    const random = new Random(seed)
+    // About 130 keys fill a write. Some seeds have only text, and others also bytes that are not UTF-8.
+    const endings = [Buffer.from('a'), Buffer.from('€'), Buffer.from('\ufffd'), Buffer.of(0xff)].slice(0, 1 + seed % 4)
+    const anyKey = (): Buffer => Buffer.concat([Buffer.from(String(random.integer(0, 999)).padStart(1000)), random.pick(endings)])
+    const puts = Array.from({ length: 600 }, () => ({ type: 'put' as const, key: anyKey(), value: Buffer.alloc(0) }))
+    await Promise.all([plain.batch(puts), call(calls.write, DB, ...puts.flatMap(({ key }) => [key, '']))])
+    const [lower, upper] = [anyKey(), anyKey()].sort(Buffer.compare)
+    const range = {
+      ...random.pick([{}, { gt: lower }, { gte: lower }]),
+      ...random.pick([{}, { lt: upper }, { lte: upper }]),
+      reverse: random.pick([true, false]),
+      limit: random.pick([-1, random.integer(100, 500)])
+    }
+    await Promise.all([plain.clear(range), call(calls.clear, DB, undefined, ...classicRange(range).items)])
+    const [found, expected] = await Promise.all([stored.keys().all(), plain.keys().all()])
+    t.ok(Buffer.concat(found as Buffer[]).equals(Buffer.concat(expected)), `seed ${seed}: ${found.length} keys of ${expected.length}`)
+  }
+  t.equal(shared.failure, null)
 })
 
 test('a write that the node refuses gets an error, and has no effect', { timeout }, async t => {
