@@ -5,12 +5,12 @@ import { nameOf, outputOf, SnapshotProxy } from './proxies.ts'
 import type { Range } from './ranges.ts'
 import { keyOf } from './ranges.ts'
 
-/** The addons first ask for one entry. The first page has up to this many, so that a short range takes one trip. */
+/** The addons first ask for one entry. A range with an end or a limit gets this many, so a short one takes one trip. */
 const FIRST_ENTRIES = 16
 /** The default of the addons. */
 const HIGH_WATER_MARK = 16 * 2 ** 10
-/** The pages of a scan double up to this size. */
-const AHEAD_BYTES_MAX = 128 * 2 ** 10
+/** The pages of a scan grow to this share of what it has read, since the program may stop within any of them. */
+const AHEAD = { share: 0.25, bytesMax: 128 * 2 ** 10 }
 
 export interface IteratorSettings {
   readonly range: Range
@@ -47,7 +47,8 @@ export class IteratorProxy {
   /** The last page's last key, or a seek's target, in Latin-1, since a buffer retains its pool. Null at the end. */
   #position: string | null | undefined
   #page: Page | undefined
-  #aheadBytes = HIGH_WATER_MARK
+  /** The size of the pages since the start or the last seek. */
+  #readBytes = 0
   /** The entries that the limit still allows. */
   #left: number
 
@@ -65,7 +66,7 @@ export class IteratorProxy {
     this.#assertOpen()
     this.isAtStart = true
     this.#page = undefined
-    this.#aheadBytes = HIGH_WATER_MARK
+    this.#readBytes = 0
     this.#position = this.#settings.range.admits(target) ? Buffer.from(keyOf(target)).toString('latin1') : null
   }
 
@@ -120,8 +121,9 @@ export class IteratorProxy {
     const [db, { handle }, isAtStart] = [this.#db, this.#snapshot, this.isAtStart]
     const [lower, includesLower, upper, includesUpper, reverse, , guard] = this.#settings.range.items
     const position = typeof this.#position === 'string' ? Buffer.from(this.#position, 'latin1') : undefined
-    const count = Math.min(position === undefined ? Math.max(wanted, FIRST_ENTRIES) : wanted, this.#left)
-    const bytes = Math.max(room, this.#aheadBytes)
+    const mayBeShort = position === undefined && (this.#left < Infinity || (reverse ? lower : upper) !== undefined)
+    const count = Math.min(mayBeShort ? Math.max(wanted, FIRST_ENTRIES) : wanted, this.#left)
+    const bytes = Math.max(room, HIGH_WATER_MARK, Math.min(AHEAD.share * this.#readBytes, AHEAD.bytesMax))
     const rest: RangeItems = position === undefined
       ? [lower, includesLower, upper, includesUpper, reverse, count, guard]
       : reverse
@@ -129,13 +131,13 @@ export class IteratorProxy {
         : [position, isAtStart, upper, includesUpper, reverse, count, undefined]
     const items = [db.handle, handle, ...rest, ...this.#forms, bytes]
     this.isAtStart = false
-    if (wanted > 1) this.#aheadBytes = Math.min(2 * this.#aheadBytes, AHEAD_BYTES_MAX)
     return position === undefined ? db.readShared(`${handle}p`, calls.page, items) : db.channel.read(calls.page, items)
   }
 
   #onPage (reply: DecodedItem[]): void {
     const [last, sizes, data] = reply as [Buffer | undefined, Buffer, Buffer]
     if (this.#position === undefined) this.#db.recent.weigh(data.length)
+    this.#readBytes += data.length
     this.#position = last?.toString('latin1') ?? null
     if (sizes.length > 0) this.#page = { sizes, data, index: 0, at: 0 }
   }
