@@ -9,7 +9,7 @@ const presets = {
   rounds: { full: 9, quick: 5, about: 'of each contender in each row of the comparison, and of the scenarios stores, survey, existing, run and forward' },
   roundMs: { full: 500, quick: 400, about: 'for which one round is measured' },
   costMs: { full: 600, quick: 200, about: 'for which one round of the scenarios costs and adapters is measured' },
-  surveyMs: { full: 100, quick: 50, about: 'that one round of the scenario survey should take at most, unless one call takes longer' },
+  surveyMs: { full: 100, quick: 50, about: 'that one round of the scenario survey should take at most, unless one call takes longer; eight times that for the rows of the manual' },
   surveyWarmUpPercent: { full: 100, quick: 100, about: 'of the calls that warm up each of its rows' },
   countedRequests: { full: 300, quick: 150, about: 'in one round of the scenario counts' },
   libraryCalls: { full: 256, quick: 128, about: 'in one round of the scenario existing' },

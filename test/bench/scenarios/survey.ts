@@ -10,10 +10,13 @@ import type { Program, Request } from '../survey/programs.ts'
 import { programs } from '../survey/programs.ts'
 import type { Sample, Side } from '../survey/sides.ts'
 import { startPlain, startSupervised } from '../survey/sides.ts'
-import { WORST_ROW } from '../survey/targets.ts'
+import { surveyTargets, WORST_ROW } from '../survey/targets.ts'
+
+/** The rows of the manual have longer rounds, since one compilation or garbage collection can double a short one. */
+const TARGET_ROUND_FACTOR = 8
 
 /** `sides` are the plain program, this tree, and perhaps the package of `--installed`. */
-async function compare ({ settings }: Bench, request: Request, sides: readonly Side[]): Promise<Row['values']> {
+async function compare ({ settings }: Bench, request: Request, sides: readonly Side[], roundMs: number): Promise<Row['values']> {
   const { run, prepare, rounds = Infinity } = request
   async function sample (side: Side, count: number): Promise<Sample> {
     if (prepare !== undefined) await side.measure(1, () => prepare(side.port))
@@ -22,7 +25,7 @@ async function compare ({ settings }: Bench, request: Request, sides: readonly S
   const warmUpCount = Math.ceil(request.count * settings.surveyWarmUpPercent / 100)
   let { count } = request
   for (const side of rounds === Infinity ? sides : []) {
-    count = Math.min(count, Math.ceil(1000 * settings.surveyMs / (await sample(side, warmUpCount)).wallMicros))
+    count = Math.min(count, Math.ceil(1000 * roundMs / (await sample(side, warmUpCount)).wallMicros))
   }
   const series = sides.map(side => ({ side, samples: [] as Sample[] }))
   for (let round = 0; round < Math.min(settings.rounds, rounds); round++) {
@@ -52,12 +55,14 @@ async function surveyOf (bench: Bench, program: Program): Promise<Row[]> {
     await program.fill((await startPlain(placeOf('plain'), program)).port)
     await end()
     const commands = other === undefined ? [command] : [command, resolve(other, 'dist/bin/quorum-level.js')]
-    const sides: Side[] = []
-    for (const [i, one] of commands.entries()) sides.push(await startSupervised(placeOf(`run${i}`), program, one, join(placeOf('plain').folder, 'data')))
+    const data = join(placeOf('plain').folder, 'data')
+    const sides = await Promise.all(commands.map((one, i) => startSupervised(placeOf(`run${i}`), program, one, data)))
     sides.unshift(await startPlain(placeOf('plain'), program))
     const rows: Row[] = []
     for (const request of requests) {
-      const [name, values] = [`${program.name}: ${request.name}`, await compare(bench, request, sides)]
+      const name = `${program.name}: ${request.name}`
+      const factor = surveyTargets.some(({ row }) => row === name) ? TARGET_ROUND_FACTOR : 1
+      const values = await compare(bench, request, sides, factor * bench.settings.surveyMs)
       note(`${name}: ${values.ratio!.toFixed(2)} times the CPU of the plain program`)
       rows.push({ name, values })
     }

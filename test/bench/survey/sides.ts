@@ -19,6 +19,7 @@ import type { Program } from './programs.ts'
 const QUIET = { lookMs: 12, cpuMs: 1, looksMax: 200 }
 /** Soon after their start, nodes also work in the pauses, so at most this share of a core counts as idling. */
 const IDLE_CORES_MAX = 0.04
+const SCRUB_MS_MAX = 300_000
 
 export interface Sample {
   readonly cpuMicros: number
@@ -97,6 +98,10 @@ export async function startSupervised ({ installed, folder, started }: Place, { 
   await nodes[0]!.logged(/"program-started"/)
   const pid = Number(/runs as process (\d+)/.exec(nodes[0]!.log)?.[1])
   for (const monitor of ports.slice(3)) await eventually(() => ask(monitor, 'GET', '/readyz').then(() => true, () => delay(50, false)))
+  // Each node scrubs its data after its start, which is no cost of a request.
+  for (const monitor of ports.slice(3)) {
+    await eventually(async () => /^\w+_scrub_last_timestamp_seconds/m.test(await ask(monitor, 'GET', '/metrics')) || delay(500, false), SCRUB_MS_MAX)
+  }
   await untilListening(port)
   return new Side(port, [pid, ...nodes.map(node => node.pid)])
 }
