@@ -27,6 +27,7 @@ export class TcpSockets {
 
 // A page's streams have no addresses.
 export const assertProtected: typeof tcp.assertProtected = () => {}
+export const ownInstances: typeof tcp.ownInstances = new Set()
 export const strangerRefusal: typeof tcp.strangerRefusal = () => null
 
 // Only the transport can validate a host.

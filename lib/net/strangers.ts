@@ -1,9 +1,13 @@
 /** A node without a secret admits only its own machine and verified certificates, unless it trusts its network. */
+import { Socket } from 'node:net'
 import { assertNoPlaceholder } from '../base/placeholder.ts'
 import type { Settings } from '../config/options.ts'
 import { isLocalHost } from './peer-address.ts'
 
 const advice = "Give all nodes the same 'secret', or set trustNetwork: true if no stranger can connect"
+
+/** The random `instance` of each open network of this process, unless strangers can connect to it, and so read that. */
+export const ownInstances = new Set<string>()
 
 /** A connection, or a stream that wraps one. */
 interface Carrier {
@@ -11,25 +15,36 @@ interface Carrier {
   readonly localAddress?: unknown
   readonly authorized?: unknown
   getPeerCertificate? (): { readonly raw?: unknown } | null
+  readonly postMessage?: unknown
   /** The stream that was piped into `createServer()`. */
   readonly source?: Carrier
-  /** The WebSocket of `webSocketStream()`, or the socket of an HTTP request. */
+  /** The WebSocket of `webSocketStream()`, the port of `messagePortStream()`, or the socket of an HTTP request. */
   readonly socket?: Carrier
   /** The socket of a WebSocket from `ws`. */
   readonly _socket?: Carrier
 }
 
 /**
- * Returns why a node without a secret refuses an inbound connection, or null. A stream without an address is admitted:
- * it may be a Unix socket or a MessagePort.
+ * Returns why a node without a secret refuses an inbound connection, or null. `instanceOf` reads the dialler's
+ * `instance`, which no refused dialler learns.
  */
-export function strangerRefusal (stream: object): string | null {
+export function strangerRefusal (stream: object, instanceOf?: () => string | undefined): string | null {
   const { source = stream as Carrier } = stream as Carrier
-  const socket = [source, source.socket, source.socket?._socket].find(hasAddress)
-  if (socket === undefined || isLocalHost(String(socket.remoteAddress))) return null
+  const carriers = [source, source.socket, source.socket?._socket]
+  const socket = carriers.find(hasAddress)
+  if (socket === undefined) {
+    if (carriers.some(isLocalChannel) || ownInstances.has(instanceOf?.() ?? '')) return null
+    return `may be on another machine, since its stream has no remoteAddress, and this node has no secret. ${advice}`
+  }
+  if (isLocalHost(String(socket.remoteAddress))) return null
   // A resumed TLS session counts as authorized even if it never had a certificate.
   if (socket.authorized === true && socket.getPeerCertificate?.()?.raw !== undefined) return null
   return `is on another machine, and this node has no secret. ${advice}`
+}
+
+/** Whether a carrier without an address is a Unix socket, a pipe or a MessagePort. Any other may wrap a network. */
+function isLocalChannel (carrier: Carrier | undefined): boolean {
+  return carrier instanceof Socket ? !carrier.destroyed : typeof carrier?.postMessage === 'function'
 }
 
 /** A TCP socket that was reset has lost its remote address, but may still deliver data. */

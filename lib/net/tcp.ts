@@ -2,7 +2,7 @@
 export { readTls } from './tls/watcher.ts'
 export { isSameHost, readHost } from './host.ts'
 export { systemResolver } from './resolver.ts'
-export { assertProtected, strangerRefusal } from './strangers.ts'
+export { assertProtected, ownInstances, strangerRefusal } from './strangers.ts'
 export { TcpSockets } from './tcp-sockets.ts'
 export { tcpTransport } from './tcp-transport.ts'
 export { tlsTransport } from './tls/dial.ts'
