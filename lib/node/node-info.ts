@@ -1,14 +1,15 @@
 import { RecentWrites } from '../core/commit/recent-writes.ts'
 import type { Core } from '../core/core.ts'
 import type { LeaseState } from '../core/members/heartbeats.ts'
-import type { KeyRange } from '../core/model/read-set.ts'
+import type { KeyRange, ReadSet } from '../core/model/read-set.ts'
+import { readHash } from '../core/model/read-set.ts'
 import type { View } from '../core/model/view.ts'
 import { nameOf } from '../core/model/view.ts'
 import type { Environment } from '../base/env.ts'
 import type { LinkOwner } from '../net/links/owner.ts'
 import type { Settings } from '../config/options.ts'
 import type { Lifetime } from '../wire/operations.ts'
-import { encodeOperations } from '../wire/operations.ts'
+import { encodeOperations, operationsOf } from '../wire/operations.ts'
 import type { Disk } from './disk.ts'
 
 /** A key is overdue, and hidden from reads, this long after its deadline. Usually its deletion commits long before. */
@@ -21,10 +22,13 @@ export class NodeInfo implements LinkOwner {
   core: Core | null = null
   /** Reads at or before this position may have seen entries that a scrub has since repaired. */
   repairedAt = -1
-  /** The keys that reads have hidden lately, each as if it were deleted after the position that was then visible. */
-  hidden: RecentWrites | null = null
   /** Called after each step of the core, before any of its effects. */
   declare onStep?: (() => void) | undefined
+  /**
+   * The keys that reads have hidden lately, each as if it were deleted after the position that was then visible. Those
+   * in `expired` have expired by the log itself, and those in `estimated` perhaps only by this node's estimate.
+   */
+  readonly #hidden: { expired?: RecentWrites, estimated?: RecentWrites } = {}
   readonly #settings: Settings
   readonly #env: Environment
 
@@ -99,11 +103,24 @@ export class NodeInfo implements LinkOwner {
     return cutoff >= disk.earliestDeadline ? cutoff : null
   }
 
-  onHidden (keys: readonly Uint8Array[]): void {
+  onHidden (keys: readonly Uint8Array[], cutoff: number): void {
     if (keys.length === 0 || this.core === null) return
     const body = encodeOperations(keys.map(key => ({ type: 'del', key })))
-    this.hidden ??= new RecentWrites(0, [], HIDDEN_BYTES_MAX, HIDDEN_KEYS_MAX)
-    this.hidden.add(this.core.visible + 1, { kind: 'write', origin: 0, number: 0, key: '', body })
+    const kind = cutoff <= this.core.lineageApplied.stamp.age ? 'expired' : 'estimated'
+    const hidden = this.#hidden[kind] ??= new RecentWrites(0, [], HIDDEN_BYTES_MAX, HIDDEN_KEYS_MAX)
+    hidden.add(this.core.visible + 1, { kind: 'write', origin: 0, number: 0, key: '', body })
+  }
+
+  /**
+   * Whether a transaction has to await the deletion of a key that it has missed. Its own write of an expired key serves
+   * as that deletion, since any transaction that has still seen the key then conflicts.
+   */
+  awaitsDeletion (reads: ReadSet, body: Uint8Array): boolean {
+    const { expired, estimated } = this.#hidden
+    if (estimated?.hasChanged(reads) === true) return true
+    if (expired?.hasChanged(reads) !== true) return false
+    const written = new Set(Array.from(operationsOf(body), ({ key }) => readHash(key)))
+    return expired.hasChanged({ ...reads, keys: reads.keys.filter(key => !written.has(key)) })
   }
 
   /** Returns the lifetimes of a range's TTL and ephemeral keys at the applied position, by hex-encoded key. */

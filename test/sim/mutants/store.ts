@@ -60,7 +60,7 @@ export const storeMutants: readonly Mutant[] = [
   {
     name: 'store: a transaction that has missed an overdue key commits',
     file: 'lib/node/requests.ts',
-    find: ' || hidden?.hasChanged(reads) === true',
+    find: ' || info.awaitsDeletion(reads, write.body)',
     replace: '',
     test: 'test/unit/node/overdue-keys.test.ts'
   },

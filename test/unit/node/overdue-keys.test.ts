@@ -177,6 +177,45 @@ test('after a long stop, conditions and keepTtl find an expired key absent', { t
   t.deepEqual(await replicator.db.getMany(keys), ['new', 'new', undefined, 'new'])
 })
 
+test('behind a backlog of deletions, a write replaces an expired key, and clear() does not count it', { timeout }, async (t) => {
+  const served = await servedCluster(t, { store: 'disk' })
+  const observer = served.start('o', { role: 'observer', minConsensus: undefined })
+  const client = served.client()
+  await observer.replicator.ready()
+  const sweeps = mock.method(ExpirySweeper.prototype, 'sweepIfDue', () => null)
+  defer(t, () => { sweeps.mock.restore() })
+  const paths: Record<string, any[]> = {
+    client: [client, client], observer: [observer.db, observer.replicator], member: [served.b.db, served.b.replicator]
+  }
+  const writes: Record<string, (db: any, owner: any, key: string) => Promise<unknown>> = {
+    increment: (_, owner, key) => owner.increment(key, 1, { ttlMs: HOUR_MS }),
+    ifAbsent: (db, _, key) => db.put(key, '1', { ifAbsent: true, ttlMs: HOUR_MS }),
+    keepTtl: (db, _, key) => db.put(key, '1', { keepTtl: true, ttlMs: HOUR_MS }),
+    transaction: (_, owner, key) => owner.transaction(async (tx: any) => {
+      const found = [await tx.get(key), await tx.timeLeft(key)]
+      tx.put(key, String(found[0] === undefined && found[1] === null ? 1 : found), { keepTtl: true, ttlMs: HOUR_MS })
+    })
+  }
+  const keys = Object.keys(paths).flatMap(path => [...Object.keys(writes), '~1'].map(way => `${path} ${way}`))
+  await served.a.db.batch(keys.map(key => ({ type: 'put', key, value: '7', ttlMs: 1 })))
+  await served.a.db.batch(Object.keys(paths).flatMap(path => [2, 3].map(i => ({ type: 'put', key: `${path} ~${i}`, value: '7' }))))
+  await eventually(() => [observer, ...served.nodes].every(({ db }) => db.getSync('client ~1') === undefined))
+  for (const [path, [db, owner]] of Object.entries(paths)) {
+    for (const [way, write] of Object.entries(writes)) {
+      const key = `${path} ${way}`
+      // Like each step of a sweep, this advances the log's clock.
+      await db.put('other', '1')
+      const outcome = await errorCode(write(db, owner, key))
+      await owner.sync()
+      t.deepEqual([outcome, await db.get(key), await owner.timeLeft(key) > HOUR_MS / 2], ['resolved', '1', true], key)
+    }
+    const range = { gt: `${path} ~`, lt: `${path} ~~` }
+    await db.clear({ ...range, limit: 1 })
+    await owner.sync()
+    t.deepEqual(await db.keys(range).all(), [`${path} ~3`], `${path} clear`)
+  }
+})
+
 test('while keys expire on time, no node looks for overdue ones', { timeout }, async (t) => {
   const cluster = await started()
   const [a] = cluster.machines as Three
