@@ -48,11 +48,38 @@ onBoth('the advice of the refusal keeps the times of old rows unique', async (t,
   await declare().ready()
   await declare().put({ id: 'a', at: short })
   const timed = declare(time)
-  await timed.ready()
   const { message } = await caught(timed.put({ id: 'b', at: short }))
   t.match(message, /stored rows .* check\(\).*precision: 0/)
   t.deepEqual((await timed.check()).otherTimeForms, ['a'])
   t.equal(await errorCode(declare(z.iso.datetime({ precision: 0 })).put({ id: 'b', at: short })), 'LEVEL_CONDITION_FAILED')
+})
+
+onBoth('a new schema of a unique time is refused until the old rows are converted', async (t, { owner }) => {
+  for (const [i, [options, fields]] of places.entries()) {
+    const declare = (more = {}) => table(owner, `t${i}`, { key: ['id'], ...options, ...more })
+    const plain = table(owner, `t${i}`, { key: ['id'], indexes: (options as any).indexes })
+    await plain.ready()
+    await plain.putMany([{ id: 'a', ...fields('2027-04-05T09:00:00.000Z') }, { id: 'b', ...fields(offset) }])
+    for (const _ of [1, 2]) {
+      const { code, message } = await caught(declare().ready())
+      t.deepEqual([code, /"b".*otherTimeForms/.test(message)], ['LEVEL_INVALID_ROW', true])
+    }
+    t.deepEqual((await declare().check()).otherTimeForms, ['b'])
+    await declare().update('b', () => ({ id: 'b', ...fields(stored) }))
+    await declare().ready()
+    t.equal(await errorCode(declare().put({ id: 'c', ...fields(stored) })), 'LEVEL_CONDITION_FAILED')
+  }
+
+  const indexes = { by: { fields: ['note', 'at'], unique: true } } as const
+  const declare = (at: z.ZodType) => table(owner, 'slots', { key: ['id'], indexes, schema: z.object({ id, note: id, at }) })
+  const seconds = declare(z.iso.datetime({ precision: 0 }))
+  await seconds.ready()
+  await seconds.put({ id: 'a', note: short, at: short })
+  const dates = declare(z.coerce.date())
+  t.equal(await errorCode(dates.ready()), 'LEVEL_INVALID_ROW')
+  await dates.update('a', row => ({ ...row, at: new Date(row.at as string) }))
+  await dates.ready()
+  t.equal(await errorCode(dates.put({ id: 'b', note: short, at: short })), 'LEVEL_CONDITION_FAILED')
 })
 
 onBoth('only the described times of a key or an index count', async (t, { owner, users }) => {
