@@ -24,7 +24,8 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   readRestoreOptions(options)
   const { folder } = new RestoreSource(options)
   const target = new Target(options.into)
-  if (await target.restoring(() => target.isInUse())) return null
+  const isInUse = (): Promise<boolean> => target.restoring(() => target.isInUse())
+  if (await isInUse()) return null
   const names = await folder.list()
   const catalog = await Catalog.of(names)
   const timelines = timelinesOf(catalog)
@@ -35,7 +36,12 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
     assertUnused(folder, names, catalog)
     return null
   }
-  const restored = await restore({ ...options, folder })
+  const restored = await restore({ ...options, folder }).catch(async (error: ReplicatorError) => {
+    // Another process has restored meanwhile.
+    if (error?.code === codes.hasData && await isInUse()) return null
+    throw error
+  })
+  if (restored === null) return null
   await storeOrigin(options, folder, restored).catch(({ message }: Error) => {
     process.emitWarning(`The restore is complete, but could not be noted in ${folder.toString()}: ${message}`)
   })

@@ -1,6 +1,7 @@
 /** A database that holds a part of a restore answers no call, until the restore is finished. */
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { setTimeout as delay } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
@@ -97,4 +98,41 @@ test('so do clients, and a node that joins meanwhile, until any node has finishe
   await eventually(() => kernelParts.get(late.db)!.runner.interception.store.peek(RESTORING) === undefined)
   t.equal(late.db.getSync('c'), '1', 'also for a call that cannot wait')
   t.deepEqual([await late.db.get('c'), await readOnA()], ['1', '1'])
+})
+
+test('so do the other running members, but not while a client restores', { timeout }, async (t) => {
+  const [{ a, b }, other, folder] = await Promise.all([servedCluster(t), servedCluster(t), backUp(t)])
+  t.equal(await b.db.get('c'), undefined)
+  await interrupt(t, folder, a.replicator)
+  await b.replicator.sync()
+  t.deepEqual(await outcomesOf(b.replicator), all(INCOMPLETE))
+  await restore({ folder, into: a.replicator })
+  t.deepEqual(await b.db.keys().all(), ['a', 'b', 'c'])
+
+  const client = other.client()
+  await interrupt(t, folder, client)
+  await restore({ folder, into: client })
+  t.deepEqual(await client.keys().all(), ['a', 'b', 'c'])
+})
+
+test('of several processes that start together, one restores, and none undoes a later write', { timeout }, async (t) => {
+  const folder = await backUp(t)
+  for (const way of ['nodes', 'clients']) {
+    const { nodes, client } = await servedCluster(t)
+    const outcomes = await Promise.all(nodes.map(async ({ replicator }, i) => {
+      const into: any = way === 'nodes' ? replicator : client()
+      const slow = {
+        list: () => folder.list(),
+        read: (name: string) => delay(10 * i).then(() => folder.read(name)),
+        create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
+        delete: (name: string) => folder.delete(name)
+      }
+      const restored = await restoreIfEmpty({ folder: slow, into })
+      const before = await (into.db ?? into).getMany(['a', 'b'])
+      await into.increment('c', 1)
+      return [restored !== null, before.join()]
+    }))
+    t.deepEqual(outcomes.sort(), [[false, '1,1'], [false, '1,1'], [true, '1,1']], way)
+    t.equal(await client().get('c'), '4')
+  }
 })
