@@ -59,7 +59,7 @@ export const scrubMutants: readonly Mutant[] = [
   {
     name: 'scrub: a transaction commits what it read before a repair',
     file: 'lib/node/requests.ts',
-    find: 'reads.position <= repairedAt || ',
+    find: 'reads.position <= info.repairedAt || ',
     replace: '',
     ...cases
   },

@@ -60,7 +60,7 @@ onBoth('a new schema of a unique time is refused until the old rows are converte
     const plain = table(owner, `t${i}`, { key: ['id'], indexes: (options as any).indexes })
     await plain.ready()
     await plain.putMany([{ id: 'a', ...fields('2027-04-05T09:00:00.000Z') }, { id: 'b', ...fields(offset) }])
-    for (const _ of [1, 2]) {
+    for (let start = 0; start < 2; start++) {
       const { code, message } = await caught(declare().ready())
       t.deepEqual([code, /"b".*otherTimeForms/.test(message)], ['LEVEL_INVALID_ROW', true])
     }
