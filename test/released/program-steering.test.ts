@@ -39,7 +39,14 @@ test('a holder of 1.2.0 is refused, and a standby of 1.2.0 disturbs no command',
   t.same([standby.program, third.program], [0, 0], 'nobody has started the program')
   t.equal((await db3.steer('start')).code, 0)
 
-  await statusWhen(db2, ({ program }) => program?.standbys.length === 2)
+  let target = standby
+  // Any of them can be the first to get the lock, and 1.2.0 gives it up only when it is stopped.
+  if ((await statusWhen(db2, ({ program }) => program?.standbys.length === 2)).program?.machine === 'db1') {
+    await standby.stop()
+    await untilStandbys(db2, 1)
+    target = db1.join({ executable })
+    await untilStandbys(db2, 2)
+  }
   t.equal((await db2.steer('switchover', '--to', 'db1')).code, 0, 'a switchover to 1.2.0')
-  t.match(standby.stdout, /up with new/)
+  await target.prints(/up with new/)
 })

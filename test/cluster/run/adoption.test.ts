@@ -242,7 +242,9 @@ test('a standby leaves a real LevelDB alone that appears later', { timeout }, as
   const old = new ClassicLevel(join(second.home, 'db'))
   await old.put('k', 'written by the old unit')
   await active.kill()
-  t.match(await standby.programEnds(), /holds a real LevelDB/)
+  // Its own check of the disk may come before its turn.
+  const { message } = await standby.until(() => standby.events('program-ended')[0] ?? standby.events('no-standby')[0])
+  t.match(message, /holds a real LevelDB/)
   await old.close()
   t.same(await plainEntries(join(second.home, 'db')), { k: 'written by the old unit' })
   t.same([standby, ...others].flatMap(supervisor => supervisor.events('program-started')), [])

@@ -44,6 +44,9 @@ test('callers of any host reach the program, never look local, and leave a host 
   }
 
   await statusWhen(({ program }) => program?.standbys.length === 2)
+  // Any of them can be the first to get the lock.
+  t.is(await start(db3, 'program', 'switchover', '127.0.0.1:9000', '--to', 'db1').exited, 0)
+  await statusWhen(({ program }) => program?.standbys.length === 2)
   const ends = await Promise.all(hosts.map(call))
   t.same(ends.map(({ text }) => text), ['db1 192.0.2.11', 'db1 192.0.2.12', 'db1 192.0.2.13'])
 

@@ -8,7 +8,7 @@ import type { Test } from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import { End, program } from '../../support/program/forwarding.ts'
 import type { Machine, Started } from '../../support/program/machines.ts'
-import { isAlive, loneMachine, site } from '../../support/program/machines.ts'
+import { loneMachine, site } from '../../support/program/machines.ts'
 import { statusWhen, untilStandbys } from '../../support/program/status.ts'
 import { defer, eventually } from '../../support/toolkit.ts'
 
@@ -35,7 +35,7 @@ async function ask (port: number, line: string): Promise<string> {
   return await once(socket, 'end').then(() => reply, error => error.code)
 }
 
-interface Front { machine: Machine, port: number, supervisor: Started, start: () => void }
+interface Front { machine: Machine, port: number, target: number, supervisor: Started, start: () => void }
 
 /** Three nodes on one machine, each with a PORT and a PROGRAM_PORT of its own. The first is active. */
 async function fronts (t: Test): Promise<[Front, Front, Front]> {
@@ -43,10 +43,10 @@ async function fronts (t: Test): Promise<[Front, Front, Front]> {
   await machines[0].adopt()
   const all: Front[] = []
   for (const machine of machines) {
-    const [port = 0, target] = await freePorts(2)
+    const [port = 0, target = 0] = await freePorts(2)
     const start = (): Started => machine.install(COUNTER)
       .join({ flags: ['--level', 'db', '--forward', `${port}:${target}`], env: { PORT: target, NAME: machine.name } })
-    const front: Front = { machine, port, supervisor: start(), start: () => { front.supervisor = start() } }
+    const front: Front = { machine, port, target, supervisor: start(), start: () => { front.supervisor = start() } }
     all.push(front)
   }
   await untilStandbys(machines[0], 2)
@@ -91,9 +91,10 @@ test('every machine leads to the program, and callers wait through a switchover,
 
   first.start()
   const active = (await untilStandbys(first.machine, 2)).program?.machine
-  await all.find(({ machine }) => machine.name === active)?.supervisor.kill()
-  const pid = all.find(({ machine }) => machine.name === active)?.supervisor.program ?? 0
-  await eventually(() => !isAlive(pid), timeout)
+  const killed = all.find(({ machine }) => machine.name === active) as Front
+  await killed.supervisor.kill()
+  // The kernel accepts connections until the last thread of the program has gone.
+  await eventually(async () => await ask(killed.target, `probe ${lines++}`) === 'ECONNREFUSED')
   const late = await Promise.all(all.filter(({ machine }) => machine.name !== active).map(({ port }) => ask(port, `late ${port}`)))
   t.same(late.filter(reply => !/^db\d 1$/.test(reply) || reply.startsWith(active ?? '')), [])
 })
@@ -109,7 +110,7 @@ test('a busy program gets SIGTERM only when it has accepted its backlog', { time
   await untilStandbys(machine, 0)
   await supervisor.prints(/up/)
   writeFileSync(join(machine.home, 'busy'), '')
-  process.kill(supervisor.program, 'SIGUSR2')
+  await supervisor.signalProgram('SIGUSR2')
   await supervisor.prints(/busy/)
   const replies = Promise.all(Array.from({ length: 10 }, (_, i) => ask(port, `line ${i}`)))
   const restarted = machine.steer('restart')
@@ -138,8 +139,11 @@ test('a machine refuses callers until its node has joined, so that they try anot
   t.is(await ask(port, 'early'), 'ECONNREFUSED')
 
   await program(t, () => {}, taken)
+  // If db3 joined first, its exit would leave a cluster of two without a majority.
+  early[1].child.kill('SIGSTOP')
   start(db1, '--forward', `${(await freePorts(1))[0]}:${target}`)
   await eventually(async () => (await ask(port, 'later')).startsWith('db1 '), timeout)
+  early[1].child.kill('SIGCONT')
   t.is(await early[1].exited, 2, 'a port that was taken meanwhile ends the supervisor')
   t.match(early[1].events('exit')[0]?.message ?? '', /^--forward cannot listen on .*EADDRINUSE/)
 })
@@ -150,7 +154,7 @@ test('a port that closes below an unknown wrapper ends the term, and a caller wa
   const supervisor = machine.install(`${COUNTER}; stay(); process.on('SIGUSR2', () => server.close(() => console.log('closed')))`)
     .alone({ flags: ['--level', 'db', '--forward', `${port}:${target}`, '--hang-timeout', '8s'], env: { PORT: target, NAME: 'db1' } })
   await supervisor.prints(/up/)
-  process.kill(supervisor.program, 'SIGUSR2')
+  await supervisor.signalProgram('SIGUSR2')
   await supervisor.prints(/closed/)
   t.is(await ask(port, 'held'), 'db1 1')
   t.match(await supervisor.programEnds(), new RegExp(`It has not listened on port ${target} for 8 s`))

@@ -6,7 +6,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { isAlive, loneMachine, pidOf, trio } from '../../support/program/machines.ts'
-import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
+import { statusWhen, textAt, textWhen, untilStandbys } from '../../support/program/status.ts'
 import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 600_000
@@ -105,7 +105,7 @@ test('a failed script is not served, and neither start nor another script can cu
   await db1.steer('stop')
   const script = db2.exec(MIGRATES, { hasInput: true })
   await script.prints(/up/)
-  t.match(await textAt(db3, '/'), /A script runs on db2.*data-program="db2"[^\n]*\n[^\n]*runs a script/s)
+  await textWhen(() => textAt(db3, '/'), /A script runs on db2.*data-program="db2"[^\n]*\n[^\n]*runs a script/s)
   for (const flags of [[], ['--force']]) t.match((await db1.steer('start', ...flags)).text, /A script is running on db2.*\nNothing was changed/)
   for (const machine of [db2, db3]) {
     const second = machine.exec(MIGRATES)

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { fill, loneMachine, site, trio } from '../../support/program/machines.ts'
-import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
+import { statusWhen, textAt, textWhen, untilStandbys } from '../../support/program/status.ts'
 import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 600_000
@@ -25,7 +25,7 @@ test('every member follows the program through a takeover, until the last one ha
   const idle = machines.map(machine => start(machine, '--node-only'))
   const nowhere = await statusWhen(db2, ({ nodes, program }) => nodes.filter(({ live }) => live).length === 3 && program)
   t.same([nowhere.health, nowhere.program?.state], ['bad', 'nowhere'], '--node-only everywhere is not green')
-  t.match(await textAt(db2, '/'), /<title>■ db2: The program runs nowhere/)
+  await textWhen(() => textAt(db2, '/'), /<title>■ db2: The program runs nowhere/)
 
   const restart = async (i: number): Promise<Started> => await idle[i]!.stop().then(() => start(machines[i]!))
   const first = await restart(0)
@@ -45,7 +45,7 @@ test('every member follows the program through a takeover, until the last one ha
   t.same(await Promise.all(machines.map(probe)), [200, 503, 503])
   t.same(await gaugesOf(db1), ['running 1', 'standbys 2', 'pinned 0'])
   t.same(await gaugesOf(db2), ['running 0', 'standbys 2', 'pinned 0'])
-  t.match(await textAt(db3, '/'), /data-program="db1".*\n.*active, running.*data-program="db2".*\n.*standby/)
+  await textWhen(() => textAt(db3, '/'), /data-program="db1".*\n.*active, running.*data-program="db2".*\n.*standby/)
 
   await first.kill()
   await second.prints(/up/)

@@ -9,7 +9,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { isAlive, loneMachine, site } from '../../support/program/machines.ts'
-import { statusWhen, textAt, untilStandbys } from '../../support/program/status.ts'
+import { statusWhen, textAt, textWhen, untilStandbys } from '../../support/program/status.ts'
 import { defer } from '../../support/toolkit.ts'
 
 const timeout = 600_000
@@ -49,40 +49,51 @@ const place = ({ home }: Machine, name: string): (() => void) => {
 
 test('a switchover and a restart keep the last write, and start the program only on the target', { timeout }, async t => {
   const { machines: [db1, db2, db3], all } = await inOrder(t)
-  t.same(await db2.steer('switchover', '--to', 'db3'), { code: 0, text: 'The program runs on db3. Standbys: db1, db2\n' })
+  const moved = await db2.steer('switchover', '--to', 'db3')
+  t.equal(moved.code, 0)
+  t.match(moved.text, /^The program runs on db3\. Standbys: db[12]/)
   t.same(startsOf(all), ['0', '', '1'], 'the first standby has left its turn to the target')
   t.equal((await db1.steer('restart')).code, 0)
   t.same(startsOf(all), ['0', '', '1,2'])
+  // Both have queued again, in either order.
+  const [next = '', last = ''] = (await untilStandbys(db3, 2)).program?.standbys ?? []
   const { code, text } = await db3.steer('switchover', '--json')
-  t.same([code, JSON.parse(text).program.machine, JSON.parse(text).failure], [0, 'db1', null], 'by default to the first standby')
-  t.equal((await db1.steer('switchover', '--to', 'db1')).code, 0, 'a repeated switchover changes nothing')
+  t.same([code, JSON.parse(text).program.machine, JSON.parse(text).failure], [0, next, null], 'by default to the first standby')
+  t.equal((await db1.steer('switchover', '--to', next)).code, 0, 'a repeated switchover changes nothing')
+  await untilStandbys(db1, 2)
   const unknown = await db1.steer('switchover', '--to', 'db9')
   t.equal(unknown.code, 2)
-  t.match(unknown.text, /'db9' is no standby.*Standbys: db2, db3\nNothing was changed/)
-  t.same([startsOf(all), running(all)], [['0,3', '', '1,2'], [true, false, false]])
+  t.match(unknown.text, new RegExp(`'db9' is no standby.*Standbys: ${last}, db3\nNothing was changed`))
+  t.same([startsOf(all), running(all)], next === 'db1'
+    ? [['0,3', '', '1,2'], [true, false, false]]
+    : [['0', '3', '1,2'], [false, true, false]])
   t.same(all.flatMap(one => one.events('program-ended')), [], 'none of this is a failure')
 })
 
 test('an interrupted switchover finishes, and a second one is refused meanwhile', { timeout }, async t => {
-  const { machines: [db1, db2], all } = await inOrder(t)
+  const { machines: [db1, db2, db3], all } = await inOrder(t)
   const release = place(db1, 'slow')
   const moving = db1.start(['program', 'switchover', db1.monitor, '--to', 'db3'])
   await all[0].prints(/stopping/)
   await moving.kill()
   const { program } = await statusWhen(db2, ({ program }) => program?.state === 'stopping')
   t.equal(program?.movingTo, 'db3')
-  t.match(await textAt(db2, '/'), /The program is stopping on db1\. A switchover to db3 is in progress/)
+  await textWhen(() => textAt(db2, '/'), /The program is stopping on db1\. A switchover to db3 is in progress/)
   for (const words of [['switchover', '--to', 'db2'], ['restart']] as const) {
     t.match((await db2.steer(words[0], ...words.slice(1))).text, /switchover to db3 is in progress.*\nNothing was changed/)
   }
   release()
+  await all[2].prints(/up/)
   t.equal((await untilStandbys(db2, 2)).program?.movingTo, null)
   t.same(startsOf(all), ['0', '', '1'])
 
-  const again = place(db1, 'slow')
-  const both = await Promise.all(['db1', 'db2'].map(name => db2.steer('switchover', '--to', name)))
+  // The program stops only when one command has ended, so the two overlap.
+  const again = place(db3, 'slow')
+  const both = ['db1', 'db2'].map(name => db2.steer('switchover', '--to', name))
+  t.equal((await Promise.race(both)).code, 2)
   again()
-  t.same(both.map(({ code }) => code === 0), running(all).slice(0, 2), 'of two at once, only the one that has its result succeeds')
+  const successes = (await Promise.all(both)).map(({ code }) => code === 0)
+  t.same([...successes, false], running(all), 'of two at once, only the one that has its result succeeds')
 })
 
 test('a switchover fails if its target dies, if the program fails there, or if a stop overtakes it', { timeout }, async t => {
@@ -103,6 +114,7 @@ test('a switchover fails if its target dies, if the program fails there, or if a
   t.equal(broken.code, 1)
   t.match(broken.text, /^The switchover to db1 has failed\. The program runs on db3.*last on db1: it has exited with code 5/)
 
+  await statusWhen(db1, ({ program }) => program?.standbys.includes('db2'))
   const finish = place(db3, 'slow')
   const overtaken = db1.steer('switchover', '--to', 'db2')
   await statusWhen(db1, ({ program }) => program?.state === 'stopping')
@@ -126,8 +138,8 @@ test('a stop lasts through kills of all machines, until a start', { timeout }, a
   for (const one of later) await one.until(() => one.events('no-standby')[0])
   const { health, program } = await statusWhen(db3, ({ program }) => program)
   t.same([health, program?.state, program?.standbys, program?.canFailOver], ['bad', 'stopped', [], false])
-  t.match((await db1.command(['status', db1.monitor])).stdout, /The program is stopped since/)
-  t.match(await textAt(db2, '/'), /data-program="db1".*\n.*stopped/)
+  await textWhen(async () => (await db1.command(['status', db1.monitor])).stdout, /The program is stopped since/)
+  await textWhen(() => textAt(db2, '/'), /data-program="db1".*\n.*stopped/)
   t.match((await db1.steer('restart')).text, /The program is stopped.*program start.*\nNothing was changed/)
   t.same(startsOf(later), ['', '', ''])
   t.equal((await db3.steer('start')).code, 0)
@@ -138,7 +150,7 @@ test('a stop lasts through kills of all machines, until a start', { timeout }, a
 
 test('a stop waits until a frozen machine can no longer write', { timeout }, async t => {
   const { machines: [, db2], all } = await inOrder(t)
-  await db2.steer('switchover', '--to', 'db3')
+  t.equal((await db2.steer('switchover', '--to', 'db3')).code, 0)
   all[2].child.kill('SIGSTOP')
   await statusWhen(db2, ({ program }) => program?.state === 'running' && program.machine !== 'db3')
   t.equal((await db2.steer('stop')).code, 0)
@@ -152,6 +164,7 @@ test('a stop waits until a frozen machine can no longer write', { timeout }, asy
 test('on one machine: a start that does not last, wrong words, and a wrong token', { timeout }, async t => {
   const machine = await loneMachine(t)
   const supervisor = machine.install(COUNTS_STOPS).alone({ flags })
+  await supervisor.prints(/up/)
   await untilStandbys(machine, 0)
   for (const [words, pattern] of [
     [['switchover'], /No machine could take over/],
@@ -180,6 +193,7 @@ test('on one machine: a start that does not last, wrong words, and a wrong token
 test('a command waits for a node that cannot tell for a moment where the program runs', { timeout }, async t => {
   const machine = await loneMachine(t)
   const supervisor = machine.install(COUNTS_STOPS).alone({ flags })
+  await supervisor.prints(/up/)
   await untilStandbys(machine, 0)
   // A node gives this status during a takeover, and if its read of the records takes over half a second.
   let blindLooks = 0

@@ -84,6 +84,9 @@ export class Started {
   /** The process id of the program's latest start. */
   get program (): number { return this.events('program-started').at(-1)?.pid ?? 0 }
 
+  /** Waits for the log's line about the start, which the program's own output can overtake. */
+  async signalProgram (signal: NodeJS.Signals): Promise<void> { process.kill(await this.until(() => this.program), signal) }
+
   async until<T> (condition: () => T, timeoutMs = WAIT_MS): Promise<NonNullable<T>> {
     const check = (): T => {
       const value = condition()

@@ -8,6 +8,13 @@ export async function textAt ({ monitor }: Machine, path: string): Promise<strin
   return await (await fetch(`http://${monitor}${path}`)).text()
 }
 
+/** A node shows no program while it cannot tell, as when its read is slow. Resolves with the first text that matches. */
+export async function textWhen (read: () => Promise<string>, pattern: RegExp): Promise<string> {
+  let last = ''
+  return await eventually(async () => pattern.test(last = await read()) ? last : await delay(100, ''))
+    .catch((error: Error) => { throw new Error(`Never ${String(pattern)}: ${last}`, { cause: error }) })
+}
+
 /** Resolves with the first status of the machine that meets the condition. */
 export async function statusWhen (machine: Machine, condition: (status: Status) => unknown): Promise<Status> {
   let last: Status | undefined
