@@ -1,6 +1,6 @@
 /** Whether this machine may run the program. One that may not stays out of the lock's queue, so it is no standby. */
 import type { ProgramRecords } from '../add-ons/monitor/program-records.ts'
-import { programKeys, readProgramRecords, UTF8 } from '../add-ons/monitor/program-records.ts'
+import { BLOCKED, programKeys, readProgramRecords, UTF8 } from '../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../base/env.ts'
 import { retry, sleep, withSignal } from '../base/wait.ts'
 import type { Replicator } from '../factory.ts'
@@ -35,13 +35,21 @@ export function obstacleIn (
     ` the right copy: quorum-level put NODE file/${added.name} - --sublevel ${CATALOG} < ${added.path}`
 }
 
+/** The result of a check of this machine's disk. */
+export interface Setup {
+  /** Why no term could begin here, or null. */
+  readonly fault: string | null
+  /** Whether the program could run, but not open one of its directories. */
+  readonly isBlocked: boolean
+}
+
 export class EligibilityCheck {
   readonly #replicator: Replicator<any>
   readonly #declarations: readonly Declaration[]
   readonly #log: Log
   #obstacle: string | null = null
-  #setupFault: string | null = null
-  /** Aborts when `#setupFault` changes, which no record shows. */
+  #setup: Setup = { fault: null, isBlocked: false }
+  /** Aborts when `#setup` changes, which no record shows. */
   #unchanged = new AbortController()
 
   constructor (replicator: Replicator<any>, declarations: readonly Declaration[], log: Log) {
@@ -50,11 +58,10 @@ export class EligibilityCheck {
     this.#log = log
   }
 
-  /** Takes the reason why the declarations, this machine's disk and the cluster disagree, or null. */
-  setSetupFault (fault: string | null): void {
-    if (fault === this.#setupFault) return
+  setSetup (setup: Setup): void {
+    if (setup.fault === this.#setup.fault && setup.isBlocked === this.#setup.isBlocked) return
     const last = this.#unchanged
-    this.#setupFault = fault
+    this.#setup = setup
     this.#unchanged = new AbortController()
     last.abort()
   }
@@ -72,14 +79,24 @@ export class EligibilityCheck {
   /** Leaves out a stop, which does not keep a script from running. */
   obstacle (records: ProgramRecords): string | null {
     const { id, members } = this.#replicator.stats()
-    return obstacleIn(records, this.#declarations, id, members.length === 1) ?? this.#setupFault
+    return obstacleIn(records, this.#declarations, id, members.length === 1) ?? this.#setup.fault
   }
 
   /** Shows that this supervisor is not of 1.2.0. The mark is lost in an outage, like a ticket of the lock. */
-  async mark (): Promise<void> {
+  async mark (isAnew = false): Promise<void> {
     const { db } = this.#replicator
-    const key = programKeys.supervisor(this.#replicator.stats().id)
-    if (await db.get(key, UTF8) === undefined) await db.put(key, '', { ...UTF8, ephemeral: true })
+    const [key, value] = [programKeys.supervisor(this.#replicator.stats().id), this.#setup.isBlocked ? BLOCKED : '']
+    if (isAnew || await db.get(key, UTF8) !== value) await db.put(key, value, { ...UTF8, ephemeral: true })
+  }
+
+  /**
+   * Nothing watches the mark during a term, and it may be lost, or be of an earlier session that is about to expire.
+   * Written under the lock, it lasts as long as the ticket.
+   */
+  markForTerm (signal: AbortSignal): void {
+    const pause = (): Promise<void> => sleep(realEnvironment, PAUSE_MS, signal)
+    // That rejects only when the term ends.
+    retry(() => this.mark(true), { when: () => true, pause, signal }).catch(() => {})
   }
 
   /** Resolves once this node's records give that answer. A term decides again, by what it reads through the fence. */

@@ -4,19 +4,21 @@
  * `spec/run.md`.
  */
 import { createHash } from 'node:crypto'
-import { createReadStream } from 'node:fs'
-import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
+import { constants, createReadStream } from 'node:fs'
+import { access, mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Pin, ProgramRecords } from '../add-ons/monitor/program-records.ts'
 import { programKeys, UTF8 } from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import { syncDirectory, unless, writeSynced } from '../files/disk.ts'
+import type { Catalog } from './catalog.ts'
 import { catalogKeys } from './catalog.ts'
 import type { Declaration, Layout } from './declarations.ts'
 import type { Log } from './log.ts'
 import { withPath } from './pinned-paths.ts'
 import type { FileRules } from './file-rules.ts'
 import { entryFor, kindOf } from './file-rules.ts'
+import { assertWritable } from './placeholder.ts'
 import { adviceOn, rulesOf, straysAt, writtenFilesOf } from './stray-files.ts'
 
 export const FILE_BYTES_MAX = 2 ** 20
@@ -30,6 +32,26 @@ export async function readSmall (path: string): Promise<Buffer | null | undefine
   if (found !== undefined && (!found.isFile() || found.size > FILE_BYTES_MAX)) return undefined
   const contents = await unless(MISSING, readFile(path)) ?? null
   return contents !== null && contents.length > FILE_BYTES_MAX ? undefined : contents
+}
+
+/** Resolves with the reason why a term could not lay the cluster's files down, or with null. Changes nothing. */
+export async function obstacleToFiles (files: Catalog['files'], layout: Layout): Promise<string | null> {
+  for (const { name, path } of layout.files) {
+    const wanted = files.get(name)
+    const why = wanted === undefined ? null : await tryLayingDown(path, wanted).catch(({ message }: Error) => message)
+    if (why !== null) return `It cannot write the cluster's file to ${path}. ${why}`
+  }
+  return null
+}
+
+/** Follows the cases of `ProgramFiles.#layDown()`. */
+async function tryLayingDown (path: string, wanted: Buffer | null): Promise<string | null> {
+  const [found, present] = [await unless(MISSING, stat(path)), await readSmall(path)]
+  if (found?.isFile() === false) return wanted === null ? null : 'That is no regular file'
+  if (present !== undefined && hashOf(present) === hashOf(wanted)) return null
+  if (found !== undefined && wanted !== null && (found.mode & 0o200) !== 0) await access(path, constants.W_OK)
+  else await assertWritable(dirname(path))
+  return null
 }
 
 export class ProgramFiles {

@@ -7,7 +7,9 @@ import { createHash } from 'node:crypto'
 import { runActive } from '../add-ons/lock/index.ts'
 import { ticketOwners } from '../add-ons/monitor/program.ts'
 import type { ProgramRecords, ScriptRun, Stop } from '../add-ons/monitor/program-records.ts'
-import { parseStop, programKeys, readProgramRecords, runningScript, UTF8 } from '../add-ons/monitor/program-records.ts'
+import {
+  AFTER_EXPORT, parseStop, programKeys, readProgramRecords, runningScript, UTF8
+} from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
@@ -89,6 +91,7 @@ export class Scripts {
 
   #stopIn (records: ProgramRecords): Stop {
     if (records.stop === null) throw new Error(NOT_STOPPED)
+    if (records.stop.isExported) throw new Error(AFTER_EXPORT)
     const obstacle = this.#host.eligibility.obstacle(records)
     if (obstacle !== null) throw new Error(obstacle)
     return records.stop

@@ -1,10 +1,13 @@
 /** The duties of a machine while another one runs the program. */
+import { programKeys, UTF8 } from '../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../base/env.ts'
 import { sleep } from '../base/wait.ts'
 import type { Kernel } from '../replicator/kernel/kernel.ts'
 import { readCatalog } from './catalog.ts'
 import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
+import type { Setup } from './eligibility.ts'
+import { obstacleToFiles } from './files.ts'
 import type { Log } from './log.ts'
 import { SetupError } from './setup-error.ts'
 
@@ -19,7 +22,7 @@ export class Reserver {
   readonly #kernel: Kernel
   readonly #layoutNow: () => Promise<Layout>
   /** The log position and the catalog's names at the last search. Null unless that has passed since the last term. */
-  #seen: { position: number | null, names: string } | null = null
+  #seen: { position: number | null, names: string, isBlocked: boolean } | null = null
   #running: Promise<unknown> = Promise.resolve()
   #isPaused = false
 
@@ -30,25 +33,28 @@ export class Reserver {
   }
 
   /** Rejects if the declarations, this machine's disk and the cluster disagree. Skips an unchanged catalog. */
-  async reserve (): Promise<void> {
+  async reserve (): Promise<Setup> {
     const { db, currentPosition: position } = this.#kernel
     const [catalog, seen] = [await readCatalog(db), this.#seen]
     const names = JSON.stringify([[...catalog?.declared ?? []], [...catalog?.directories.keys() ?? []]])
     this.#seen = null
-    if (names !== seen?.names) await Directories.reserve(db, await this.#layoutNow(), this.#log)
-    this.#seen = { position, names }
+    const layout = await this.#layoutNow()
+    const { isBlocked } = names === seen?.names ? seen : await Directories.reserve(db, layout, this.#log)
+    // A pinned machine keeps the files that it could not commit, and no other is a standby.
+    const isPinned = await db.get(programKeys.pin, UTF8) !== undefined
+    const fault = isPinned || catalog === null ? null : await obstacleToFiles(catalog.files, layout)
+    if (fault === null) this.#seen = { position, names, isBlocked }
+    return { fault, isBlocked }
   }
 
-  /** Repeats `reserve()` after writes, until `ended` aborts. `onChecked` learns why no term could begin, if so. */
-  async follow (
-    onChecked: (fault: string | null) => void, onError: (error: Error) => void, ended: AbortSignal
-  ): Promise<void> {
+  /** Repeats `reserve()` after writes, until `ended` aborts. */
+  async follow (onChecked: (setup: Setup) => void, onError: (error: Error) => void, ended: AbortSignal): Promise<void> {
     for (let count = 1; await sleep(realEnvironment, RESERVE_MS, ended).then(() => true, () => false); count++) {
       if (count % SEARCHES_PER_CHECK === 0) this.#seen = null
       const { status, currentPosition } = this.#kernel
       if (this.#isPaused || status !== 'ready' || currentPosition === this.#seen?.position) continue
-      await (this.#running = this.reserve().then(() => { onChecked(null) }, (error: Error) => {
-        if (error instanceof SetupError) onChecked(error.message)
+      await (this.#running = this.reserve().then(onChecked, (error: Error) => {
+        if (error instanceof SetupError) onChecked({ fault: error.message, isBlocked: false })
         else onError(error)
       }))
     }

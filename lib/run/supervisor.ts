@@ -24,6 +24,7 @@ import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { BYTES, LOCK } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
 import { Layout } from './declarations.ts'
+import type { Setup } from './eligibility.ts'
 import { EligibilityCheck } from './eligibility.ts'
 import { ProgramFiles } from './files.ts'
 import type { Forwarding } from './forward/index.ts'
@@ -94,13 +95,14 @@ async function runTerms (
   const report = (error: Error): void => {
     if (!ended.aborted) log.write('error', `The check of the directories: ${error.message}`, { event: 'error' })
   }
+  const eligibility = new EligibilityCheck(replicator, declarations, log)
+  const onChecked = (setup: Setup): void => { eligibility.setSetup(setup) }
   // A standby that could not take over must not look healthy. Each term checks again, so an outage can skip this.
-  await reserver.reserve().catch((error: Error) => {
+  await reserver.reserve().then(onChecked, (error: Error) => {
     if (error instanceof SetupError) throw error
     report(error)
   })
-  const eligibility = new EligibilityCheck(replicator, declarations, log)
-  void reserver.follow(fault => { eligibility.setSetupFault(fault) }, report, ended)
+  void reserver.follow(onChecked, report, ended)
 
   const takeoverSeconds = Math.ceil(kernel.settings.failureTimeoutMs / 1000) + TAKEOVER_MARGIN_SECONDS
   const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
@@ -119,6 +121,7 @@ async function runTerms (
   /** Resolves with null unless the program has ended by itself. A restart keeps the lock, so no standby gets it. */
   async function holdLock (signal: AbortSignal, term: Term): Promise<Ending | null> {
     const db = term.open(BYTES)
+    eligibility.markForTerm(signal)
     for (let { token } = term; ; token++) {
       const records = await readProgramRecords(db)
       if (!eligibility.allows(records) || await orders.yieldsTurn(records)) return null

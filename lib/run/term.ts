@@ -22,7 +22,7 @@ import type { Backend } from './steps.ts'
 
 /** How long the program may take to stop after SIGTERM. */
 export const STOP_MS = 30_000
-/** How long SIGTERM waits for the program to accept its forwarded callers. It may hang, or have other callers. */
+/** How long SIGTERM waits for all machines to hold their callers, and for the program to accept the earlier ones. */
 export const DRAIN_MAX_MS = 5000
 /** How long the connections of killed processes may take to end. */
 const DISCONNECT_MS = 200

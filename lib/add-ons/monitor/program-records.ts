@@ -17,9 +17,14 @@ export const programKeys = {
   stop: `${CATALOG}stopped`,
   move: `${STATE}move`,
   term: `${STATE}term`,
-  /** An ephemeral key of each supervisor that queues for the lock, unless it is of 1.2.0. */
+  /** An ephemeral key with the term to which that member forwards new callers. */
+  forwarder: (id: string): string => `${STATE}forwarder/${id}`,
+  /** An ephemeral key of each supervisor that queues for the lock, unless it is of 1.2.0. Empty, or `BLOCKED`. */
   supervisor: (id: string): string => `${STATE}supervisor/${id}`
 } as const
+
+/** Something on that machine's disk is in the way of one of the cluster's directories. */
+export const BLOCKED = 'blocked'
 
 /** Written through the fence, so a former active machine cannot overwrite it. It has no path and no key. */
 export interface TermRecord {
@@ -67,7 +72,13 @@ export interface Stop {
   readonly scripts: number
   /** The scripts that have begun and not succeeded, the latest last. */
   readonly unfinished: readonly ScriptRun[]
+  /** Whether `export --in-place` has begun to give the data to a plain program. */
+  readonly isExported: boolean
 }
+
+/** Why nothing runs on the cluster's data after that. */
+export const AFTER_EXPORT = "'export --in-place' has exported the data, so a plain program may have later writes. " +
+  "To return to the cluster's data without those, stop that program, and run 'quorum-level program start NODE --force'"
 
 export interface ScriptRun {
   /** The id and name of the member. */
@@ -135,7 +146,7 @@ export function parsePin (text: string): Pin {
 export function parseStop (text: string): Stop {
   const json = jsonOf(text)
   const unfinished = listOf(json?.unfinished).map(one => conformTo({ id: '', name: '', hash: '', exit: '' }, one))
-  return { ...conformTo({ at: 0, scripts: 0 }, json), unfinished }
+  return { ...conformTo({ at: 0, scripts: 0, isExported: false }, json), unfinished }
 }
 
 /** An unreadable move names no term. */

@@ -12,14 +12,13 @@ import { hasBacklog } from './listeners.ts'
 import type { Forward, Refusal } from './messages.ts'
 import { HELD_BYTES, HOLD_MS } from './messages.ts'
 import { watchPorts } from './port-watch.ts'
-import { Router } from './router.ts'
+import { RouteRecords } from './route-records.ts'
+import { Router, termOf } from './router.ts'
 import { recordOf } from './targets.ts'
 import { ForwardingThread } from './thread.ts'
 
-/** After the record `stopping` has committed, the other machines need this long to read it. */
+/** The least time after the record `stopping`. It serves a machine whose own record is late, or was lost. */
 const DRAIN_MS = 150
-/** A cluster that cannot commit that record must not delay the stop. */
-const COMMIT_MS = 1000
 const POLL_MS = 50
 
 /** The forwarding's part in a term of this machine. */
@@ -36,12 +35,18 @@ export class Forwarding {
   readonly #thread: ForwardingThread
   readonly #router: Router
   readonly #closed = new AbortController()
+  #records: RouteRecords | undefined
+  /** This machine's latest term, and the commit of its latest record. */
+  #term = ''
   #written: Promise<void> = Promise.resolve()
 
   private constructor (forwards: readonly Forward[], thread: ForwardingThread) {
     this.forwards = forwards.map(recordOf)
     this.#thread = thread
-    this.#router = new Router(this.forwards, route => { thread.post({ route }) })
+    this.#router = new Router(this.forwards, route => {
+      const applied = thread.setRoute(route)
+      this.#records?.onRoute(route, applied)
+    })
   }
 
   /** Rejects unless the ports can be opened. Leaves them closed, so that callers try a machine that has joined. */
@@ -69,12 +74,14 @@ export class Forwarding {
       const message = `A caller of a forwarded port was reset: ${reasons[reason]}`
       log.write('warn', message, { event: 'caller-reset', reason, count })
     }
+    this.#records = new RouteRecords(replicator)
     // That rejects only at the close.
     this.#router.follow(replicator, this.#closed.signal).catch(() => {})
   }
 
   /** Takes each record of this machine's terms. `written` settles with its commit. */
   onRecord (record: TermRecord, written: Promise<void>): void {
+    this.#term = termOf(record)
     this.#written = written
     this.#router.setOwn(record)
   }
@@ -87,9 +94,11 @@ export class Forwarding {
     const settings = { forwards: this.forwards, replicator, hangSeconds, log, onLoopbackOnly }
     return {
       watch: done => watchPorts(settings, draining.signal, done),
-      drain: (limitMs, done) => {
+      drain: async (limitMs, done) => {
         draining.abort()
-        return this.#drain(limitMs, done)
+        // These reject only at `done`.
+        await withSignal([done], signal => Promise.race([this.#drain(signal), sleep(realEnvironment, limitMs, signal)]))
+          .catch(() => {})
       }
     }
   }
@@ -100,14 +109,13 @@ export class Forwarding {
     await this.#thread.close()
   }
 
-  async #drain (limitMs: number, done: AbortSignal): Promise<void> {
-    const deadline = performance.now() + limitMs
-    await withSignal([], settled => Promise.race([this.#written, sleep(realEnvironment, COMMIT_MS, settled)]))
-    await sleep(realEnvironment, DRAIN_MS)
-    // A program that closes its port resets its backlog. Without descriptors, nothing is known of that.
+  async #drain (signal: AbortSignal): Promise<void> {
     const ports = this.forwards.map(({ target }) => target)
-    while (!done.aborted && performance.now() < deadline && await hasBacklog(ports).catch(() => false)) {
-      await sleep(realEnvironment, POLL_MS)
+    await this.#written
+    await sleep(realEnvironment, DRAIN_MS, signal)
+    // A program that closes its port resets its backlog. In an outage, or without descriptors, nothing is known.
+    for (const isBusy of [async () => await this.#records?.leadTo(this.#term), () => hasBacklog(ports)]) {
+      while (await isBusy().catch(() => false) === true) await sleep(realEnvironment, POLL_MS, signal)
     }
   }
 }

@@ -35,6 +35,8 @@ export type Refusal = 'full' | 'late' | 'large' | 'ended'
 
 export type Report =
   | { readonly type: 'listening' }
+  /** The answer to each `route`, in order. */
+  | { readonly type: 'routed' }
   | { readonly type: 'cannot-listen', readonly forward: Forward, readonly code: string }
   | { readonly type: 'refused', readonly reason: Refusal, readonly count: number }
 

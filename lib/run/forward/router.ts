@@ -126,17 +126,23 @@ export class Router {
   }
 }
 
-function holderIn ({ id, token, state, forwards }: TermRecord): Holder | null {
+export function termOf ({ id, token }: TermRecord): string { return `${id} ${token}` }
+
+function holderIn (record: TermRecord): Holder | null {
+  const { id, state, forwards } = record
   if (state !== 'starting' && state !== 'running' && state !== 'stopping') return null
-  return { id, term: `${id} ${token}`, isStopping: state === 'stopping', forwards }
+  return { id, term: termOf(record), isStopping: state === 'stopping', forwards }
 }
 
 /** The term of another member. A killed machine cannot correct its record, so that counts only with the lock. */
 async function readHolder (replicator: Replicator<any>): Promise<Holder | null> {
-  const text = await replicator.db.get(programKeys.term, UTF8) as string | undefined
+  const keys = [programKeys.term, programKeys.stop]
+  const [text, stop] = await replicator.db.getMany(keys, UTF8) as Array<string | undefined>
   const [id] = await queuedMembers(replicator)
   if (id === undefined || id === replicator.stats().id) return null
   const recorded = text === undefined ? null : holderIn(parseTerm(text))
+  // During a stop, the lock may be a script's, and the record that of a killed term.
+  if (stop !== undefined) return recorded?.id === id ? { ...recorded, isStopping: true } : null
   if (recorded?.id === id && !recorded.isStopping) return recorded
   const reports = await replicator.db.get(programKeys.supervisor(id), UTF8) !== undefined
   if (reports) return recorded?.id === id ? recorded : null

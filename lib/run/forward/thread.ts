@@ -5,7 +5,7 @@ import { hostAndPort } from '../../base/host-and-port.ts'
 import { bundlePath } from '../bundles.ts'
 import { readProc } from '../open-files.ts'
 import { SetupError } from '../setup-error.ts'
-import type { Forward, Instruction, Refusal, Report, Settings } from './messages.ts'
+import type { Forward, Instruction, Refusal, Report, Route, Settings } from './messages.ts'
 
 const CALLERS_MAX = 16_384
 /** Where `/proc` does not tell: the limit of macOS. */
@@ -31,6 +31,7 @@ export class ForwardingThread {
   onRefused: (reason: Refusal, count: number) => void = () => {}
   readonly #worker: Worker
   readonly #exited: Promise<unknown>
+  readonly #onRouted: Array<() => void> = []
 
   /** The worker's `error` has no listener, so a failure ends the supervisor, and its guard ends the program. */
   private constructor (settings: Settings) {
@@ -39,6 +40,7 @@ export class ForwardingThread {
     this.#exited = new Promise(resolve => this.#worker.on('exit', resolve))
     this.#worker.on('message', (report: Report) => {
       if (report.type === 'refused') this.onRefused(report.reason, report.count)
+      if (report.type === 'routed') this.#onRouted.shift()?.()
     })
   }
 
@@ -63,6 +65,12 @@ export class ForwardingThread {
         `--forward cannot listen on ${hostAndPort(forward)} (${code}). ${advice[code] ?? 'Choose another address'}`
       )
     }
+  }
+
+  /** Resolves once no caller is led along an earlier route. Never settles after `close()`. */
+  setRoute (route: Route | null): Promise<void> {
+    this.post({ route })
+    return new Promise(resolve => this.#onRouted.push(resolve))
   }
 
   post (instruction: Instruction): void { this.#worker.postMessage(instruction) }

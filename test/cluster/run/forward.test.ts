@@ -1,12 +1,11 @@
 /** `run --forward` with real supervisors. `test/unit/run/forward` has the connections' details. */
-import { once } from 'node:events'
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import test from 'tape'
 import type { Test } from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
-import { End, program } from '../../support/program/forwarding.ts'
+import { ask, End, program } from '../../support/program/forwarding.ts'
 import type { Machine, Started } from '../../support/program/machines.ts'
 import { loneMachine, site } from '../../support/program/machines.ts'
 import { statusWhen, untilStandbys } from '../../support/program/status.ts'
@@ -26,14 +25,6 @@ const COUNTER = `import net from 'node:net'
     })
   }).listen(process.env.PORT, '127.0.0.1', () => console.log('up'))
   process.on('SIGTERM', () => server.close(() => process.exit()))`
-
-/** Resolves with all that the other side has sent, or with the error's code. */
-async function ask (port: number, line: string): Promise<string> {
-  let reply = ''
-  const socket = connect(port, '127.0.0.1').setEncoding('utf8').on('data', text => { reply += text })
-  socket.write(line)
-  return await once(socket, 'end').then(() => reply, error => error.code)
-}
 
 interface Front { machine: Machine, port: number, target: number, supervisor: Started, start: () => void }
 

@@ -118,9 +118,10 @@ test('a directory that the program deletes with fs is destroyed, as on a real Le
   }
 })
 
-test('a deletion during the start, or after a copy, loses nothing that a real LevelDB would keep', { timeout }, async t => {
+test('a copy is refused, and a deletion during the start, or after a child that may have copied, loses nothing', { timeout }, async t => {
   const all = [...flags, '--local', 'saved']
   const machine = await loneMachine(t, all)
+  mkdirSync(join(machine.home, 'saved'))
   const names = ['start', 'cp', 'by-file', 'streamed', 'tenant/a', 'by-tool']
   const read = `${ATTEMPT}for (const name of ${JSON.stringify(names)}) console.log(await attempt(name))`
   await machine.once(`for (const name of ${JSON.stringify(names)}) await new ClassicLevel('dbs/' + name).put('k', name)`, { flags: all })
@@ -129,19 +130,21 @@ test('a deletion during the start, or after a copy, loses nothing that a real Le
     // This machine has never seen the marker, as after a first takeover.
     if (!fs.existsSync('.initialized')) fs.rmSync('dbs/start', recursive)
     await attempt('cp')
-    fs.cpSync('dbs/cp', 'saved/cp', recursive)
-    await fs.promises.cp('dbs/tenant', 'saved/tenant', recursive)
-    fs.copyFileSync('dbs/by-file/CURRENT', 'saved/CURRENT')
-    await fs.createReadStream('dbs/streamed/CURRENT').toArray()
-    try { fs.rmSync('dbs/cp', recursive) } catch (error) { console.log(error.code) }
-    await fs.promises.rm('dbs/tenant', recursive).catch(error => console.log(error.code))
-    console.log(await new Promise(resolve => fs.rm('dbs/by-file', recursive, error => resolve(error.code))))
-    await fs.promises.unlink('dbs/streamed/CURRENT').catch(error => console.log(error.code))
-    console.log(await attempt('cp'))`, { flags: all })
+    for (const copy of [
+      () => fs.cpSync('dbs/cp', 'saved/cp', recursive),
+      () => fs.promises.cp('dbs/tenant', 'saved/tenant', recursive),
+      () => new Promise((resolve, reject) => fs.copyFile('dbs/by-file/CURRENT', 'saved/CURRENT', error => error ? reject(error) : resolve())),
+      () => fs.promises.readFile('dbs/by-file/CURRENT'),
+      () => fs.readFileSync('dbs/by-file/CURRENT', 'utf8'),
+      () => fs.createReadStream('dbs/streamed/CURRENT').toArray()
+    ]) try { await copy() } catch (error) { console.log(error.code) }
+    fs.writeFileSync('saved/CURRENT', 'of another kind')
+    fs.cpSync('saved/CURRENT', 'saved/copy')
+    console.log(await attempt('cp'), fs.readdirSync('saved').sort().join())`, { flags: all })
   t.match(ending, OK)
-  t.equal(stdout, `${'EPERM\n'.repeat(4)}cp\n`)
+  t.equal(stdout, `${'EPERM\n'.repeat(6)}cp CURRENT,copy\n`)
   t.match(String(supervisor.events('directory-vanished')[0]?.message), /its data stays in the cluster/)
-  t.match(String(supervisor.events('call-refused')[0]?.message), /delete it with destroy\(\)/)
+  t.match(String(supervisor.events('call-refused')[0]?.message), /would have no data.*--archive/)
 
   for (const copy of [
     "childProcess.execSync('tar -cf saved/copy.tar dbs/by-tool')",

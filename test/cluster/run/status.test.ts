@@ -1,5 +1,5 @@
 /** The status says where the program runs, and whether it would survive that machine. */
-import { renameSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'tape'
@@ -37,7 +37,7 @@ test('every member follows the program through a takeover, until the last one ha
   for (const machine of machines) {
     const { program } = await statusWhen(machine, ({ health, program }) => health === 'good' && program?.standbys.length === 2)
     t.same({ ...program, term: 0 }, {
-      state: 'running', machine: 'db1', term: 0, standbys: ['db2', 'db3'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: []
+      state: 'running', machine: 'db1', term: 0, standbys: ['db2', 'db3'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: []
     })
   }
   const { code, stdout } = await db3.command(['status', db3.monitor])
@@ -107,4 +107,39 @@ test('an idle machine with a real LevelDB in the place of its placeholder is no 
   await untilStandbys(machines[0]!, 1)
   renameSync(path, `${path}-backup`)
   t.equal((await untilStandbys(machines[0]!, 2)).program?.term, program?.term)
+})
+
+test('a supervisor that starts again after a kill does not count as one of 1.2.0', { timeout }, async t => {
+  const machine = (await loneMachine(t)).install(`${OPEN}console.log('up'); stay()`)
+  // The mark of the killed supervisor expires just before or after the next one looks for it.
+  for (let kills = 0; kills < 10; kills++) {
+    const supervisor = machine.alone()
+    await supervisor.prints(/up/)
+    await sleep(1000)
+    t.equal((await untilStandbys(machine, 0)).program?.state, 'running')
+    await supervisor.kill()
+  }
+})
+
+test('a machine that cannot write a --file is no standby, and one that cannot have a directory is named', { timeout }, async t => {
+  const { machines: [db1, db2, db3] } = await site(t)
+  const flags = ['--level-folder', 'dbs', '--file', 'settings/config.json']
+  const at = ({ home }: Machine, path: string): string => join(home, path)
+  for (const path of [at(db1, 'settings'), at(db2, 'dbs')]) mkdirSync(path)
+  for (const path of [at(db1, 'settings/config.json'), at(db2, 'settings'), at(db2, 'dbs/shop')]) writeFileSync(path, 'text')
+  await fill(at(db1, 'dbs/shop'), { k: 'v' })
+  await db1.adopt(flags)
+  for (const machine of [db1, db2]) machine.install("await new ClassicLevel('dbs/shop').open(); console.log('up'); stay()")
+  db3.join({ flags: ['--node-only'] })
+  await db1.join({ flags }).prints(/up/)
+  const standby = db2.join({ flags })
+  t.match((await standby.until(() => standby.events('no-standby')[0], 60_000)).message, /cannot write the cluster's file to \S+config\.json/)
+  t.same((await statusWhen(db1, ({ program }) => program)).program?.standbys, [])
+
+  rmSync(at(db2, 'settings'))
+  const { health, summary, program } = await statusWhen(db1, ({ program }) => program?.canFailOver)
+  t.same([health, program?.blockedStandbys], ['fair', ['db2']])
+  t.match(summary.text, /Standbys: db2\. On db2, the program could not open a directory/)
+  rmSync(at(db2, 'dbs/shop'))
+  t.same((await statusWhen(db1, ({ health }) => health === 'good')).program?.blockedStandbys, [])
 })

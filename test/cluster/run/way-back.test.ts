@@ -29,7 +29,7 @@ interface Scene {
   readonly machine: Machine
   readonly supervisor: Started
   readonly at: (path: string) => string
-  readonly steer: (action: string) => Promise<void>
+  readonly steer: (action: string, ...flags: string[]) => Promise<void>
   readonly exportInPlace: (flags?: readonly string[], start?: Start) => ReturnType<Machine['command']>
   /** What a real LevelDB finds in a copy of each directory, since opening one changes it. */
   readonly entries: (home?: string) => Promise<Record<string, unknown>>
@@ -49,9 +49,9 @@ async function afterProgram (t: Test): Promise<Scene> {
     machine,
     supervisor,
     at,
-    async steer (action) {
-      const { code, stderr } = await machine.command(['program', action, machine.monitor, '--yes'])
-      t.equal(code, 0, `${action} ${stderr}`)
+    async steer (action, ...flags) {
+      const { code, text } = await machine.steer(action, ...flags)
+      t.equal(code, 0, `${action} ${text}`)
     },
     exportInPlace: (flags = FLAGS, start) => machine.command(['export', machine.monitor, '--in-place', ...flags], start),
     async entries (home = machine.home) {
@@ -108,7 +108,7 @@ test('an export that was killed and given up does not spoil the program, or a la
   for (let step = 1; Object.keys(tablesOf(at('db'))).length < 2; step++) await exportInPlace(FLAGS, killer(machine, step, ['rename']))
   writeFileSync(at('db/000009.log'), readFileSync(at('db/000003.log')))
   machine.install('await new ClassicLevel(\'db\').put(\'k\', \'later\'); await ClassicLevel.destroy(\'dbs/empty\'); console.log(\'again\'); stay()')
-  await steer('start')
+  await steer('start', '--force')
   await supervisor.prints(/again/)
   await steer('stop')
   t.notOk(existsSync(at('dbs/empty')), 'a draft goes with its placeholder')
@@ -143,7 +143,8 @@ test('export --in-place needs the stop and all declarations, and replaces no rea
   t.equal((await exportInPlace([...FLAGS, '--force'], { cwd: forced })).code, 0)
   t.same(await entries(forced), EXPECTED)
   t.match((await machine.command(['export', machine.monitor, 'copy', '--force'])).stderr, /--force is only for --in-place/)
-  t.equal((await machine.command(execWords)).code, 0)
+  await steer('start', '--force')
+  await steer('stop')
   await fill(at('dbs/other'), { k: 'mine' })
   t.match(await refusal(), /dbs\/other holds a real LevelDB that differs/)
   rmSync(at('dbs/other'), { recursive: true })
@@ -208,7 +209,8 @@ test('export --in-place fails if the program was started between its renames, an
   const paused = machine.start(['export', machine.monitor, '--in-place', ...FLAGS], { env: { NODE_OPTIONS: `--require ${pause}` } })
   await paused.prints(/paused/)
   machine.install("await new ClassicLevel('db').put('k', 'later'); console.log('again'); stay()")
-  await steer('start')
+  t.match((await machine.steer('start')).text, /has exported the data/, 'the record comes before the first rename')
+  await steer('start', '--force')
   await supervisor.prints(/again/)
   paused.child.kill('SIGCONT')
   t.equal(await paused.exited, 2)
@@ -218,6 +220,19 @@ test('export --in-place fails if the program was started between its renames, an
   renameSync(at('db'), at('aside'))
   t.equal((await exportInPlace()).code, 0)
   t.same(await entries(), { ...EXPECTED, db: { k: 'later', kept: 'adopted' } })
+})
+
+test("after export --in-place, neither the cluster's program nor a script runs beside the plain one", { timeout }, async t => {
+  const { machine, supervisor, at, steer, exportInPlace } = await afterProgram(t)
+  await steer('stop')
+  // The supervisor keeps its placeholders, like a standby.
+  mkdirSync(at('../plain'))
+  t.equal((await exportInPlace(FLAGS, { cwd: at('../plain') })).code, 0)
+  await steer('stop')
+  const [start, script] = [await machine.steer('start'), machine.exec('')]
+  t.same([start.code, await script.exited, supervisor.events('program-started').length], [2, 2, 1])
+  for (const text of [start.text, script.stderr]) t.match(text, /has exported the data.*program start NODE --force/)
+  await steer('start', '--force')
 })
 
 test('a pinned --file keeps the contents that only its machine has', { timeout }, async t => {

@@ -27,6 +27,14 @@ export class End {
   get text (): string { return this.bytes.toString() }
 }
 
+/** Resolves with all that the other side has sent, or with the error's code. */
+export async function ask (port: number, line: string): Promise<string> {
+  let reply = ''
+  const socket = connect(port, '127.0.0.1').setEncoding('utf8').on('data', text => { reply += text })
+  socket.write(line)
+  return await once(socket, 'end').then(() => reply, error => error.code)
+}
+
 export interface Program { readonly server: Server, readonly port: number, readonly ends: End[] }
 
 export async function program (t: Test, onEnd: (end: End) => void = () => {}, port = 0, host = '127.0.0.1'): Promise<Program> {

@@ -56,7 +56,7 @@ test('records that were overwritten by hand are read without an error, and a pin
 
 test('the health of each state', { timeout }, async t => {
   const well: ProgramReport = {
-    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: []
+    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: []
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
     good: [{}, { state: 'assigned' }],

@@ -3,7 +3,7 @@
  *
  * 1. Write the placeholders that this machine lacks.
  * 2. Write a draft of each directory inside its placeholder. Compare a real LevelDB with the cluster instead.
- * 3. Write the files, and remove the placeholders of destroyed directories.
+ * 3. Record the export in the cluster, write the files, and remove the placeholders of destroyed directories.
  * 4. Move each draft's tables beside the placeholder, and then its CURRENT over it.
  *
  * So each directory either bars the plain program or has all its data, and a repetition replaces no real LevelDB.
@@ -13,6 +13,7 @@ import { open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/pr
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Stop } from '../../../add-ons/monitor/program-records.ts'
+import { parseStop, programKeys } from '../../../add-ons/monitor/program-records.ts'
 import { makeDirectory, removeIfEmpty, syncDirectory, syncHandle, unless } from '../../../files/disk.ts'
 import type { Catalog } from '../../../run/catalog.ts'
 import { BYTES } from '../../../run/catalog.ts'
@@ -35,7 +36,7 @@ import { printableInLine } from '../printable.ts'
 import { DurableCopy } from './durable-copy.ts'
 import type { Exported, Sink } from './export-source.ts'
 import { fetchCatalog, isProgramActive, presentIn, readCluster } from './export-source.ts'
-import { AFTER_FAILED_SCRIPT, readStop } from './records.ts'
+import { AFTER_FAILED_SCRIPT, readRecord, readStop, swapRecord } from './records.ts'
 import { assertClosed, withLock } from './source.ts'
 
 /** The export does not know the node's directory. No declared path is in this one. */
@@ -48,10 +49,15 @@ export async function exportInPlace (
   const layout = await Layout.resolve(declarations, NO_NODE)
   const expected = await fetchCatalog(data)
   const found = await checkMachine(expected, layout)
-  const stop = await assertStopped(client, force)
-  const assertUnchanged = async (): Promise<void> => {
-    if (isDeepStrictEqual(await readStop(client), stop)) return
-    throw new Error('The program or a script has run during the export, which may lack its writes. Export again')
+  const exported: Stop = { ...await assertStopped(client, force), isExported: true }
+  /** Rejects unless the stop is as before. After this, neither the cluster's program nor a script begins. */
+  async function recordExport (): Promise<void> {
+    const seen = await readRecord(client, programKeys.stop)
+    const stop = seen && parseStop(seen.toString())
+    if (!isDeepStrictEqual({ ...stop, isExported: true }, exported)) {
+      throw new Error('The program or a script has run during the export, which may lack its writes. Export again')
+    }
+    if (stop?.isExported !== true && !await swapRecord(client, programKeys.stop, seen, exported)) await recordExport()
   }
   // The record of a declaration can be deleted, and then its directories have no path.
   const paths = new Map(presentIn(expected).flatMap(name => {
@@ -79,7 +85,7 @@ export async function exportInPlace (
     }
     try {
       const { counts, catalog, pin } = await readCluster(data, expected, sinkOf, output, [...paths.keys()])
-      await assertUnchanged()
+      await recordExport()
       // The machine of a pin has later contents than the cluster.
       const files = layout.files.filter(({ name, path }) => catalog.files.has(name) && !pin?.paths.includes(path))
       for (const { name, path } of files) await replaceFile(path, catalog.files.get(name) ?? null, output)
@@ -89,7 +95,7 @@ export async function exportInPlace (
         await syncDirectory(path, () => rename(join(draftOf(path), 'CURRENT'), join(path, 'CURRENT')))
       }
       for (const path of paths.values()) await removeGuards(path)
-      await assertUnchanged()
+      await recordExport()
       return {
         directories: [...counts].map(([name, entries]) => ({ name, path: paths.get(name) as string, entries })),
         files: files.flatMap(({ name, path }) => catalog.files.get(name) === null ? [] : { name, path })
