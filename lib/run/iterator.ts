@@ -31,12 +31,13 @@ export interface Bounds {
 export function boundsOf (whole: { gte: Buffer, lt: Buffer }, range: RangeItems<Buffer, number>): Bounds {
   const [lower, includesLower, upper, includesUpper, reverse, limit, guard] = range
   const stored = (key: Buffer): Buffer => Buffer.concat([whole.gte, key])
+  const options: Bounds['options'] = { reverse: reverse === 1 }
+  if (lower !== undefined && includesLower !== 1) options.gt = stored(lower)
+  else options.gte = lower === undefined ? whole.gte : stored(lower)
+  if (upper !== undefined && includesUpper === 1) options.lte = stored(upper)
+  else options.lt = upper === undefined ? whole.lt : stored(upper)
   return {
-    options: {
-      ...lower === undefined ? { gte: whole.gte } : { [includesLower === 1 ? 'gte' : 'gt']: stored(lower) },
-      ...upper === undefined ? { lt: whole.lt } : { [includesUpper === 1 ? 'lte' : 'lt']: stored(upper) },
-      reverse: reverse === 1
-    },
+    options,
     limit: limit < 0 ? Infinity : limit,
     isBarred: guard && (first => (reverse === 1 ? -1 : 1) * first.compare(stored(guard)) <= 0)
   }

@@ -123,7 +123,7 @@ export class IteratorProxy {
     const position = typeof this.#position === 'string' ? Buffer.from(this.#position, 'latin1') : undefined
     const mayBeShort = position === undefined && (this.#left < Infinity || (reverse ? lower : upper) !== undefined)
     const count = Math.min(mayBeShort ? Math.max(wanted, FIRST_ENTRIES) : wanted, this.#left)
-    const bytes = Math.max(room, HIGH_WATER_MARK, Math.min(AHEAD.share * this.#readBytes, AHEAD.bytesMax))
+    const bytes = Math.max(room, Math.min(AHEAD.share * this.#readBytes, AHEAD.bytesMax))
     const rest: RangeItems = position === undefined
       ? [lower, includesLower, upper, includesUpper, reverse, count, guard]
       : reverse
