@@ -8,6 +8,7 @@ import type { Exchange, ExchangeOptions } from '../../lib/add-ons/exchange/index
 import { duplexPair, PairEnd } from '../../lib/net/duplex-pair.ts'
 import type { Package } from './packages.ts'
 import type { Scene, SceneNode } from './scene.ts'
+import { showLoopback } from './wires.ts'
 
 /** Two such values do not fit into one piece of a delta. */
 export const PIECE_BYTES = 600_000
@@ -83,6 +84,7 @@ export class LimitedLink {
       }
     })
     for (const end of [near, far]) end.on('error', () => {})
+    showLoopback(far)
     const server = sender.createServer()
     server.pipe(far).pipe(server)
     this.#end = near

@@ -1,6 +1,11 @@
 import type { Duplex } from 'node:stream'
 import { duplexPair, PairEnd } from '../../lib/net/duplex-pair.ts'
 
+/** A node without a secret takes a node of another release for a stranger, unless its stream has such an address. */
+export function showLoopback (stream: Duplex): void {
+  Object.assign(stream, { socket: { remoteAddress: '127.0.0.1' } })
+}
+
 /** Connects nodes of this process, which know one another by the names of their hosts. */
 export class Wires {
   readonly #nodes = new Map<string, { createServer: () => Duplex }>()
@@ -16,6 +21,7 @@ export class Wires {
     // Whoever dials listens for errors only once it has the stream.
     near.on('error', () => {})
     far.on('error', () => {})
+    showLoopback(far)
     const server = this.#nodes.get(host)?.createServer()
     if (server === undefined) queueMicrotask(() => { near.destroy(new Error('Connection refused')) })
     else server.pipe(far).pipe(server)
