@@ -63,6 +63,8 @@ interface Cursor {
   /** The bound at which its range begins. */
   readonly start: Buffer
   readonly hasText: boolean
+  /** The most bytes of one read, which the addon takes only at the start. */
+  readonly readBytes: number
   /** The entries that were read but not handed out, last first. */
   ahead: Entry[]
   lastReadBytes: number
@@ -93,7 +95,8 @@ export class Cursors {
 
   async #page (request: PageRequest, snapshot: AbstractSnapshot, mayBeText: boolean): Promise<Page | null> {
     const [{ id, bounds }, idle] = [request, this.#idle.get(request.id)]
-    const isReused = idle?.snapshot === snapshot && (mayBeText || !idle.hasText) && moveTo(idle, bounds)
+    const isReused = idle?.snapshot === snapshot && (mayBeText || !idle.hasText) &&
+      (request.bytes < READ.bytes || idle.readBytes === READ.bytes) && moveTo(idle, bounds)
     const cursor = isReused ? this.#take(id) as Cursor : this.#open(request, snapshot, mayBeText)
     let items: Page | null = null
     try {
@@ -115,16 +118,17 @@ export class Cursors {
     const hasTextKeys = mayBeText && keys !== forms.bytes && bounds.isBarred === undefined &&
       isUtf8(lower) && isUtf8(upper)
     const hasTextValues = mayBeText && values === forms.text
+    const readBytes = Math.min(bytes, READ.bytes)
     const iterator = this.#db.iterator<Stored, Stored>({
       ...bounds.options,
       snapshot,
       values: values !== forms.none,
       keyEncoding: hasTextKeys ? 'utf8' : 'buffer',
       valueEncoding: hasTextValues ? 'utf8' : 'buffer',
-      highWaterMarkBytes: Math.min(bytes, READ.bytes)
+      highWaterMarkBytes: readBytes
     } as object)
     const [start, hasText] = [reverse ? upper : lower, hasTextKeys || hasTextValues]
-    return { iterator, snapshot, start, hasText, ahead: [], lastReadBytes: 0, last: undefined }
+    return { iterator, snapshot, start, hasText, readBytes, ahead: [], lastReadBytes: 0, last: undefined }
   }
 
   #take (id: string): Cursor | undefined {
