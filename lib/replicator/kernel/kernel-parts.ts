@@ -7,6 +7,7 @@ import type { Transaction } from '../transactions/transaction.ts'
 
 /** The dependencies of a `Kernel`, which is created on demand so that pages without add-ons need not load it. */
 export interface KernelParts {
+  readonly replicator: object
   readonly runner: Runner
   readonly settings: Settings
   readonly internals: Internals

@@ -3,6 +3,7 @@ import { archive, branches, dump, restore, restoreRange, verify } from '../../..
 import { hiddenKey, HiddenSpace } from '../../../../lib/replicator/kernel/hidden.ts'
 import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
+import { isOwnedBy } from '../../../../lib/store/keys.ts'
 import type { Operation } from '../../../../lib/wire/operations.ts'
 import { hiddenKeys } from '../../../support/hidden.ts'
 import { eventually } from '../../../support/toolkit.ts'
@@ -97,7 +98,7 @@ test('the records of an exchange are restored into a replicator, and nowhere els
   const notes: boolean[] = []
   const { write: original } = HiddenSpace.prototype
   HiddenSpace.prototype.write = async function (operations) {
-    notes.push(await db.has('!quorum-level-archive!restoring'))
+    if (operations.some(({ key }) => isOwnedBy('exchange', key))) notes.push(await db.has('!quorum-level-archive!restoring'))
     await original.call(this, operations)
   }
   await restore({ folder, into: replicator }).finally(() => { HiddenSpace.prototype.write = original })

@@ -3,13 +3,15 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, dump, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
 import { kernelParts } from '../../../../lib/replicator/kernel/kernel-parts.ts'
 import { RESTORING } from '../../../../lib/store/own-keys.ts'
 import { servedCluster } from '../../../support/served.ts'
-import { defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
+import { cluster, defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
+import { Wires } from '../../../support/wires.ts'
 import { MemoryFolder } from './memory-folder.ts'
 import { alone } from './one-node.ts'
 
@@ -135,4 +137,46 @@ test('of several processes that start together, one restores, and none undoes a 
     t.deepEqual(outcomes.sort(), [[false, '1,1'], [false, '1,1'], [true, '1,1']], way)
     t.equal(await client().get('c'), '4')
   }
+})
+
+test('restores also take turns without failover, into wrapped databases, and with a node that joins', { timeout }, async (t) => {
+  const folder = await backUp(t)
+  /** Restores with pauses, and then increments a restored key. */
+  async function restoreSlowly (replicator: any, into: any, pauseMs: number): Promise<boolean> {
+    const slow = {
+      list: () => folder.list(),
+      read: (name: string) => delay(pauseMs).then(() => folder.read(name)),
+      create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
+      delete: (name: string) => folder.delete(name)
+    }
+    const restored = await restoreIfEmpty({ folder: slow, into })
+    await replicator.increment('c', 1)
+    return restored !== null
+  }
+  for (const way of ['replicator', 'db'] as const) {
+    const { nodes, a } = await cluster(t)
+    const outcomes = await Promise.all(nodes.map((node, i) => restoreSlowly(node.replicator, node[way], 10 * i)))
+    t.deepEqual([outcomes.sort(), await a.db.get('c')], [[false, false, true], '4'], way)
+  }
+
+  const wires = new Wires()
+  const [founder, joiner] = [[], ['a:1']].map((peers, i) => {
+    const host = 'ab'[i] as string
+    const node = Replicator(new MemoryLevel(), { host, port: 1, peers, transport: wires.transport }).on('error', () => {})
+    defer(t, () => node.db.close())
+    return node
+  })
+  await founder!.ready()
+  const db: any = founder!.db
+  const batch = db.batch.bind(db)
+  db.batch = async (...args: unknown[]) => {
+    if (await db.has('a')) await joiner!.ready().then(() => delay(150))
+    await batch(...args)
+  }
+  const first = restoreSlowly(founder, founder, 0)
+  await eventually(() => founder!.db.has('a'))
+  wires.set('a', founder!)
+  wires.set('b', joiner!)
+  const outcomes = await Promise.all([first, restoreSlowly(joiner, joiner, 0)])
+  t.deepEqual([outcomes, await founder!.db.get('c')], [[true, false], '3'], 'a node that joins')
 })
