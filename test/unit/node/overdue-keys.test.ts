@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
+import { queue } from '../../../lib/add-ons/queue/index.ts'
 import { ExpirySweeper } from '../../../lib/node/expiry-sweeper.ts'
 import { kernelParts } from '../../../lib/replicator/kernel/kernel-parts.ts'
 import type { SimMachine } from '../../../lib/tools/sim/cluster.ts'
@@ -214,6 +215,30 @@ test('behind a backlog of deletions, a write replaces an expired key, and clear(
     await owner.sync()
     t.deepEqual(await db.keys(range).all(), [`${path} ~3`], `${path} clear`)
   }
+})
+
+test("a job's result notices that an expired key was replaced by an equal value", { timeout }, async (t) => {
+  const { a, b } = await servedCluster(t)
+  const sweeps = mock.method(ExpirySweeper.prototype, 'sweepIfDue', () => null)
+  defer(t, () => { sweeps.mock.restore() })
+  const count = async (tx: any, key: string): Promise<void> => { tx.put(key, String(Number(await tx.get(key) ?? 0) + 1)) }
+  const keys = ['x', 'y', 'z']
+  await a.db.batch(keys.map(key => ({ type: 'put', key, value: '1', ttlMs: 1 })))
+  await eventually(() => [a, b].every(({ db }) => db.getSync('x') === undefined))
+  const [jobs, raced] = [queue<string>(a.replicator, 'counts'), new Set(['first'])]
+  const worker = jobs.work(({ payload }) => async tx => {
+    await count(tx, payload)
+    if (raced.has(payload)) return
+    raced.add(payload)
+    await b.replicator.transaction(other => count(other, payload))
+  }, { onError: t.error })
+  // A worker records the results of its jobs from the second one on.
+  for (const key of ['first', ...keys]) {
+    await jobs.add(key)
+    await eventually(() => jobs.counts().then(({ waiting, running }) => waiting + running === 0))
+  }
+  await worker.close()
+  t.deepEqual(await a.db.getMany(keys), ['2', '2', '2'])
 })
 
 test('while keys expire on time, no node looks for overdue ones', { timeout }, async (t) => {

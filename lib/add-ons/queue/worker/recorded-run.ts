@@ -189,7 +189,7 @@ async function observe (
   const keys = reads.map(({ keys }) => [...keys.values()])
   const ttlKeys = reads.map(({ ttlKeys }) => [...ttlKeys.values()])
   const [values, ttls, ...entries] = await Promise.all([
-    stored.values(view, joined(keys)),
+    stored.liveValues(view, joined(keys)),
     stored.ttls(view, joined(ttlKeys)),
     ...reads.map(read => read.size === read.hashes.size ? [] : observeRanges(storage, tx, read))
   ])
