@@ -257,6 +257,7 @@ unit/add-ons/archive/archive
 unit/add-ons/archive/catalog
 unit/add-ons/archive/durability
 unit/add-ons/archive/each-start
+unit/add-ons/archive/interrupted
 unit/add-ons/archive/other-clusters
 unit/add-ons/archive/restore
 unit/add-ons/archive/restore-kinds

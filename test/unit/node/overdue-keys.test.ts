@@ -231,7 +231,7 @@ test("a job's result notices that an expired key was replaced by an equal value"
     if (raced.has(payload)) return
     raced.add(payload)
     await b.replicator.transaction(other => count(other, payload))
-  }, { onError: t.error })
+  }, { onError: error => { t.error(error) } })
   // A worker records the results of its jobs from the second one on.
   for (const key of ['first', ...keys]) {
     await jobs.add(key)

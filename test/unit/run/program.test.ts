@@ -110,7 +110,7 @@ test('a clear() of several writes deletes what LevelDB deletes', { timeout }, as
     }
     await Promise.all([plain.clear(range), call(calls.clear, DB, undefined, ...classicRange(range).items)])
     const [found, expected] = await Promise.all([stored.keys().all(), plain.keys().all()])
-    t.ok(Buffer.concat(found as Buffer[]).equals(Buffer.concat(expected)), `seed ${seed}: ${found.length} keys of ${expected.length}`)
+    t.ok(Buffer.concat(found as unknown as Buffer[]).equals(Buffer.concat(expected)), `seed ${seed}: ${found.length} keys of ${expected.length}`)
   }
   t.equal(shared.failure, null)
 })
