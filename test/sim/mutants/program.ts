@@ -111,6 +111,13 @@ export const programMutants: readonly Mutant[] = [
     test: 'test/unit/run/shared-reads.test.ts'
   },
   {
+    name: 'program: each write of a clear() has the whole limit',
+    file: `${folder}/clear.ts`,
+    find: 'limit -= deletions.length',
+    replace: '',
+    test
+  },
+  {
     name: 'program: gt takes precedence over gte',
     file: `${folder}/preload/ranges.ts`,
     find: "bound('gte') ?? bound('gt')",
