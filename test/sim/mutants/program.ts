@@ -43,7 +43,7 @@ export const programMutants: readonly Mutant[] = [
   {
     name: 'program: clear() deletes a later write',
     file: `${folder}/steps.ts`,
-    find: 'isBarrier: true,\n      clears: options,',
+    find: 'isBarrier: true, clears: bounds.options, ',
     replace: '',
     test
   },
