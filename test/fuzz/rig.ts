@@ -7,6 +7,7 @@ import { Replicator } from '../../index.ts'
 import type { DatabaseReplicator } from '../../index.ts'
 import { codes } from '../../lib/base/errors.ts'
 import { duplexPair } from '../../lib/net/duplex-pair.ts'
+import { showLoopback } from '../support/wires.ts'
 import { addressOf, Switchboard } from '../unit/replicator/trio.ts'
 
 type Database = MemoryLevel<string, string>
@@ -48,6 +49,9 @@ export class Rig {
         ...(secret === null ? {} : { secret }),
         transport: (to, host) => to >= EVIL_PORT ? this.#evil() : transport(to, host)
       })
+      // A node without a secret would refuse the fuzzer's streams in memory, which have no address.
+      const accept = replicator.createServer.bind(replicator)
+      replicator.createServer = () => accept().on('pipe', (source: Duplex) => { if (!('remoteAddress' in source)) showLoopback(source) })
       replicator.on('error', error => {
         const { code } = error as { code?: string }
         this.refusals++
