@@ -17,6 +17,7 @@ import { alone } from './one-node.ts'
 
 const timeout = 60_000
 const INCOMPLETE = 'LEVEL_INCOMPLETE'
+const OBSERVER = { role: 'observer', minConsensus: undefined } as const
 
 const calls: Record<string, (replicator: any) => unknown> = {
   get: ({ db }) => db.get('c'),
@@ -87,7 +88,7 @@ test('each call rejects: in the same process, after a restart, and after a faile
 test('so do clients, and a node that joins meanwhile, until any node has finished it', { timeout }, async (t) => {
   const [{ a, start, client, transport }, folder] = await Promise.all([servedCluster(t), backUp(t)])
   await interrupt(t, folder, a.replicator)
-  const late = start('o', { role: 'observer', minConsensus: undefined })
+  const late = start('o', OBSERVER)
   await late.replicator.ready()
   await late.replicator.sync()
   const readOnA = (options = {}): Promise<unknown> =>
@@ -117,39 +118,60 @@ test('so do the other running members, but not while a client restores', { timeo
   t.deepEqual(await client.keys().all(), ['a', 'b', 'c'])
 })
 
+/** The folder, with a pause before each read. */
+function slowed (folder: MemoryFolder, pauseMs: number): any {
+  return {
+    list: () => folder.list(),
+    read: (name: string) => delay(pauseMs).then(() => folder.read(name)),
+    create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
+    delete: (name: string) => folder.delete(name)
+  }
+}
+
 test('of several processes that start together, one restores, and none undoes a later write', { timeout }, async (t) => {
   const folder = await backUp(t)
-  for (const way of ['nodes', 'clients']) {
-    const { nodes, client } = await servedCluster(t)
-    const outcomes = await Promise.all(nodes.map(async ({ replicator }, i) => {
-      const into: any = way === 'nodes' ? replicator : client()
-      const slow = {
-        list: () => folder.list(),
-        read: (name: string) => delay(10 * i).then(() => folder.read(name)),
-        create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
-        delete: (name: string) => folder.delete(name)
-      }
-      const restored = await restoreIfEmpty({ folder: slow, into })
-      const before = await (into.db ?? into).getMany(['a', 'b'])
-      await into.increment('c', 1)
-      return [restored !== null, before.join()]
-    }))
-    t.deepEqual(outcomes.sort(), [[false, '1,1'], [false, '1,1'], [true, '1,1']], way)
-    t.equal(await client().get('c'), '4')
+  for (const way of ['members', 'clients', 'observers']) {
+    for (const sublevel of [undefined, 'part']) {
+      const { nodes, client, start } = await servedCluster(t)
+      const partOf = (db: any): any => sublevel === undefined ? db : db.sublevel(sublevel)
+      const outcomes = await Promise.all(nodes.map(async (member, i) => {
+        const node = way === 'observers' ? start(`o${i}`, OBSERVER) : member
+        const owner: any = way === 'clients' ? client() : node.replicator
+        const db = partOf(owner.db ?? owner)
+        const restored = await restoreIfEmpty({ folder: slowed(folder, 10 * i), into: sublevel === undefined ? owner : db })
+        const before = await db.getMany(['a', 'b'])
+        await owner.increment('c', 1, { db })
+        return [restored !== null, before.join()]
+      }))
+      t.deepEqual(outcomes.sort(), [[false, '1,1'], [false, '1,1'], [true, '1,1']], `${way}, sublevel ${sublevel}`)
+      t.equal(await partOf(client()).get('c'), '4')
+    }
   }
+})
+
+test('an observer that lacks the first writes does not restore over them', { timeout }, async (t) => {
+  const [{ a, start, board }, folder] = await Promise.all([cluster(t), backUp(t)])
+  const { db, replicator, port } = start('o', OBSERVER)
+  await replicator.ready()
+  await replicator.sync()
+  board.unplug(port)
+  await a.db.put('a', 'new')
+  t.deepEqual(await db.keys().all(), [])
+  const restoring = restoreIfEmpty({ folder, into: replicator })
+  await delay(100)
+  board.plug(port)
+  t.deepEqual([await restoring, await a.db.iterator().all()], [null, [['a', 'new']]])
+
+  const partial = start('p', { ...OBSERVER, sublevel: 'part' })
+  const refusal = await errorCode(restore({ folder, into: partial.db.sublevel('part') }))
+  t.deepEqual([refusal, await a.db.keys().all()], ['LEVEL_NOT_SUPPORTED', ['a']], 'one of a sublevel cannot take the lock')
 })
 
 test('restores also take turns without failover, into wrapped databases, and with a node that joins', { timeout }, async (t) => {
   const folder = await backUp(t)
   /** Restores with pauses, and then increments a restored key. */
   async function restoreSlowly (replicator: any, into: any, pauseMs: number): Promise<boolean> {
-    const slow = {
-      list: () => folder.list(),
-      read: (name: string) => delay(pauseMs).then(() => folder.read(name)),
-      create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
-      delete: (name: string) => folder.delete(name)
-    }
-    const restored = await restoreIfEmpty({ folder: slow, into })
+    const restored = await restoreIfEmpty({ folder: slowed(folder, pauseMs), into })
     await replicator.increment('c', 1)
     return restored !== null
   }
