@@ -10,15 +10,14 @@ export const alwaysSelected: readonly string[] = [
   // Chromium
   'browser/servers',
   // The last release: in a mixed cluster, and compared with this version
-  'cluster/upgrade', 'cluster/upgrade-deployment', 'released/compare/last-interfaces', 'released/compare/last-release',
+  'cluster/upgrade', 'released/program-upgrade', 'released/compare/last-interfaces', 'released/compare/last-release',
   // The stored data of every release
   ...['adapters', 'archives', 'autopilot', 'databases', 'exchanges', 'feeds', 'live', 'program', 'queues', 'tables', 'transfers']
     .map(name => `released/${name}`),
   // The takeover of `runActive()`
   'sim/active-takeover',
   // `quorum-level run`, whose code runs in child processes, where no bug is planted and no reach is measured
-  ...['adoption', 'habits', 'idle', 'refusals', 'same-as-leveldb', 'supervision'].map(name => `cluster/run/${name}`),
-  ...['bypasses', 'children', 'forward', 'guard', 'steering', 'stop'].map(name => `cluster/run/${name}`), 'released/program-upgrade',
+  ...['bypasses', 'children', 'forward', 'guard', 'idle', 'refusals', 'same-as-leveldb', 'steering', 'stop'].map(name => `cluster/run/${name}`),
   // The checks themselves
   'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
 ]

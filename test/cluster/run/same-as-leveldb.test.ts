@@ -9,7 +9,7 @@ import { searchSeeds } from '../../support/tier.ts'
 
 const timeout = 900_000
 const flags = ['--level-folder', 'dbs']
-const seeds = searchSeeds(45, 3)
+const seeds = searchSeeds(45, 9)
 
 for (const name of Object.keys(dialects)) {
   test(`${name}: random calls give the results of the real addon`, { timeout }, async t => {
