@@ -5,7 +5,7 @@ import { describeKey, TableError } from './errors.ts'
 import { hasOtherTimeForm, timeFields } from './indexed-times.ts'
 import type { Index } from './keys.ts'
 import { entryPrefix, parseRow, rangeOf } from './keys.ts'
-import { readDescription } from './schema/description.ts'
+import { DESCRIPTION_LENGTH_MAX, readDescription } from './schema/description.ts'
 import type { TableStorage } from './storage.ts'
 import { DESCRIPTION, rowAt } from './storage.ts'
 
@@ -14,16 +14,19 @@ const PAGE_ENTRIES = 1000
 const SUSPECT = /^s\d{4}-\d\d-\d\d(?!T\d\d:\d\d:\d\d\.\d{3}Z$)[T ]\d\d/i
 
 /**
- * Searches the unique indexes of times, unless `description` is the stored one. It must be stored only after this has
- * resolved, so that each start is refused until the rows are converted.
+ * Searches the unique indexes of times, unless the stored description is this one, and names them. Resolves with the
+ * description to store, so each start is refused until the rows are converted.
  */
-export async function assertTimesConverted (
+export async function describeConverted (
   storage: TableStorage, indexes: readonly Index[], description: string | undefined,
   build: (index: Index) => Promise<void>, signal: AbortSignal | undefined
-): Promise<void> {
+): Promise<string | undefined> {
   const parsed = readDescription(description)
   const timed = indexes.filter(({ unique, fields }) => unique && timeFields(parsed, fields).length > 0)
-  if (timed.length === 0 || (await storage.read(undefined, [DESCRIPTION]))[0] === description) return
+  if (description === undefined || timed.length === 0) return description
+  // An equal description alone proves nothing: 1.2.0 stored it without a search, and an index may be newer.
+  const marked = `{"$comment":"converted ${timed.map(({ id }) => id).join()}",${description.slice(1)}`
+  if ((await storage.read(undefined, [DESCRIPTION]))[0] === marked) return marked
   for (const index of timed) {
     await build(index)
     const key = await findUnconverted(storage, index, timeFields(parsed, index.fields), signal)
@@ -34,6 +37,7 @@ export async function assertTimesConverted (
       'See docs/tables.md#times'
     throw new TableError(codes.invalidRow, message, { index: index.name, key })
   }
+  return marked.length <= DESCRIPTION_LENGTH_MAX ? marked : description
 }
 
 async function findUnconverted (

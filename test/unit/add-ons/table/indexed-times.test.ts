@@ -82,6 +82,19 @@ onBoth('a new schema of a unique time is refused until the old rows are converte
   t.equal(await errorCode(dates.put({ id: 'b', note: short, at: short })), 'LEVEL_CONDITION_FAILED')
 })
 
+onBoth('old rows are found even if the description stays the same, as after an upgrade or with a new index', async (t, { owner }) => {
+  const unique = (field: string) => ({ fields: [field], unique: true })
+  const declare = (indexes: object, at: z.ZodType = time) =>
+    table(owner, 'slots', { key: ['id'], indexes, schema: z.object({ id, at, end: at }) } as any)
+  await declare({}).ready()
+  await declare({}).put({ id: 'a', at: short, end: short })
+  for (const indexes of [{ at: unique('at') }, { at: unique('at'), end: unique('end') }]) {
+    for (const at of [time, z.coerce.date()]) t.equal(await errorCode(declare(indexes, at).ready()), 'LEVEL_INVALID_ROW')
+    await declare(indexes).update('a', (row: any) => { for (const field of Object.keys(indexes)) row[field] = stored })
+    await declare(indexes).ready()
+  }
+})
+
 onBoth('only the described times of a key or an index count', async (t, { owner, users }) => {
   const schema = z.object({ id, text: id, second: z.iso.datetime({ precision: 0 }), other: time })
   const indexes = { by: ['text', 'second'] }
