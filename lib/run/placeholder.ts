@@ -2,7 +2,7 @@
  * On disk, a replicated directory is a placeholder: its file CURRENT names a MANIFEST that LevelDB cannot use. So the
  * program finds its directory, and a real LevelDB refuses it. See "Records" in spec/run.md.
  */
-import { constants, existsSync, readdirSync, readFileSync } from 'node:fs'
+import { constants, existsSync, readdirSync, readFileSync, utimesSync } from 'node:fs'
 import type { Dirent } from 'node:fs'
 import { access, lstat, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -120,6 +120,17 @@ export async function writePlaceholder (path: string, placeholder: Placeholder):
   await mkdir(join(path, BARRIER), { recursive: true })
   await writeFile(join(path, 'CURRENT'), textOf(placeholder))
   await writeAdvice(path, placeholder)
+}
+
+/** LevelDB renews a directory's times when it is used, and a program may delete those that have been idle for long. */
+export function touchPlaceholder (path: string): void {
+  const now = new Date()
+  try {
+    for (const one of [join(path, 'CURRENT'), path]) utimesSync(one, now, now)
+  } catch (error) {
+    // Only the owner may set the times.
+    if (![...ABSENT, 'EPERM', 'EACCES', 'EROFS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+  }
 }
 
 /** Leaves out the directories within a folder, whose names are paths, and of which there may be thousands. */

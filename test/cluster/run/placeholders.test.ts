@@ -1,5 +1,5 @@
 /** No name that a caller chooses stops the program, and each machine's disk shows the cluster's directories. */
-import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'tape'
 import { dialectProject } from '../../support/program/dialects.ts'
@@ -133,16 +133,21 @@ test('a copy is refused, and a deletion during the start, or after a child that 
     for (const copy of [
       () => fs.cpSync('dbs/cp', 'saved/cp', recursive),
       () => fs.promises.cp('dbs/tenant', 'saved/tenant', recursive),
+      () => fs.cpSync('dbs/tenant', 'saved/tenant', { ...recursive, filter: path => !path.endsWith('LOCK') }),
+      () => fs.promises.cp('dbs/tenant', 'saved/tenant', { ...recursive, filter: async () => true }),
       () => new Promise((resolve, reject) => fs.copyFile('dbs/by-file/CURRENT', 'saved/CURRENT', error => error ? reject(error) : resolve())),
       () => fs.promises.readFile('dbs/by-file/CURRENT'),
       () => fs.readFileSync('dbs/by-file/CURRENT', 'utf8'),
       () => fs.createReadStream('dbs/streamed/CURRENT').toArray()
     ]) try { await copy() } catch (error) { console.log(error.code) }
+    fs.rmSync('saved/tenant', { ...recursive, force: true })
+    fs.cpSync('dbs/tenant', 'saved/sync', { ...recursive, filter: path => path !== 'dbs/tenant/a' })
+    await fs.promises.cp('dbs/tenant', 'saved/async', { ...recursive, filter: async path => path !== 'dbs/tenant/a' })
     fs.writeFileSync('saved/CURRENT', 'of another kind')
     fs.cpSync('saved/CURRENT', 'saved/copy')
     console.log(await attempt('cp'), fs.readdirSync('saved').sort().join())`, { flags: all })
   t.match(ending, OK)
-  t.equal(stdout, `${'EPERM\n'.repeat(6)}cp CURRENT,copy\n`)
+  t.equal(stdout, `${'EPERM\n'.repeat(8)}cp CURRENT,async,copy,sync\n`)
   t.match(String(supervisor.events('directory-vanished')[0]?.message), /its data stays in the cluster/)
   t.match(String(supervisor.events('call-refused')[0]?.message), /would have no data.*--archive/)
 
@@ -180,4 +185,28 @@ test("a program that unlinks each entry of a directory can delete it, since Leve
     }`, { flags })
   t.match(ending, OK)
   t.equal(stdout, 'undefined\n'.repeat(3))
+})
+
+test('a program that deletes idle directories by their age keeps those that are in use', { timeout }, async t => {
+  const machine = await loneMachine(t, flags)
+  await machine.once("for (const name of ['idle', 'open', 'used']) await new ClassicLevel('dbs/' + name).put('k', name)", { flags })
+  // A standby's placeholders are this old, however often the active machine has used the directories.
+  for (const path of readdirSync(join(machine.home, 'dbs'), { recursive: true })) utimesSync(join(machine.home, 'dbs', String(path)), 0, 0)
+  const { stdout } = await machine.once(`${ATTEMPT}
+    const pathsOf = name => ['dbs/' + name, 'dbs/' + name + '/CURRENT']
+    const age = name => { for (const path of pathsOf(name)) fs.utimesSync(path, 0, 0) }
+    const sweep = () => {
+      for (const name of fs.readdirSync('dbs')) {
+        if (pathsOf(name).some(path => fs.statSync(path).mtimeMs < Date.now() - 864e5)) fs.rmSync('dbs/' + name, { recursive: true })
+      }
+      console.log(fs.readdirSync('dbs').sort().join())
+    }
+    const used = new ClassicLevel('dbs/used')
+    await used.open()
+    sweep()
+    for (const name of fs.readdirSync('dbs')) age(name)
+    await used.close()
+    await new ClassicLevel('dbs/open').open()
+    sweep()`, { flags })
+  t.equal(stdout, 'idle,open,used\nopen,used\n')
 })
