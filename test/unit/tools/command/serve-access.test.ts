@@ -115,9 +115,11 @@ test('a list that may be correct is in force, and its doubtful lines are logged'
 test('a comment gets no rights', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'list')
   const comments = ['{reporting-service-2026}', '//reporting-service', ';reporting-service', 'REPORTING_SERVICE_SECRET=', `//${fresh}`, `;${fresh} read-only`]
-  for (const text of comments) {
-    await writeFile(file, `${old}\n${text}\n`)
-    for (const kind of [clientSecrets, dataTokens]) t.equal((await new AccessList(kind, file, [], {}).read()).length, 1, text)
+  comments.push('(no-clients-here-yet)', '[k8s-production-apps]', 'b2b-partner-clients:', '[reports@example.com]', `;${base64(32)}`)
+  // A comment is left alone when the last secret is revoked.
+  for (const [text, secrets] of comments.flatMap(text => [[`${old}\n${text}\n`, 1], [`${text}\n`, 0]] as const)) {
+    await writeFile(file, text)
+    for (const kind of [clientSecrets, dataTokens]) t.equal((await new AccessList(kind, file, [], {}).read()).length, secrets, text)
   }
 })
 
@@ -127,7 +129,7 @@ const secretsIn = (text: string): Promise<string[] | string> => new AccessList(c
 
 test('a wrapped secret of any size is refused if it has restrictions', { timeout }, async (t) => {
   const accepted: string[] = []
-  for (const [encoding, width] of [['base64', 64], ['base64', 76], ['base64url', 64], ['base64url', 76], ['hex', 76]] as const) {
+  for (const [encoding, width] of [['base64', 64], ['base64', 76], ['base64url', 64], ['base64url', 76], ['hex', 76], ['hex', 60], ['base64', 60]] as const) {
     for (let size = 39; size <= 260; size++) {
       const parts = bytesOf(size).toString(encoding).match(new RegExp(`.{1,${width}}`, 'g'))!
       if (parts.length === 1) continue
