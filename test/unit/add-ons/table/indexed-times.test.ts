@@ -95,6 +95,27 @@ onBoth('old rows are found even if the description stays the same, as after an u
   }
 })
 
+onBoth('a time in the key is refused until the old rows are converted', async (t, { owner }) => {
+  for (const [i, key] of [['at'], ['at', 'note'], ['note', 'at']].entries()) {
+    const plain = table(owner, `t${i}`, { key })
+    const declare = (more = {}) => table(owner, `t${i}`, { key, schema: z.object({ note: id, at: z.coerce.date(), ...more }) })
+    // The old row lies beyond the first page, and a note may look like a time.
+    await plain.putMany(Array.from({ length: 1100 }, (_, day) => ({ note: short, at: new Date(day * 86_400_000).toISOString() })))
+    await plain.put({ note: short, at: short })
+    const { code, message } = await caught(declare().ready())
+    t.deepEqual([code, /09:00:00Z.*so the key would/.test(message)], ['LEVEL_INVALID_ROW', true])
+    t.equal((await declare().check()).otherTimeForms?.length, 1)
+    await declare().insert({ note: short, at: short })
+    t.ok(await declare().del(key.map(() => short) as any))
+    await declare().ready()
+    t.equal(await errorCode(declare().insert({ note: short, at: offset })), 'LEVEL_CONDITION_FAILED')
+
+    await plain.put({ note: short, at: offset })
+    t.equal(await errorCode(declare({ added: id.optional() }).ready()), 'resolved', 'a change of other fields does not repeat the search')
+    t.equal(await errorCode(declare({ note: time }).ready()), key.includes('note') ? 'LEVEL_INVALID_ROW' : 'resolved', 'a further time in the key does')
+  }
+})
+
 onBoth('only the described times of a key or an index count', async (t, { owner, users }) => {
   const schema = z.object({ id, text: id, second: z.iso.datetime({ precision: 0 }), other: time })
   const indexes = { by: ['text', 'second'] }
