@@ -1,13 +1,16 @@
 /** The node and the placeholders of a program that ran under `quorum-level run` when its machine was killed. */
-import { cpSync, readdirSync } from 'node:fs'
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import type { Test } from 'tape'
 import test from 'tape'
 import { root } from '../support/folders.ts'
 import { commandPath, plainEntries, Started } from '../support/program/machines.ts'
+import { statusWhen } from '../support/program/status.ts'
 import { unpack } from '../support/released-fixtures.ts'
-import { programEnvironment, runWords, storedDirectories, storeProgram } from '../support/released-program.ts'
+import {
+  fileFlags, monitorIn, programEnvironment, runWords, storedDirectories, storeProgram, storeStoppedProgram
+} from '../support/released-program.ts'
 import { scenesOf } from '../support/released-scenes.ts'
 import { releasedSource } from '../support/released.ts'
 import { OLDEST_MIXED, releaseNamed, releases } from '../support/releases.ts'
@@ -60,4 +63,32 @@ for (const release of releases.filter(release => scenesOf(release).includes('pro
 test('a program of this version finds its directories', { timeout }, async (t) => {
   const directory = await tempDirectory(t)
   await assertGoesOn(t, directory, await storeProgram(root, directory))
+})
+
+async function assertStaysStopped (t: Test, directory: string) {
+  const cwd = join(directory, 'app')
+  const start = (words: string[]) => new Started(t, [process.execPath, commandPath(), ...words], cwd, programEnvironment)
+  rmSync(join(cwd, 'key.txt'))
+  const words = await runWords(`console.log('key:', fs.readFileSync('key.txt', 'utf8')); ${READER}`, fileFlags)
+  const supervisor = start(words)
+  const { program } = await statusWhen({ monitor: monitorIn(words) }, ({ program }) => program?.state === 'stopped')
+  t.equal(supervisor.program, 0, 'the stop still holds')
+  t.equal(program?.pinnedTo, 'a', 'and so does the pin')
+
+  const starting = start(['program', 'start', monitorIn(words), '--yes'])
+  t.equal(await starting.exited, 0, starting.stderr)
+  t.equal((await supervisor.prints(/^key: (.*)$/m))[1], 'größer', 'the cluster has the file')
+  t.deepEqual(JSON.parse((await supervisor.prints(/^\{.*\}$/m))[0]), { ...storedDirectories, 'dbs/destroyed': 'missing' })
+}
+
+for (const release of releases.filter(release => scenesOf(release).includes('stopped'))) {
+  test(`a stopped program of ${release.name} keeps its stop, its pin and its file`, { timeout }, async (t) => {
+    await assertStaysStopped(t, unpack(t, release, 'stopped').scene.directory)
+  })
+}
+
+test('a stopped program of this version keeps its stop, its pin and its file', { timeout }, async (t) => {
+  const directory = await tempDirectory(t)
+  await storeStoppedProgram(root, directory)
+  await assertStaysStopped(t, directory)
 })

@@ -10,6 +10,8 @@ import { commandPath, fill, SECRETS } from './program/machines.ts'
 
 const declarations = ['--level', 'main=data', '--level-folder', 'dbs']
 export const programEnvironment = { ...SECRETS, NODE_PATH: join(root, 'node_modules') }
+const optionsIn = (cwd: string) => ({ cwd, env: { ...process.env, ...programEnvironment } })
+export const fileFlags = ['--file', 'key.txt']
 
 /** The entries of each directory after the scene. */
 export const storedDirectories = {
@@ -26,13 +28,20 @@ const WRITER = `
   await ClassicLevel.destroy('dbs/destroyed')
   console.log('written')`
 
+const FILE_WRITER = `
+  fs.writeFileSync('key.txt', 'größer')
+  fs.writeFileSync('notes.txt', 'only here')
+  console.log('written')`
+
 /** The words of `quorum-level` that run `code` on the scene's node. The program stays after it. */
-export async function runWords (code: string): Promise<string[]> {
+export async function runWords (code: string, flags: readonly string[] = []): Promise<string[]> {
   const [port, monitor] = await freePorts(2)
   const program = `const { ClassicLevel } = require('classic-level'); setInterval(() => {}, 1000); (async () => { ${code} })()`
   const node = ['--name', 'a', '--bind', '127.0.0.1', '--port', String(port), '--monitor', `127.0.0.1:${monitor}`]
-  return ['run', '../a', ...node, '--json', ...declarations, '--', process.execPath, '-e', program]
+  return ['run', '../a', ...node, '--json', ...declarations, ...flags, '--', process.execPath, '-e', program]
 }
+
+export const monitorIn = (words: readonly string[]): string => words[words.indexOf('--monitor') + 1] as string
 
 /** Runs the scene in `directory`, with the version in `source`. Resolves with the cluster's id. */
 export async function storeProgram (source: string, directory: string): Promise<string> {
@@ -44,9 +53,25 @@ export async function storeProgram (source: string, directory: string): Promise<
   await fill(join(cwd, 'dbs/old'), storedDirectories['dbs/old'])
   await fill(join(cwd, 'dbs/destroyed'), { adopted: 'and destroyed' })
 
-  const options = { cwd, env: { ...process.env, ...programEnvironment } }
-  const adopted = execFileSync(process.execPath, [command, 'adopt', '../a', '--name', 'a', '--json', ...declarations], options)
-  const supervisor = spawn(process.execPath, [command, ...await runWords(WRITER)], options)
+  const adopted = execFileSync(process.execPath, [command, 'adopt', '../a', '--name', 'a', '--json', ...declarations], optionsIn(cwd))
+  await runAndKill(source, cwd, await runWords(WRITER))
+  return JSON.parse(String(adopted)).cluster
+}
+
+/** After `storeProgram()`, the program saves a replicated file and one that pins it. Then an operator stops it. */
+export async function storeStoppedProgram (source: string, directory: string): Promise<string> {
+  const cluster = await storeProgram(source, directory)
+  const cwd = join(directory, 'app')
+  const words = await runWords(FILE_WRITER, fileFlags)
+  await runAndKill(source, cwd, words, () => {
+    execFileSync(process.execPath, [commandPath(source), 'program', 'stop', monitorIn(words), '--yes'], optionsIn(cwd))
+  })
+  return cluster
+}
+
+/** Kills the supervisor once its program has printed `written`, and `last` has returned. */
+async function runAndKill (source: string, cwd: string, words: readonly string[], last?: () => void): Promise<void> {
+  const supervisor = spawn(process.execPath, [commandPath(source), ...words], optionsIn(cwd))
   let log = ''
   supervisor.stderr.on('data', (text) => {
     log += text
@@ -54,8 +79,11 @@ export async function storeProgram (source: string, directory: string): Promise<
   })
   const exited = once(supervisor, 'exit')
   const { value: line } = await createInterface(supervisor.stdout)[Symbol.asyncIterator]().next()
-  supervisor.kill('SIGKILL')
-  await exited
-  if (line !== 'written') throw new Error(`The program has not written its entries:\n${log}`)
-  return JSON.parse(String(adopted)).cluster
+  try {
+    if (line !== 'written') throw new Error(`The program has not written its data:\n${log}`)
+    last?.()
+  } finally {
+    supervisor.kill('SIGKILL')
+    await exited
+  }
 }

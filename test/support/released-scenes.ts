@@ -16,7 +16,7 @@ import {
 } from './released-add-ons.ts'
 import type { ArchivingFacts, AutopilotFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
 import { archives, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
-import { storeProgram } from './released-program.ts'
+import { storeProgram, storeStoppedProgram } from './released-program.ts'
 import { storeCrashes, storeLanes } from './released-queues.ts'
 import type { TablesFacts } from './released-tables.ts'
 import { byTitle, customersOf, storeCustomers, ticketOf, TICKETS, ticketsOf } from './released-tables.ts'
@@ -412,6 +412,11 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
   /** The node is that of `quorum-level run`, in a process of its own. */
   async program (scene, root) {
     scene.dieIn(await storeProgram(root, scene.directory))
+  },
+
+  /** The same program also has a replicated file and a pin, and an operator has stopped it. */
+  async stopped (scene, root) {
+    scene.dieIn(await storeStoppedProgram(root, scene.directory))
   }
 }
 
@@ -422,7 +427,9 @@ export function scenesOf (release: Release): SceneName[] {
     ['exchanging', 'eventual', 'mirroring', 'adapters'],
     ['autopilot', 'counting', 'uploading', 'downloading']
   ]
-  const since: Record<string, SceneName[]> = { '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'] }
+  const since: Record<string, SceneName[]> = {
+    '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'], '2.0.0': ['stopped']
+  }
   const addOns = Object.entries(since).flatMap(([first, names]) => compareVersions(release.name, first) >= 0 ? names : [])
   return [...byLevel.slice(0, release.level).flat(), ...addOns]
 }

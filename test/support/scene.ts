@@ -59,7 +59,8 @@ export const casts = {
   uploading: { x: patience },
   /** Three sites. */
   downloading: { x: patience, y: patience, z: patience },
-  program: { a: patience }
+  program: { a: patience },
+  stopped: { a: patience }
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts

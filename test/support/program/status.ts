@@ -4,7 +4,7 @@ import type { Status } from '../../../lib/add-ons/monitor/index.ts'
 import { eventually } from '../toolkit.ts'
 import type { Machine } from './machines.ts'
 
-export async function textAt ({ monitor }: Machine, path: string): Promise<string> {
+export async function textAt ({ monitor }: Pick<Machine, 'monitor'>, path: string): Promise<string> {
   return await (await fetch(`http://${monitor}${path}`)).text()
 }
 
@@ -16,7 +16,7 @@ export async function textWhen (read: () => Promise<string>, pattern: RegExp): P
 }
 
 /** Resolves with the first status of the machine that meets the condition. */
-export async function statusWhen (machine: Machine, condition: (status: Status) => unknown): Promise<Status> {
+export async function statusWhen (machine: Pick<Machine, 'monitor'>, condition: (status: Status) => unknown): Promise<Status> {
   let last: Status | undefined
   return await eventually(async () => {
     last = await textAt(machine, '/status.json').then(JSON.parse, () => undefined)
