@@ -96,7 +96,7 @@ onBoth('old rows are found even if the description stays the same, as after an u
 })
 
 onBoth('a time in the key is refused until the old rows are converted', async (t, { owner }) => {
-  for (const [i, key] of [['at'], ['at', 'note'], ['note', 'at']].entries()) {
+  for (const [i, key] of ([['at'], ['at', 'note'], ['note', 'at']] as any[]).entries()) {
     const plain = table(owner, `t${i}`, { key })
     const declare = (more = {}) => table(owner, `t${i}`, { key, schema: z.object({ note: id, at: z.coerce.date(), ...more }) })
     // The old row lies beyond the first page, and a note may look like a time.
