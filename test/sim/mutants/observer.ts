@@ -199,6 +199,6 @@ export const observerMutants: readonly Mutant[] = [
     file: 'lib/core/log/log.ts',
     find: 'this.#clock.onCopy(stamp)',
     replace: '',
-    test: 'test/released/history/observers.test.ts'
+    test: 'test/unit/paths/late-observer.test.ts'
   }
 ]

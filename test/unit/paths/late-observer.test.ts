@@ -2,6 +2,7 @@
 import test from 'tape'
 import { copyKey } from '../../../lib/store/layout.ts'
 import { toText } from '../../../lib/tools/sim/disk.ts'
+import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import { compareKeptTtls, compareTtls, joinLate, SUBLEVELS } from './late-observer.ts'
 
@@ -32,4 +33,21 @@ test('the copy of a sublevel has its TTLs, although the power is cut after each 
   }
   t.ok(cuts >= 4, `${cuts} cuts`)
   await compareTtls(t, cluster, 'after the copy')
+})
+
+test('an observer that joins during an outage hides overdue keys', { timeout }, async t => {
+  const cluster = new SimCluster({ seed: 1, names: ['a', 'b', 'c'] })
+  const a = cluster.machine('a')
+  await cluster.start().run(() => false, 60_000)
+  await cluster.until(a.db.sublevel('users').put('long', '1', { ttlMs: 600_000 }))
+  await cluster.until(a.db.sublevel('users').put('short', '1', { ttlMs: 15_000 }))
+  await cluster.until(a.replicator.sync())
+  // After a restart without a majority, the member does not know the log's current age.
+  for (const machine of cluster.machines) machine.kill()
+  a.start()
+  await cluster.run(() => false, 10_000)
+  const observer = cluster.addMachine('o', ['a'], { role: 'observer', sublevel: 'users' })
+  observer.start()
+  await cluster.run(() => false, 30_000)
+  t.deepEqual(await cluster.until(observer.db.sublevel('users').keys({ stale: true }).all()), ['long'])
 })
