@@ -1,4 +1,7 @@
 /** Runs all cases of a wave at once, and then looks for an order in which each case's calls do the same in turn. */
+import { decodeExpiry, expiryKey } from '../../../lib/store/layout.ts'
+import type { SimDisk } from '../../../lib/tools/sim/disk.ts'
+import { toText } from '../../../lib/tools/sim/disk.ts'
 import { BINARY, hours } from './calls.ts'
 import type { PlannedCall, Step } from './modes.ts'
 import { modes } from './modes.ts'
@@ -17,6 +20,8 @@ export interface Wave {
 const TAG = /Q\d{6}Q/
 /** A queue lists a random sample of its jobs, for its counts. */
 const SAMPLE = /!index!(waiting|due|dead)\//
+/** An index entry of `rows`. Its value is the key of its row. */
+const INDEX_ENTRY = /^(.*!rows)\.table!\d\//s
 const TIMES_AND_IDS = /[0-9a-f]{10,}[-.\w]*/g
 
 const spaceOf = (place: PlaceName): string => place.endsWith('tenant') ? place : 'root'
@@ -29,6 +34,18 @@ function ordersOf (indexes: number[]): number[][] {
 
 function show (value: unknown): string {
   return JSON.stringify(value, (_, item) => item?.type === 'Buffer' ? Buffer.from(item.data).toString('latin1') : item)
+}
+
+/** Compares the stored deadlines to the millisecond, whereas `check()` allows a second. */
+function entriesWithOtherDeadlines (disk: SimDisk): string[] {
+  const deadlineOf = (key: string): number | undefined => {
+    const record = disk.get(toText(expiryKey(Buffer.from(key, 'latin1'))))
+    return record === undefined ? undefined : decodeExpiry(record).at
+  }
+  return disk.range(null, '\xff').flatMap(([key, value]) => {
+    const table = INDEX_ENTRY.exec(key)?.[1]
+    return table === undefined || deadlineOf(key) === deadlineOf(`${table}!${toText(value)}`) ? [] : [`${key} does not expire with its row`]
+  })
 }
 
 export class Comparison {
@@ -49,10 +66,10 @@ export class Comparison {
     const ran = await this.#prepare(cases)
     await (failoverMs === undefined ? concurrently(scene, ran) : scene.withFailover(failoverMs, () => concurrently(scene, ran)))
     for (const place of new Set(places.map(place => spaceOf(place) === 'root' ? 'member' : place))) {
-      // This compares the deadlines of rows and their index entries to the millisecond.
       const { missing, stale, duplicates } = await scene.at(place).rows.check({ repair: false })
       if (missing + stale + duplicates.length > 0) differences.push(`check() finds ${show({ missing, stale, duplicates })}`)
     }
+    differences.push(...entriesWithOtherDeadlines(scene.disk))
     let open = (await this.#takeEffects(ran)).map((found, i) => {
       const steps = ran[i]!
       const likeliest = [...steps.keys()].sort((a, b) => (steps[a]!.turn ?? 0) - (steps[b]!.turn ?? 0))

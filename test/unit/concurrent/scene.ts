@@ -67,6 +67,9 @@ export class Scene {
     return this.cluster.machines.find(({ replicator }) => replicator.stats().isCoordinator)
   }
 
+  /** The disk of the place `member`. */
+  get disk (): SimMachine['disk'] { return this.#member.disk }
+
   at (name: PlaceName): Place { return this.#places.get(name)! }
 
   sleep (ms: number): Promise<void> {
