@@ -91,7 +91,8 @@ test('a page stays open through a redeployment and the expiry of its token', { t
     return response?.ok === true && (text || 'ok')
   })
 
-  const [browser] = await Promise.all([startEngine(t), deploy().then(route)])
+  const browser = await startEngine(t)
+  await deploy().then(route)
   await call('PUT', '/login')
   for (const key of ['ann/1', 'ann/2', 'bob/1']) await call('PUT', `/notes/${key}`)
   const tabs = await Promise.all([0, 1].map(() => openPage(browser, origin, error => { t.fail(error.stack) })))

@@ -38,7 +38,9 @@ export async function serveSuspensionSite (t: Test) {
 }
 
 export async function startSite (t: Test) {
-  const [browser, { site, url }] = await Promise.all([startEngine(t), serveSuspensionSite(t)])
+  // In turn: a server that starts after the test has failed would never be closed.
+  const { site, url } = await serveSuspensionSite(t)
+  const browser = await startEngine(t)
   return { site, url, open: (path: string) => browser.open(url + path, error => { t.fail(error.stack) }) }
 }
 

@@ -30,6 +30,8 @@ export class RandomCalls {
 
   /** Some writes, one after the other; then, in one turn, reads and the writes that they must not see. */
   async round (): Promise<void> {
+    // On any database, a chained batch() throws until its sublevel has opened.
+    await Promise.all(this.#levels.map(level => level.open({ passive: true })))
     const random = this.#random
     for (let left = 1 + random.below(3); left > 0; left--) {
       const [label, write] = random.chance(0.1) ? this.#clear() : this.#write(this.#some(keys))
