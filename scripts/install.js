@@ -29,9 +29,8 @@ if (set === undefined) {
   process.exit(2)
 }
 
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-if (major < 20 || (major === 20 && minor < 19)) {
-  console.error(`quorum-level needs Node.js 20.19 or newer; this is ${process.versions.node}`)
+if (parseInt(process.versions.node) < 26) {
+  console.error(`quorum-level needs Node.js 26 or newer; this is ${process.versions.node}`)
   process.exit(1)
 }
 

@@ -29,7 +29,7 @@ await build({
   packages: 'external',
   platform: 'node',
   format: 'esm',
-  target: 'node20',
+  target: 'node26',
   plugins: [keepAssetsUrl]
 })
 await stop()

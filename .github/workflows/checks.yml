@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 270
     # The checks install packages of Debian, mount file systems, and create network namespaces.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init --privileged --shm-size=2g
     steps:
       - uses: actions/checkout@v5
@@ -50,7 +50,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm run search -- --minutes 60
         env:
           # These groups need root, or packages of Debian.

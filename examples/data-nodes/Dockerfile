@@ -1,4 +1,4 @@
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 # The tarball comes from `npm pack` in a clone of quorum-level: see examples/data-nodes/kubernetes.md.
 COPY quorum-level-*.tgz ./

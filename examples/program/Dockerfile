@@ -1,4 +1,4 @@
-FROM node:24-slim
+FROM node:26-slim
 # The tarball comes from `npm pack` in a clone of quorum-level: see examples/program/README.md.
 # Its folder is apart from the program's, which keeps its own version of Level.
 COPY quorum-level-*.tgz /opt/quorum-level/

@@ -1,4 +1,4 @@
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /shop
 # The tarball comes from `npm pack` in a clone of quorum-level: see examples/service/README.md.
 COPY package*.json quorum-level-*.tgz ./

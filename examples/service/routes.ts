@@ -27,7 +27,7 @@ export function routes (shop: Shop, secrets: [string, ...string[]], loginsPerMin
   const { replicator } = shop
   const derive = (secret: string, purpose: string): string => createHmac('sha256', secret).update(purpose).digest('hex')
   const streams = live(replicator, { secret: derive(secrets[0], 'live') })
-  const cache = new Keyv<Record<string, number>>(new KeyvStore(replicator), { throwOnErrors: true })
+  const cache = new Keyv<Record<string, number>>(new KeyvStore(replicator))
   const store = new SessionStore(replicator, { session })
   const sessions = session({
     store,

@@ -48,7 +48,7 @@ export const realEnvironment: Environment = {
         leftMs > TIMEOUT_MAX_MS ? setTimeout(wait, TIMEOUT_MAX_MS, leftMs - TIMEOUT_MAX_MS) : setTimeout(fn, leftMs)
       if (!keepsAlive) unrefTimer(timer)
     }
-    // Node.js 24 prints a warning for a negative delay.
+    // Node.js prints a warning for a negative delay.
     wait(Math.max(0, delayMs))
     return { cancel () { clearTimeout(timer) } }
   },

@@ -75,7 +75,7 @@ await build({
   bundle: true,
   format: 'esm',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   banner: { js: `/*! ${licenseOf('@exodus/bytes')}*/` }
 })
 

@@ -1,4 +1,4 @@
-// Installs the runtimes of the tests from conda-forge, if micromamba is there. Prints the program of each as JSON; null
+// Installs Bun and Deno from conda-forge, if micromamba is there. Prints the program of each as JSON; null
 // for one that cannot be had. With the name of one runtime as its argument, it prints only that path, or fails.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
@@ -9,9 +9,6 @@ const folder = fileURLToPath(new URL('../../.tmp/runtimes/', import.meta.url))
 
 /** `variable`: names a program to use instead. */
 const runtimes = [
-  { name: 'Node.js 20', variable: 'NODE_20', spec: 'nodejs=20', program: 'node' },
-  { name: 'Node.js 22', variable: 'NODE_22', spec: 'nodejs=22', program: 'node' },
-  { name: 'Node.js 24', variable: 'NODE_24', spec: 'nodejs=24', program: 'node' },
   { name: 'Bun 1.3', variable: 'BUN', spec: 'bun=1.3', program: 'bun' },
   { name: 'Deno 2.8', variable: 'DENO', spec: 'deno=2.8', program: 'deno' }
 ]
@@ -30,8 +27,7 @@ if (wanted === undefined) {
 }
 
 function find (runtime) {
-  const isRunning = runtime.name === `Node.js ${parseInt(process.versions.node)}`
-  return process.env[runtime.variable] ?? (isRunning ? process.execPath : install(runtime))
+  return process.env[runtime.variable] ?? install(runtime)
 }
 
 function install ({ name, spec, program }) {

@@ -118,8 +118,8 @@ test('one node has restored data, and the others are empty', { timeout }, async 
 test('hot reload of an embedded node', { timeout }, async (t) => {
   unused.delete('reloaded')
   const directory = await tempDirectory(t)
-  const load = async (globalThis: object): Promise<Replicator<ClassicLevel>> => {
-    const scope = { globalThis, Replicator, ClassicLevel, directory, options: {} }
+  const load = async (globals: object): Promise<Replicator<ClassicLevel>> => {
+    const scope = { globalThis: globals, Replicator, ClassicLevel, directory, options: {} }
     const replicator = await page.run<Replicator<ClassicLevel>>('reloaded', scope, 'r')
     defer(t, () => replicator.db.close())
     await replicator.ready()

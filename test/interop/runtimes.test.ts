@@ -34,7 +34,7 @@ test('three nodes in one process work on each runtime', { timeout }, async (t) =
   t.teardown(() => { rmSync(project, { recursive: true }) })
   const env = { ...process.env, DENO_DIR: join(project, 'deno'), DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
 
-  for (const [name, program] of Object.entries(programs)) {
+  for (const [name, program] of Object.entries({ 'Node.js 26': process.execPath, ...programs })) {
     t.ok(readFileSync('docs/support.md', 'utf8').includes(name), `the manual names ${name}`)
     if (program === null) {
       t.fail(`${name} is missing: see test/README.md`)

@@ -50,13 +50,13 @@ const kinds: Kind[] = [{
   name: 'HTTP request, both ways',
   serve: (onStream) => http.createServer((req, res) => {
     res.flushHeaders()
-    onStream(Duplex.from({ readable: req, writable: res }))
+    onStream(Duplex.from({ readable: req, writable: res } as any))
   }),
   async transport (port, host) {
     const req = http.request({ port, host, method: 'POST' })
     req.flushHeaders()
     const [res] = await once(req, 'response') as [http.IncomingMessage]
-    return Duplex.from({ readable: res, writable: req })
+    return Duplex.from({ readable: res, writable: req } as any)
   }
 }, {
   name: 'WebSocket',

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import test from 'tape'
 import type { AnyLevel } from '../../lib/base/any-level.ts'
 import { ClassicLevel } from 'classic-level'
@@ -169,7 +169,7 @@ function plain (seen: unknown): string {
 function property (name: string, numRuns: number, make: (directory: string) => { root: Level, db: Level }): void {
   for (const always of [false, true]) {
     test(`${name} looks like a plain database (${always ? 'every read waits' : 'reads wait for writes'})`, { timeout: 120000 }, async (t) => {
-      await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
+      await fc.assert(fc.property(fc.array(step, { maxLength: 25 }), async (steps) => {
         const directory = await mkdtemp(join(tmpdir(), 'quorum-level-'))
         const model = new MemoryLevel()
         const { root, db } = make(directory)

@@ -52,7 +52,7 @@ async function act (action: string, query: any, request: { session: any }): Prom
   return { user: request.session?.user, cart: request.session?.cart }
 }
 
-const cache = new Keyv(new KeyvStore(replicator), { throwOnErrors: true })
+const cache = new Keyv(new KeyvStore(replicator))
 const limiter = (name: string, timeoutMs?: number, passOnStoreError = false): express.RequestHandler =>
   rateLimit({ windowMs: maxAge, limit, passOnStoreError, message: {}, store: new RateLimitStore(replicator, { name, timeoutMs }) })
 const used: express.RequestHandler = (request, response) => { response.json((request as any).rateLimit?.used ?? null) }

@@ -27,7 +27,7 @@ const transports: Record<string, ConnectOptions['transport']> = {
   },
   'stream without unref()' (port, host) {
     const socket = net.connect(port, host)
-    return Duplex.from({ readable: socket, writable: socket })
+    return Duplex.from({ readable: socket, writable: socket } as any)
   }
 }
 

@@ -1,22 +1,21 @@
-/** Keyv's own test suite for storage adapters, and Keyv 6, which needs a newer Node.js than our other packages. */
+/** Keyv's own test suite for storage adapters. */
 import type { Test } from 'tape'
 import { importFromNpm } from './from-npm.ts'
 
 const suite = '@keyv/test-suite@2.1.2'
 /** What the suite imports. It also lists sqlite3 and vitest, some 180 packages, so it is unpacked and not installed. */
-const packages = ['timekeeper@2.3.1', 'bignumber.js@9.3.1', 'json-bigint@1.0.0', 'keyv6@npm:keyv@6.2.0']
+const packages = ['timekeeper@2.3.1', 'bignumber.js@9.3.1', 'json-bigint@1.0.0']
 
 type Body = (context: { expect: unknown }) => unknown
 type Part = (runner: object, Keyv: unknown, store: () => unknown) => void
 
 export interface Installed {
   parts: Record<'keyvApiTests' | 'keyvValueTests' | 'keyvNamespaceTest' | 'keyvIteratorTests', Part>
-  Keyv6: any
 }
 
 /** Installs them once. */
 export async function install (): Promise<Installed> {
-  const index = "export * as parts from './package/dist/index.js'\nexport { Keyv as Keyv6 } from 'keyv6'\n"
+  const index = "export * as parts from './package/dist/index.js'\n"
   return await importFromNpm<Installed>([suite, ...packages].join('+'), packages, index, suite)
 }
 

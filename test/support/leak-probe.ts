@@ -45,7 +45,7 @@ async function measure (emitters: readonly unknown[]): Promise<Measure> {
     await sleep(20)
     gc?.()
   }
-  // Compiled code and its metadata do not count: Node.js 24 goes on optimising functions for a long time.
+  // Compiled code and its metadata do not count: V8 goes on optimising functions for a long time.
   const heapUsed = getHeapSpaceStatistics()
     .filter(space => !/code|trusted/.test(space.space_name))
     .reduce((sum, space) => sum + space.space_used_size, 0)

@@ -1,9 +1,9 @@
 /**
  * The processes of tests run much code for a few seconds, and would spend a third of their CPU time in the optimising
- * compiler. Only Node.js 20 has the first flag.
+ * compiler.
  */
 export function compilerFlags (): string[] {
-  return [...process.version.startsWith('v20.') ? ['--interrupt-budget=500000'] : [], '--max-inlined-bytecode-size-cumulative=200']
+  return ['--max-inlined-bytecode-size-cumulative=200']
 }
 
 /** The other CPUs are busy with other tests. */

@@ -1,6 +1,6 @@
 /** How the scenes of a release, and the tests of their fixtures, set up exchanges, live copies and adapters. */
 import { join } from 'node:path'
-import { Keyv } from 'keyv'
+import { Keyv } from 'keyv5'
 import type { Conflict, Exchange } from '../../lib/add-ons/exchange/index.ts'
 import type { Copy } from '../../lib/add-ons/live/client/index.ts'
 import type { Package } from './packages.ts'

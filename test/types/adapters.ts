@@ -5,7 +5,8 @@ import { rateLimit } from 'express-rate-limit'
 import session from 'express-session'
 import fastify from 'fastify'
 import { Keyv } from 'keyv'
-import type { KeyvStoreAdapter } from 'keyv'
+import type { KeyvStorageAdapter } from 'keyv'
+import type { KeyvStoreAdapter } from 'keyv5'
 import { Replicator } from '../../index.ts'
 import { KeyvStore } from '../../lib/add-ons/adapters/keyv.ts'
 import { fastifyStore, RateLimitStore } from '../../lib/add-ons/adapters/rate-limit.ts'
@@ -16,7 +17,8 @@ import { acquire, runOnOne } from '../../lib/add-ons/lock/index.ts'
 
 const replicator = Replicator(new ClassicLevel<number, object>('db'))
 
-export const adapter: KeyvStoreAdapter = new KeyvStore(replicator)
+export const adapter: KeyvStorageAdapter = new KeyvStore(replicator)
+export const ofKeyv5: KeyvStoreAdapter = new KeyvStore(replicator)
 export const cache = new Keyv<number>(new KeyvStore(replicator), { namespace: 'prices' })
 export const limiter = rateLimit({ store: new RateLimitStore(replicator, { timeoutMs: 1000 }) })
 export const sessions: unknown = session({ secret: '', store: new SessionStore(replicator, { session }) })

@@ -38,7 +38,7 @@ export class KeyvStore extends EventEmitter {
   }
 
   /** Each Keyv 6 reads this once, when it takes the store, and Keyv 5 never. The two differ in what they expect. */
-  get capabilities (): undefined {
+  get capabilities (): any {
     this.#namespace.keyv6Count++
     return undefined
   }

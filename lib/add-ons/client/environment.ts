@@ -53,7 +53,7 @@ export const clientEnvironment: ClientEnvironment = {
       timer = setTimeout(next, Math.min(leftMs, TIMEOUT_MAX_MS))
       if (!keepsAlive) unrefTimer(timer)
     }
-    // Node.js 24 prints a warning for a negative delay.
+    // Node.js prints a warning for a negative delay.
     wait(Math.max(0, delayMs))
     return { cancel () { clearTimeout(timer) } }
   },

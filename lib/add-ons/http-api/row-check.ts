@@ -3,8 +3,7 @@
  * arrays and alternatives itself, because the library's walk is unbounded, and cannot ignore pre-existing faults.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Schema } from '@cfworker/json-schema'
-import { validate } from '@cfworker/json-schema'
+import { Validator } from '@cfworker/json-schema'
 import type { Description } from '../table/schema/description.ts'
 import { invalidRow } from '../table/errors.ts'
 import type { Row } from '../table/keys.ts'
@@ -75,7 +74,7 @@ export function checkRow (description: Description, before: Row | undefined, row
 /** Caches comparisons, so the row must not change during use. */
 class RowChecker {
   readonly #budget: StepBudget
-  readonly #keywords = new Map<Description, { keywords: Schema, steps: number }>()
+  readonly #validators = new Map<Description, { validator: Validator, steps: number }>()
   readonly #isUnchanged = new Map<object, boolean>()
   readonly #oldElements = new Map<readonly unknown[], unknown[]>()
 
@@ -123,7 +122,7 @@ class RowChecker {
   }
 
   #checkValue (schema: Description, value: unknown, place: PathNode, found: Findings): boolean {
-    const { keywords, steps } = this.#keywordsOf(schema)
+    const { validator, steps } = this.#validatorOf(schema)
     if (schema.format !== undefined && typeof value === 'string' && value.length > FORMAT_LENGTH_MAX) {
       found.faults.push({ place, keyword: 'format', schema })
       return false
@@ -133,7 +132,7 @@ class RowChecker {
     const time = schema.format === 'date-time' ? normalTimeOf(value) : undefined
     if (time !== undefined && time !== value) found.times.push([place, time])
     // Pass `{}` for an object, whose fields the validator would enumerate needlessly.
-    const [error] = validate(time ?? (isObject(value) ? {} : value), keywords, '2020-12', {}).errors
+    const [error] = validator.validate(time ?? (isObject(value) ? {} : value)).errors
     const isOtherTime = schema.format === 'date-time' && typeof value === 'string' && time === undefined
     const keyword = error?.keyword ?? (isOtherTime ? 'format' : undefined)
     if (keyword !== undefined) found.faults.push({ place, keyword, schema })
@@ -208,13 +207,13 @@ class RowChecker {
     })
   }
 
-  #keywordsOf (schema: Description): { keywords: Schema, steps: number } {
-    let known = this.#keywords.get(schema)
+  #validatorOf (schema: Description): { validator: Validator, steps: number } {
+    let known = this.#validators.get(schema)
     if (known === undefined) {
       const { properties, required, additionalProperties, prefixItems, items, anyOf, allOf, ...keywords } = schema
-      known = { keywords, steps: JSON.stringify(schema.enum ?? '').length / STEP_LENGTH }
+      known = { validator: new Validator(keywords), steps: JSON.stringify(schema.enum ?? '').length / STEP_LENGTH }
       this.#budget.spend(4)
-      this.#keywords.set(schema, known)
+      this.#validators.set(schema, known)
     }
     return known
   }

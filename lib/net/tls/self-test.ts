@@ -1,6 +1,6 @@
 /** Tries a configuration by a handshake with itself, in memory, as a member with the same files would dial it. */
 import { once } from 'node:events'
-import { Duplex } from 'node:stream'
+import { duplexPair } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import type { NamedHosts, TlsConfig } from '../../config/tls-source.ts'
 import { explainFailure } from '../diagnosis.ts'
@@ -17,7 +17,7 @@ export type SelfTestResults = Map<TlsCheck, string | null>
 export async function selfTest (config: TlsConfig, hosts: NamedHosts): Promise<SelfTestResults> {
   const names = config.servername === undefined ? ownNames(hosts) : [config.servername]
   const verification = verificationOf(config, names)
-  const [near, far] = streamPair()
+  const [near, far] = duplexPair()
   try {
     const server = createTlsServer(config)
     const accepting = new Promise<TLSSocket>((resolve, reject) => {
@@ -56,19 +56,4 @@ function ownNames (hosts: NamedHosts): string[] {
 
 function failureOf (socket: TLSSocket): string | null {
   return socket.authorized ? null : refusalOf(String(socket.authorizationError)).message
-}
-
-/** Two streams that each read what the other writes. Node.js 22 has `duplexPair()` only from 22.6 on. */
-function streamPair (): [Duplex, Duplex] {
-  const writingTo = (other: 0 | 1): Duplex => new Duplex({
-    read () {},
-    write (chunk, _encoding, done) {
-      queueMicrotask(() => {
-        pair[other].push(chunk)
-        done()
-      })
-    }
-  })
-  const pair: [Duplex, Duplex] = [writingTo(1), writingTo(0)]
-  return pair
 }

@@ -1,5 +1,4 @@
 import type { AbstractSnapshot } from 'abstract-level'
-import { extended } from '../../database/copy-options.ts'
 import type { Data, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import { rangeFilter } from '../../store/keys.ts'
@@ -117,7 +116,7 @@ export class CorrectedReads {
     if (view === undefined) return native.call._iterator(withoutClosedSnapshot(options))
     const { snapshot } = view
     try {
-      const iterator = native.call._iterator(options.snapshot == null ? extended(options, { snapshot }) : options)
+      const iterator = native.call._iterator(options.snapshot == null ? { ...options, snapshot } : options)
       if (iterator.cached === undefined) return holdUntilClosed(iterator, view)
       try {
         watch.readManifestIfNeeded()
@@ -188,7 +187,7 @@ export class CorrectedReads {
     watch.assertOpen()
     const view = given.snapshot == null ? watch.track(this.#native.snapshot()) : watch.viewOf(given)?.retain()
     try {
-      const options = given.snapshot == null ? extended(given, { snapshot: view?.snapshot ?? null }) : given
+      const options = given.snapshot == null ? { ...given, snapshot: view?.snapshot ?? null } : given
       // The caller may reuse the memory of its keys.
       const copies = listOf(keys).map(key => typeof key === 'string' ? key : Buffer.from(key))
       const ask = async (some: Data[]): Promise<Result[]> =>

@@ -66,7 +66,7 @@ export function pass (chunk: Buffer, to: Socket): boolean {
   return to.writableLength === 0
 }
 
-/** Call this when `from` has ended. Node.js 20 reports a reset that follows data as an end, which a write uncovers. */
+/** Call this when `from` has ended. Node.js can report a reset that follows data as an end, which a write uncovers. */
 export function passEnd (from: Socket, to: Socket): void {
   if (from.writableEnded || from.writableLength > 0) to.end()
   else from.write(EMPTY, error => { if (error == null) to.end() })

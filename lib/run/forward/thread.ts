@@ -20,10 +20,8 @@ const advice: Record<string, string> = {
 function startWorker (workerData: Settings): Worker {
   const url = import.meta.url
   if (!url.endsWith('.ts')) return new Worker(bundlePath('forward'), { workerData, execArgv: [], env: {} })
-  // The sources have no bundle, and Node.js 20 does not pass their loader on to a worker.
-  const from = JSON.stringify(url)
-  const code = `require('node:module').createRequire(${from})('tsx/cjs/api').require('./worker.ts', ${from})`
-  return new Worker(code, { eval: true, workerData, execArgv: [] })
+  // The sources have no bundle.
+  return new Worker(new URL('./worker.ts', url), { workerData, execArgv: [] })
 }
 
 export class ForwardingThread {

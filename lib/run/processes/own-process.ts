@@ -7,23 +7,20 @@ const KEPT = 'QUORUM_LEVEL_PROGRAM_NODE_OPTIONS'
 const INIT = 'exec 3<&0; "$@" <&3 3<&- & trap "again=1; kill $!" TERM INT; ' +
   'while again=; wait $!; code=$?; [ -n "$again" ]; do :; done; exit $code'
 
-type Execve = (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never
-
 /** Starts this process again without NODE_OPTIONS, and below a shell if it is process 1. Returns if it need not. */
 export function replaceProcess (): void {
   const { NODE_OPTIONS: options = '', ...env } = process.env
   const shell = process.pid === 1 ? findShell() : undefined
   if (options === '' && shell === undefined) return
-  const { execve } = process as { execve?: Execve }
-  // Node.js has that function from 22.15. It would close a parent's channel, and Yarn's loader is in NODE_OPTIONS.
-  if (execve === undefined || process.send !== undefined || process.versions.pnp !== undefined) {
+  // Bun lacks `execve()`. It would close a parent's channel, and Yarn's loader is in NODE_OPTIONS.
+  if (process.execve === undefined || process.send !== undefined || process.versions.pnp !== undefined) {
     // A listener from the program's own preload could end the node before the program has stopped.
     process.removeAllListeners('SIGTERM').removeAllListeners('SIGINT')
     return
   }
   const init = shell === undefined ? [] : [...shell, '-c', INIT, 'quorum-level']
   const words = [...init, process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  execve(words[0] as string, words, { ...env, [KEPT]: options })
+  process.execve(words[0] as string, words, { ...env, [KEPT]: options })
 }
 
 /** The supervisor's environment, without the node's secrets. */

@@ -29,7 +29,7 @@ export function adapterMethods (backend: Backend, library = new URL('../../../in
         limits: new (await load<typeof Limits>('rate-limit')).RateLimitStore(backend),
         cache: new (await load<typeof Cache>('keyv')).KeyvStore(backend)
       }
-      const prices = new Keyv(stores.cache, { throwOnErrors: true })
+      const prices = new Keyv(stores.cache)
       const withSession =
         session({ store: stores.sessions, secret: 'bench', resave: false, saveUninitialized: false, cookie: { maxAge: HOUR_MS } })
       const withLimit = rateLimit({ store: stores.limits, windowMs: HOUR_MS, limit: 1e9, keyGenerator: ({ url }) => url })

@@ -28,7 +28,7 @@ export async function openRocksLevel (location: string, installed: string, hasLo
 
 /** A database as it comes, or as it is after wrapping. Whoever wraps it decides about `sync`. */
 export function levelWriter (db: Level, sync = false): Writer {
-  // On Node.js 20, abstract-level takes some microseconds for each operation to copy any options.
+  // abstract-level copies any options into each operation.
   const options = (sync ? { sync } : undefined) as { sync?: boolean }
   return {
     put: (key, value) => db.put(key, value, options),

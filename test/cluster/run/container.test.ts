@@ -1,14 +1,13 @@
 /** The supervisor as a container's process 1, and below an entry script that drops root. */
 import { chmodSync, cpSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { rootTest, testIf } from '../../support/conditional-test.ts'
+import { rootTest } from '../../support/conditional-test.ts'
 import type { Started } from '../../support/program/machines.ts'
 import { commandPath, loneMachine, STORES_AT_SIGTERM } from '../../support/program/machines.ts'
 import { eventually } from '../../support/toolkit.ts'
 
 const timeout = 600_000
 const before = ['unshare', '--pid', '--fork', '--mount-proc', '--kill-child']
-const replacingTest = 'execve' in process ? rootTest : testIf(false, 'Node.js 22.15')
 
 const childrenOf = (pid: unknown): number[] => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ').filter(Boolean).map(Number)
 const firstProcessOf = ({ child }: Started): number => childrenOf(child.pid)[0] as number
@@ -23,7 +22,7 @@ rootTest('as process 1, the supervisor stops in order, and the program has its v
   t.equal(await machine.alone({ before, command: ['no-such-command'] }).exited, 2, 'a failure keeps its exit code')
 })
 
-replacingTest('process 1 reaps the orphans of a crashed program', { timeout }, async t => {
+rootTest('process 1 reaps the orphans of a crashed program', { timeout }, async t => {
   const supervisor = (await loneMachine(t)).install("childProcess.spawn('sleep', ['600']); process.exit(1)").alone({ before })
   await supervisor.until(() => supervisor.events('program-ended').length >= 2)
   t.ok(await eventually(() => childrenOf(firstProcessOf(supervisor)).length <= 1, 20_000))

@@ -11,7 +11,7 @@ import { inGroups } from '../tools.ts'
 
 const DAY_MS = 86_400_000
 
-const cacheOf = ({ owner }: Scene): Keyv => new Keyv(new KeyvStore(owner), { namespace: 'cache', throwOnErrors: true })
+const cacheOf = ({ owner }: Scene): Keyv => new Keyv(new KeyvStore(owner), { namespace: 'cache' })
 
 function limitsOf ({ owner }: Scene): RateLimitStore {
   const limits = new RateLimitStore(owner)
@@ -21,7 +21,7 @@ function limitsOf ({ owner }: Scene): RateLimitStore {
 
 async function compareCache (scene: Scene, model: Model): Promise<void> {
   const tally = new Tally(scene.shape, model)
-  for await (const [key, value] of cacheOf(scene).iterator!(undefined)) tally.add(key, value)
+  for await (const [key, value] of cacheOf(scene).iterator()) tally.add(key, value)
   tally.end()
 }
 

@@ -150,7 +150,7 @@ async function answer (id: number, method: NodeMethod, args: unknown[]): Promise
     send({ type: 'failure', id, error: failureFrom(error) })
   }
   // The channel keeps the process alive; from here on only what was left open can.
-  if (closing && LAST.includes(method)) process.disconnect()
+  if (closing && LAST.includes(method)) process.disconnect?.()
 }
 
 async function fill ({ first, count, bytes, perWrite = 1 }: Bulk): Promise<void> {

@@ -30,7 +30,7 @@ process.once('disconnect', () => { process.exit() })
 process.once('SIGTERM', async () => {
   server.close()
   await db.close()
-  process.disconnect()
+  process.disconnect?.()
 })
 
 await replicator.ready()

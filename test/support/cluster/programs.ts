@@ -1,6 +1,6 @@
 /**
- * Programs that tests start many times. Each is compiled once for all jobs of a run, into a script, because Node.js 20
- * has a code cache only for those. That halves the CPU time of a start, and takes a few more megabytes of heap.
+ * Programs that tests start many times. Each is compiled once for all jobs of a run, into a script with a code cache.
+ * That halves the CPU time of a start, and takes a few more megabytes of heap.
  */
 import { createHash } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'

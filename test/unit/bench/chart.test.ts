@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import test from 'tape'
 import { barsOf, drawChart } from '../../bench/report/chart.ts'
 import { logScale } from '../../bench/report/scale.ts'
@@ -20,7 +20,7 @@ test('a scale is even in the logarithm', { timeout }, async (t) => {
 })
 
 test('no value is drawn outside', { timeout }, async (t) => {
-  fc.assert(fc.property(fc.array(fc.double({ min: 1e-6, max: 1e9, noNaN: true }), { minLength: 1, maxLength: 20 }), (values) => {
+  await fc.assert(fc.property(fc.array(fc.double({ min: 1e-6, max: 1e9, noNaN: true }), { minLength: 1, maxLength: 20 }), (values) => {
     const scale = logScale(values, 0, 1)
     return values.every((value) => scale(value) > -1e-9 && scale(value) < 1 + 1e-9)
   }))

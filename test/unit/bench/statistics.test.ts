@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import test from 'tape'
 import { median, percentile, summarize } from '../../bench/report/statistics.ts'
 
@@ -13,7 +13,7 @@ test('percentiles are values that were measured', { timeout }, async (t) => {
 })
 
 test('so many percent are not above a percentile, and no smaller value is one', { timeout }, async (t) => {
-  fc.assert(fc.property(fc.array(fc.integer(), { minLength: 1 }), fc.integer({ min: 1, max: 100 }), (values, percent) => {
+  await fc.assert(fc.property(fc.array(fc.integer(), { minLength: 1 }), fc.integer({ min: 1, max: 100 }), (values, percent) => {
     const sorted = [...values].sort((a, b) => a - b)
     const found = percentile(sorted, percent)
     const share = (isCounted: (value: number) => boolean): number => sorted.filter(isCounted).length * 100

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import tape from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Group } from '../../../lib/core/model/entry.ts'
 import { lastPosition } from '../../../lib/core/model/entry.ts'
 import { LogTail } from '../../../lib/core/log/log-tail.ts'
@@ -41,7 +41,7 @@ tape('the tail appends, visits, drops and cuts', { timeout: 30_000 }, async (t) 
 tape('common() finds the longest common prefix of two logs that obey the naming rule', { timeout: 30_000 }, async (t) => {
   // A tree of logs: each epoch is opened once, on a prefix of some earlier log, by one process.
   const run = fc.record({ parent: fc.nat(), keep: fc.nat(), groups: fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 4 }), stop: fc.nat() })
-  fc.assert(fc.property(fc.array(run, { minLength: 1, maxLength: 8 }), fc.nat(), fc.nat(), (runs, i, j) => {
+  await fc.assert(fc.property(fc.array(run, { minLength: 1, maxLength: 8 }), fc.nat(), fc.nat(), (runs, i, j) => {
     const logs: Group[][] = [[]]
     runs.forEach(({ parent, keep, groups }, epoch) => {
       const base = logs[parent % logs.length] as Group[]

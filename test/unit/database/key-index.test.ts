@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Test } from 'tape'
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
@@ -157,7 +157,7 @@ for (const wrapped of ['root', 'sublevel'] as const) {
     const key = fc.nat(19).map(n => n.toString(20))
     const batch = fc.array(fc.record({ type: fc.constantFrom('put' as const, 'del' as const), key }), { minLength: 1, maxLength: 8 })
     const read = fc.record({ gte: key, lte: key, reverse: fc.boolean(), limit: fc.nat(5) })
-    const steps = fc.sample(fc.tuple(batch, read, fc.option(key, { freq: 2 })), { seed: oneSeed(1), numRuns: 200 })
+    const steps = await fc.sample(fc.tuple(batch, read, fc.option(key, { freq: 2 })), { seed: oneSeed(1), numRuns: 200 })
     const wrong: unknown[] = []
     let indexed = 0
     for (const [i, [operations, range, target]] of steps.entries()) {
@@ -184,7 +184,7 @@ test('an index has the keys of the store, however its loading and the batches in
   const range = [Uint8Array.of(0), Uint8Array.of(200)] as const
   const operations = fc.array(fc.record({ type: fc.constantFrom('put' as const, 'del' as const), key: fc.nat(40) }), { maxLength: 12 })
   let compared = 0
-  await fc.assert(fc.asyncProperty(fc.array(fc.tuple(operations, fc.boolean(), fc.boolean()), { minLength: 40, maxLength: 40 }), async (steps) => {
+  await fc.assert(fc.property(fc.array(fc.tuple(operations, fc.boolean(), fc.boolean()), { minLength: 40, maxLength: 40 }), async (steps) => {
     const stored = new Set<number>()
     const index = new KeyIndex(async function * () {
       const snapshot = [...stored].map(key => Uint8Array.of(key))

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import type { Duplex } from 'node:stream'
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import type { ReplicatorError } from '../../../lib/base/errors.ts'
 import { codes } from '../../../lib/base/errors.ts'
@@ -61,7 +61,7 @@ test('secret: vectors', timeout, async (t) => {
 
 test('secret: the platform and JavaScript agree', timeout, async (t) => {
   t.notOk(hmacWith === portableHmac, 'here, there is one of the platform')
-  fc.assert(fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), fc.array(fc.uint8Array({ maxLength: 200 })), (key, parts) => {
+  await fc.assert(fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), fc.array(fc.uint8Array({ maxLength: 200 })), (key, parts) => {
     const [mine, theirs] = [portableHmac(key), hmacWith(key)]
     // Twice, since the first must not change what the next begins with.
     return [1, 2].every(() => equalBytes(mine(...parts), theirs(...parts)))

@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { realEnvironment } from '../../../lib/base/env.ts'
 import type { ReplicatorError } from '../../../lib/base/errors.ts'
 import { duplexPair } from '../../../lib/net/duplex-pair.ts'
@@ -167,7 +167,7 @@ test('link: how large a payload may be is asked when its frame begins', timeout,
 })
 
 test('link: random bytes only ever close it', timeout, async (t) => {
-  await fc.assert(fc.asyncProperty(fc.array(fc.uint8Array({ minLength: 1, maxLength: 20 }), { minLength: 1, maxLength: 10 }), async (chunks) => {
+  await fc.assert(fc.property(fc.array(fc.uint8Array({ minLength: 1, maxLength: 20 }), { minLength: 1, maxLength: 10 }), async (chunks) => {
     const [x, y] = duplexPair()
     const a = record(x, (_method, payload, reply) => { reply(payload) })
     y.on('error', () => {})

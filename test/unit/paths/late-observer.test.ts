@@ -49,5 +49,5 @@ test('an observer that joins during an outage hides overdue keys', { timeout }, 
   const observer = cluster.addMachine('o', ['a'], { role: 'observer', sublevel: 'users' })
   observer.start()
   await cluster.run(() => false, 30_000)
-  t.deepEqual(await cluster.until(observer.db.sublevel('users').keys({ stale: true }).all()), ['long'])
+  t.deepEqual(await cluster.until(observer.db.sublevel('users').keys().all()), ['long'])
 })

@@ -1,5 +1,5 @@
 /** Configuration as people type it, or get it from files and variables: generated, with fixed seeds. */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -26,8 +26,9 @@ const port = fc.integer({ min: 1, max: 65_535 })
 const inBrackets = (host: string): string => host.includes(':') ? `[${host}]` : host
 const transport = (): never => { throw new Error('not dialled') }
 
-function holds<T extends unknown[]> (t: Test, what: string, property: fc.IProperty<T>): void {
-  t.doesNotThrow(() => { fc.assert(property, { seed: oneSeed(1), numRuns: 200 }) }, what)
+async function holds<T extends unknown[]> (t: Test, what: string, property: fc.Property<T>): Promise<void> {
+  await fc.assert(property, { seed: oneSeed(1), numRuns: 200 })
+  t.pass(what)
 }
 
 function same (a: unknown, b: unknown): boolean { return JSON.stringify(a) === JSON.stringify(b) }
@@ -48,7 +49,7 @@ function warningsOf (options: ReplicatorOptions): string[] {
 }
 
 test('every spelling of an address means the same peer', { timeout }, async (t) => {
-  holds(t, 'as a peer, and as the own address', fc.property(host, port, padded, (host, port, pad) => {
+  await holds(t, 'as a peer, and as the own address', fc.property(host, port, padded, (host, port, pad) => {
     const spellings = [pad(`${inBrackets(host)}:${port}`), { host: pad(inBrackets(host)), port: pad(port) }, { host, port }]
     const own = readOptions({ host: pad(host), port: pad(port), peers: spellings })
     return spellings.every(peer => same(readOptions({ peers: [peer] }).peers, [{ host, port }])) &&
@@ -56,12 +57,12 @@ test('every spelling of an address means the same peer', { timeout }, async (t) 
       same(readOptions({ transport, peers: spellings.slice(0, 1) }).peers, [{ host, port }]) &&
       warningsOf({ peers: spellings }).length === 0
   }))
-  holds(t, 'by name', fc.property(word, port, padded, (dns, port, pad) =>
+  await holds(t, 'by name', fc.property(word, port, padded, (dns, port, pad) =>
     same(readOptions({ peers: [{ dns: pad(dns), port: pad(port) }] }).discovery, [{ dns, port }])))
 })
 
 test('what is not one address is refused, and shown', { timeout }, async (t) => {
-  holds(t, 'a peer', fc.property(word, fc.ipV6(), port, (name, ipv6, port) => {
+  await holds(t, 'a peer', fc.property(word, fc.ipV6(), port, (name, ipv6, port) => {
     const one = `${name}:${port}`
     const wrong = ['', name, `${name}:`, `:${port}`, `${port}`, `${ipv6}:${port}`, `[${ipv6}]`, `tcp://${one}`, `${one}/x`,
       `${one},${one}`, `${name},${one}`, `${one} ${one}`, `${name} :${port}`, `"${one}"`, `${name}:-${port}`]
@@ -70,7 +71,7 @@ test('what is not one address is refused, and shown', { timeout }, async (t) => 
       return message.includes("'peers[1]'") && message.endsWith(`not '${text}'`)
     })
   }))
-  holds(t, 'a port', fc.property(port, port => {
+  await holds(t, 'a port', fc.property(port, port => {
     const wrong = ['', ' ', '0', `${port + 65_535}`, `${port}.0`, `${port}x`, `0x${port}`, `${port}e0`, `-${port}`, `1 ${port}`, `tcp://10.0.0.1:${port}`]
     return wrong.every(text => refusal(() => readOptions({ port: text })).endsWith(`'port' must be an integer from 1 to 65535, not '${text}'`))
   }))
@@ -80,9 +81,9 @@ test('what is not one address is refused, and shown', { timeout }, async (t) => 
 })
 
 test('stray whitespace is shown', { timeout }, async (t) => {
-  holds(t, 'within a host', fc.property(word, blank, (name, blank) =>
+  await holds(t, 'within a host', fc.property(word, blank, (name, blank) =>
     refusal(() => readOptions({ host: `${name}${blank}x`, port: 1 })).includes(`'${name}${blanks.get(blank)}x'`)))
-  holds(t, 'around what is used as it is', fc.property(word, blank, fc.boolean(), (name, blank, isBefore) => {
+  await holds(t, 'around what is used as it is', fc.property(word, blank, fc.boolean(), (name, blank, isBefore) => {
     const [text = '', shown] = [blank, blanks.get(blank)].map(stray => isBefore ? `${stray}${name}` : `${name}${stray}`)
     const all: ReplicatorOptions[] = [{ name: text }, { replaces: text }, { transport, peers: [{ host: text, port: 1 }] }]
     return readOptions({ name: text }).name === text &&
@@ -106,21 +107,21 @@ test('a name that was stored with whitespace keeps opening', { timeout }, async 
 })
 
 test('a key is its hex digits, and a secret all of its bytes', { timeout }, async (t) => {
-  holds(t, 'a key', fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), padded, (key, pad) => {
+  await holds(t, 'a key', fc.property(fc.uint8Array({ minLength: 32, maxLength: 32 }), padded, (key, pad) => {
     const hex = Buffer.from(key).toString('hex')
     const spellings = [key, pad(hex), pad(hex.toUpperCase()), Buffer.from(pad(hex)), Buffer.from(`\ufeff${pad(hex)}`, 'utf16le')]
     const wrong = [pad(hex.slice(1)), pad(`${hex}0`), `${hex.slice(0, 32)} ${hex.slice(32)}`, hex.slice(32), Uint8Array.of(...key, 10)]
     return spellings.every(spelling => Buffer.from(key).equals(readKey(spelling) as Uint8Array)) &&
       wrong.every(spelling => refusal(() => readKey(spelling)).includes("'key'"))
   }))
-  holds(t, 'a secret', fc.property(fc.string({ minLength: 16 }), padded, (text, pad) =>
+  await holds(t, 'a secret', fc.property(fc.string({ minLength: 16 }), padded, (text, pad) =>
     [pad(text), Buffer.from(pad(text)), [pad(text)]].every(secret => Buffer.from(pad(text)).equals(readOptions({ secret }).secrets[0] as Uint8Array))))
-  holds(t, 'the id of a cluster', fc.property(padded, pad => readOptions({ cluster: pad('c1'.repeat(16)) }).cluster === 'c1'.repeat(16)))
+  await holds(t, 'the id of a cluster', fc.property(padded, pad => readOptions({ cluster: pad('c1'.repeat(16)) }).cluster === 'c1'.repeat(16)))
 })
 
 test('--keep', { timeout }, async (t) => {
   const units = Object.entries({ '': 24, d: 24, D: 24, ' days': 24, day: 24, h: 1, ' hours': 1, w: 168, ' Weeks': 168 })
-  holds(t, 'ages', fc.property(fc.integer({ min: 1, max: 99_999 }), padded, (count, pad) =>
+  await holds(t, 'ages', fc.property(fc.integer({ min: 1, max: 99_999 }), padded, (count, pad) =>
     units.every(([unit, hours]) => readAge(pad(`${count}${unit}`)) === count * hours * 3_600_000) &&
     ['', 'd', '0', '0d', `-${count}`, `${count}M`, `${count}y`, `${count}.000`, `${count},5d`, `${count}d1`]
       .every(text => refusal(() => readAge(text)).endsWith(`not '${text}'`))))

@@ -1,5 +1,5 @@
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { codes } from '../../../lib/base/errors.ts'
 import { challengeBytes, decodeAuth, decodeChallenge, decodeProof, encodeAuth, encodeChallenge, encodeProof, proofBytes } from '../../../lib/wire/auth.ts'
 import { ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
@@ -13,7 +13,7 @@ const proof = fc.uint8Array({ minLength: proofBytes, maxLength: proofBytes })
 const later = { min: ownVersions.max + 1, max: 9 }
 
 test('auth: round trips', timeout, async (t) => {
-  fc.assert(fc.property(nonce, fc.option(proof), (nonce, proof) => {
+  await fc.assert(fc.property(nonce, fc.option(proof), (nonce, proof) => {
     const auth = { versions: ownVersions, nonce }
     const challenge = { versions: ownVersions, version: ownVersions.max, code: null, nonce }
     return same(decodeAuth(encodeAuth(auth)), auth) &&
@@ -37,7 +37,7 @@ test('auth: bytes that were cut, extended, changed or are random give a value or
     bytes[at % bytes.length] = byte
     return bytes
   })
-  assertRobust(changed, [decodeAuth, decodeChallenge, decodeProof])
+  await assertRobust(changed, [decodeAuth, decodeChallenge, decodeProof])
 })
 
 test('auth: versions', timeout, async (t) => {

@@ -1,5 +1,5 @@
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { WireError } from '../../../lib/wire/bytes.ts'
 import { FrameDecoder, frameHeaderBytes, writeFrameHeader } from '../../../lib/wire/frame.ts'
 
@@ -25,7 +25,7 @@ test('frame: header is the length in big-endian', timeout, async (t) => {
 })
 
 test('frame: any chunking gives the same frames', timeout, async (t) => {
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 20 }),
     fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 }),
     (payloads, sizes) => {

@@ -1,5 +1,5 @@
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { codes } from '../../../lib/base/errors.ts'
 import { ByteWriter, WireError } from '../../../lib/wire/bytes.ts'
 import {
@@ -29,7 +29,7 @@ const code = fc.option(fc.constantFrom(...refusals))
 const helloBody = { instance: '00'.repeat(8), identity: { id: 'ab'.repeat(16), start: 3, history: ['cd'.repeat(8)], cluster: '', address: null, name: 'ü', observer: false }, dialled: { host: 'h', port: 1 } }
 
 test('handshake: hello round trip', timeout, async (t) => {
-  fc.assert(fc.property(introduction, address, (intro, dialled) => {
+  await fc.assert(fc.property(introduction, address, (intro, dialled) => {
     const hello = { versions: ownVersions, body: { ...intro, dialled } }
     const bytes = encodeHello(hello)
     return bytes.byteLength <= handshakeBytesMax && same(decodeHello(bytes), hello)
@@ -38,7 +38,7 @@ test('handshake: hello round trip', timeout, async (t) => {
 })
 
 test('handshake: welcome round trip', timeout, async (t) => {
-  fc.assert(fc.property(introduction, code, (body, code) => {
+  await fc.assert(fc.property(introduction, code, (body, code) => {
     const welcome = { versions: ownVersions, version: ownVersions.max, code, body }
     return same(decodeWelcome(encodeWelcome(welcome)), welcome)
   }))
@@ -46,7 +46,7 @@ test('handshake: welcome round trip', timeout, async (t) => {
 })
 
 test('handshake: verdict round trip', timeout, async (t) => {
-  fc.assert(fc.property(code, fc.nat(), (code, order) => {
+  await fc.assert(fc.property(code, fc.nat(), (code, order) => {
     return same(decodeVerdict(encodeVerdict({ code, order })), { code, order })
   }))
   t.pass()
@@ -59,7 +59,7 @@ test('handshake: bytes that were changed, cut or are random give a value or a Wi
     bytes[at] = byte
     return bytes.subarray(0, sound.byteLength - (end % 8 === 0 ? end : 0))
   })
-  assertRobust(changed, [decodeHello, decodeWelcome, decodeVerdict])
+  await assertRobust(changed, [decodeHello, decodeWelcome, decodeVerdict])
   t.pass()
 })
 

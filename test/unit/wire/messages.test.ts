@@ -2,7 +2,7 @@ import { compareBytes } from '../../../lib/base/bytes.ts'
 import type { Lineage } from '../../../lib/core/model/lineage.ts'
 import { noLineage } from '../../../lib/core/model/lineage.ts'
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe } from '../../../lib/wire/describe.ts'
 import { readFrame } from '../../../lib/net/links/inbox.ts'
 import type { Entry, Group, MemberId } from '../../../lib/core/model/entry.ts'
@@ -309,7 +309,7 @@ const frame = fc.array(fc.oneof(...all), { minLength: 1, maxLength: 3 })
 
 for (const [type, arbitrary] of Object.entries(arbitraries) as Array<[string, fc.Arbitrary<WireMessage>]>) {
   test(`messages: round trip of ${type}`, timeout, async (t) => {
-    fc.assert(fc.property(arbitrary, (message) => {
+    await fc.assert(fc.property(arbitrary, (message) => {
       const [decoded, ...others] = readMessages(encode([message]))
       return others.length === 0 && decoded !== undefined && same(decoded, message) && describe(decoded) !== ''
     }), { numRuns: scaled(200) })
@@ -323,18 +323,19 @@ test('messages: the generators reach every wire code', timeout, async (t) => {
     const reached = new Set(messages.map(message => encode([message])[0]))
     return [...byCode.keys()].filter(code => !reached.has(code)).map(code => `0x${code.toString(16)}`)
   }
-  t.same(missedBy(all.flatMap(arbitrary => fc.sample(arbitrary, { numRuns: 50, seed: 1 }))), [], 'of the round trips')
+  const samples = await Promise.all(all.map(arbitrary => fc.sample(arbitrary, { numRuns: 50, seed: 1 })))
+  t.same(missedBy(samples.flat()), [], 'of the round trips')
   const makers = Object.values(new Generator(new Random(1)).messages) as Array<() => WireMessage>
   t.same(missedBy(makers.flatMap(make => Array.from({ length: 50 }, make))), [], 'of the fuzzer')
 })
 
 test('messages: several share a frame', timeout, async (t) => {
-  fc.assert(fc.property(frame, (messages) => same(readMessages(encode(messages)), messages)), { numRuns: scaled(300) })
+  await fc.assert(fc.property(frame, (messages) => same(readMessages(encode(messages)), messages)), { numRuns: scaled(300) })
   t.pass('in order')
 })
 
 test('messages: one that is cut short is refused at every length', timeout, async (t) => {
-  fc.assert(fc.property(fc.oneof(...all), (message) => {
+  await fc.assert(fc.property(fc.oneof(...all), (message) => {
     const sound = encode([message])
     for (let length = 1; length < sound.byteLength; length++) {
       if (!refuses(sound.subarray(0, length))) return false
@@ -353,7 +354,7 @@ test('messages: bytes that were changed, or are random, are refused, or are the 
     return bytes
   })
   let accepted = 0
-  fc.assert(fc.property(fc.oneof({ weight: 9, arbitrary: changed }, { weight: 1, arbitrary: fc.uint8Array({ minLength: 1, maxLength: 60 }) }), (bytes) => {
+  await fc.assert(fc.property(fc.oneof({ weight: 9, arbitrary: changed }, { weight: 1, arbitrary: fc.uint8Array({ minLength: 1, maxLength: 60 }) }), (bytes) => {
     let messages
     try {
       messages = readMessages(bytes)

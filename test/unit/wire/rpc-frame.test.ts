@@ -1,5 +1,5 @@
 import test from 'tape'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { WireError } from '../../../lib/wire/bytes.ts'
 import { decodeRpcFrame, encodeRpcHeader, isReply, methods, rpcHeaderBytesMax, rpcIdMax, rpcPayload } from '../../../lib/wire/rpc-frame.ts'
 import type { RpcFrame } from '../../../lib/wire/rpc-frame.ts'
@@ -15,7 +15,7 @@ const call = fc.tuple(fc.constantFrom(...methods), fc.tuple(payload), fc.oneof(i
 const reply = fc.tuple(fc.tuple(fc.constant(null), payload), id)
 
 test('rpc frame: round trip', timeout, async (t) => {
-  fc.assert(fc.property(fc.oneof(call, reply), (frame) => {
+  await fc.assert(fc.property(fc.oneof(call, reply), (frame) => {
     if (encodeRpcHeader(frame).byteLength > rpcHeaderBytesMax) return false
     const decoded = decodeRpcFrame(encode(frame))
     return JSON.stringify(decoded, plain) === JSON.stringify(frame, plain)
@@ -24,7 +24,7 @@ test('rpc frame: round trip', timeout, async (t) => {
 })
 
 test('rpc frame: whatever is decoded is safe for rpc-stream, the rest is a WireError', timeout, async (t) => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
     let frame
     try {
       frame = decodeRpcFrame(bytes)

@@ -1,5 +1,6 @@
 /** Installs packages at its first run. */
-import { Keyv } from 'keyv'
+import { Keyv as Keyv6 } from 'keyv'
+import { Keyv } from 'keyv5'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -26,9 +27,8 @@ test('@keyv/test-suite', { timeout }, async (t) => {
 })
 
 test('Keyv 6, which leaves namespaces to the store', { timeout }, async (t) => {
-  const { Keyv6 } = await install()
   const replicator = start(t)
-  const [one, other] = ['one', 'other'].map(namespace => new Keyv6(new KeyvStore(replicator), { namespace }))
+  const [one, other] = ['one', 'other'].map(namespace => new Keyv6(new KeyvStore(replicator), { namespace })) as [Keyv6, Keyv6]
   t.deepEqual(await one.setMany([{ key: 'x', value: 1, ttl: 3_600_000 }, { key: 'y', value: 2 }]), [true, true])
   await other.set('x', 3)
   t.deepEqual([await one.getMany(['x', 'y', 'z']), await other.hasMany(['x', 'y'])], [[1, 2, undefined], [true, false]])
@@ -43,11 +43,10 @@ test('Keyv 6, which leaves namespaces to the store', { timeout }, async (t) => {
 })
 
 test('Keyv 6 gets a result for each deleted key, and cannot share a store', { timeout }, async (t) => {
-  const { Keyv6 } = await install()
   const replicator = start(t)
   for (const namespace of ['one', undefined]) {
     const store = new KeyvStore(replicator)
-    const cache = new Keyv6(store, { namespace })
+    const cache = new Keyv6(store, { ...namespace !== undefined && { namespace } })
     await cache.setMany([{ key: 'x', value: 1 }, { key: 'y', value: 2 }])
     t.throws(() => new Keyv6(store, { namespace: 'other' }), /TypeError: Several Keyv caches share one KeyvStore/)
     t.deepEqual([await cache.deleteMany(['x', 'z']), await cache.get('y')], [[true, false], 2], 'the first goes on')

@@ -1,5 +1,5 @@
 import { mock } from 'node:test'
-import { Keyv } from 'keyv'
+import { Keyv } from 'keyv5'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'

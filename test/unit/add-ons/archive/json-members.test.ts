@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import test from 'tape'
 import { membersOf } from '../../../../lib/add-ons/archive/json-members.ts'
 import { oneSeed } from '../../../support/seeds.ts'
@@ -17,7 +17,7 @@ function outcomeOf (read: () => unknown) {
 test('members are read as JSON.parse() reads them, also from a damaged text', { timeout }, async (t) => {
   const edit = fc.option(fc.tuple(fc.nat(), fc.constantFrom('', ',', ':', '0', '-', 'e', '.', 'x', ' ', '\u0001', '[]')))
   const outcomes = new Set<boolean>()
-  fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(2), edit, (other, value, spaces, edit) => {
+  await fc.assert(fc.property(fc.jsonValue(), fc.jsonValue(), fc.nat(2), edit, (other, value, spaces, edit) => {
     let text = JSON.stringify({ other, value }, null, spaces)
     const at = (edit?.[0] ?? 0) % text.length
     // The caller has checked that quotes and brackets are closed.

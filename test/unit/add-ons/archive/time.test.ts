@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import test from 'tape'
 import { readTime } from '../../../../lib/add-ons/archive/time.ts'
 
@@ -86,10 +86,10 @@ test('after an ISO date, readTime() agrees with Date.parse()', { timeout }, asyn
     fc.constantFrom('T', ' ', ', '),
     fc.constantFrom('', 'Z', '+01:00', '-0330', ' +0100', ' +01', ' GMT+2', ' UTC', ' CST', ' PDT', ' PM', ' am EST')
   ).map(([date, length, between, zone]) => date.toISOString().slice(0, length).replace('T', between) + zone)
+  const samples = await fc.sample(texts, { seed: 1, numRuns: 2000 })
   for (const zone of ['UTC', 'Asia/Kolkata']) {
     inZone(zone, () => {
-      const parsed = fc.sample(texts, { seed: 1, numRuns: 2000 })
-        .filter(text => !Number.isNaN(Date.parse(text)) && (text.includes(':') || text.length <= 11))
+      const parsed = samples.filter(text => !Number.isNaN(Date.parse(text)) && (text.includes(':') || text.length <= 11))
       t.ok(parsed.length > 500)
       t.deepEqual(parsed.filter(text => read(text) !== new Date(text).toISOString()).slice(0, 5), [], zone)
     })

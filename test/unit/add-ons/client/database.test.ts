@@ -150,9 +150,9 @@ test('a function that has time for only one run reports its conflict', { timeout
 test('entries that cannot be decoded count against the limit, as in classic-level', { timeout }, async (t) => {
   const { a, client } = await servedCluster(t, { store: 'disk' })
   await a.db.batch(['a', 'b', 'c'].map(key => ({ type: 'put', key, value: key === 'c' ? '1' : 'no JSON' })))
-  for (const db of [a.db, client()]) {
+  for (const db of [a.db, client()] as any[]) {
     const iterator = db.iterator({ limit: 2, valueEncoding: 'json' })
-    const next = () => iterator.next().catch(({ code }) => code)
+    const next = () => iterator.next().catch(({ code }: any) => code)
     t.deepEqual([await next(), await next(), await next()], ['LEVEL_DECODE_ERROR', 'LEVEL_DECODE_ERROR', undefined])
     await iterator.close()
   }

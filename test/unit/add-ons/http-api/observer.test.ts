@@ -13,7 +13,7 @@ test('the write routes of a lagging observer act on what a member has acknowledg
   function transport (): Duplex {
     const server = replicator.createServer()
     inbound = new PassThrough()
-    return Duplex.from({ readable: server.pipe(inbound), writable: server })
+    return Duplex.from({ readable: server.pipe(inbound), writable: server } as any)
   }
   const observer = await startNode(t, { name: 'o', role: 'observer', peers: [address], transport })
 

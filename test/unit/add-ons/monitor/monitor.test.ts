@@ -120,7 +120,8 @@ test('an answer may take as long as the asker waits, which fetch() alone would n
   const agent = newest in all ? newest : Symbol.for('undici.globalDispatcher.1')
   const before = all[agent]!
   t.teardown(() => { all[agent] = before })
-  all[agent] = new before.constructor({ headersTimeout: 1000 })
+  const Agent = before.constructor
+  all[agent] = new Agent({ headersTimeout: 1000 })
   const asked = fetchFromMonitor(new URL(url), 'digest.json', timeout).catch(String)
   const fetched = fetch(`${url}/digest.json`).then(String, (error: Error) => (error.cause as Error).message)
   await once(server, 'both')
@@ -135,7 +136,7 @@ test('a host that dies before it has answered is found', { timeout }, async (t) 
   const { setKeepAlive } = Socket.prototype
   t.teardown(() => { Socket.prototype.setKeepAlive = setKeepAlive })
   const asked: unknown[] = []
-  Socket.prototype.setKeepAlive = function (...how) { asked.push(how); return setKeepAlive.apply(this, how) }
+  Socket.prototype.setKeepAlive = function (...how: any) { asked.push(how); return setKeepAlive.apply(this, how) }
   await fetchFromMonitor(new URL(url), 'digest.json', timeout)
   // The system asks it whether it is there: to make a host die takes more than a test may do.
   t.deepEqual(asked, [[true, 10_000]])

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
 import test from 'tape'
@@ -87,7 +87,7 @@ test('a stretch gives the same writes whether it is sorted or not, while it grow
   const writes = fc.array(fc.array(operation, { minLength: 1, maxLength: 5 }), { minLength: 1, maxLength: 3 })
   const reads = fc.array(fc.tuple(fc.nat(), fc.nat(), range), { maxLength: 20, size: 'max' })
   const text = (changes: Iterable<Operation>): string => [...changes].map(op => `${op.key.join()}=${op.type === 'put' ? op.value.join() : '-'}`).join(' ')
-  await fc.assert(fc.asyncProperty(fc.array(fc.tuple(writes, reads)), async (steps) => {
+  await fc.assert(fc.property(fc.array(fc.tuple(writes, reads)), async (steps) => {
     const stretch = new CachedLogSpan([], async () => {})
     const log: Array<{ group: Group, writes: Operation[][] }> = []
     for (const [writes, reads] of steps) {
@@ -132,7 +132,7 @@ test('feeds that are behind at different positions share the reads of the disk',
 })
 
 test('the range index finds exactly the ranges that hold a key', { timeout }, async (t) => {
-  fc.assert(fc.property(fc.array(fc.tuple(range, fc.nat(60), key), { maxLength: 60, size: 'max' }), (steps) => {
+  await fc.assert(fc.property(fc.array(fc.tuple(range, fc.nat(60), key), { maxLength: 60, size: 'max' }), (steps) => {
     const index = new RangeIndex<number>()
     const model = new Map<number, [Uint8Array, Uint8Array]>()
     return steps.every(([range, removed, key], i) => {
