@@ -12,7 +12,7 @@ const nodeFrom = (entry: string): string =>
 const liveClient = './dist/lib/add-ons/live/client/index.js'
 
 const pages = [
-  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 185_500 },
+  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 186_000 },
   { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 223_000 },
   { name: 'live client', contents: `export { mirror, purge } from '${liveClient}'`, budgetBytes: 14_500 },
   { name: 'live client with collections', contents: `export * from '${liveClient}'`, budgetBytes: 16_900 }

@@ -205,7 +205,7 @@ function checkTypes (): void {
     export const databases = all.map(({ db }) => db)
   `)
   writeFileSync(join(folder, 'required.cts'), readFileSync(join(folder, 'list.ts')))
-  for (const compiler of ['@typescript/native/bin/tsc', 'typescript/bin/tsc6']) {
+  for (const compiler of ['@typescript/native/bin/tsc', 'typescript/bin/tsc']) {
     for (const file of ['named.ts', 'list.ts', 'required.cts', 'use.ts']) {
       run(folder, process.execPath, join(root, 'node_modules', compiler), '-p', configure(file))
     }
@@ -233,7 +233,7 @@ function checkCommonJsTypes (): void {
     },
     files: ['commonjs.ts']
   }))
-  run(folder, process.execPath, join(root, 'node_modules/typescript/bin/tsc6'), '-p', '.')
+  run(folder, process.execPath, join(root, 'node_modules/typescript/bin/tsc'), '-p', '.')
 }
 
 /** Of one program: the path of its configuration. */
