@@ -60,12 +60,12 @@ export class MergedIterator implements InnerIterator {
   }
 
   all (): Promise<unknown[]> {
-    const { limit } = this.#options
-    return this.#take(limit < 0 ? Infinity : limit - this.#returned, Infinity)
+    return this.#take(Infinity, Infinity)
   }
 
-  async #take (size: number, bytesLeft: number): Promise<unknown[]> {
+  async #take (wanted: number, bytesLeft: number): Promise<unknown[]> {
     const { stored, written, reverse, limit, prefixLength, read, item, sizeOf, signal } = this.#options
+    const size = limit < 0 ? wanted : Math.min(wanted, limit - this.#returned)
     const items: unknown[] = []
     let last: Data | undefined
     this.#chunkSize = Math.max(this.#chunkSize, Math.min(size, CHUNK_ENTRIES_MAX))

@@ -1,7 +1,7 @@
 /** The code of the releases. Whatever imports this file needs the git history. */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, renameSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { DatabaseReplicator } from '../../lib/replicator/replicator.ts'
@@ -17,6 +17,11 @@ export function releasedSource (release: Release): string {
     mkdirSync(draft, { recursive: true })
     execFileSync('tar', ['-x', '-C', draft], { input })
     symlinkSync(resolve('node_modules'), join(draft, 'node_modules'))
+    // The releases up to 1.2.0 call the validator in a way that its version 5 refuses.
+    const user = join(draft, 'lib/add-ons/http-api/row-check.ts')
+    if (existsSync(user) && readFileSync(join(draft, 'package.json'), 'utf8').includes('json-schema": "^4')) {
+      writeFileSync(user, readFileSync(user, 'utf8').replaceAll('@cfworker/json-schema', 'json-schema4'))
+    }
   })
 }
 

@@ -153,7 +153,9 @@ test('docs/backup.md: a pinned program is restored from the snapshot of its mach
   t.equal(await active.plain(['cp', '-a', `${snapshot}/.`, disk]).exited, 0)
 
   const first = start(made, active, 'new archive')
-  await eventually(async () => (await follow(made, active, backup.block('snapshot position'))).stdout.includes(active.name), WAIT_MS)
+  // While the node opens, the command names it too, but not in a row.
+  const row = new RegExp(`^${active.name} +member `, 'm')
+  await eventually(async () => row.test((await follow(made, active, backup.block('snapshot position'))).stdout), WAIT_MS)
   const recover = await follow(made, active, backup.block('snapshot recover'))
   t.equal(await recover.exited, 0, recover.stderr)
   const others = machines.filter(machine => machine !== active).map(machine => start(made, machine, 'new archive', idIn(recover)))

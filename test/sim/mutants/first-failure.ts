@@ -46,7 +46,7 @@ const wanted = JSON.parse(process.env.WANTED_FAILURE ?? '{}') as Wanted
 /** The first failure that did not count. */
 let ignored: string | undefined
 let hasRun = false
-// At an exit, also after a crash, tape fails each unfinished test.
+// At an exit, also after a crash, tape fails each unfinished test. After a hang, it does so before the exit.
 let isExiting = false
 process.prependListener('exit', () => { isExiting = true })
 
@@ -60,6 +60,7 @@ function watch (test: Test, title: string): void {
   test.on('result', (result) => {
     hasRun = true
     if (isExiting || typeof result === 'string' || result.ok) return
+    if (String(result.name).startsWith('test exited without ending')) process.exit(1)
     const message = String(result.name).replaceAll(/\s+/g, ' ')
     const details = `${message} ${inspect(result.actual, { breakLength: Infinity })}`
     // After a timeout, the test's unfinished work could fail any later assertion.

@@ -1,5 +1,6 @@
 import type { Members } from '../../../add-ons/http-api/protocol.ts'
 import { AdminError, command, UsageError } from '../command.ts'
+import { printableInLine } from '../printable.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { labelOf, votersOf } from './members.ts'
@@ -50,6 +51,10 @@ export const recover = command({
 function assertMayRecover (survivor: Members, ids: readonly string[]): void {
   const voters = votersOf(survivor)
   const name = labelOf(survivor)
+  if (voters.length === 0) {
+    const why = printableInLine(survivor.waitingFor || survivor.status)
+    throw new UsageError(`${name} knows no members yet (${why}): wait until 'quorum-level members' lists it`)
+  }
   if (!ids.every(id => voters.some(voter => voter.id === id))) {
     throw new UsageError(`Not all of these are members of the cluster of ${name}: see 'quorum-level members'`)
   }
