@@ -1,7 +1,8 @@
 import neostandard from 'neostandard'
 
 export default [
-  ...neostandard({ ts: true, ignores: neostandard.resolveIgnoresFromGitignore() }),
+  { ignores: neostandard.resolveIgnoresFromGitignore() },
+  ...neostandard({ ts: true }),
   {
     rules: {
       // A function and an interface share the name `Replicator`; the compiler knows real redeclarations.
