@@ -1,4 +1,5 @@
-// Installs Wine from Debian, and Node.js 26 for Windows from conda-forge, if they are not there. Prints where node.exe is.
+// Installs Wine from Debian, and Node.js 22 for Windows from conda-forge, if they are not there. Prints where node.exe is.
+// Node.js 26 cannot start under Debian 12's Wine: V8 fails to reserve its address space.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -19,7 +20,7 @@ if (process.env.NODE_WINDOWS === undefined && !existsSync(node)) {
   mkdirSync(folder, { recursive: true })
   const { status, stderr, error } = spawnSync('micromamba', [
     'create', '--yes', '--quiet', '--prefix', draft, '--override-channels', '--channel', 'conda-forge',
-    '--platform', 'win-64', '--no-deps', 'nodejs=26'
+    '--platform', 'win-64', '--no-deps', 'nodejs=22'
   ], { encoding: 'utf8' })
   if (status === 0) renameSync(join(draft, 'node.exe'), node)
   rmSync(draft, { recursive: true, force: true })
