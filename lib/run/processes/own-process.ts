@@ -12,7 +12,7 @@ export function replaceProcess (): void {
   const { NODE_OPTIONS: options = '', ...env } = process.env
   const shell = process.pid === 1 ? findShell() : undefined
   if (options === '' && shell === undefined) return
-  // Bun lacks `execve()`. It would close a parent's channel, and Yarn's loader is in NODE_OPTIONS.
+  // Not every runtime has `execve()`. The call would close a parent's channel, and Yarn's loader is in NODE_OPTIONS.
   if (process.execve === undefined || process.send !== undefined || process.versions.pnp !== undefined) {
     // A listener from the program's own preload could end the node before the program has stopped.
     process.removeAllListeners('SIGTERM').removeAllListeners('SIGINT')

@@ -3,8 +3,10 @@ import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { commands } from '../../../../bin/commands.ts'
+import { Replicator } from '../../../../index.ts'
 import { archive, dump } from '../../../../lib/add-ons/archive/index.ts'
 import { run as runLine } from '../../../../lib/tools/command/run.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
@@ -319,4 +321,20 @@ test('restore-range: shows what is missing, and brings it back', { timeout }, as
   const file = join(folder, 'rows.ndjson')
   await writeFile(file, '{"key":"!orders!a","value":"{}"}\n{"key":"!other!a","value":"{}"}\n')
   t.equal((await run(`load ${node} ${file} -y`)).stdout, `Wrote 2 entries\n${warning}`, 'a load says that it bypasses them')
+})
+
+test('recover tells a node that is still opening to wait', { timeout }, async (t) => {
+  let open = (): void => {}
+  const opened = new Promise<void>(resolve => { open = resolve })
+  const db = new (class extends MemoryLevel { async _open (): Promise<void> { await opened } })()
+  const replicator = Replicator(db, { name: 'a', logger: silent })
+  const [node, { run }] = await Promise.all([serve(t, monitor(replicator, { adminToken: TOKEN })), deskOf(t)])
+  t.teardown(async () => {
+    open()
+    await db.close()
+  })
+  t.match((await run('members', node)).stdout, /^a is /, 'it has no row yet')
+  const { code, stderr } = await run('recover', node, '-y')
+  t.equal(code, 2)
+  t.match(stderr, /a knows no members yet/)
 })
