@@ -12,7 +12,7 @@ export const alwaysSelected: readonly string[] = [
   // The last release: in a mixed cluster, and compared with this version
   'cluster/upgrade', 'released/program-upgrade', 'released/compare/last-interfaces', 'released/compare/last-release',
   // The stored data of every release
-  ...['adapters', 'archives', 'autopilot', 'databases', 'exchanges', 'feeds', 'live', 'program', 'queues', 'tables', 'transfers']
+  ...['adapters', 'archives', 'autopilot', 'databases', 'dumps', 'exchanges', 'feeds', 'live', 'program', 'queues', 'tables', 'transfers']
     .map(name => `released/${name}`),
   // The takeover of `runActive()`
   'sim/active-takeover',

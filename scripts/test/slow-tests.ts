@@ -123,6 +123,7 @@ released/compare/split-keys lib/replicator/split-keys
 released/compare/transactions lib/add-ons/table lib/database lib/replicator/transactions
 released/concurrent-calls lib/add-ons/table
 released/databases lib/store
+released/dumps lib/add-ons/archive
 released/exchanges lib/add-ons/exchange
 released/feeds lib/replicator/feeds
 released/history/active lib/add-ons/lock

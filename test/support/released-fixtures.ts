@@ -58,6 +58,16 @@ export interface ArchivingFacts {
   archives: Record<string, { verified: Verified, moments: Moment[] }>
 }
 
+/** The entries of the scene `dumping`, in the order of their keys. */
+export const dumpedEntries: ReadonlyArray<{ key: Buffer, value: Buffer, ttlMs?: number }> = [
+  { key: Buffer.from('!sessions!expiring'), value: Buffer.from('{"user":1}'), ttlMs: LONG_TTL_MS },
+  { key: Buffer.from('!sessions!lasting'), value: Buffer.from('{"user":2}') },
+  { key: Buffer.from('expiring'), value: Buffer.from('größer\n'), ttlMs: LONG_TTL_MS / 2 },
+  { key: Buffer.from('lasting'), value: Buffer.from('') },
+  { key: Buffer.from([0xfe, 0]), value: Buffer.from([0xff, 0]), ttlMs: LONG_TTL_MS / 4 },
+  { key: Buffer.from([0xfe, 1]), value: Buffer.from([0xff, 1]) }
+]
+
 export function readFixture<T> (release: Release, name: string): T {
   return JSON.parse(readFileSync(fixturePath(release, `${name}.json`), 'utf8')) as T
 }

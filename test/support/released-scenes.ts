@@ -15,7 +15,7 @@ import {
   adapterKeys, conflictsOf, createAdapters, exchangeOf, flushInTurn, startExchanges, startMirror, typesOf
 } from './released-add-ons.ts'
 import type { ArchivingFacts, AutopilotFacts, ExpiringFacts, FollowingFacts, Moment } from './released-fixtures.ts'
-import { archives, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
+import { archives, dumpedEntries, feedRanges, LONG_TTL_MS, readFeed, targetOf, userEntries } from './released-fixtures.ts'
 import { storeProgram, storeStoppedProgram } from './released-program.ts'
 import { storeCrashes, storeLanes } from './released-queues.ts'
 import type { TablesFacts } from './released-tables.ts'
@@ -417,6 +417,17 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
   /** The same program also has a replicated file and a pin, and an operator has stopped it. */
   async stopped (scene, root) {
     scene.dieIn(await storeStoppedProgram(root, scene.directory))
+  },
+
+  /** A dump, in `dump.jsonl`, with text, bytes and a sublevel, each with and without a TTL. */
+  async dumping (scene, root) {
+    const { dump } = await importEntry<Package>(root, 'quorum-level/archive')
+    const [a] = await scene.startAll() as [SceneNode]
+    for (const { key, value, ttlMs } of dumpedEntries) {
+      await a.put(key, value, { keyEncoding: 'buffer', valueEncoding: 'buffer', ttlMs })
+    }
+    await fs.promises.writeFile(join(scene.directory, 'dump.jsonl'), dump(a))
+    scene.die(a)
   }
 }
 
@@ -428,7 +439,7 @@ export function scenesOf (release: Release): SceneName[] {
     ['autopilot', 'counting', 'uploading', 'downloading']
   ]
   const since: Record<string, SceneName[]> = {
-    '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'], '2.0.0': ['stopped']
+    '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'], '2.0.0': ['stopped', 'dumping']
   }
   const addOns = Object.entries(since).flatMap(([first, names]) => compareVersions(release.name, first) >= 0 ? names : [])
   return [...byLevel.slice(0, release.level).flat(), ...addOns]

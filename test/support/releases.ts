@@ -29,11 +29,12 @@ export const releases: readonly Release[] = [
   { name: '1.0.0-rc.3', commit: '0c45b1a38bec767b12426c8b80c6b0730e95d59c', version: '1.0.0-rc.3', level: 4 },
   { name: '1.0.0', commit: 'b73cda44ddae354029b7339765df5fd1fe96ad62', version: '1.0.0', level: 4 },
   { name: '1.1.0', commit: 'ce3c6396423598842ab17e749f7ae0b4c7b37829', version: '1.1.0', level: 4 },
-  { name: '1.2.0', commit: '56a94b273a7a31547bc8ccd600c805ed149c310a', version: '1.2.0', level: 4 }
+  { name: '1.2.0', commit: '56a94b273a7a31547bc8ccd600c805ed149c310a', version: '1.2.0', level: 4 },
+  { name: '2.0.0', commit: '3008880b10755db76ac37235805887be4f440c16', version: '2.0.0', level: 4 }
 ]
 
 /** The oldest release whose nodes, clients, pages and sites mix with this version. */
-export const OLDEST_MIXED = '1.2.0'
+export const OLDEST_MIXED = '2.0.0'
 
 export function releaseNamed (name: string): Release {
   const release = releases.find((release) => release.name === name)

@@ -60,7 +60,8 @@ export const casts = {
   /** Three sites. */
   downloading: { x: patience, y: patience, z: patience },
   program: { a: patience },
-  stopped: { a: patience }
+  stopped: { a: patience },
+  dumping: { a: patience }
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts

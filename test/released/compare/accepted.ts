@@ -35,26 +35,7 @@ export const acceptedChanges: Record<'commands' | 'routes' | 'events' | 'default
   commands: [],
   routes: [],
   events: [],
-  defaults: [
-    {
-      corrects: 'a table without `strict` spoiled values; every table is strict, so the option has no default',
-      subject: /^declared: GivenOptions of table$/,
-      parts: ['.strict'],
-      when: ({ older, newer }) => older === 'false' && newer === 'undefined'
-    },
-    {
-      corrects: 'the flags `queue` and `readOnly` took any value; leaving them out still means false',
-      subject: /^declared: (LockOptions|ConnectOptions of client)$/,
-      parts: ['.queue', '.readOnly'],
-      when: ({ older, newer }) => older === 'undefined' && newer === 'false'
-    },
-    {
-      corrects: 'a dump or a load made expiring keys permanent',
-      subject: /^(declared: LoadOptions|documented: (Range|LoadOptions)\.ttl)$/,
-      parts: ['.ttl', ''],
-      when: ({ older, newer }) => older === 'false' && newer === 'true'
-    }
-  ]
+  defaults: []
 }
 
 export function isAcceptedBy ({ step, parts, when }: Accepted, difference: Difference): boolean {
