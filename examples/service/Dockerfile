@@ -11,4 +11,4 @@ VOLUME /data
 # `node`, as a number: Kubernetes cannot check runAsNonRoot by a name.
 USER 1000:1000
 # Not by way of npm: the process gets the signals itself.
-CMD ["node", "--import", "tsx", "main.ts"]
+CMD ["node", "main.ts"]

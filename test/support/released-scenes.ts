@@ -421,7 +421,7 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
 
   /** A dump, in `dump.jsonl`, with text, bytes and a sublevel, each with and without a TTL. */
   async dumping (scene, root) {
-    const { dump } = await importEntry<Package>(root, 'quorum-level/archive')
+    const { dump } = await importEntry<typeof import('../../lib/add-ons/archive/index.ts')>(root, 'quorum-level/archive')
     const [a] = await scene.startAll() as [SceneNode]
     for (const { key, value, ttlMs } of dumpedEntries) {
       await a.put(key, value, { keyEncoding: 'buffer', valueEncoding: 'buffer', ttlMs })

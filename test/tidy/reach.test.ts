@@ -48,11 +48,13 @@ test('each file gets exactly the functions that it has called', { timeout: 60_00
   const outdir = join(root, '.tmp/job-1')
   buildSync({ entryPoints: [join(root, 'job.ts')], outdir, bundle: true, splitting: true, format: 'esm', platform: 'node', sourcemap: 'external' })
   writeFileSync(join(root, 'package.json'), '{"type":"module"}')
-  execFileSync(process.execPath, [join(outdir, 'job.js')], { cwd: root })
 
   const library = readLibrary(root)
   const reachOf = (file: string) => JSON.parse(readFileSync(positionsPath(root, file), 'utf8')).flatMap((position: never) => library.functionAt(position) ?? []).sort()
   t.equal(library.functions.length, 6)
-  t.deepEqual(reachOf('first'), ['lib/a.ts:3:3', 'lib/a.ts:6:22'])
-  t.deepEqual(reachOf('second'), ['lib/a.ts:3:3', 'lib/a.ts:4:3', 'lib/a.ts:7:3'])
+  for (const job of [join(outdir, 'job.js'), 'job.ts']) {
+    execFileSync(process.execPath, [job], { cwd: root })
+    t.deepEqual(reachOf('first'), ['lib/a.ts:3:3', 'lib/a.ts:6:22'], job)
+    t.deepEqual(reachOf('second'), ['lib/a.ts:3:3', 'lib/a.ts:4:3', 'lib/a.ts:7:3'], job)
+  }
 })

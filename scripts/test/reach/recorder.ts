@@ -1,6 +1,5 @@
 /** Runs in the process of a job, and reports which functions of `lib` each test file has called. */
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { Profiler } from 'node:inspector'
 import { Session } from 'node:inspector/promises'
 import { SourceMap } from 'node:module'
 import { join, relative, sep } from 'node:path'
@@ -12,7 +11,6 @@ export type Position = [file: string, line: number, column: number]
 type Locate = (offset: number) => Position | undefined
 
 const COMPILED = /\/\.tmp\/job-\w+\/[\w-]+\.js$/
-const INLINE_MAP = /sourceMappingURL=data:application\/json;base64,(\S+)\s*$/
 
 export function positionsPath (folder: string, file: string): string {
   return join(folder, encodeURIComponent(file))
@@ -30,28 +28,27 @@ export async function startRecorder (folder: string): Promise<(file: string) => 
 
   const pathOf = (url: string | URL): string => relative(root, fileURLToPath(url)).replaceAll(sep, '/')
 
-  async function locatorOf ({ scriptId, url }: Profiler.ScriptCoverage): Promise<Locate> {
-    if (COMPILED.test(url)) {
-      const path = fileURLToPath(url)
-      return locator(readFileSync(path, 'utf8'), readFileSync(`${path}.map`, 'utf8'), source => pathOf(new URL(source, url)))
+  function locatorOf (url: string): Locate {
+    const path = fileURLToPath(url)
+    const place = placeFinder(readFileSync(path, 'utf8'))
+    // Node.js replaces types by spaces, so the offsets are those of the source.
+    if (!COMPILED.test(url)) return offset => [pathOf(url), ...place(offset)]
+    const map = new SourceMap(JSON.parse(readFileSync(`${path}.map`, 'utf8')))
+    const locate: Locate = offset => {
+      const entry = map.findEntry(...place(offset))
+      if (!('originalSource' in entry)) return undefined
+      return [pathOf(new URL(entry.originalSource, url)), entry.originalLine, entry.originalColumn]
     }
-    // Only V8 has the code that tsx has made of a file.
-    const { scriptSource } = await session.post('Debugger.getScriptSource', { scriptId })
-    const [, map] = INLINE_MAP.exec(scriptSource) ?? []
-    if (map === undefined) throw new Error(`${url} has no source map`)
-    return locator(scriptSource, Buffer.from(map, 'base64').toString(), () => pathOf(url))
+    const known = new Map<number, Position | undefined>()
+    return offset => known.getOrInsertComputed(offset, locate)
   }
 
   return async (file) => {
     const { result } = await session.post('Profiler.takePreciseCoverage')
     const positions: Position[] = []
-    // The debugger gives the source of a script, and slows down the tests.
-    const needsDebugger = result.some(({ url }) => url.endsWith('.ts'))
-    if (needsDebugger) await session.post('Debugger.enable')
     for (const script of result) {
       if (!script.url.startsWith('file:') || !(COMPILED.test(script.url) || pathOf(script.url).startsWith('lib/'))) continue
-      const locate = locators.get(script.scriptId) ?? await locatorOf(script)
-      locators.set(script.scriptId, locate)
+      const locate = locators.getOrInsertComputed(script.scriptId, () => locatorOf(script.url))
       for (const { functionName, ranges: [whole] } of script.functions) {
         // V8 also lists the script itself, and the initialisers of each class.
         if (whole === undefined || whole.count === 0 || whole.startOffset === 0 || functionName.startsWith('<')) continue
@@ -59,22 +56,15 @@ export async function startRecorder (folder: string): Promise<(file: string) => 
         if (position?.[0].startsWith('lib/') === true) positions.push(position)
       }
     }
-    if (needsDebugger) await session.post('Debugger.disable')
     writeFileSync(positionsPath(folder, file), JSON.stringify(positions))
   }
 }
 
-function locator (code: string, mapText: string, pathOf: (source: string) => string): Locate {
-  const map = new SourceMap(JSON.parse(mapText))
+function placeFinder (code: string): (offset: number) => [line: number, column: number] {
   const lineStarts = [0, ...Array.from(code.matchAll(/\n/g), ({ index }) => index + 1)]
-  const known = new Map<number, Position | undefined>()
   return (offset) => {
-    if (!known.has(offset)) {
-      const line = lineAt(lineStarts, offset)
-      const entry = map.findEntry(line, offset - (lineStarts[line] ?? 0))
-      known.set(offset, 'originalSource' in entry ? [pathOf(entry.originalSource), entry.originalLine, entry.originalColumn] : undefined)
-    }
-    return known.get(offset)
+    const line = lineAt(lineStarts, offset)
+    return [line, offset - (lineStarts[line] ?? 0)]
   }
 }
 
