@@ -82,7 +82,7 @@ export class EligibilityCheck {
     return obstacleIn(records, this.#declarations, id, members.length === 1) ?? this.#setup.fault
   }
 
-  /** Shows that this supervisor is not of 1.2.0. The mark is lost in an outage, like a ticket of the lock. */
+  /** A node of 2.0.0 ignores the records of an unmarked supervisor. The mark is lost in an outage, like a ticket. */
   async mark (isAnew = false): Promise<void> {
     const { db } = this.#replicator
     const [key, value] = [programKeys.supervisor(this.#replicator.stats().id), this.#setup.isBlocked ? BLOCKED : '']

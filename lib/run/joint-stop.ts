@@ -7,7 +7,7 @@ import { onAbort, sleep } from '../base/wait.ts'
 import type { Kernel } from '../replicator/kernel/kernel.ts'
 import { DRAIN_MAX_MS, STOP_MS } from './term.ts'
 
-/** An ephemeral key, so it ends with its node. It is outside the catalog, which 1.2.0 would refuse with it. */
+/** An ephemeral key, so it ends with its node. */
 const STOPPING_KEY = '!quorum-level.stop!program'
 /** Signals that reach the machines within this time count as one stop of all. */
 const TOGETHER_MS = 1000

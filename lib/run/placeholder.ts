@@ -18,7 +18,7 @@ import { SetupError } from './setup-error.ts'
 export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
 /** LevelDB's error quotes this text. */
 const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-run'
-/** 1.2.0 accepts no other text in CURRENT. So this is the MANIFEST's comparator, which LevelDB quotes too. */
+/** Advice for whoever opens a placeholder. It is stored as the comparator's name, which LevelDB prints. */
 const ADVICE = `${MARK}. To run a script once, such as a migration, use 'quorum-level exec'. This placeholder`
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
 const TABLE = /^\d+\.(ldb|sst)$/
@@ -161,7 +161,7 @@ export async function completePlaceholders (found: readonly Found[]): Promise<vo
     const [folder, files] = [join(path, OLD_TABLES), filesIn(path).filter(name => DATA_FILE.test(name))]
     if (hasOriginal(path)) files.push(ORIGINAL_CURRENT)
     if (files.length > 0) {
-      // The subfolder is a placeholder too, so that neither the program nor 1.2.0 takes it for a database.
+      // The subfolder is a placeholder too, so that the program does not take it for a database.
       await makeDirectory(folder)
       await replaceFile(join(folder, 'CURRENT'), textOf({ id: contents.id, name: `${contents.name}/${OLD_TABLES}` }))
       await syncDirectory(folder, async () => {

@@ -1,15 +1,15 @@
-/** `--forward` while a supervisor of 1.2.0, which writes no record of its term, runs the program. */
+/** `--forward` while a supervisor of the last release runs the program. */
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { commandPath, site } from '../support/program/machines.ts'
 import { statusWhen, untilStandbys } from '../support/program/status.ts'
 import { releasedSource } from '../support/released.ts'
-import { releaseNamed } from '../support/releases.ts'
+import { OLDEST_MIXED, releaseNamed } from '../support/releases.ts'
 
 const timeout = 600_000
 
-test('a forwarded port leads to a holder of 1.2.0, before and after a term of this version', { timeout }, async t => {
-  const executable = commandPath(releasedSource(releaseNamed('1.2.0')))
+test(`a forwarded port leads to a holder of ${OLDEST_MIXED}, before and after a term of this version`, { timeout }, async t => {
+  const executable = commandPath(releasedSource(releaseNamed(OLDEST_MIXED)))
   const { machines, machines: [db1, db2, db3] } = await site(t)
   const [front, unused, target] = await freePorts(3)
   await db1.adopt()

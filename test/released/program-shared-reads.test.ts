@@ -1,16 +1,16 @@
-/** A supervisor of the last release knows nothing of the lease under which a program repeats its reads. */
+/** The lease under which a program repeats its reads also holds beside a supervisor of the last release. */
 import test from 'tape'
 import { commandPath, isAlive, site } from '../support/program/machines.ts'
 import { pollingWriter } from '../support/program/polling.ts'
 import { statusWhen } from '../support/program/status.ts'
 import { releasedSource } from '../support/released.ts'
-import { releaseNamed } from '../support/releases.ts'
+import { OLDEST_MIXED, releaseNamed } from '../support/releases.ts'
 import { defer, eventually } from '../support/toolkit.ts'
 
 const timeout = 600_000
 
-test('the program of a frozen supervisor reads nothing stale after a successor of 1.2.0 has written', { timeout }, async t => {
-  const executable = commandPath(releasedSource(releaseNamed('1.2.0')))
+test(`the program of a frozen supervisor reads nothing stale after a successor of ${OLDEST_MIXED} has written`, { timeout }, async t => {
+  const executable = commandPath(releasedSource(releaseNamed(OLDEST_MIXED)))
   const { machines, machines: [db1, db2, db3] } = await site(t)
   const { code } = await pollingWriter(t)
   await db1.adopt()

@@ -224,9 +224,9 @@ function programSection (program: ProgramReport, nodes: readonly NodeReport[]): 
 function roleOf (name: string, { state, machine, standbys, pinnedTo, stop }: ProgramReport): Remark {
   if (name === stop?.scriptOn) return { health: 'fair', text: 'runs a script' }
   if (stop !== null && name !== machine && name !== pinnedTo) return { health: 'fair', text: 'stopped' }
-  const role = name !== machine ? 'not running' : state === 'assigned' ? 'active' : `active, ${state}`
+  const role = name !== machine ? 'not running' : `active, ${state}`
   if (name === pinnedTo) return { health: 'bad', text: `${role}, pinned here` }
-  if (name === machine) return { health: state === 'running' || state === 'assigned' ? 'good' : 'fair', text: role }
+  if (name === machine) return { health: state === 'running' ? 'good' : 'fair', text: role }
   return standbys.includes(name) ? { health: 'good', text: 'standby' } : { health: 'fair', text: 'would not take over' }
 }
 

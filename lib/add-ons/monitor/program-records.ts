@@ -11,15 +11,13 @@ const [CATALOG, STATE] = ['!quorum-level.run!', '!quorum-level.program!']
 
 export const programKeys = {
   adopted: `${CATALOG}id`,
-  /** In the catalog, because 1.2.0 does not start the program while that has a record that it does not know. */
   pin: `${CATALOG}pin`,
-  /** In the catalog for the same reason. */
   stop: `${CATALOG}stopped`,
   move: `${STATE}move`,
   term: `${STATE}term`,
   /** An ephemeral key with the term to which that member forwards new callers. */
   forwarder: (id: string): string => `${STATE}forwarder/${id}`,
-  /** An ephemeral key of each supervisor that queues for the lock, unless it is of 1.2.0. Empty, or `BLOCKED`. */
+  /** An ephemeral key of each supervisor that queues for the lock. Empty, or `BLOCKED`. */
   supervisor: (id: string): string => `${STATE}supervisor/${id}`
 } as const
 

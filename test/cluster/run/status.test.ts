@@ -109,18 +109,6 @@ test('an idle machine with a real LevelDB in the place of its placeholder is no 
   t.equal((await untilStandbys(machines[0]!, 2)).program?.term, program?.term)
 })
 
-test('a supervisor that starts again after a kill does not count as one of 1.2.0', { timeout }, async t => {
-  const machine = (await loneMachine(t)).install(`${OPEN}console.log('up'); stay()`)
-  // The mark of the killed supervisor expires just before or after the next one looks for it.
-  for (let kills = 0; kills < 10; kills++) {
-    const supervisor = machine.alone()
-    await supervisor.prints(/up/)
-    await sleep(1000)
-    t.equal((await untilStandbys(machine, 0)).program?.state, 'running')
-    await supervisor.kill()
-  }
-})
-
 test('a machine that cannot write a --file is no standby, and one that cannot have a directory is named', { timeout }, async t => {
   const { machines: [db1, db2, db3] } = await site(t)
   const flags = ['--level-folder', 'dbs', '--file', 'settings/config.json']

@@ -59,7 +59,7 @@ test('the health of each state', { timeout }, async t => {
     state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: []
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
-    good: [{}, { state: 'assigned' }],
+    good: [{}],
     fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
     bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
   }

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Status } from '../../../add-ons/monitor/index.ts'
 import type { ProgramReport } from '../../../add-ons/monitor/program.ts'
-import { remarkOnProgram } from '../../../add-ons/monitor/program.ts'
+import { describeTooOld, remarkOnProgram } from '../../../add-ons/monitor/program.ts'
 import type { TlsSource } from '../../../config/tls-source.ts'
 import { askMonitor, monitorAt, requestTlsOf } from '../ask-monitor.ts'
 import { AdminError, UsageError } from '../command.ts'
@@ -70,9 +70,11 @@ export class Progress {
   async #ask (): Promise<ProgramReport | string> {
     const tls = requestTlsOf(this.#tls, [this.#url])
     const { name, program, nodes, summary } = await askMonitor<Status>(this.#url, 'status.json', ['nodes'], tls)
+    const tooOld = describeTooOld(nodes)
+    if (tooOld !== null) throw new AdminError({ message: printableInLine(tooOld), outcome: 'aborted' })
     if (program === undefined) {
-      throw new UsageError(printableInLine(`${name} knows of no program of 'quorum-level run'. If it has 1.2.0, or ` +
-        'is not ready, give the address of another node'))
+      throw new UsageError(printableInLine(`${name} knows of no program of 'quorum-level run'. If it is not ready, ` +
+        'give the address of another node'))
     }
     this.#members = nodes.length
     return program ?? printableInLine(`${name} cannot tell where the program runs. ${summary.text}`)
