@@ -135,7 +135,7 @@ export class MessageRouter {
         coordinator?.sequencer.reports.onNoted(from, message.number)
         break
       case 'heartbeat':
-        if (isObserver) peers.onObserverPosition(from, 'applied', message.applied)
+        if (isObserver) peers.onObserverPosition(from, message.applied)
         else heartbeats.onHeartbeat(from, message)
         break
       case 'grant':
@@ -145,7 +145,6 @@ export class MessageRouter {
         failureDetector.slowness.onReport(from, message)
         break
       case 'fetch':
-        if (isObserver) peers.onObserverPosition(from, 'fetched', message.outline.base)
         source.onFetch(from, message)
         break
       case 'fetched':

@@ -133,7 +133,6 @@ released/history/chains lib/replicator/transactions
 released/history/clients lib/add-ons/client lib/add-ons/serve
 released/history/contention lib/replicator/transactions
 released/history/downgrades lib/store
-released/history/dumps lib/add-ons/archive
 released/history/failover lib/core
 released/history/http-api lib/add-ons/http-api
 released/history/images lib/node/images

@@ -29,7 +29,7 @@ async function put (t: test.Test, ofClient: Package, ofNode: Package): Promise<{
   return { error: await db.put('key', 'value').catch(error => error), keys: await store.keys().all() }
 }
 
-for (const name of ['0.4.0', '0.5.0', '1.0.0-rc.3']) {
+for (const name of ['0.4.0', '0.5.0', '1.2.0']) {
   test(`a client refuses a node of ${name}, and names the upgrade`, { timeout }, async t => {
     const { error, keys } = await put(t, currentPackage, await releasedPackage(name))
     t.deepEqual([error?.code, error?.outcome, keys], ['LEVEL_UPGRADE_NEEDED', 'aborted', []])
@@ -37,16 +37,16 @@ for (const name of ['0.4.0', '0.5.0', '1.0.0-rc.3']) {
   })
 }
 
-for (const name of ['0.5.0', '1.0.0-rc.3']) {
+for (const name of ['0.5.0', '1.2.0']) {
   test(`a node refuses a client of ${name}, and names the upgrade`, { timeout }, async t => {
     const { error, keys } = await put(t, await releasedPackage(name), currentPackage)
     t.deepEqual([error?.code, error?.outcome, keys], ['LEVEL_UPGRADE_NEEDED', 'aborted', []])
-    t.match(error?.message, /no clients older than 1\.0\.0: upgrade quorum-level in this program/)
+    t.match(error?.message, /no clients older than 2\.0\.0: upgrade quorum-level in this program/)
   })
 }
 
-test('clients and nodes of 1.0.0, which the refusals name, are served', { timeout }, async t => {
-  const oldest = await releasedPackage('1.0.0')
+test('clients and nodes of 2.0.0, which the refusals name, are served', { timeout }, async t => {
+  const oldest = await releasedPackage('2.0.0')
   const served = { error: undefined, keys: ['key'] }
   t.deepEqual([await put(t, oldest, currentPackage), await put(t, currentPackage, oldest)], [served, served])
 })

@@ -54,7 +54,6 @@ export class Site implements Replica {
   isLate = false
   readonly #kernel: Kernel
   readonly #scope: Scope
-  readonly #signal: AbortSignal
   readonly #changed: Conditions
   readonly #checks: DataChecks
   readonly #groupCache: GroupCache = { group: null }
@@ -68,7 +67,6 @@ export class Site implements Replica {
   constructor (kernel: Kernel, scope: Scope, signal: AbortSignal, listener?: SiteListener) {
     this.#kernel = kernel
     this.#scope = scope
-    this.#signal = signal
     this.#changed = new Conditions(scope.env)
     this.#checks = new DataChecks(kernel, scope, signal)
     this.steps = new SiteSteps(kernel, scope, signal, {

@@ -5,8 +5,6 @@
 export const CARRIED_TTLS = 'quorum-level.carried'
 
 export interface CarriedTtls {
-  /** Set when the iterator opens, unless the node is too old. */
-  isCarried: boolean
   /** Called for each entry that expires, before the iterator yields it. TTLs count from the iterator's opening. */
   add (key: Uint8Array, ttlMs: number): void
 }

@@ -16,9 +16,8 @@ interface Peer {
   status: StatusMessage | null
   /** The members that the peer reports as silent. */
   silent: readonly MemberId[]
-  /** An observer's reported applied position. `fetched` is the commit point in its last FETCH. */
-  applied: number | null
-  fetched: number
+  /** An observer's reported applied position; 0 if unknown. */
+  applied: number
 }
 
 /**
@@ -63,7 +62,7 @@ export class Peers {
   }
 
   onUp (id: MemberId, start: number, observer = false, level = 1): void {
-    const defaults = { wanted: 0, schema: firstSchema, status: null, silent: [], applied: null, fetched: 0 }
+    const defaults = { wanted: 0, schema: firstSchema, status: null, silent: [], applied: 0 }
     this.#peers.set(id, { start, up: true, observer, level, ...defaults })
     this.#connected = null
   }
@@ -101,15 +100,14 @@ export class Peers {
     if (peer !== undefined) peer.wanted = level
   }
 
-  onObserverPosition (id: MemberId, kind: 'applied' | 'fetched', position: number): void {
+  onObserverPosition (id: MemberId, position: number): void {
     const peer = this.#peers.get(id)
-    if (peer !== undefined) peer[kind] = position
+    if (peer !== undefined) peer.applied = position
   }
 
-  /** An observer's log position; 0 if unknown. Releases up to 0.4.0 report it only in FETCH. */
+  /** An observer's log position; 0 if unknown. */
   observerPosition (id: MemberId): number {
-    const peer = this.#peers.get(id)
-    return peer?.applied ?? peer?.fetched ?? 0
+    return this.#peers.get(id)?.applied ?? 0
   }
 
   /** The protocol level that a peer requests; 0 if none, or disconnected. */

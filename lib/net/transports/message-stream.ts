@@ -11,6 +11,8 @@ export type Message = Uint8Array | number | null
 export interface Channel {
   /** Default: 64 KiB. */
   readonly messageBytesMax?: number
+  /** The most bytes to send without an acknowledgement, up to `windowBytesMax`. Default: 1 MiB. */
+  readonly windowBytes?: number
   send (message: Message): void
   /**
    * With `isClean`, both sides have ended, and sent data must still arrive. Otherwise the peer must notice the failure.
@@ -18,10 +20,10 @@ export interface Channel {
   close (isClean: boolean): void
 }
 
-/** The maximum number of unacknowledged bytes. */
-const windowBytes = 1024 * 1024
-/** The window after `widen()`. Every receiver of this version accepts it. */
-const wideWindowBytes = 8 * windowBytes
+/** The most unacknowledged bytes that a receiver accepts. */
+export const windowBytesMax = 8 * 1024 * 1024
+/** A receiver acknowledges once it has read this many bytes. */
+const ackBytes = 512 * 1024
 
 /**
  * A byte stream over a message channel. Such channels lack backpressure, so the receiver acknowledges the bytes it has
@@ -35,7 +37,6 @@ export class MessageStream extends Duplex {
   readonly #channel: Channel
   #unsent: Uint8Array[] = []
   #onSent: Callback | null = null
-  #windowBytes = windowBytes
   #inFlightBytes = 0
   #bytesToAck = 0
   #hasSentEnd = false
@@ -61,14 +62,6 @@ export class MessageStream extends Duplex {
     this.#send()
   }
 
-  /**
-   * Called once the peer shows support for the wide window, which high-latency connections need. Release 0.1.0 lacks
-   * it.
-   */
-  widen (): void {
-    this.#windowBytes = wideWindowBytes
-  }
-
   /** Validates and handles a message from the channel. */
   receive (message: unknown): void {
     if (this.destroyed || this.#lost !== null) return
@@ -90,7 +83,7 @@ export class MessageStream extends Duplex {
 
   override _read (): void {
     // Acknowledging half a window at a time keeps the sender busy with few messages.
-    if (this.#bytesToAck < windowBytes / 2) return
+    if (this.#bytesToAck < ackBytes) return
     const taken = this.#bytesToAck
     this.#bytesToAck = 0
     this.#channel.send(taken)
@@ -133,10 +126,10 @@ export class MessageStream extends Duplex {
 
   #send (): void {
     if (this.connecting || this.#onSent === null) return
-    const { messageBytesMax = 64 * 1024 } = this.#channel
+    const { messageBytesMax = 64 * 1024, windowBytes = 1024 * 1024 } = this.#channel
     let waiting = this.#unsent.reduce((sum, { length }) => sum + length, 0)
-    while (waiting > 0 && this.#inFlightBytes < this.#windowBytes && this.#lost === null) {
-      const bytes = this.#shift(Math.min(waiting, this.#windowBytes - this.#inFlightBytes, messageBytesMax))
+    while (waiting > 0 && this.#inFlightBytes < windowBytes && this.#lost === null) {
+      const bytes = this.#shift(Math.min(waiting, windowBytes - this.#inFlightBytes, messageBytesMax))
       waiting -= bytes.length
       this.#inFlightBytes += bytes.length
       this.#channel.send(bytes)
@@ -166,7 +159,7 @@ export class MessageStream extends Duplex {
   #onBytes (bytes: Uint8Array): void {
     this.#bytesToAck += bytes.length
     if (this.#hasReceivedEnd) this.#fail('bytes after the end')
-    else if (this.#bytesToAck > wideWindowBytes) this.#fail('more bytes than the window')
+    else if (this.#bytesToAck > windowBytesMax) this.#fail('more bytes than the window')
     else this.push(bytes)
   }
 

@@ -174,7 +174,7 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
     if (inbox.next !== null) for (const number of [inbox.next.piece, inbox.next.item]) out.varint(number)
   }
   const { parked = [] } = head
-  // Omit the remaining fields if unused, so that 0.3.0 can read the head.
+  // The format has the remaining fields only if they are used.
   if (inbox?.first === undefined && parked.length === 0) return out.finish()
   for (const number of [inbox?.first ?? 0, inbox?.phase ?? 0, parked.length]) out.varint(number)
   for (const { id, key, at, phase, end } of parked) {

@@ -12,7 +12,7 @@ export type Vector = ReadonlyMap<string, number>
 
 export const EMPTY: Vector = new Map()
 export const WRITER_BYTES = 8
-/** Four vectors of this size fit into a frame. Sites of 0.3.0 accept 100,000 writers. */
+/** Four vectors of this size fit into a frame. */
 export const WRITERS_MAX = 500_000
 
 export function sameDot (a: Dot, b: Dot): boolean {

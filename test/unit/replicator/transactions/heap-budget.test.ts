@@ -26,20 +26,10 @@ test('nothing is refused in Bun, whose figures of the heap are invented', { time
 
 test('the limit in a container is that of the old generation', { timeout }, async t => {
   const MIB = 2 ** 20
-  // Measured on Node.js 20, 22, 24, 25 and 26: `heap_size_limit` in MiB, with twice this much memory.
-  const oldSizes = [256, 260, 512, 550, 2048]
-  const totals = {
-    '11.3.244.8': [259, 272, 524, 574, 2096],
-    '12.4.254.21': [259, 272, 524, 574, 2096],
-    '13.6.233.17': [259, 308, 560, 646, 2240],
-    '14.1.146.11': [259, 308, 560, 646, 2240],
-    '14.6.202.34': [268, 284, 536, 598, 2144]
-  }
-  for (const [version, sizes] of Object.entries(totals)) {
-    for (const [i, old] of oldSizes.entries()) {
-      const limit = defaultOldLimit(sizes[i] as number * MIB, version) / MIB
-      t.ok(limit <= old && limit > old * 0.95, `V8 ${version}: ${limit} of ${old} MiB`)
-    }
+  // Measured on Node.js 26: the old generation and `heap_size_limit` in MiB, with twice that much memory.
+  for (const [old, total] of [[256, 268], [260, 284], [512, 536], [550, 598], [2048, 2144]] as const) {
+    const limit = defaultOldLimit(total * MIB) / MIB
+    t.ok(limit <= old && limit > old * 0.95, `${limit} of ${old} MiB`)
   }
 })
 
@@ -51,5 +41,5 @@ test('the limit is right for the V8 that runs this test', { timeout }, async t =
   }
   const young = await totalWith('--max-old-space-size=64') - 64 * 2 ** 20
   const total = await totalWith('--no-expose-gc')
-  t.ok(defaultOldLimit(total, process.versions.v8) <= total - young)
+  t.ok(defaultOldLimit(total) <= total - young)
 })
