@@ -54,7 +54,7 @@ const adoption = ['adopt', 'node', '--level', 'data', '--name', a.name, '--json'
 const { cluster } = JSON.parse(execFileSync('quorum-level', adoption, { cwd: a.home, env, encoding: 'utf8', stdio: 'pipe' }))
 
 console.log('\n3. Three processes stand for the machines a, b and c')
-console.log(`     $ quorum-level run node PEERS --cluster ${cluster} --level data --forward PORT:PROGRAM_PORT -- dynalite --path data`)
+console.log(`     $ quorum-level run node PEERS --cluster ${cluster} --level data --archive off --forward PORT:PROGRAM_PORT -- dynalite --path data`)
 await Promise.all(machines.map(boot))
 await retry(async () => {
   const { program } = await (await fetch(`http://${host}:${c.monitorPort}/status.json`)).json()
@@ -88,7 +88,7 @@ async function boot (machine) {
   const peers = machines.map(peer => `${host}:${peer.port}`)
   // On real machines, the defaults of these flags will do.
   const addresses = ['--name', name, '--host', host, '--bind', host, '--port', String(port), '--monitor', `${host}:${monitorPort}`]
-  const flags = ['--cluster', cluster, '--level', 'data', '--forward', `${forwardedPort}:${programPort}`, '--json', ...addresses]
+  const flags = ['--cluster', cluster, '--level', 'data', '--archive', 'off', '--forward', `${forwardedPort}:${programPort}`, '--json', ...addresses]
   start(machine, ['quorum-level', 'run', 'node', ...peers, ...flags, '--', ...dynalite(machine)]).on('line', line => {
     if (!line.includes('"event":"program-started"')) return
     active = machine

@@ -2,7 +2,7 @@ FROM node:26-slim
 # The tarball comes from `npm pack` in a clone of quorum-level: see examples/program/README.md.
 # Its folder is apart from the program's, which keeps its own version of Level.
 COPY quorum-level-*.tgz /opt/quorum-level/
-RUN cd /opt/quorum-level && npm install ./quorum-level-*.tgz abstract-level@3 classic-level@3
+RUN cd /opt/quorum-level && npm install ./quorum-level-*.tgz abstract-level@3 classic-level@3 aws4fetch@1
 WORKDIR /app
 # Install your program here instead.
 RUN npm install dynalite@4.0.0

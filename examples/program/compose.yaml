@@ -27,6 +27,8 @@ x-node: &node
   environment:
     # Set it in .env, to the id that `adopt` has printed.
     QUORUM_LEVEL_CLUSTER: ${QUORUM_LEVEL_CLUSTER:-}
+    # Set it in .env too: s3://BUCKET/PREFIX, a folder that all three mount, or off.
+    QUORUM_LEVEL_ARCHIVE: ${QUORUM_LEVEL_ARCHIVE:-}
   restart: unless-stopped
   # 30 s for the program, and then 60 s for the node and its archive. The default is 10 s.
   stop_grace_period: 90s

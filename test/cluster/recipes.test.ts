@@ -123,14 +123,14 @@ test("the unit of run keeps the program's data and last write through a restart 
   await fill(join(machines[0].home, 'data'), { k: 'old' })
   const adoption = launch([...deploying.block('run-adopt').trim().split('/quorum-level ').at(-1)!.split(' '), '--name=db1'], 0)
   t.equal(await adoption.exited, 0)
-  const lines = deploying.block('run-environment').replace(/=ID$/m, `=${/--cluster (\w+)/.exec(adoption.stdout)![1]}`).trim().split('\n')
+  const lines = deploying.block('run-environment').replace(/=ID$/m, `=${/--cluster (\w+)/.exec(adoption.stdout)![1]}`).replace(/=FOLDER$/m, '=off').trim().split('\n')
   const variables = Object.fromEntries(lines.map(line => line.split(/=(.*)/)))
   const start = (i: number, env = variables): Started => {
     const [, port] = peers[i]!.split(':')
     const OPTIONS = `${env.OPTIONS} --name=db${i + 1} --bind=127.0.0.1 --port=${port} --monitor=${machines[i]!.monitor}`
     return launch(execStart(runUnit, { ...env, OPTIONS }), i, env)
   }
-  t.equal(await start(1, { OPTIONS: variables.OPTIONS, PROGRAM: variables.PROGRAM }).exited, 2, 'without PEERS, an empty machine founds no cluster')
+  t.equal(await start(1, { OPTIONS: variables.OPTIONS, PROGRAM: variables.PROGRAM, QUORUM_LEVEL_ARCHIVE: 'off' }).exited, 2, 'without PEERS, an empty machine founds no cluster')
 
   const units = [0, 1, 2].map(i => start(i))
   /** Resolves when all nodes are ready, with the machine that runs the program, and the value that it has found. */

@@ -23,7 +23,7 @@ const PROGRAM = `
 export async function judgeProgram ({ name: job, scenario }: Job, payload: string, top: string, { step, acked, cluster }: State): Promise<Verdict> {
   const [directory, sources, target] = [`${top}/0/db`, `${top}/1/dbs`, `${top}/1/plain`]
   const declared = ['--level-folder', sources]
-  const env = { QUORUM_LEVEL_ADMIN_TOKEN: 'the-token-of-the-admin-0123456789' }
+  const env = { QUORUM_LEVEL_ADMIN_TOKEN: 'the-token-of-the-admin-0123456789', QUORUM_LEVEL_ARCHIVE: 'off' }
   const options = { cwd: payload, env, timeout: 180_000, killSignal: 'SIGKILL' } as const
   const log: string[] = []
   const checkWhole = (entries: Entries): void => { checkEntries(entries, acked, scenario.valueBytesMax) }

@@ -6,10 +6,10 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { root } from './folders.ts'
-import { commandPath, fill, SECRETS } from './program/machines.ts'
+import { commandPath, ENVIRONMENT, fill } from './program/machines.ts'
 
 const declarations = ['--level', 'main=data', '--level-folder', 'dbs']
-export const programEnvironment = { ...SECRETS, NODE_PATH: join(root, 'node_modules') }
+export const programEnvironment = { ...ENVIRONMENT, NODE_PATH: join(root, 'node_modules') }
 const optionsIn = (cwd: string) => ({ cwd, env: { ...process.env, ...programEnvironment } })
 export const fileFlags = ['--file', 'key.txt']
 

@@ -118,7 +118,7 @@ export class Supervised {
       command, 'run', 'node', ...this.#machines.map(peer => `${host}:${peer.port}`), '--cluster', this.#cluster, '--level', 'data', '--json',
       '--name', name, '--host', host, '--bind', host, '--port', String(port), '--monitor', monitor, ...machine.flags,
       '--', process.execPath, ...dynaliteOf(installed, programPort)
-    ], { cwd: join(folder, name), env: { ...process.env, QUORUM_LEVEL_SECRET: secret } })
+    ], { cwd: join(folder, name), env: { ...process.env, QUORUM_LEVEL_SECRET: secret, QUORUM_LEVEL_ARCHIVE: 'off' } })
     this.#supervisors.set(machine, supervisor)
     started.push(supervisor)
   }

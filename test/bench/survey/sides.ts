@@ -93,7 +93,7 @@ export async function startSupervised ({ installed, folder, started }: Place, { 
   const nodes = homes.map((cwd, i) => new Server(process.execPath, [
     command, 'run', '../node', ...peers, '--cluster', cluster, '--name', `db${i}`, '--host', host, '--bind', host, '--port', String(ports[i]),
     '--monitor', `${host}:${ports[3 + i]}`, '--json', ...flags, ...i === 0 ? ['--', process.execPath, ...words(installed, port)] : ['--node-only']
-  ], { cwd, env: { ...process.env, QUORUM_LEVEL_SECRET: 'a secret for this bench only' } }))
+  ], { cwd, env: { ...process.env, QUORUM_LEVEL_SECRET: 'a secret for this bench only', QUORUM_LEVEL_ARCHIVE: 'off' } }))
   started.push(...nodes)
   await nodes[0]!.logged(/"program-started"/)
   const pid = Number(/runs as process (\d+)/.exec(nodes[0]!.log)?.[1])

@@ -42,7 +42,7 @@ test('dynalite under Compose: adoption, switchover, kill, roll-out and the way b
   for (const path of [app, bin]) mkdirSync(path)
   writeFileSync(join(bin, 'quorum-level'), `#!/bin/sh\nexec '${process.execPath}' '${commandPath()}' "$@"\n`, { mode: 0o755 })
   const PATH = [bin, join(project, 'node_modules/.bin'), process.env.PATH].join(delimiter)
-  const dotEnv: Record<string, string> = {}
+  const dotEnv: Record<string, string> = { QUORUM_LEVEL_ARCHIVE: 'off' }
   const containers = new Map<string, Started>()
   const hostOf = (name: string): Host => network.hosts.find(host => host.name === services[name]?.hostname) ?? network.callers
 

@@ -5,7 +5,7 @@ import test from 'tape'
 import type { Status } from '../../../lib/add-ons/monitor/index.ts'
 import { root } from '../../support/folders.ts'
 import { End } from '../../support/program/forwarding.ts'
-import { commandPath, SECRETS, Started } from '../../support/program/machines.ts'
+import { commandPath, ENVIRONMENT, Started } from '../../support/program/machines.ts'
 import type { Host } from '../../support/standby/network.ts'
 import { privateNetwork } from '../../support/standby/network.ts'
 import { eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -23,7 +23,7 @@ test('callers of any host reach the program, never look local, and leave a host 
   const network = await privateNetwork(t, folder)
   const { hosts, hosts: [db1, db2, db3] } = network
   const start = (host: Host, ...words: string[]): Started =>
-    new Started(t, ['nsenter', ...host.enter([process.execPath, commandPath(), ...words])], host.folder, { ...SECRETS, NAME: host.name })
+    new Started(t, ['nsenter', ...host.enter([process.execPath, commandPath(), ...words])], host.folder, { ...ENVIRONMENT, NAME: host.name })
   const adoption = start(db1, 'adopt', 'node', '--level', 'db', '--allow-empty', '--name', 'db1', '--json')
   await adoption.exited
   const flags = ['--cluster', JSON.parse(adoption.stdout).cluster, '--level', 'db', '--forward', '0.0.0.0:80:8080', '--json']

@@ -126,7 +126,7 @@ test('a machine refuses callers until its node has joined, so that they try anot
   const start = (machine: Machine, ...flags: string[]): Started =>
     machine.install(COUNTER).join({ flags: ['--level', 'db', ...flags], env: { PORT: target, NAME: machine.name } })
   const early = [start(db2, '--node-only', '--forward', `${port}:${target}`), start(db3, '--forward', `${taken}:${target}`)] as const
-  for (const one of early) await one.until(() => one.events('no-archive')[0])
+  for (const { monitor } of [db2, db3]) await eventually(() => fetch(`http://${monitor}/livez`).then(() => true, () => false), timeout)
   t.is(await ask(port, 'early'), 'ECONNREFUSED')
 
   await program(t, () => {}, taken)

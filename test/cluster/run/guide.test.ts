@@ -20,7 +20,7 @@ async function install (t: Test): Promise<{ project: string, env: Record<string,
   const project = await tempDirectory(t)
   symlinkSync(join(installFromNpm('dynalite-4.0.0', ['dynalite@4.0.0']), 'node_modules'), join(project, 'node_modules'))
   writeFileSync(join(project, 'quorum-level'), `#!/bin/sh\nexec "${process.execPath}" "${commandPath()}" "$@"\n`, { mode: 0o755 })
-  const env = { PATH: `${project}:${process.env.PATH}`, npm_config_offline: 'true', npm_config_update_notifier: 'false', ID: '' }
+  const env = { PATH: `${project}:${process.env.PATH}`, npm_config_offline: 'true', npm_config_update_notifier: 'false', ID: '', ARCHIVE: join(project, 'archive') }
   return { project, env }
 }
 

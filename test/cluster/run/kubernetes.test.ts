@@ -81,7 +81,7 @@ test('dynalite in Kubernetes: adoption, switchover and a roll-out', { timeout },
 
   t.doesNotMatch(await run(page.block('kubernetes-adopt')), /Warning/, 'the adoption passes `restricted`')
   const id = /--cluster (\w+)/.exec(kubelet.history[0]?.program.output ?? '')?.[1]
-  t.doesNotMatch(await run(page.block('kubernetes-start'), { id }), /Warning/, 'and so do the pods')
+  t.doesNotMatch(await run(page.block('kubernetes-start'), { id, archive: 'off' }), /Warning/, 'and so do the pods')
   targetPort = await run("kubectl get service app -o jsonpath='{.spec.ports[0].targetPort}'")
   t.equal(new Set(pods().map(({ object }) => object.spec.nodeName)).size, 3, 'the standbys are ready too, each on its own machine')
   await check('the first start')

@@ -25,6 +25,8 @@ test('a slip is refused with its cause, and changes nothing', { timeout }, async
     [`${run} ${peer} --cluster ${OTHER_ID} -- true`, /If no machine has run 'quorum-level adopt' yet.* rename/],
     [`${run} ${peer} --cluster ID -- true`, /--cluster .* that 'adopt' or a node has printed/],
     [`${run} 127.0.0.1 -- true`, /is like db1:3100/],
+    [`${run} --archive= -- true`, /--archive/],
+    [`${run} --archive none -- true`, /takes a folder or off, not 'none'/],
     [`${run} --hang-timeout 0 -- true`, /takes off, or a time/]
   ]
   for (const [line, cause] of slips) {
@@ -52,4 +54,18 @@ test('OFF and ~ work, and another name, port or a bare script is named', { timeo
   const misdirected = other.alone({ flags: [peer, '--level', 'db', '--cluster', cluster], command: ['true'] })
   const { message } = await misdirected.until(() => misdirected.events('other-port')[0])
   t.match(message, new RegExp(`listens on port ${own.split(':')[1]}, but the peers have`))
+})
+
+test('run needs an archive or off, from the flag or else from the variable', { timeout }, async t => {
+  const machine = await loneMachine(t)
+  const refused = machine.install("console.log('up')").alone({ env: { QUORUM_LEVEL_ARCHIVE: '' } })
+  t.equal(await refused.exited, 2)
+  t.match(refused.stderr, /Add --archive FOLDER.* or --archive off/)
+
+  const folder = join(machine.home, '../archive')
+  const env = { QUORUM_LEVEL_ARCHIVE: `${folder}\n` }
+  await machine.once('', { env, flags: ['--level', 'db', '--archive', 'OFF'] })
+  t.same([existsSync(folder), existsSync(join(machine.home, 'OFF'))], [false, false])
+  await machine.once("await new ClassicLevel('db').put('k', 'v')", { env })
+  t.equal((await machine.command(['verify', folder])).code, 0)
 })

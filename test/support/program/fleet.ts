@@ -5,7 +5,7 @@ import type { Status } from '../../../lib/add-ons/monitor/index.ts'
 import type { Host, Network } from '../standby/network.ts'
 import { privateNetwork } from '../standby/network.ts'
 import { defer, eventually, tempDirectory } from '../toolkit.ts'
-import { commandPath, SECRETS, Started } from './machines.ts'
+import { commandPath, ENVIRONMENT, Started } from './machines.ts'
 import type { RealProgram } from './real-programs.ts'
 
 export const [FORWARDED_PORT, PROGRAM_PORT] = [8000, 8080]
@@ -106,6 +106,6 @@ export class Fleet {
 
   #launch (host: Host, command: readonly string[]): Started {
     const inHome = host === this.network.callers ? command : ['env', '--chdir=app', ...command]
-    return new Started(this.#t, ['nsenter', ...host.enter(inHome)], host.folder, SECRETS)
+    return new Started(this.#t, ['nsenter', ...host.enter(inHome)], host.folder, ENVIRONMENT)
   }
 }

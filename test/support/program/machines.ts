@@ -16,6 +16,9 @@ export const SECRETS = {
   QUORUM_LEVEL_ADMIN_TOKEN: 'the-token-of-the-admin-0123456789'
 }
 
+/** The environment of each command. A flag `--archive` overrides the variable, and older releases ignore that. */
+export const ENVIRONMENT = { ...SECRETS, QUORUM_LEVEL_ARCHIVE: 'off' }
+
 /** Begins each `app.mjs`. */
 const PRELUDE = `import childProcess from 'node:child_process'
 import fs from 'node:fs'
@@ -163,7 +166,7 @@ export class Machine {
   plain (command: readonly string[] = APP, env: object = {}): Started { return new Started(this.#t, command, this.home, env) }
 
   start (words: readonly string[], { cwd = this.home, env, nodeFlags = [], before = [], executable = commandPath(), hasInput }: Start = {}): Started {
-    return new Started(this.#t, [...before, process.execPath, ...nodeFlags, executable, ...words], cwd, { ...SECRETS, ...env }, hasInput)
+    return new Started(this.#t, [...before, process.execPath, ...nodeFlags, executable, ...words], cwd, { ...ENVIRONMENT, ...env }, hasInput)
   }
 
   /** Runs a command of `quorum-level` to its end. */
