@@ -1,4 +1,4 @@
-// Installs Bun and Deno from conda-forge, if micromamba is there. Prints the program of each as JSON; null
+// Installs Bun from npm, and Deno from conda-forge if micromamba is there. Prints the program of each as JSON; null
 // for one that cannot be had. With the name of one runtime as its argument, it prints only that path, or fails.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
@@ -7,10 +7,22 @@ import { fileURLToPath } from 'node:url'
 
 const folder = fileURLToPath(new URL('../../.tmp/runtimes/', import.meta.url))
 
-/** `variable`: names a program to use instead. */
+const bunPackage = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`
+
+/** `variable`: names a program to use instead. `command`: installs into the folder that follows it. */
 const runtimes = [
-  { name: 'Bun 1.3', variable: 'BUN', spec: 'bun=1.3', program: 'bun' },
-  { name: 'Deno 2.8', variable: 'DENO', spec: 'deno=2.8', program: 'deno' }
+  {
+    name: 'Bun 1.5',
+    variable: 'BUN',
+    command: ['npm', 'install', '--no-save', '--ignore-scripts', '--loglevel=error', `${bunPackage}@1.5`, '--prefix'],
+    program: `node_modules/${bunPackage}/bin/bun`
+  },
+  {
+    name: 'Deno 2.8',
+    variable: 'DENO',
+    command: ['micromamba', 'create', '--yes', '--quiet', '--override-channels', '-c', 'conda-forge', 'deno=2.8', '--prefix'],
+    program: 'bin/deno'
+  }
 ]
 
 const wanted = process.argv[2]
@@ -30,16 +42,17 @@ function find (runtime) {
   return process.env[runtime.variable] ?? install(runtime)
 }
 
-function install ({ name, spec, program }) {
-  const prefix = join(folder, spec.replace('=', '-'))
-  const path = join(prefix, 'bin', program)
+function install ({ name, command: [installer, ...args], program }) {
+  const prefix = join(folder, name.toLowerCase().replace(' ', '-'))
+  const path = join(prefix, program)
   if (existsSync(path)) return path
 
   // An interrupted installation must not look complete.
   const draft = `${prefix}.${process.pid}`
   mkdirSync(folder, { recursive: true })
-  const args = ['create', '--yes', '--quiet', '--prefix', draft, '--override-channels', '--channel', 'conda-forge', spec]
-  const { status, stderr, error } = spawnSync('micromamba', args, { encoding: 'utf8' })
+  // The test runner removes the extra CA certificates, which a private registry may need.
+  const env = { NODE_EXTRA_CA_CERTS: process.env.TEST_EXTRA_CA_CERTS, ...process.env }
+  const { status, stderr, error } = spawnSync(installer, [...args, draft], { encoding: 'utf8', env })
   if (status === 0 && !existsSync(prefix)) renameSync(draft, prefix)
   else if (status !== 0 && error?.code !== 'ENOENT') console.error(`${name} could not be installed: ${error?.message ?? stderr}`)
   rmSync(draft, { recursive: true, force: true })

@@ -49,7 +49,7 @@ test('three nodes in one process work on each runtime', { timeout }, async (t) =
 })
 
 test('on Bun, a monitor that requires TLS answers only probes in plain text', { timeout }, async (t) => {
-  const bun = execFileSync(process.execPath, ['scripts/programs/install-runtimes.js', 'Bun 1.3'], { encoding: 'utf8' }).trim()
+  const bun = execFileSync(process.execPath, ['scripts/programs/install-runtimes.js', 'Bun 1.5'], { encoding: 'utf8' }).trim()
   const project = makeProject()
   t.teardown(() => { rmSync(project, { recursive: true }) })
   writeFileSync(join(project, 'try.mjs'), `

@@ -1,7 +1,7 @@
 /**
  * The exports of this version and of a release in the same shape, so that a test can run both side by side:
  *
- *     const old = await releasedPackage('1.2.0')
+ *     const old = await releasedPackage('2.0.0')
  *     const sync = old.exchange(old.Replicator(db), { db, folder })
  *
  * An add-on works only with a replicator of its own package. `releasedPackage()` needs the git history.

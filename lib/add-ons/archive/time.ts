@@ -9,7 +9,7 @@ const MINUTE_MS = 60_000
 const HOUR_MS = 3_600_000
 const DAY_MS = 86_400_000
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
-const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'.split(' ')
+const WEEKDAYS = 'monday tuesday wednesday thursday friday saturday sunday'.split(' ')
 
 /**
  * The zone abbreviations that `date` prints, in hours east of UTC. Among several offsets, the local zone's wins;
@@ -92,11 +92,9 @@ function absolute (whole: string): number | null {
     throw new InvalidTime(`'${unknown[0]}' is not an English month or weekday, or a known zone`)
   }
   if ([months, weekdays, offsets, zones].some(({ length }) => length > 1)) throw new InvalidTime('a part is repeated')
-  const [year, month, day] = dateOf(iso, parts)
-  const date = new Date(Date.UTC(year, month - 1, day))
-  if (date.getUTCFullYear() !== year || date.getUTCMonth() !== month - 1) throw new InvalidTime('there is no such day')
-  if (weekdays.some(weekday => weekday !== date.getUTCDay())) throw new InvalidTime('that date is on another weekday')
-  const wall = date.getTime() + (clock === null ? 0 : msOfDay(clock))
+  const date = calendarDate(...dateOf(iso, parts))
+  if (weekdays.some(weekday => weekday !== date.dayOfWeek)) throw new InvalidTime('that date is on another weekday')
+  const wall = date.toZonedDateTime('UTC').epochMilliseconds + (clock === null ? 0 : msOfDay(clock))
   if (offsets[0] !== undefined) return wall - offsets[0]
   if (zones[0] !== undefined) return inZone(wall, zones[0], iso !== null)
   return /^\d{4}-\d\d-\d\d$/.test(text) ? wall : inLocalZone(wall)
@@ -120,7 +118,7 @@ function partsOf (words: readonly string[]): Parts {
     if (/^\d+$/.test(word)) parts.numbers.push(word)
     else if (ZONES.has(word)) parts.zones.push(word)
     else if (indexIn(MONTHS) >= 0) parts.months.push(indexIn(MONTHS) + 1)
-    else if (indexIn(WEEKDAYS) >= 0) parts.weekdays.push(indexIn(WEEKDAYS))
+    else if (indexIn(WEEKDAYS) >= 0) parts.weekdays.push(indexIn(WEEKDAYS) + 1)
     else if (Number(hours) > 23 || Number(minutes) > 59) parts.unknown.push(word)
     else parts.offsets.push((sign === '-' ? -1 : 1) * (Number(hours) * HOUR_MS + Number(minutes) * MINUTE_MS))
   }
@@ -137,6 +135,14 @@ function dateOf (iso: RegExpExecArray | null, { numbers, months: [month] }: Part
     throw new InvalidTime('it needs one year of four digits, one month and one day')
   }
   return [Number(year), month, Number(day)]
+}
+
+function calendarDate (year: number, month: number, day: number): Temporal.PlainDate {
+  try {
+    return new Temporal.PlainDate(year, month, day)
+  } catch (error) {
+    throw error instanceof RangeError ? new InvalidTime('there is no such day') : error
+  }
 }
 
 function msOfDay ([, hours, minutes, seconds = '0', fraction = '', half]: RegExpExecArray): number {
@@ -169,6 +175,7 @@ function inLocalZone (wall: number): number {
   return time
 }
 
+/** Asks `Date`, because Temporal takes some values of `TZ` for UTC, such as `JST-9` or the path of a zone's file. */
 function localOffset (time: number): number {
   return -Math.round(new Date(time).getTimezoneOffset() * MINUTE_MS)
 }

@@ -1,5 +1,5 @@
 /** Finds the numbers that parsing would change, such as the 64-bit ids of other languages. Pages import this, too. */
-import { EXACT_MARK, ExactNumber } from '../../base/exact-number.ts'
+import { ExactNumber } from '../../base/exact-number.ts'
 
 /** A number that a double cannot hold has at least 16 digits, or a three-digit exponent. */
 const MAY_BE_INEXACT = /[\d.]{16}|\d[eE][+-]?\d{3}/
@@ -42,14 +42,14 @@ export function inexactNumberOf (json: string): string | undefined {
 }
 
 /** Turns numbers of valid JSON into strings with their digits: by default, those whose value parsing would change. */
-export function quoteNumbers (json: string, isQuoted = isInexact, prefix = ''): string {
+export function quoteNumbers (json: string, isQuoted = isInexact): string {
   let result = ''
   let done = 0
   const parts: string[] = []
   for (const [text, at] of numbersOf(json)) {
     if (!isQuoted(text)) continue
     // A string of many small parts takes far more memory than its characters, so they are joined in steps.
-    if (parts.push(`${json.slice(done, at)}"${prefix}${text}"`) === 4096) result += parts.splice(0).join('')
+    if (parts.push(`${json.slice(done, at)}"${text}"`) === 4096) result += parts.splice(0).join('')
     done = at + text.length
   }
   return result + parts.join('') + json.slice(done)
@@ -60,10 +60,9 @@ export function quoteNumbers (json: string, isQuoted = isInexact, prefix = ''): 
  * value parsing would change. `plain`: the result of `JSON.parse()`, if the caller has it.
  */
 export function parseExact (json: string, isKept = isInexact, plain: unknown = JSON.parse(json)): unknown {
-  const marked = MAY_BE_INEXACT.test(json) ? quoteNumbers(json, isKept, EXACT_MARK) : json
-  if (marked.length === json.length) return plain
-  return JSON.parse(marked, (_, value: unknown) =>
-    typeof value === 'string' && value.startsWith(EXACT_MARK) ? new ExactNumber(value.slice(EXACT_MARK.length)) : value)
+  if (!MAY_BE_INEXACT.test(json) || !numbersOf(json).some(([text]) => isKept(text))) return plain
+  return JSON.parse(json, (_, value: unknown, { source = '' }: { source?: string } = {}) =>
+    typeof value === 'number' && isKept(source) ? new ExactNumber(source) : value)
 }
 
 /** Says why the JSON cannot be stored: an integer would get other digits, or a number would become null. */

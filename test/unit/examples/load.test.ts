@@ -48,8 +48,6 @@ test('load: files as people save them are read as a clean one', { timeout }, asy
     'two with a mark each, one behind the other': `\ufeff${lines[0]}\n\ufeff${lines.slice(1).join('\n')}`,
     'UTF-16': Buffer.from(`\ufeff${clean}`, 'utf16le'),
     'UTF-16, big-endian': bigEndian(`\ufeff${clean}`),
-    'UTF-16 without a mark': Buffer.from(clean, 'utf16le'),
-    'UTF-16 without a mark, big-endian': bigEndian(clean),
     'lines of Windows': clean.replaceAll('\n', '\r\n'),
     'lines of old Macs': clean.replaceAll('\n', '\r'),
     'no end of the last line': clean.trimEnd(),
@@ -67,7 +65,11 @@ test('load: files as people save them are read as a clean one', { timeout }, asy
 test('load: a file that cannot be read is refused with the line and the cause', { timeout }, async (t) => {
   const messages: Array<[content: string | Uint8Array, message: RegExp]> = [
     [Buffer.from(`${lines[0]}\r\n{"key":"b","value":"caf\u00e9"}\r\n`, 'latin1'), /^line 2 is not in UTF-8: save the file in UTF-8/],
-    [Buffer.from(clean, 'utf16le').subarray(0, -1), /^the file is not in UTF-16LE: save the file in UTF-8/],
+    [Buffer.from(clean, 'utf16le'), /^line \d .*: save the file in UTF-8/],
+    [Buffer.from('{"key":"a","value":"1"}', 'utf16le'), /^line 1 has a zero byte: save the file in UTF-8/],
+    [bigEndian('[{"key":"a","value":"1"}]'), /^line 1 has a zero byte: save the file in UTF-8/],
+    [`${lines[0]}\n\0\0\0\0${lines[2]}`, /^line 2 has a zero byte/],
+    [Buffer.from(`\ufeff${clean}`, 'utf16le').subarray(0, -1), /^the file is not in UTF-16LE: save the file in UTF-8/],
     [`${lines[0]}\n{"key":"b","value":"2",}\n`, /^line 2 is not JSON: a comma before the last }/],
     [`${lines[0]}\r\n{"key":"b","value":NaN}\r\n`, /^line 2 is not JSON: .*NaN/],
     [`${lines[0]}\n{"key":"b,"value":"2"}\n${lines[2]}\n`, /^line 2 is not JSON: a quote is not closed/],
@@ -91,7 +93,7 @@ test('load: entries, characters and ends of lines may lie across the pieces that
   const expected = many.map(({ key, value }) => [key, value])
   for (const shift of [0, 1, 2]) {
     t.deepEqual(await loaded(t, ' '.repeat(shift) + text), expected, `UTF-8, ${shift}`)
-    t.deepEqual(await loaded(t, Buffer.from(' '.repeat(shift) + text, 'utf16le')), expected, `UTF-16, ${shift}`)
+    t.deepEqual(await loaded(t, Buffer.from(`\ufeff${' '.repeat(shift)}${text}`, 'utf16le')), expected, `UTF-16, ${shift}`)
   }
   t.match(String(await loaded(t, `${text}\r\nx`)), /^line 3001 is not like/)
 })

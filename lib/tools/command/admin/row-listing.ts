@@ -1,10 +1,10 @@
 /** Reads the rows that the command `rows` lists or searches, and prints them with their stored digits. */
-import { inexactNumberOf, parseExact, quoteNumbers } from '../../../add-ons/http-api/json-numbers.ts'
+import { membersOf } from '../../../add-ons/archive/json-members.ts'
+import { inexactNumberOf, parseExact } from '../../../add-ons/http-api/json-numbers.ts'
 import type { FoundRow, Replies, Warning } from '../../../add-ons/http-api/protocol.ts'
 import { adminLimits } from '../../../add-ons/http-api/protocol.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
 import { isDeeperThan, stringifyDeep } from '../../../base/deep-json.ts'
-import { EXACT_MARK, withoutExactMarks } from '../../../base/exact-number.ts'
 import type { Output } from '../output.ts'
 import { printableInLine, printableJson, printableJsonText } from '../printable.ts'
 import type { Row, RowFormat } from '../rows-output.ts'
@@ -111,9 +111,7 @@ export async function printFoundRows (
 
 function cellsOf ({ row, exactJson }: FoundRow): Row {
   if (!isDeeperThan(CELL_LEVELS_MAX + 1, row)) return exactJson === undefined ? row : parseExact(exactJson) as Row
-  const marked: Row = exactJson === undefined ? row : JSON.parse(quoteNumbers(exactJson, undefined, EXACT_MARK))
-  return Object.fromEntries(Object.entries(marked).map(([name, value]) => {
-    const json = withoutExactMarks(stringifyDeep(value))
-    return [name, isDeeperThan(CELL_LEVELS_MAX, value) ? json : parseExact(json)]
-  }))
+  const members = membersOf(exactJson ?? stringifyDeep(row), Object.keys(row))
+  return Object.fromEntries(members.entries().map(([name, { json }]) =>
+    [name, isDeeperThan(CELL_LEVELS_MAX, row[name]) ? json : parseExact(json)]))
 }

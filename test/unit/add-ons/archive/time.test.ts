@@ -72,6 +72,13 @@ test('readTime() refuses ambiguous and impossible times, with the cause and the 
   })
 })
 
+test('a local time follows each form of TZ that Date follows', { timeout }, async (t) => {
+  for (const zone of ['Asia/Tokyo', ':Asia/Tokyo', 'JST-9']) {
+    inZone(zone, () => { t.equal(read('2026-12-25 09:00'), '2026-12-25T00:00:00.000Z', zone) })
+  }
+  inZone('', () => { t.equal(read('2026-12-25 09:00'), '2026-12-25T09:00:00.000Z', 'an empty TZ') })
+})
+
 test('readTime() leaves names and positions alone', { timeout }, async (t) => {
   for (const text of [
     '', '1234', 'before-migration', 'v1.2.3', '1.2.3', 'release 5', 'may', 'deploy 14:30', '2026-12-25-import',
