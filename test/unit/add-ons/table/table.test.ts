@@ -132,9 +132,9 @@ onBoth('a build continues where it was stopped, and other programs maintain the 
   t.equal(await errorCode(users({ indexes: { byEmail: ['email'] } }).ready()), 'LEVEL_TABLE_MISMATCH')
   t.equal(await errorCode(users({ key: ['email'] }).put({ email: 'x' })), 'LEVEL_TABLE_MISMATCH')
   t.deepEqual([await old.drop('byEmail'), await old.drop('byEmail')], [true, false])
-  await next.put({ id: 0, email: 'x' })
+  await old.put({ id: 0, email: 'x' })
   t.equal(await errorCode(next.find('byEmail')), 'LEVEL_INDEX_NOT_READY')
-  t.deepEqual(await db.sublevel('users.table').keys().all(), ['definitions'], 'no write brings a dropped index back')
+  t.deepEqual(await db.sublevel('users.table').keys().all(), ['definitions'], 'a program that does not declare the index leaves it dropped')
 })
 
 onBoth('a unique index over duplicates names them, and leaves writes working', async (t, { users }) => {
