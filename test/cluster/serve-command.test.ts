@@ -143,7 +143,7 @@ test('three nodes: rights, rotations, a rolling restart, a damaged and a lost di
     await rename(file('clients.new'), file('clients'))
     await eventually(() => nodes.every(({ output }) => logged.test(output.stderr)))
   }
-  await replace(`${all}\n${orders} readonly\n${reader} read-only\n`, /only read-only and sublevel=NAME may follow/)
+  await replace(`${all}\n${orders} readonly\n${reader} read-only\n`, /only read-write, read-only and sublevel=NAME may follow/)
   t.equal(await ofReader.get('a'), undefined, 'a wrong file keeps the secrets whose lines are unchanged')
   t.equal(await errorCode(ofOrders.get('1')), 'LEVEL_UNAUTHORIZED', 'and revokes the others')
   await replace(`${all}\nanother-secret-of-a-reader read-only\n`, /are in force/)

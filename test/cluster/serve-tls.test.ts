@@ -121,7 +121,7 @@ test('from plain text to TLS, a renewal, and a rotation of both secrets, with no
   t.pass('both ports of each node have the renewed certificate, without a restart')
   await roll(['new'], 'require')
 
-  await writeFile(path('clients'), `${oldClients}\n${newClients}\n`)
+  await writeFile(path('clients'), `${oldClients} read-write\n${newClients} read-write\n`)
   const everywhere = (secret: string, code: string): Promise<unknown> => Promise.all(peers.map(peer => eventually(async () => {
     const probe = client(secret, secure, [peer])
     const outcome = await errorCode(probe.get('count'))

@@ -55,7 +55,10 @@ async function secretsIn (version: Version, file: string): Promise<unknown[]> {
 
 test('a file of secrets or tokens gives the bytes that it gave in the oldest release that mixes', { timeout }, async (t) => {
   const [released, file] = [await loadReleased(), join(await tempDirectory(t), 'secret')]
-  const texts = [`${hex}\n`, 'пароль-pässwörd-€-😀-0123456789\n', `\uFEFF${hex}\n`, `${hex.slice(32)}\n${hex} read-only\n`]
+  const texts = [
+    `${hex}\n`, 'пароль-pässwörd-€-😀-0123456789\n', `\uFEFF${hex}\n`, `${hex.slice(32)}\n${hex} read-only\n`,
+    `# shop\n${Buffer.from(hex, 'hex').toString('base64')}\n`, `${hex} # shop\n\n${hex.slice(32)}\n`
+  ]
   const savers = [...encoders, bigEndian, ...(['utf16le', 'latin1'] as const).map(name => (text: string) => Buffer.from(text, name))]
   // Random bytes may begin like a byte order mark, and end like whitespace or half a character.
   const binary: Buffer[] = ['', '0a', 'fffe', 'fffe0000', 'feff', 'feff00', 'efbbbf'].flatMap(head =>

@@ -6,23 +6,15 @@ import { decodeFile, markedEncodingOf } from '../../files/text.ts'
 import { readSecret } from '../../replicator/read-options.ts'
 import { UsageError } from './command.ts'
 
-export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be'
-
-/** The text encoding; null for binary data. Every version must draw this line alike, or peers refuse each other. */
-export function encodingOf (bytes: Buffer): TextEncoding | null {
-  const marked = markedEncodingOf(bytes)
-  if (marked === 'utf-16le' || (marked === 'utf-16be' && bytes[2] === 0)) return marked
-  return isUtf8(bytes) ? 'utf-8' : null
-}
-
-/** Decodes text; null for binary data. UTF-16 may end in an odd byte, as after `echo >>`, which is dropped. */
+/**
+ * Decodes text; null for binary data, such as random bytes. Every version must draw this line alike, or peers refuse
+ * each other. UTF-16 may end in an odd byte, as after `echo >>`, which is dropped.
+ */
 export function decode (bytes: Buffer): string | null {
-  const encoding = encodingOf(bytes)
-  return encoding && decodeFile(encoding === 'utf-8' ? bytes : bytes.subarray(0, bytes.length - bytes.length % 2))
-}
-
-export function encode (text: string, encoding: TextEncoding): Buffer {
-  return encoding === 'utf-16be' ? Buffer.from(text, 'utf-16le').swap16() : Buffer.from(text, encoding)
+  const marked = markedEncodingOf(bytes)
+  const isUtf16 = marked === 'utf-16le' || (marked === 'utf-16be' && bytes[2] === 0)
+  if (isUtf16) return decodeFile(bytes.subarray(0, bytes.length - bytes.length % 2))
+  return isUtf8(bytes) ? decodeFile(bytes) : null
 }
 
 /** Decodes and trims text, and converts CRLF; null for binary data. */

@@ -1,7 +1,8 @@
 /** The directories of `quorum-level serve`, opened in turn by a release and this version. Needs the git history. */
 import { spawn } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -13,7 +14,7 @@ import { thisVersion, versionPairs } from '../../support/packages.ts'
 import { compileReleased } from '../../support/released.ts'
 import { releaseNamed } from '../../support/releases.ts'
 import { secrets } from '../../support/served.ts'
-import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
+import { defer, errorCode, eventually, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 180_000
 
@@ -87,3 +88,54 @@ for (const [first, second] of versionPairs()) {
     t.equal(await db.increment('count'), 4)
   })
 }
+
+test('a cluster of 2.0.0 whose nodes share a file of secrets is upgraded by the changelog, and no client is locked out', { timeout }, async t => {
+  const old = versionPairs().flat().find(({ name }) => name === '2.0.0')!
+  const [root, lib] = [await tempDirectory(t), await old.load()]
+  const ports = (await freePorts(3)).map(String)
+  const peers = ports.map(port => `127.0.0.1:${port}`)
+  const file = join(root, 'clients')
+  const [shop, reports, tenant] = [1, 2, 3].map(() => randomBytes(32).toString('base64')) as [string, string, string]
+  const rotated = randomBytes(32).toString('hex')
+  const restricted = [`${reports} read-only`, `${tenant} sublevel=acme`]
+  const start = (version: Version, i: number): Promise<Running> => serve(t, version, [
+    join(root, `db${i}`), ...peers, '--name', `db${i}`, '--port', ports[i]!, '--clients-file', file
+  ], { QUORUM_LEVEL_SECRET: secrets.members })
+  writeFileSync(file, [shop, ...restricted].join('\n'))
+  const nodes = await Promise.all([0, 1, 2].map(i => start(old, i)))
+
+  async function save (...lines: string[]): Promise<void> {
+    const applied = (): number[] => nodes.map(node => node.log().split('list-applied').length)
+    const before = applied()
+    writeFileSync(`${file}.new`, `${lines.join('\n')}\n`)
+    renameSync(`${file}.new`, file)
+    await eventually(() => applied().every((count, i) => count > before[i]!))
+  }
+
+  /** Each secret makes a new connection to each node. */
+  async function checkRights (when: string, ...writers: string[]): Promise<void> {
+    const outcomes = await Promise.all(peers.flatMap(peer => [reports, tenant, ...writers].map(async secret => {
+      const db = lib.connect({ peers: [peer], secret, timeoutMs: 60_000 })
+      const write = await errorCode(db.put(secret === tenant ? 'own' : 'shared', '1'))
+      const seen = await db.keys().all().finally(() => db.close())
+      return [write, seen.includes('shared')]
+    })))
+    const rights = [['LEVEL_UNAUTHORIZED', true], ['resolved', false], ...writers.map(() => ['resolved', true])]
+    t.deepEqual(outcomes, peers.flatMap(() => rights), when)
+  }
+
+  const first = lib.connect({ peers, secret: shop, timeoutMs: 60_000 })
+  await first.put('shared', '1').finally(() => first.close())
+  const refusal = await start(thisVersion, 0).then(() => 'it has started', ({ message }) => message)
+  t.ok(refusal.includes(`No right is named in line 1 of ${file}`), 'without the step, the new version does not start')
+  await save(shop, rotated, ...restricted)
+  await checkRights('during the rotation', shop, rotated)
+  await save(rotated, ...restricted)
+  for (const i of nodes.keys()) {
+    t.equal(await nodes[i]!.stop('SIGTERM'), 0)
+    nodes[i] = await start(thisVersion, i)
+    await checkRights(`db${i} is upgraded`, rotated)
+  }
+  await save(`${rotated} read-write`, `${shop} read-write`, ...restricted)
+  await checkRights('with the new right', rotated, shop)
+})

@@ -31,11 +31,11 @@ export const options = {
   },
   'exact-secret': { what: 'connect with the secret untrimmed, to join embedded nodes whose secret ends in a newline' },
   'clients-file': {
-    value: 'FILE', once: true, what: 'the client secrets, one per line: SECRET [read-only] [sublevel=NAME]'
+    value: 'FILE', once: true, what: 'the client secrets, one per line: SECRET read-write|read-only [sublevel=NAME]'
   },
   'token-file': { value: 'FILE', what: 'the token that enables admin routes (default: QUORUM_LEVEL_ADMIN_TOKEN)' },
   'data-tokens-file': {
-    value: 'FILE', once: true, what: 'the HTTP API tokens, one per line: TOKEN [read-only] [sublevel=NAME]'
+    value: 'FILE', once: true, what: 'the HTTP API tokens, one per line: TOKEN read-write|read-only [sublevel=NAME]'
   },
   monitor: {
     value: '[IP:]PORT', what: "where to serve the status page, probes and metrics; 'off' disables them (default: 9000)"

@@ -1,68 +1,110 @@
+/** The grammar of the lists of client secrets and data tokens. */
 import { createHash } from 'node:crypto'
 import test from 'tape'
-import { readLine } from '../../../../lib/tools/command/serve/access-line.ts'
-import { hasDefaultSeeds, seedsOr } from '../../../support/seeds.ts'
+import { AccessList, clientSecrets, dataTokens } from '../../../../lib/tools/command/serve/access-list.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 
 const timeout = 30_000
 const bytesOf = (seed: number, outputLength: number): Buffer => createHash('shake256', { outputLength }).update(String(seed)).digest()
-const secret = bytesOf(0, 16).toString('hex')
+const hex = bytesOf(0, 16).toString('hex')
+const base64 = bytesOf(0, 32).toString('base64')
 
-/** Empty if the text is accepted. */
-function refusalOf (text: string): string {
-  const lines = text.split(/(?<=\n)/)
-  try {
-    for (const i of lines.keys()) readLine(lines[i]!, `line ${i + 1}`)
-    return ''
-  } catch (error) {
-    return (error as Error).message
+type Reading = string[] | number
+
+/** Each secret with its rights, or the number of the line that is refused. Both kinds of list must agree. */
+async function read (text: string): Promise<Reading> {
+  const env = { QUORUM_LEVEL_CLIENTS: text, QUORUM_LEVEL_DATA_TOKENS: text }
+  const kinds = /[^ -~\r\n\t]/.test(text) ? [clientSecrets] : [clientSecrets, dataTokens]
+  const [first, second = first] = await Promise.all(kinds.map(kind => new AccessList(kind, undefined, [], env).read().then(
+    entries => entries.map(({ secret, readOnly, sublevel = [] }) => [secret, readOnly ? 'reads' : 'writes', ...sublevel].join(' ')),
+    ({ message }) => Number(/line (\d+) of QUORUM_LEVEL_/.exec(message)?.[1])
+  )))
+  if (String(first) !== String(second)) throw new Error(`Secrets and tokens differ: ${text}`)
+  return first!
+}
+
+/** The texts that do not give what is expected. */
+async function wrongOf (cases: Array<readonly [text: string, expected: Reading]>): Promise<string[]> {
+  const wrong: string[] = []
+  for (const [text, expected] of cases) {
+    if (JSON.stringify(await read(text)) !== JSON.stringify(expected)) wrong.push(text)
   }
+  return wrong
 }
 
-/** The numbers of the lines that are accepted with a doubt. */
-function doubtsOf (text: string): number[] {
-  const lines = text.split(/(?<=\n)/)
-  return [...lines.keys()].flatMap(i => readLine(lines[i]!, `line ${i + 1}`)?.doubt === undefined ? [] : i + 1)
-}
+const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'k8s.tenants.eu-west-1', 'shop/geschäftskunden', 'reports@example.com']
+const frames = ['[@]', '[[@]]', '@:', '---@---', '==@==', '**@**', '{@}', '<@>', '(@)', '//@', ';@', '/*@*/', '<!--@-->']
+const marked = [
+  ...names.flatMap(name => frames.map(frame => frame.replace('@', name))),
+  ...['-', '=', '*', '_', '/', '─', '-=', '+--'].map(part => part.repeat(20)),
+  'BILLING_SERVICES=', `//${hex}`, `;${base64}`
+]
 
-const names = ['billing-department', 'BILLING_SERVICES', 'BillingAPIClients', 'tenants.eu-west-1', 'shop/geschäftskunden', 'team-2026-reports']
-
-test('headings and rules are no secrets', { timeout }, async (t) => {
-  const lines = [
-    ...names.flatMap(name => ['[@]', '[[@]]', '@:', '---@---', '==@==', '**@**'].map(frame => frame.replace('@', name))),
-    ...['-', '=', '*', '_', '/', '─', '-=', '+--'].map(part => part.repeat(20))
-  ]
-  t.deepEqual(lines.filter(line => !refusalOf(line).includes('Begin it with #')), [])
-  t.deepEqual(lines.filter(line => refusalOf(`#${line}`) !== ''), [])
-  t.deepEqual(lines.filter(line => doubtsOf(`${line} read-only`).length !== 1), [], 'with rights, they are doubtful')
+test('a heading is refused, whatever it looks like', { timeout }, async (t) => {
+  const headings = [...names, ...marked]
+  t.deepEqual(await wrongOf(headings.map(line => [`${line}\n${hex} read-only\n`, 1])), [])
+  t.deepEqual(await wrongOf(headings.map(line => [`${hex}\r\n\r\n${line} # shop\r\n`, 3])), [])
+  t.deepEqual(await wrongOf(headings.map(line => [`#${line}\n${hex}\n`, [`${hex} writes`]])), [])
+  t.deepEqual(await wrongOf(marked.map(line => [`# clients\n${line}\n`, 2])), [], 'with marks, also as the only line')
+  t.deepEqual(await wrongOf([`;${base64}`, `//${hex}`].map(word => [`${word} read-only\n`, 1])), [], 'a secret that was commented out')
+  const one = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENT_SECRET: '[billing-department]' }).read()
+  t.equal(String(one[0]?.secret), '[billing-department]', 'the variable for one secret has no headings')
 })
 
-test('the placeholders and comments of other formats may be secrets, and are doubtful', { timeout }, async (t) => {
-  const frames = ['{@}', '<@>', '(@)', '//@', ';@', '/*@*/', '<!--@-->']
-  const words = [...frames.flatMap(frame => names.map(name => frame.replace('@', name))), `//${secret}`, `[${secret}]`, 'BILLING_SERVICES=']
-  t.deepEqual(words.flatMap(word => [word, `${word} read-only`]).filter(line => doubtsOf(line).length !== 1), [])
-  t.deepEqual([...names, secret].flatMap(doubtsOf), [])
+test('a wrapped secret is refused, wherever its rights are', { timeout }, async (t) => {
+  const cases: Array<[string, number]> = []
+  for (const [encoding, width] of [['base64', 60], ['base64', 64], ['base64', 76], ['base64url', 64], ['hex', 60], ['hex', 76]] as const) {
+    for (let size = 39; size <= 140; size++) {
+      const [first, ...rest] = bytesOf(size, size).toString(encoding).match(new RegExp(`.{1,${width}}`, 'g'))!
+      if (rest.length === 0) continue
+      for (const rights of ['', ' sublevel=a', ' read-only # reports']) cases.push([`${hex}\n${first}\n${rest.join('\n')}${rights}\n`, 2])
+      // Such a rest is a whole secret by its form: see spec/corner-cases.md#files-of-secrets.
+      if (!/^([\da-f]{32}){1,2}$/.test(rest[0]!)) cases.push([`${first} read-only\n${rest.join('\n')}\n`, 2])
+    }
+  }
+  t.deepEqual(await wrongOf(cases), [])
 })
 
-test('a right is not taken for a part of a name', { timeout }, async (t) => {
-  const joined = [...',;|&+'].flatMap(mark => ['read-only', 'readOnly', 'sublevel=b'].map(right => `a${mark}${right}`))
-  const isAccepted = (name: string): boolean => refusalOf(`${secret} sublevel=${name}`) === ''
-  const isDoubtful = (name: string): boolean => doubtsOf(`${secret} sublevel=${name}`).length > 0
-  t.deepEqual([...joined, '{{tenant}}', 'a!b'].filter(isAccepted), [])
-  t.deepEqual(['a, read-only', 'a;', 'en,ro'].filter(name => !isDoubtful(name)), [])
-  t.deepEqual(['read-only', 'users-read-only', 'a,b', 'a:b', '[a]', '$SYS_A'].filter(isDoubtful), [])
+test('a right that is named only in a comment is refused', { timeout }, async (t) => {
+  const comments = ['reports read-only', 'READONLY', '(read only)', 'sublevel=shop', 'a # read-write']
+  const refused = comments.flatMap(comment => [`${hex} # ${comment}`, `${base64}\t#${comment}\r\n`])
+  t.deepEqual(await wrongOf(refused.map(text => [text, 1])), [])
+  t.deepEqual(await wrongOf(comments.map(comment => [`${hex} read-write # ${comment}`, [`${hex} writes`]])), [])
+  t.deepEqual(await read(`# read-only\n${hex} # all sublevels, thread-only`), [`${hex} writes`])
+})
+
+test("a sublevel's name is no variable, and has no right joined to it", { timeout }, async (t) => {
+  const joined = [...',;|&+'].flatMap(mark => ['read-only', 'readOnly', 'read-write', 'sublevel=b'].map(right => `a${mark}${right}`))
+  const variables = ['TENANT', '{TENANT}', '(TENANT)', 'env:TENANT'].map(name => `$${name}`)
+  const refused = [...joined, ...variables, '{{tenant}}', '<tenant>', '[a]', '(a)', '"a"', "'a'", '`a`', '“a”', 'a!b', '']
+  t.deepEqual(await wrongOf(refused.map(name => [`${hex} sublevel=${name}`, 1])), [])
+  const legal = ['read-only', 'users-read-only', 'a,b', 'a:b', 'a[0]', 'US$', "o'brien", '#1', '\\$a', '%a']
+  t.deepEqual(await wrongOf(legal.map(name => [`${hex} sublevel=${name}`, [`${hex} writes ${name}`]])), [])
+  t.equal(await read(`${hex} read-write read-only`), 1, 'nor do rights contradict each other')
 })
 
 test('the secrets of generators and of people are accepted', { timeout }, async (t) => {
-  const secrets = ['correct-horse-battery!', '$uper-secret-password', '"a-secret-in-quotes"', 'пароль-для-клиентов', 'x'.repeat(16)]
-  for (const seed of seedsOr(0, 9999)) {
-    const bytes = bytesOf(seed, 16)
-    secrets.push(
-      bytes.toString('hex'), `{${bytes.toString('hex')}}`, bytes.toString('base64'), bytes.toString('base64url'),
-      String.fromCharCode(...bytes.map(byte => 33 + byte % 94))
-    )
+  const rights = [
+    ['read-write', 'writes'],
+    ['read-only', 'reads'],
+    ['sublevel=a', 'writes a'],
+    ['sublevel=a\tread-write sublevel=b # read-only', 'writes a b'],
+    ['read-only sublevel=a', 'reads a']
+  ] as const
+  const cases: Array<[string, string[]]> = []
+  const add = (word: string, seed: number): void => {
+    const [text, meaning] = rights[seed % rights.length]!
+    cases.push([`${word} ${text}\n${hex}\n`, [`${word} ${meaning}`, `${hex} writes`]])
   }
-  const refused = secrets.filter(word => refusalOf(word) !== '')
-  // Rarely, a random text has the form of a heading: see spec/corner-cases.md#files-of-secrets.
-  const isExcused = (word: string): boolean => !hasDefaultSeeds && /^([\w./:-]+:|\[[\w./:-]+\])$/.test(word)
-  t.deepEqual(refused.filter(word => !isExcused(word)), [])
+  const typed = ['correct-horse-battery!', '$uper-secret-password', '"a-secret-in-quotes"', 'пароль-для-клиентов', 'x'.repeat(16)]
+  for (const [i, word] of [...typed, '[billing-department]'].entries()) add(word, i)
+  for (const word of [...typed, base64]) cases.push([`# shop\n\n${word} # since May\n`, [`${word} writes`]])
+  for (const seed of seedsOr(1, 500)) {
+    const [short, long] = [bytesOf(seed, 16), bytesOf(seed, 48)]
+    const password = String.fromCharCode(...short.map(byte => 33 + byte % 94)).replace(/^#/, 'x')
+    for (const word of [`{${short.toHex()}}`, short.toString('base64url'), long.toString('base64'), password]) add(word, seed)
+    const bare = [short.toHex(), long.toString('hex', 16).toUpperCase()]
+    cases.push([bare.join('\n'), bare.map(word => `${word} writes`)])
+  }
+  t.deepEqual(await wrongOf(cases), [])
 })

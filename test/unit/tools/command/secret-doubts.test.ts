@@ -30,7 +30,7 @@ async function readingsOf (text: string): Promise<Array<[secret: unknown, doubts
   const ofToken: string[] = []
   const token = await adminToken(flags, { QUORUM_LEVEL_ADMIN_TOKEN: text }, ofToken)
   const line = readLine(text, 'the list', true)
-  return [[secret, ofMembers], [token, ofToken], [line?.word, [line?.doubt]]]
+  return [[secret, ofMembers], [token, ofToken], [line.word, [line.doubt]]]
 }
 
 test('a secret keeps its quotes, name or comment, and only such a one gets a warning', { timeout }, async (t) => {

@@ -1,5 +1,5 @@
 /** The lists of secrets and the log of `quorum-level serve`. */
-import { createHash, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { appendFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { MemoryLevel } from 'memory-level'
@@ -22,7 +22,6 @@ import { defer, errorCode, eventually, tempDirectory } from '../../../support/to
 const timeout = 60_000
 const [old, fresh] = ['0b7e5d1c9a3f48e2b6d0c4a8f1e3975d', '5f2a8c0e4b6d1937a5c3e1f0d8b6a492']
 const base64 = (bytes: number): string => Buffer.concat([Buffer.from('xyz'), randomBytes(bytes - 3)]).toString('base64')
-const bytesOf = (outputLength: number): Buffer => createHash('shake256', { outputLength }).update(String(outputLength)).digest()
 const windows = (lines: string[]): string => `\uFEFF${lines.join('\r\n')}\r\n`
 
 /** How shells and editors save lines. */
@@ -62,6 +61,15 @@ test('each step of a rotation admits the clients that read their file as it is, 
   }
 })
 
+test('a secret that gets the right read-write in a rotation keeps its forms', { timeout }, async (t) => {
+  const [file, secret] = [join(await tempDirectory(t), 'clients'), base64(32)]
+  for (const [name, save] of Object.entries(savers)) {
+    await writeFile(file, save(`${secret} read-write`, fresh))
+    const [first] = await new AccessList(clientSecrets, file, [], {}).read()
+    t.ok(first!.aliases.some(alias => alias.equals(save(secret))), name)
+  }
+})
+
 test('a list with a malformed line is refused whole', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'list')
   const lines = [
@@ -80,21 +88,21 @@ test('a list with a malformed line is refused whole', { timeout }, async (t) => 
     await writeFile(file, bytes)
     for (const kind of [clientSecrets, dataTokens]) {
       const said = await new AccessList(kind, file, [], {}).read().then(() => 'accepted', ({ message }) => message)
-      if (!/line [23] of|one encoding/.test(said) || said.includes(fresh)) accepted.push([bytes.toString(), said])
+      if (!/line [23] of|must be text/.test(said) || said.includes(fresh)) accepted.push([bytes.toString(), said])
     }
   }
   t.deepEqual(accepted, [])
   const unusual = ['the-secret-for-read-only', '$2b$10$N9qo8uLOickgx2ZMRZo', '<k3J9x_Qp7Lm2Zr8Vt>', 'bG9uZyBlbm91Z2ggc2VjcmV0Cg==', 'a#secret#with#hashes']
-  const read = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: unusual.join('\n') }).read()
+  const read = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: unusual.join(' read-write\n') + ' read-write' }).read()
   t.deepEqual(read.map(({ secret }) => String(secret)), unusual)
 })
 
 test('a list that may be correct is in force, and its doubtful lines are logged', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'clients')
   const cases: Array<[entries: string[], doubtful: number[]]> = [
-    [[old, '{k3J9x_Qp7Lm2Zr8Vt}'], [2]],
-    [[`${base64(48)} # shop`, `${base64(32)} read-only`], []],
-    [[old, 'correct-horse-battery: read-only'], [2]],
+    [[old, '"k3J9x_Qp7Lm2Zr8Vt" read-write'], [2]],
+    [[`${base64(48)} sublevel=shop`, `${base64(48)} read-only`], []],
+    [[old, 'correct-horse-battery: read-only'], []],
     [[`${old} sublevel=tenant;`], [1]],
     [[old, `${base64(32)} read-only`], []]
   ]
@@ -112,67 +120,6 @@ test('a list that may be correct is in force, and its doubtful lines are logged'
   }
 })
 
-test('a comment gets no rights', { timeout }, async (t) => {
-  const file = join(await tempDirectory(t), 'list')
-  const comments = ['{reporting-service-2026}', '//reporting-service', ';reporting-service', 'REPORTING_SERVICE_SECRET=', `//${fresh}`, `;${fresh} read-only`]
-  comments.push('(no-clients-here-yet)', '[k8s-production-apps]', 'b2b-partner-clients:', '[reports@example.com]', `;${base64(32)}`)
-  // A comment is left alone when the last secret is revoked.
-  for (const [text, secrets] of comments.flatMap(text => [[`${old}\n${text}\n`, 1], [`${text}\n`, 0]] as const)) {
-    await writeFile(file, text)
-    for (const kind of [clientSecrets, dataTokens]) t.equal((await new AccessList(kind, file, [], {}).read()).length, secrets, text)
-  }
-})
-
-/** The secrets of a list, or why it is refused. */
-const secretsIn = (text: string): Promise<string[] | string> => new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: text })
-  .read().then(entries => entries.map(({ secret }) => String(secret)), (error: Error) => error.message)
-
-test('a wrapped secret of any size is refused if it has restrictions', { timeout }, async (t) => {
-  const accepted: string[] = []
-  for (const [encoding, width] of [['base64', 64], ['base64', 76], ['base64url', 64], ['base64url', 76], ['hex', 76], ['hex', 60], ['base64', 60]] as const) {
-    for (let size = 39; size <= 260; size++) {
-      const parts = bytesOf(size).toString(encoding).match(new RegExp(`.{1,${width}}`, 'g'))!
-      if (parts.length === 1) continue
-      for (const text of [`${parts.join('\n')} sublevel=a\n`, `${parts.join('\r\n')} read-only # reports\r\n`]) {
-        if (!/^The secret in line 2 .* may continue/.test(String(await secretsIn(`${old}\n${text}`)))) accepted.push(text)
-      }
-    }
-  }
-  t.deepEqual(accepted, [])
-})
-
-test('a secret from `openssl rand -hex 32` may stand beside any other, and others may be kept apart', { timeout }, async (t) => {
-  const added = bytesOf(32).toString('hex')
-  for (const other of [old, bytesOf(33).toString('hex', 1), base64(24), base64(32), base64(48), base64(57), base64(64)]) {
-    t.deepEqual(await secretsIn(`${other}\n${added} read-only`), [other, added])
-    t.deepEqual(await secretsIn(`${added}\n${other} read-only`), [added, other])
-  }
-  const [first, second] = [base64(48), base64(32)]
-  for (const gap of ['\n\n', '\n# reports\n', ' # shop\n', ' read-only\n']) t.deepEqual(await secretsIn(first + gap + second), [first, second])
-})
-
-test('secrets that each fill a line stay in force, unless restrictions follow the last', { timeout }, async (t) => {
-  const file = join(await tempDirectory(t), 'clients')
-  const cases: Array<[entries: string[], doubtful: number[]]> = [
-    [[base64(48), base64(48)], [1]],
-    [[base64(48), `${base64(32)} # new`], [1]],
-    [[base64(32), base64(48)], []],
-    [[base64(48), base64(48), base64(32), `${base64(32)} read-only`], [1, 2]],
-    [[base64(48), base64(48), `${old} read-only`], [1]],
-    [[`${base64(48)} read-only`, `${base64(48)} read-only`], []]
-  ]
-  for (const [entries, doubtful] of cases) {
-    await writeFile(file, `${entries.join('\n')}\n`)
-    for (const kind of [clientSecrets, dataTokens]) {
-      const list = new AccessList(kind, file, [], {})
-      t.deepEqual((await list.read()).map(({ secret }) => String(secret)), entries.map(entry => entry.split(' ')[0]))
-      const { log, lines } = logOf()
-      await list.follow(() => {}, log, AbortSignal.abort())
-      t.deepEqual(lines.map(({ event, line }) => [event, line]), doubtful.map(line => ['list-doubtful', line]))
-    }
-  }
-})
-
 test('a changed file revokes each secret whose line it lacks, even if it is refused', { timeout }, async (t) => {
   const directory = await tempDirectory(t)
   const edits: Array<[lines: string[] | null, valid: string[]]> = [
@@ -180,6 +127,9 @@ test('a changed file revokes each secret whose line it lacks, even if it is refu
     [[], []],
     [[`# ${old}`, `# ${fresh}`], []],
     [[old, 'short'], [old]],
+    [['reporting-services', old], [old]],
+    [[`${old} # read-only`, `${fresh} sublevel=a`], [fresh]],
+    [[old, `${fresh} sublevel=$a`], [old]],
     [[`${old} red-only`, `${fresh} sublevel=a`], [fresh]],
     [[`${old},read-only`, `${fresh} sublevel=a`], [fresh]],
     [[old, `${old} read-only`, `${fresh} sublevel=a`], [fresh]],

@@ -46,7 +46,7 @@ test('serve: secrets as people save them', { timeout }, async (t) => {
   t.deepEqual((await memberSecrets(flags(), false, env)).map(String), [secret, `${secret}2`])
   t.equal(await adminToken(flags(), env), undefined)
   t.notDeepEqual(await memberSecrets(flags(), true, {}), await memberSecrets(flags(), true, {}))
-  const lines = `${secret} read-only sublevel=a # reports\n${secret}2`
+  const lines = `${secret} read-only sublevel=a # reports\n${secret}2 read-write`
   const clients = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENTS: lines }).read()
   t.deepEqual(clients.map(({ readOnly, sublevel }) => [readOnly, sublevel]), [[true, ['a']], [false, undefined]])
 })
@@ -55,7 +55,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
   const listeners = signals.flatMap(signal => process.listeners(signal))
   const root = await tempDirectory(t)
-  const files = { secret, short: 'short', variable: '$(DATABASE_PASSWORD)\r\n', cr: `# all\r${secret}\r`, typo: `${secret}x readonly`, twice: `${secret}x\n${secret}x read-only` }
+  const files = { secret, short: 'short', variable: '$(DATABASE_PASSWORD)\r\n', cr: `# all\r${secret}\r`, typo: `${secret}x readonly`, twice: `${secret}x read-write\n${secret}x read-only` }
   for (const [name, text] of Object.entries(files)) await writeFile(join(root, name), text)
   const peer = '127.0.0.1:1'
   const cases: Array<[string, RegExp]> = [
@@ -77,7 +77,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
     ['@data --token-file @secret --clients-file @secret', /and the admin token/],
     ...['secret', 'token', 'clients', 'data-tokens'].map((kind): [string, RegExp] => [`@data --${kind}-file @variable`, /name of a variable/]),
     ['@data --clients-file @cr', /not with CR alone/],
-    ['@data --clients-file @typo', /line 1 of .* only read-only and sublevel=NAME/],
+    ['@data --clients-file @typo', /line 1 of .* only read-write, read-only and sublevel=NAME/],
     ['@data --clients-file @twice', /line 2 of .* is also in line 1/],
     ['@data --keep 30d', /--keep needs --archive/],
     ['@data --archive @data/backup', /must not be inside/],
