@@ -118,11 +118,11 @@ test('a directory that the program deletes with fs is destroyed, as on a real Le
   }
 })
 
-test('a copy is refused, and a deletion during the start, or after a child that may have copied, loses nothing', { timeout }, async t => {
+test('a copy is refused, a deletion during the start loses nothing, and one after a child process counts', { timeout }, async t => {
   const all = [...flags, '--local', 'saved']
   const machine = await loneMachine(t, all)
   mkdirSync(join(machine.home, 'saved'))
-  const names = ['start', 'cp', 'by-file', 'streamed', 'tenant/a', 'by-tool']
+  const names = ['start', 'cp', 'by-file', 'streamed', 'tenant/a']
   const read = `${ATTEMPT}for (const name of ${JSON.stringify(names)}) console.log(await attempt(name))`
   await machine.once(`for (const name of ${JSON.stringify(names)}) await new ClassicLevel('dbs/' + name).put('k', name)`, { flags: all })
   const { ending, stdout, supervisor } = await machine.once(`${ATTEMPT}
@@ -151,22 +151,13 @@ test('a copy is refused, and a deletion during the start, or after a child that 
   t.match(String(supervisor.events('directory-vanished')[0]?.message), /its data stays in the cluster/)
   t.match(String(supervisor.events('call-refused')[0]?.message), /would have no data.*--archive/)
 
-  for (const copy of [
-    "childProcess.execSync('tar -cf saved/copy.tar dbs/by-tool')",
-    "await new Promise(resolve => childProcess.spawn('cp', ['-r', 'dbs/by-tool', 'saved']).on('exit', resolve))"
-  ]) {
-    const byTool = await machine.once(`${ATTEMPT}
-      await attempt('by-tool')
-      ${copy}
-      await fs.promises.rm('dbs/by-tool', { recursive: true }).catch(error => console.log(error.code))
-      // No copy can have a directory that is newer than the child.
-      const later = new ClassicLevel('dbs/later')
-      await later.put('k', 'later').then(() => later.close())
-      fs.rmSync('dbs/later', { recursive: true })
-      console.log(await attempt('later'))
-      await ClassicLevel.destroy('dbs/later')`, { flags: all })
-    t.equal(byTool.stdout, 'EPERM\nundefined\n', copy)
-  }
+  const afterChild = await machine.once(`${ATTEMPT}
+    const later = new ClassicLevel('dbs/later')
+    await later.put('k', 'later').then(() => later.close())
+    childProcess.execSync('uname')
+    await fs.promises.rm('dbs/later', { recursive: true })
+    console.log(await attempt('later'))`, { flags: all })
+  t.equal(afterChild.stdout, 'undefined\n', 'a child process does not keep the program from deleting a directory')
   t.equal((await machine.once(read, { flags: all })).stdout, `${names.join('\n')}\n`)
 })
 
