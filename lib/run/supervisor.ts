@@ -29,6 +29,7 @@ import { EligibilityCheck } from './eligibility.ts'
 import { ProgramFiles } from './files.ts'
 import type { Forwarding } from './forward/index.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
+import { localNamesOf } from './local-names.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
 import { Orders } from './orders.ts'
@@ -135,7 +136,7 @@ async function runTerms (
   ): Promise<Ending | null> {
     const began = performance.now()
     const { id, name } = replicator.stats()
-    const reporting = { db, own, timers: realEnvironment, forwarding }
+    const reporting = { db, own, timers: realEnvironment, forwarding, local: localNamesOf(declarations) }
     const reporter = new TermReporter(reporting, records.term, { id, name, token })
     const callers = forwarding?.callersOf(replicator, hangSeconds, log, isSo => { reporter.onLoopbackOnly(isSo) })
     const unlisten = onAbort(halt, () => { reporter.onStopping() })

@@ -18,6 +18,7 @@ export interface Reporting {
   readonly timers: Pick<Environment, 'setTimer'>
   readonly own: OwnProgram
   readonly forwarding?: Pick<Forwarding, 'forwards' | 'onRecord'> | undefined
+  readonly local?: TermRecord['local']
 }
 
 /**
@@ -33,7 +34,8 @@ export class TermReporter {
 
   constructor (reporting: Reporting, last: TermRecord | null, term: Pick<TermRecord, 'id' | 'name' | 'token'>) {
     this.#reporting = reporting
-    this.#record = { ...last ?? noTerm, forwards: reporting.forwarding?.forwards ?? [], isLoopbackOnly: false }
+    const { forwarding, local = [] } = reporting
+    this.#record = { ...last ?? noTerm, forwards: forwarding?.forwards ?? [], local, isLoopbackOnly: false }
     this.#set({ ...term, state: 'starting', isUnused: false }, describeStart(last, term.name))
     this.#timers = [
       reporting.timers.setTimer(() => { this.#onRunning() }, LOADING_MS),

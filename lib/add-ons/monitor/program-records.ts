@@ -24,7 +24,7 @@ export const programKeys = {
 /** Something on that machine's disk is in the way of one of the cluster's directories. */
 export const BLOCKED = 'blocked'
 
-/** Written through the fence, so a former active machine cannot overwrite it. It has no path and no key. */
+/** Written through the fence, so a former active machine cannot overwrite it. It has no full path and no key. */
 export interface TermRecord {
   /** The id and name of the member. */
   readonly id: string
@@ -44,6 +44,8 @@ export interface TermRecord {
   readonly forwards: readonly ForwardRecord[]
   /** Whether forwarded callers from other machines cannot reach the program, which listens only on loopback. */
   readonly isLoopbackOnly: boolean
+  /** The `--local` flags of that machine, without the leading part of each path. */
+  readonly local: readonly string[]
 }
 
 export interface ForwardRecord {
@@ -114,6 +116,7 @@ export const noTerm: TermRecord = {
   exit: '',
   events: [],
   forwards: [],
+  local: [],
   isLoopbackOnly: false
 }
 
@@ -161,7 +164,7 @@ export function parseTerm (text: string): TermRecord {
   const events = listOf(json?.events).map(one => conformTo({ at: 0, text: '' }, one))
   const forwards = listOf(json?.forwards).map(one => conformTo({ port: 0, target: 0, isLoopback: false }, one))
     .filter(({ target }) => Number.isInteger(target) && target >= 1 && target <= 65_535)
-  return { ...conformTo(noTerm, json), events, forwards }
+  return { ...conformTo(noTerm, json), events, forwards, local: listOf(json?.local).map(String) }
 }
 
 /** The admin token can write these keys, and a typing error must not end every supervisor. */

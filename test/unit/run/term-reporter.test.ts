@@ -56,10 +56,10 @@ test('records that were overwritten by hand are read without an error, and a pin
 
 test('the health of each state', { timeout }, async t => {
   const well: ProgramReport = {
-    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: []
+    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
-    good: [{}],
+    good: [{}, { local: ['./cache'] }],
     fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
     bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
   }
