@@ -16,6 +16,8 @@ interface Carrier {
   readonly authorized?: unknown
   getPeerCertificate? (): { readonly raw?: unknown } | null
   readonly postMessage?: unknown
+  /** Set on a connection to an application's HTTP server, where a proxy can make any stranger look local. */
+  readonly mayBeProxied?: boolean
   /** The stream that was piped into `createServer()`. */
   readonly source?: Carrier
   /** The WebSocket of `webSocketStream()`, the port of `messagePortStream()`, or the socket of an HTTP request. */
@@ -30,10 +32,15 @@ interface Carrier {
  */
 export function strangerRefusal (stream: object, instanceOf?: () => string | undefined): string | null {
   const { source = stream as Carrier } = stream as Carrier
+  const isOwn = (): boolean => ownInstances.has(instanceOf?.() ?? '')
+  if (source.mayBeProxied === true) {
+    if (isOwn()) return null
+    return `came through an HTTP server, perhaps from another machine, and this node has no secret. ${advice}`
+  }
   const carriers = [source, source.socket, source.socket?._socket]
   const socket = carriers.find(hasAddress)
   if (socket === undefined) {
-    if (carriers.some(isLocalChannel) || ownInstances.has(instanceOf?.() ?? '')) return null
+    if (carriers.some(isLocalChannel) || isOwn()) return null
     return `may be on another machine, since its stream has no remoteAddress, and this node has no secret. ${advice}`
   }
   if (isLocalHost(String(socket.remoteAddress))) return null

@@ -18,6 +18,8 @@ export const alwaysSelected: readonly string[] = [
   'sim/active-takeover',
   // `quorum-level run`, whose code runs in child processes, where no bug is planted and no reach is measured
   ...['bypasses', 'children', 'forward', 'guard', 'idle', 'refusals', 'same-as-leveldb', 'steering', 'stop'].map(name => `cluster/run/${name}`),
+  // The HTTP transport, which relies on details of Node.js's server
+  'unit/net/transports/http',
   // The checks themselves
   'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
 ]

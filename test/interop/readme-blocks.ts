@@ -9,6 +9,7 @@ export const blocks = new Map(page.split('\n## ').slice(1).flatMap((text) => {
 }))
 
 const ours = new Map<string, () => Promise<object>>([
+  ['quorum-level/transport/http', () => import('../../lib/net/transports/http.ts')],
   ['quorum-level/transport/websocket', () => import('../../lib/net/transports/websocket.ts')],
   ['quorum-level/transport/message-port', () => import('../../lib/net/transports/message-port.ts')],
   ['quorum-level/transport/test', () => import('../../lib/tools/transport-suite/index.ts')],

@@ -11,8 +11,7 @@ import { setImmediate } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
-import { WebSocket } from 'ws'
-import type { WebSocketServer } from 'ws'
+import { WebSocket, WebSocketServer } from 'ws'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { Replicator } from '../../index.ts'
 import type { Transport } from '../../index.ts'
@@ -136,7 +135,7 @@ for (const [name, request] of Object.entries(requests)) {
   test(`${name}: the server has routes and a WebSocket of its own`, { timeout }, async (t) => {
     const { port, server, transport } = await start(t, name, await openNode(t))
     if (server.listenerCount('request') === 0) server.on('request', (_req, res) => res.writeHead(404).end())
-    const { chat } = await runBlock('own WebSocket', { server }, ['chat']) as { chat: WebSocketServer }
+    const chat = new WebSocketServer({ server, path: '/chat' })
     chat.on('connection', (ws) => { ws.send('hello') })
     const page = new WebSocket(`ws://${host}:${port}/chat`)
     t.equal(String((await once(page, 'message'))[0]), 'hello')
@@ -171,18 +170,16 @@ for (const [name, request] of Object.entries(requests)) {
   })
 }
 
-for (const [name, event] of [['HTTP upgrade', 'upgrade'], ['HTTP CONNECT', 'connect']] as const) {
-  test(`${name}: a request that no listener wants`, { timeout }, async (t) => {
-    const { port, server } = await start(t, name, await openNode(t))
-    const request = requests[name].replace('quorum-level', 'other')
-    t.equal(await text(send(port, request)), '', 'is dropped if there is no other listener')
-    const socket = send(port, request)
-    const [, con] = await once(server, event) as [unknown, Duplex]
-    t.notOk(con.destroyed, 'is left to another listener')
-    socket.resetAndDestroy()
-    await closed(con.resume())
-  })
-}
+test('HTTP CONNECT: a request that no listener wants', { timeout }, async (t) => {
+  const { port, server } = await start(t, 'HTTP CONNECT', await openNode(t))
+  const request = requests['HTTP CONNECT'].replace('quorum-level', 'other')
+  t.equal(await text(send(port, request)), '', 'is dropped if there is no other listener')
+  const socket = send(port, request)
+  const [, con] = await once(server, 'connect') as [unknown, Duplex]
+  t.notOk(con.destroyed, 'is left to another listener')
+  socket.resetAndDestroy()
+  await closed(con.resume())
+})
 
 for (const name of overHttp) {
   test(`${name}: a node reports the status of a proxy`, { timeout }, async (t) => {

@@ -30,7 +30,7 @@ test.onFinish(() => { rmSync(folder, { recursive: true }) })
 type Remote = (order: Order) => Promise<unknown>
 
 test('examples/transports/README.md: all code is run', { timeout }, async (t) => {
-  const elsewhere = ['TLS', 'own WebSocket']
+  const elsewhere = ['TLS']
   t.deepEqual([...blocks.keys()].sort(), [...oneProcess, 'worker', 'main thread', 'child', 'parent', 'suite', ...elsewhere].sort())
 })
 
@@ -54,7 +54,8 @@ for (const name of oneProcess) {
   })
 }
 
-for (const name of oneProcess.filter((name) => name.includes('HTTP'))) {
+// These recipes have a timeout of their own.
+for (const name of ['HTTP CONNECT', 'One HTTP request, both ways']) {
   test(`examples/transports/README.md: ${name}, next to a peer that hangs`, { timeout }, async (t) => {
     const peer = createServer().listen(0, '127.0.0.1')
     await once(peer, 'listening')

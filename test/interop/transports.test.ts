@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import http from 'node:http'
+import https from 'node:https'
 import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -10,6 +11,8 @@ import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { Transport } from '../../lib/net/transport.ts'
+import { serverStream } from '../../lib/net/server-stream.ts'
+import { attach, httpTransport } from '../../lib/net/transports/http.ts'
 import { suite } from '../../lib/tools/transport-suite/index.ts'
 import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
 import { authority } from './certificate.ts'
@@ -32,12 +35,12 @@ const kinds: Kind[] = [{
   transport: (port, host) => tls.connect({ port, host, ...identity, servername: 'localhost' })
 }, {
   name: 'HTTP upgrade',
-  serve: (onStream) => http.createServer().on('upgrade', (_req, socket, head) => {
-    socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: quorum-level\r\n\r\n')
-    socket.unshift(head)
-    onStream(socket)
-  }),
-  transport: (port, host) => request('upgrade', { port, host, headers: { Connection: 'Upgrade', Upgrade: 'quorum-level' } })
+  serve: (onStream) => attached(http.createServer(), onStream),
+  transport: httpTransport()
+}, {
+  name: 'HTTPS upgrade',
+  serve: (onStream) => attached(https.createServer(identity), onStream),
+  transport: httpTransport({ https: { ca, servername: 'localhost' } })
 }, {
   name: 'HTTP CONNECT',
   serve: (onStream) => http.createServer().on('connect', (_req, socket, head) => {
@@ -45,7 +48,7 @@ const kinds: Kind[] = [{
     socket.unshift(head)
     onStream(socket)
   }),
-  transport: (port, host) => request('connect', { port, host, method: 'CONNECT', path: 'quorum-level:80' })
+  transport: (port, host) => request({ port, host, method: 'CONNECT', path: 'quorum-level:80' })
 }, {
   name: 'HTTP request, both ways',
   serve: (onStream) => http.createServer((req, res) => {
@@ -101,8 +104,19 @@ suite({
 })
 
 /** The socket that a request turns into when the server agrees. */
-async function request (event: 'upgrade' | 'connect', options: http.RequestOptions): Promise<Duplex> {
-  const [, socket, head] = await once(http.request(options).end(), event) as [unknown, Duplex, Buffer]
+async function request (options: http.RequestOptions): Promise<Duplex> {
+  const [, socket, head] = await once(http.request(options).end(), 'connect') as [unknown, Duplex, Buffer]
   socket.unshift(head)
   return socket
+}
+
+/** Gives `onStream` the stream that a node's network would get. */
+function attached (server: http.Server | https.Server, onStream: (stream: Duplex) => void): net.Server {
+  const createServer = (): Duplex => {
+    const { outer, inner } = serverStream()
+    onStream(inner)
+    return outer
+  }
+  attach({ createServer }, server)
+  return server
 }

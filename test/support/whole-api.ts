@@ -19,6 +19,7 @@ export async function wholeApi (): Promise<any> {
     import('../../lib/add-ons/schema.ts'),
     import('../../lib/tools/log.ts'),
     import('../../lib/add-ons/monitor/index.ts'),
+    import('../../lib/net/transports/http.ts'),
     import('../../lib/net/transports/websocket.ts'),
     import('../../lib/tools/transport-suite/index.ts')
   ])

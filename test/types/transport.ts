@@ -1,9 +1,12 @@
 /** The transports take what browsers, Node.js and `ws` have, and give what the option `transport` takes. */
 import { MessageChannel as NodeMessageChannel } from 'node:worker_threads'
+import express from 'express'
+import fastify from 'fastify'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { WebSocket as WsWebSocket } from 'ws'
 import { Replicator } from '../../index.ts'
+import { attach, httpTransport } from '../../lib/net/transports/http.ts'
 import { messagePortStream, messagePortTransport } from '../../lib/net/transports/message-port.ts'
 import { suite } from '../../lib/tools/transport-suite/index.ts'
 import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
@@ -18,7 +21,13 @@ export function transports (): void {
   Replicator(db, { transport: messagePortTransport(() => new globalThis.MessageChannel().port1) })
   Replicator(db, { transport: messagePortTransport(async () => new NodeMessageChannel().port1) })
   messagePortStream(new globalThis.MessageChannel().port2).end()
+  const replicator = Replicator(db, { transport: httpTransport({ https: { ca: '' }, path: undefined }) })
+  attach(replicator, express().listen(3000))
+  attach(replicator, fastify().server)
+  attach(replicator, fastify({ https: {} }).server, { path: '/nodes' })
 
+  // @ts-expect-error: it needs the server, not the application
+  attach(replicator, express())
   // @ts-expect-error: it needs a class, not a socket
   webSocketTransport({ WebSocket: new WsWebSocket('ws://localhost') })
   // @ts-expect-error: a port, not a channel

@@ -1,0 +1,93 @@
+import http from 'node:http'
+import https from 'node:https'
+import type { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
+import type { ConnectionOptions } from 'node:tls'
+
+type Callback = (error?: Error | null) => void
+
+interface Target {
+  readonly host: string
+  readonly port: number
+  readonly path: string
+}
+
+/** The value of the header `Upgrade`. */
+export const PROTOCOL = 'quorum-level'
+
+/**
+ * The dialler's end of an HTTP upgrade. It exists before the answer has arrived, so that destroying it cancels the
+ * request, and the dialler's own timeout applies. Writes wait for the upgrade.
+ */
+export class UpgradeStream extends Duplex {
+  /** As on a socket: true until the event `connect`. */
+  connecting = true
+  readonly #request: http.ClientRequest
+  #socket: Socket | null = null
+
+  constructor (target: Target, tls: ConnectionOptions | null) {
+    super({ allowHalfOpen: false })
+    const headers = { Connection: 'Upgrade', Upgrade: PROTOCOL }
+    const options = { ...target, headers, agent: false }
+    this.#request = tls === null ? http.request(options) : https.request({ ...tls, ...options })
+    // Never removed: a malformed answer can fail the request after its response.
+    this.#request.on('error', error => { this.destroy(error) })
+    this.#request.on('response', ({ statusCode = 0 }) => { this.destroy(statusError(statusCode)) })
+    this.#request.on('upgrade', (response, socket, head) => { this.#onUpgrade(response, socket, head) })
+    this.#request.end()
+  }
+
+  override _read (): void {
+    this.#socket?.resume()
+  }
+
+  override _writev (chunks: Array<{ chunk: Uint8Array }>, callback: Callback): void {
+    this.#withSocket(socket => {
+      socket.cork()
+      for (const [i, { chunk }] of chunks.entries()) {
+        socket.write(chunk, i === chunks.length - 1 ? callback : undefined)
+      }
+      socket.uncork()
+    })
+  }
+
+  override _final (callback: Callback): void {
+    this.#withSocket(socket => {
+      socket.end()
+      callback()
+    })
+  }
+
+  override _destroy (error: Error | null, callback: Callback): void {
+    this.#request.destroy()
+    this.#socket?.destroy()
+    callback(error)
+  }
+
+  #withSocket (use: (socket: Socket) => void): void {
+    if (this.#socket === null) this.once('connect', () => { this.#withSocket(use) })
+    else use(this.#socket)
+  }
+
+  #onUpgrade ({ headers }: http.IncomingMessage, socket: Socket, head: Buffer): void {
+    this.#socket = socket
+    socket.on('error', error => { this.destroy(error) })
+    if (headers.upgrade?.toLowerCase() !== PROTOCOL) {
+      this.destroy(new Error('the HTTP server has switched to another protocol'))
+      return
+    }
+    socket.setNoDelay(true)
+    socket.unshift(head)
+    socket.on('data', chunk => { if (!this.push(chunk)) socket.pause() })
+    socket.on('end', () => { this.push(null) })
+    this.connecting = false
+    this.emit('connect')
+  }
+}
+
+function statusError (statusCode: number): Error {
+  const advice = statusCode >= 500
+    ? 'Is the node behind that server running?'
+    : 'Does that server call attach(), and does each proxy forward this path and the header Upgrade?'
+  return Object.assign(new Error(`HTTP status ${statusCode}, and no upgrade. ${advice}`), { statusCode })
+}
