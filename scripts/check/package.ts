@@ -5,11 +5,15 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { buildSync } from 'esbuild'
+import { checkInferredTypes } from './inferred-types.ts'
 import { run } from '../run.ts'
 
 const root = process.cwd()
 const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as Record<string, any>
 const name: string = manifest.name
+const entryPoints = Object.keys(manifest.exports)
+  .filter(subpath => subpath !== './package.json')
+  .map(subpath => name + subpath.slice(1))
 const folder = mkdtempSync(join(tmpdir(), `${name}-`))
 
 try {
@@ -29,6 +33,9 @@ try {
     })
     const { SimCluster } = require('${name}/sim')
     if (typeof SimCluster !== 'function') throw new Error('require() gives no SimCluster')
+    const { attach, httpTransport } = require('${name}/transport/http')
+    if (typeof attach !== 'function') throw new Error('require() gives no attach')
+    if (typeof httpTransport() !== 'function') throw new Error('require() gives no HTTP transport')
     const stores = { keyv: 'KeyvStore', 'rate-limit': 'RateLimitStore', session: 'SessionStore', compat: 'compatLevel' }
     for (const [entry, store] of Object.entries(stores)) {
       if (typeof require('${name}/' + entry)[store] !== 'function') throw new Error('require() gives no ' + store)
@@ -62,6 +69,7 @@ try {
   checkBundle()
   checkTypes()
   checkCommonJsTypes()
+  checkInferredTypes(folder, entryPoints)
   console.log(`${name}: packed, linted, imported, required, bundled for browsers and type-checked`)
 } catch (err) {
   const { message, stdout = '', stderr = '' } = err as Error & { stdout?: string, stderr?: string }
@@ -219,8 +227,7 @@ function checkTypes (): void {
 
 /** The resolution that `"module": "commonjs"` implies in TypeScript 5. Version 6 has it only by its name. */
 function checkCommonJsTypes (): void {
-  const entries = Object.keys(manifest.exports).filter(subpath => subpath !== './package.json')
-  const lines = entries.map((subpath, i) => `export * as entry${i} from '${name}${subpath.slice(1)}'`)
+  const lines = entryPoints.map((entry, i) => `export * as entry${i} from '${entry}'`)
   writeFileSync(join(folder, 'commonjs.ts'), lines.join('\n'))
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({
     compilerOptions: {

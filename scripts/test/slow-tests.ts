@@ -37,6 +37,7 @@ cluster/faults lib/core
 cluster/greedy-clients lib/add-ons/serve
 cluster/http-api lib/add-ons/http-api
 cluster/http-python lib/add-ons/http-api
+cluster/http-servers lib/net/transports docs/embedding.md
 cluster/images lib/node/images lib/store/leveldb
 cluster/jobs lib/add-ons/lock
 cluster/kubernetes lib/tools/command/serve lib/replicator/autopilot examples/data-nodes examples/service docs/deploying.md
@@ -86,6 +87,8 @@ fuzz/liar lib/core
 interop/child-process lib/net
 interop/client-process lib/add-ons/client lib/add-ons/serve
 interop/global-websocket lib/net
+interop/http-frameworks lib/net/transports
+interop/http-nginx lib/net/transports docs/embedding.md
 interop/level-releases lib/database lib/replicator/split-keys
 interop/message-port lib/net
 interop/process-kinds
@@ -328,6 +331,7 @@ unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas
 unit/add-ons/table/shared-edits
 unit/add-ons/table/unbuilt-unique
+unit/base/await-using index.ts
 unit/base/option-rule lib/database index.ts
 unit/bench/counts lib/add-ons/table lib/add-ons/queue lib/add-ons/client lib/database lib/replicator/transactions
 unit/bench/targets
@@ -345,6 +349,7 @@ unit/net/other-machines
 unit/net/strangers
 unit/net/tls
 unit/net/tls-watcher
+unit/net/transports/http
 unit/node/expiring-keys
 unit/node/image-interruptions
 unit/node/image-log

@@ -1,4 +1,4 @@
-/** Finds each public function, constructor and method that takes options, in the types of all entry points. */
+/** Finds, in the types of all entry points, each call that takes options, and each object that must be closed. */
 import { resolve } from 'node:path'
 import ts from 'typescript'
 import { entryPoints } from './entry-points.ts'
@@ -10,6 +10,8 @@ export interface OptionCall {
 }
 
 const OPTIONS = /^(options|opts|query|range)$|Options$/
+const ENDS = /^(close|release|stop|return)$|^__@asyncIterator@/
+const DISPOSES = /^__@(asyncDispose|dispose)@/
 
 const fileOf = (node: ts.Node): string => node.getSourceFile().fileName
 const isOurs = (node: ts.Node): boolean => !fileOf(node).includes('/node_modules/')
@@ -21,11 +23,21 @@ function partsOf (types: readonly ts.Type[]): ts.Type[] {
   return types.flatMap(type => type.isUnionOrIntersection() ? partsOf(type.types) : [type])
 }
 
-/**
- * The calls by titles such as `prune`, `new KeyvStore` or `Table.get`. The search starts at the exports, and follows
- * results, properties and the parameters of callbacks. It skips classes that no entry point exports.
- */
+/** The calls by titles such as `prune`, `new KeyvStore` or `Table.get`. */
 export function listOptionCalls (): Map<string, OptionCall> {
+  return searchTypes().calls
+}
+
+/** The calls whose result has a method that ends it, each with whether its type allows `await using`. */
+export function listClosableResults (): Map<string, boolean> {
+  return searchTypes().closables
+}
+
+/**
+ * Starts at the exports, and follows results, properties and the parameters of callbacks. It skips classes that no
+ * entry point exports.
+ */
+function searchTypes (): { calls: Map<string, OptionCall>, closables: Map<string, boolean> } {
   const files = [...entryPoints('.').values()].map(file => resolve(file))
   const { config } = ts.readConfigFile('tsconfig.json', ts.sys.readFile)
   const program = ts.createProgram(files, ts.parseJsonConfigFileContent({ ...config, include: [] }, ts.sys, '.').options)
@@ -37,6 +49,7 @@ export function listOptionCalls (): Map<string, OptionCall> {
     symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol
   const exported = new Set(exports.map(targetOf))
   const calls = new Map<string, OptionCall>()
+  const closables = new Map<string, boolean>()
   const visited = new Set<ts.Symbol>()
 
   /** The names in a parameter, if it is called like options, or all its properties are optional. */
@@ -59,6 +72,9 @@ export function listOptionCalls (): Map<string, OptionCall> {
         call.isAsync = signature.getReturnType().symbol?.name === 'Promise'
         calls.set(title, call)
       }
+      const result = checker.getAwaitedType(signature.getReturnType())?.getNonNullableType()
+      const members = result?.getProperties().map(({ name }) => name) ?? []
+      if (members.some(name => ENDS.test(name))) closables.set(title, members.some(name => DISPOSES.test(name)))
       const callbacks = partsOf(typesOf(signature.parameters)).flatMap(each => each.getCallSignatures())
       for (const each of [signature.getReturnType(), ...callbacks.flatMap(({ parameters }) => typesOf(parameters))]) {
         visitObject(`${title}()`, each)
@@ -89,5 +105,5 @@ export function listOptionCalls (): Map<string, OptionCall> {
     const type = checker.getTypeOfSymbol(target)
     visitCalls(type.getCallSignatures().length === 0 ? `new ${symbol.name}` : symbol.name, type)
   }
-  return calls
+  return { calls, closables }
 }

@@ -1,3 +1,4 @@
+import { asyncDispose } from '../../base/async-dispose.ts'
 import { abortError } from '../../base/abort-error.ts'
 import { codes } from '../../base/errors.ts'
 import type { ReplicatorError } from '../../base/errors.ts'
@@ -21,7 +22,9 @@ export interface FeedOptions<K, V> {
 }
 
 /** A client's `changes()`. It pulls one batch at a time, which bounds its memory, and reopens after a node failure. */
-export function follow<K, V> (options: FeedOptions<K, V>): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> {
+export function follow<K, V> (
+  options: FeedOptions<K, V>
+): AsyncIterableIterator<Changed<K, V> | Piece<K, V>> & AsyncDisposable {
   const stop = new AbortController()
   const items = pull(options, stop)
   const end = async (): Promise<IteratorResult<never, undefined>> => {
@@ -46,7 +49,8 @@ export function follow<K, V> (options: FeedOptions<K, V>): AsyncIterableIterator
       if (signal?.aborted === true) throw abortError('The iteration was aborted by its signal', signal.reason)
       return next === undefined || next.done === true ? await end() : next
     },
-    return: end
+    return: end,
+    async [asyncDispose] () { await end() }
   }
 }
 

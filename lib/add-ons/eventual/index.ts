@@ -9,6 +9,8 @@ import { EventualReplicator } from './replicator.ts'
 export { ReplicatorError } from '../../base/errors.ts'
 export type { Counters, Sets } from '../exchange/data-types.ts'
 export type { OwnExchange } from './replicator.ts'
+export type { Conflict } from '../exchange/conflicts.ts'
+export type * from '../../replicator/result-types.ts'
 export type { EventualOptions, EventualReplicator }
 
 /** Makes eventual replicators, with or without `new`. */

@@ -7,6 +7,7 @@ import { Table } from './table.ts'
 import type { IndexDeclaration, KeyFields, Stored, TableOptions } from './types.ts'
 
 export { TableError } from './errors.ts'
+export type { OwnSublevel } from '../../base/own-sublevel.ts'
 export type { TableOwner } from './storage.ts'
 export type { Table } from './table.ts'
 export type * from './types.ts'

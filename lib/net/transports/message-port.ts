@@ -3,6 +3,8 @@ import { isBytes } from '../../base/bytes.ts'
 import type { Transport } from '../transport.ts'
 import { MessageStream } from './message-stream.ts'
 
+export type { Transport }
+
 /** The required subset of a MessagePort, from a browser or `node:worker_threads`. */
 export interface MessagePortLike {
   /** Messages are numbers, strings, null, and `Uint8Array`s whose memory is handed over. */

@@ -1,18 +1,19 @@
 import type { ListenOptions } from 'node:net'
+import { asyncDispose } from '../../base/async-dispose.ts'
 import type { Environment } from '../../base/env.ts'
 import { realEnvironment } from '../../base/env.ts'
 import { codes } from '../../base/errors.ts'
 import { isShortage } from '../../base/shortage.ts'
 import { backoff, retry } from '../../base/wait.ts'
 import type { ServedNetwork } from '../internals.ts'
-import type { Listener } from '../../net/stream-network.ts'
+import type { BoundPort, Listener } from '../../net/stream-network.ts'
 
 type Listening = Pick<ServedNetwork, 'listen'>
 
 interface Port {
   readonly options: number | ListenOptions
   /** Null while the port is not bound. */
-  listener: Promise<Listener | null> | null
+  listener: Promise<BoundPort | null> | null
   /** Aborts the retries of binding. */
   attempts?: AbortController
 }
@@ -32,7 +33,7 @@ export class Ports {
       await unbind(port)
     }
     try {
-      return { address: (await binding).address, close }
+      return { address: (await binding).address, close, [asyncDispose]: close }
     } catch (error) {
       this.#wanted.delete(port)
       throw error

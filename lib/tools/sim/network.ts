@@ -3,7 +3,7 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { fixedLimits } from '../../config/limits.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../../net/network.ts'
-import type { Listener } from '../../net/stream-network.ts'
+import type { BoundPort } from '../../net/stream-network.ts'
 import { isAt, RECHECK_MS } from '../../net/peer-address.ts'
 import type { ServedNetwork } from '../../replicator/internals.ts'
 import type { SimProcess } from './process.ts'
@@ -321,7 +321,7 @@ export class SimNetwork implements ServedNetwork {
     throw new ReplicatorError(codes.notSupported, 'Simulated connections are not streams')
   }
 
-  async listen (): Promise<Listener> {
+  async listen (): Promise<BoundPort> {
     return { address: { host: this.process.name, port: 1 }, close: async () => {} }
   }
 

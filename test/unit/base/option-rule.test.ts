@@ -1,6 +1,6 @@
 /** Every public call treats its options by one rule: see "Options" in docs/reference/README.md. The types list the calls. */
 import { once } from 'node:events'
-import { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 import { MemoryLevel } from 'memory-level'
@@ -42,7 +42,7 @@ const exempt: Record<string, string> = {
 /** The options that protect or confine, and the calls in which an option of that name does neither. */
 const ofOneKey = /\.(get|getMany|has|hasMany|put|del|batch|increment|timeLeft)\b/
 const protections: Record<string, RegExp> = {
-  secret: /^$/, tls: /^$/, token: /^$/, key: /^table|^Table/, session: /SessionStore/, db: ofOneKey, sublevel: ofOneKey
+  secret: /^$/, tls: /^$/, https: /^$/, token: /^$/, key: /^table|^Table/, session: /SessionStore/, db: ofOneKey, sublevel: ofOneKey
 }
 
 /** The options that a database adds to those of abstract-level. */
@@ -63,7 +63,7 @@ const put = { type: 'put', key: 'k', value: '1' }
 const ofTransactions = {
   get: ['k'], getMany: [['k']], has: ['k'], hasMany: [['k']], iterator: [], keys: [], values: [], put: ['k', '1'], del: ['k'], batch: [[put]], clear: []
 }
-const ofBoth = { transaction: [nothing], increment: ['n', 1], timeLeft: ['k'], changes: [], task: [nothing] }
+const ofBoth = { transaction: [nothing], increment: ['n', 1], timeLeft: ['k'], changes: [], task: [nothing], ready: [] }
 
 /** A way to make each call. A title may occur several times, as for a node and an observer. */
 async function callsOf (t: Test): Promise<Array<[string, Call]>> {
@@ -182,6 +182,8 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
       ...Object.fromEntries(['KeyvStore', 'SessionStore', 'RateLimitStore'].map(name => [`new ${name}`, of(o => new api[name](alone(), o))])),
       fastifyStore: of(o => api.fastifyStore(alone(), o)),
       readLog: of(o => api.readLog(folder, o)),
+      httpTransport: of(api.httpTransport),
+      attach: of(o => api.attach(replicator, createServer(), o)),
       webSocketTransport: of(api.webSocketTransport, { WebSocket: class {} }),
       suite: of(api.suite, { test: new Proxy(nothing, { get: () => nothing }), listen: nothing, transport: nothing, database: nothing }),
       'new SimCluster': of(o => new api.SimCluster(o), { seed: 1, names: ['a'] }),

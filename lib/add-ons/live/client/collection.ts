@@ -1,3 +1,4 @@
+import { asyncDispose } from '../../../base/async-dispose.ts'
 import type { CopyError } from '../../../base/page/error.ts'
 import type { Sink } from './follower.ts'
 import { Follower } from './follower.ts'
@@ -22,7 +23,7 @@ export interface CollectionSnapshot<K = string, V = string> {
 }
 
 /** A live view of a range. Its functions need no `this`. */
-export interface Collection<K = string, V = string> {
+export interface Collection<K = string, V = string> extends AsyncDisposable {
   /** Calls the listener after each new snapshot, until the returned function is called. */
   readonly subscribe: (listener: (changes: CollectionChanges<K, V>) => void) => () => void
   /** Returns the same object until the snapshot changes. */
@@ -86,6 +87,7 @@ export function collection<K, V> (copy: Copy<any, any, any>, options: Collection
       internals.watchers.delete(watcher)
       listeners.clear()
       empty()
-    }
+    },
+    async [asyncDispose] () { this.close() }
   }
 }

@@ -1,3 +1,4 @@
+import { asyncDispose } from '../../../base/async-dispose.ts'
 import type { CopyError } from '../../../base/page/error.ts'
 import type { Copy } from './mirror.ts'
 import type { Watcher } from './internals.ts'
@@ -16,7 +17,7 @@ export interface CopyStateSnapshot {
 }
 
 /** A live view of a copy's status. Its functions need no `this`. */
-export interface CopyState {
+export interface CopyState extends AsyncDisposable {
   /** Calls the listener after each new snapshot, until the returned function is called. */
   readonly subscribe: (listener: () => void) => () => void
   /** Returns the same object until the snapshot changes. */
@@ -102,7 +103,8 @@ export function copyState (copy: Copy<any, any, any>): CopyState {
       watchers.delete(watcher)
       unlisten()
       listeners.clear()
-    }
+    },
+    async [asyncDispose] () { this.close() }
   }
 }
 

@@ -3,6 +3,7 @@
  * server's stream to the `Store`, and pushes mutations from the `Outbox`. `tabs.ts` provides locks and messages between
  * tabs. See `docs/live.md`.
  */
+export type { AnyLevel } from '../../../base/any-level.ts'
 export type { CopyError } from '../../../base/page/error.ts'
 export type { Mutators } from '../format.ts'
 export type {

@@ -1,3 +1,4 @@
+import { asyncDispose } from '../../../base/async-dispose.ts'
 import { assertSignal } from '../../../base/abort-error.ts'
 import type { AnyLevel } from '../../../base/any-level.ts'
 import { assertOptions } from '../../../base/options.ts'
@@ -223,6 +224,8 @@ class Copy<K = string, V = string, M extends Mutators = Mutators> extends EventT
     this.#end('closed', errorOf('LEVEL_REPLICATOR_CLOSED', 'The copy is closed'))
     await this.#ended
   }
+
+  async [asyncDispose] (): Promise<void> { await this.close() }
 
   async #run (urls: string[], settings: Settings): Promise<void> {
     const { signal } = this.#stop
