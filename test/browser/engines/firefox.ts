@@ -1,7 +1,4 @@
-/**
- * Debian's Firefox, which Playwright drives through WebDriver BiDi. Playwright stays at 1.64, because 1.65 needs the
- * command `emulation.setMediaFeaturesOverride`, which Firefox ESR 153 does not have.
- */
+/** Debian's Firefox, which Playwright drives through WebDriver BiDi. */
 import { resolve } from 'node:path'
 import { firefox } from 'playwright-core'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
@@ -33,7 +30,15 @@ async function launch (quota?: Quota): Promise<Browser> {
   const prefs = { ...firefoxUserPrefs, ...quota && { 'dom.quotaManager.temporaryStorage.fixedLimit': quota.bytes / 1024 } }
   const browser = await firefox.launch({ channel: 'moz-firefox', executablePath, firefoxUserPrefs: prefs, env })
   test.onFinish(() => browser.close())
+  skipMediaEmulation(browser)
   return browser
+}
+
+/** Playwright sets the colour scheme of each new context, by a command that Firefox ESR 153 lacks. It has no option for that. */
+function skipMediaEmulation (browser: Browser): void {
+  const session = (browser as any)._connection.toImpl(browser)._browserSession
+  const send = session.send.bind(session)
+  session.send = async (method: string, params: unknown) => method === 'emulation.setMediaFeaturesOverride' ? {} : await send(method, params)
 }
 
 /** A context has storage of its own. All contexts are closed when the test is over. */
