@@ -8,6 +8,7 @@ import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { partialFailure, confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { boundOptions, Encoding, keyOptions, KeySpace, rangeFields, shortened } from './keys.ts'
+import { ProgramGuard } from './program-guard.ts'
 import { AffectedQueues } from './queue-warning.ts'
 import { AffectedSublevels } from './sublevel-warning.ts'
 import { warnOfTables } from './table-warning.ts'
@@ -51,6 +52,8 @@ export const del = command({
 async function deleteKey (
   client: AdminClient, keys: KeySpace, key: Buffer, { yes }: Options, output: Output
 ): Promise<number | null> {
+  const program = new ProgramGuard(client)
+  await program.checkKeys([key])
   const old = await dataOf(client, output).get(key)
   if (old === null) {
     output.note(`There is no key ${keys.describe(key)}`)
@@ -59,6 +62,7 @@ async function deleteKey (
   const value = shortened(new Encoding('value-encoding').show(old.value))
   const queues = await new AffectedQueues().add(key).deletionWarning(client)
   if (!await confirm(output, `This deletes ${keys.describe(key)}\n  value: ${value}${queues}`, yes)) return null
+  await program.checkKeys([key])
   const { warning } = await client.call('del', { key: base64(key) })
   await warnOfTables(client, new WrittenTables().add(key), output, [warning])
   return 1
@@ -68,6 +72,8 @@ async function deleteRange (
   client: AdminClient, keys: KeySpace, options: Options, output: Output
 ): Promise<number | null> {
   const range = keys.range(options)
+  const program = new ProgramGuard(client)
+  await program.checkRange(range)
   let [count, first, last] = [0, '', '']
   const [tables, queues] = [new WrittenTables(), new AffectedQueues()]
   const sublevels = new AffectedSublevels(keys.prefixed('').toString())
@@ -92,6 +98,7 @@ async function deleteRange (
     `now ${counted(count, 'key')}\n  first: ${first}\n  last:  ${last}` +
     await sublevels.deletionWarning(client) + await queues.deletionWarning(client)
   if (!await confirm(output, plan, options.yes)) return null
+  await program.checkRange(range)
   let done = 0
   const end = await client.call('clear', { ...rangeFields(range), all: options.all }, ({ deleted }) => {
     output.progress('deleting', Math.min(1, (done = deleted) / count))

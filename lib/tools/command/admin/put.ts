@@ -8,6 +8,7 @@ import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { Encoding, keyOptions, KeySpace, shortened, valueOption } from './keys.ts'
+import { ProgramGuard } from './program-guard.ts'
 import { queueGuardOf } from './queue-warning.ts'
 import { warnOfTables } from './table-warning.ts'
 
@@ -35,6 +36,8 @@ export const put = command({
     const isRaw = input !== null && options['value-encoding'] === undefined
     const value = isRaw ? input : values.read(input?.toString() ?? valueText)
 
+    const program = new ProgramGuard(client)
+    await program.checkKeys([key])
     await queueGuardOf(client).check([{ key, value }])
     const old = await dataOf(client).get(key)
     if (old !== null && !ifAbsent && (!value.equals(bytesOf(old.value)) || (old.ttlMs ?? ttlMs) !== undefined)) {
@@ -43,6 +46,7 @@ export const put = command({
         `  old: ${shortened(values.show(old.value))}${lasting(old.ttlMs)}\n` +
         `  new: ${shortened(values.show(toJson(value)))}${lasting(ttlMs)}`
       if (!await confirm(output, plan, options.yes)) return false
+      await program.checkKeys([key])
     }
     const entries = [{ key: base64(key), value: base64(value), ttlMs }]
     const { written, warning } = await client.call('put', { entries, ifAbsent })

@@ -14,6 +14,9 @@ import { printableInLine } from '../printable.ts'
 import { momentOf, restore, withFlags } from '../restore.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { partialFailure, confirm, yesOption } from './confirm.ts'
+import type { Range } from './keys.ts'
+import { ProgramGuard } from './program-guard.ts'
+import { destroyedIn, restoreRecords } from './restore-directories.ts'
 import type { Selection } from './restore-selection.ts'
 import { assertSelection, selectionOptions, selectKeys, selectRows } from './restore-selection.ts'
 import { NodeTarget } from './restore-target.ts'
@@ -78,24 +81,33 @@ export const restoreRange = command({
         ? selectKeys(options)
         : await selectRows(client, options, async span => countOf(await pass({ to: moment }, span, 'comparing')) > 0)
       const { span, unit } = selection
+      const range = rangeOfSpan(span)
+      const program = new ProgramGuard(client)
+      if (!options['dry-run']) await program.checkRange(range)
       const trial = newTarget()
       const refusalsOf = ({ refused, refusals }: NodeTarget): object | false =>
         (unit === 'row' || refused > 0) && { refused, refusals: refusals.map(({ storedKey, ...row }) => row) }
       const preview = await pass({ to: moment }, span, 'comparing', trial)
-      const found = describe(preview, selection) + leftOut(trial, 'would be')
-      if (options['dry-run'] || preview.written === 0) {
+      // Pin the previewed restore point: the archive keeps growing, and checkpoint names can be reused.
+      const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
+      const directories = await program.nameIn([range]) === undefined
+        ? []
+        : await destroyedIn(client, new RestoreSource({ ...archive, ...shown }), range, countOf(preview) > 0)
+      const returning = directories.length > 0 && { directories }
+      const found = describe(preview, selection) + leftOut(trial, 'would be') + destroyed(directories, 'would return')
+      if (options['dry-run'] || (preview.written === 0 && directories.length === 0)) {
         for (const note of [...inUseNote(inUse, selection), ...queueNotes(preview)]) output.note(note)
         const verdict = options['dry-run'] ? `It would write ${counted(preview.written, unit)}` : 'Nothing was written'
-        await output.print({ ...preview, ...refusalsOf(trial) }, `${found}\n${verdict}`)
+        await output.print({ ...preview, ...refusalsOf(trial), ...returning }, `${found}\n${verdict}`)
         // An empty result usually means a wrong range, or a restore point after the deletion.
-        return countOf(preview) > 0 && trial.refused === 0
+        return countOf(preview) + directories.length > 0 && trial.refused === 0
       }
       const plan = `This writes ${counted(preview.written, unit)} on ${client.label}, ` +
         `and ${overwrite ? 'overwrites' : 'keeps'} the changed ones`
       if (!await confirm(output, [found, ...queueNotes(preview), plan].join('\n'), yes)) return false
 
-      // Pin the previewed restore point: the archive keeps growing, and checkpoint names can be reused.
-      const shown = { to: moment instanceof Date ? moment : preview.position, branch: preview.branch }
+      await program.checkRange(range)
+      await restoreRecords(client, directories)
       const target = newTarget()
       onError = error => partialFailure(error, target.written, `it wrote ${counted(target.written, unit)}`)
       const restored = await pass(shown, span, 'restoring', target).catch((error: unknown) => {
@@ -103,8 +115,8 @@ export const restoreRange = command({
         throw error
       })
       for (const note of [...inUseNote(inUse, selection), ...queueNotes(restored)]) output.note(note)
-      const wrote = `Wrote ${counted(restored.written, unit)}`
-      await output.print({ ...restored, ...refusalsOf(target) }, wrote + leftOut(target, 'were'))
+      const wrote = `Wrote ${counted(restored.written, unit)}${destroyed(directories, 'are back')}`
+      await output.print({ ...restored, ...refusalsOf(target), ...returning }, wrote + leftOut(target, 'were'))
       return target.refused === 0
     } catch (error) {
       if (error instanceof ReplicatorError) error.message = withFlags(error.message)
@@ -112,6 +124,17 @@ export const restoreRange = command({
     }
   }
 })
+
+function rangeOfSpan ({ gte, lt }: Span): Range {
+  return { gte: Buffer.from(gte, 'latin1'), lt: lt === null ? undefined : Buffer.from(lt, 'latin1') }
+}
+
+function destroyed (directories: readonly string[], verb: string): string {
+  if (directories.length === 0) return ''
+  const more = directories.length > NAMED_MAX ? [`and ${decimal(directories.length - NAMED_MAX)} more`] : []
+  const names = [...directories.slice(0, NAMED_MAX).map(printableInLine), ...more]
+  return [`\nThese destroyed directories of the program ${verb}:`, ...names].join('\n  ')
+}
 
 function countOf ({ missing, changed, same }: RestoredRange): number {
   return missing + changed + same
