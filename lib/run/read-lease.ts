@@ -1,8 +1,21 @@
-import { closeSync, openSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, openSync, readdirSync, truncateSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Currency } from '../replicator/kernel/currency.ts'
+import { termFiles } from './carrier.ts'
 import { LEASE_MS, leaseClock } from './protocol.ts'
 
 const REVOKED = new Float64Array(2)
+
+/**
+ * A program outlives a kill of both its supervisor and its guard, with a lease that the restarted node knows nothing
+ * of. Call this once the old supervisor cannot renew it, and before the node sends any message.
+ */
+export function revokeEarlierLeases (directory: string): void {
+  for (const name of readdirSync(directory)) {
+    const path = join(directory, name, termFiles.lease)
+    if (existsSync(path)) truncateSync(path)
+  }
+}
 
 /**
  * Lets the program repeat the replies to its reads. The lease is a file, which a thread reads without a round trip, and

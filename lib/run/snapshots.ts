@@ -25,6 +25,8 @@ export interface VisibleLog {
   readonly position: number
   /** The writes that the store lacks, which a snapshot therefore keeps in memory. */
   readonly unapplied: readonly Group[]
+  /** Whether it would hide expired keys. Those change without a write, so no other snapshot can stand for it. */
+  readonly hidesKeys?: boolean
 }
 
 export interface SharedSnapshot {
@@ -94,8 +96,8 @@ export class Snapshots {
   beforeWrite (): void {
     const shared = this.#newest
     if (shared === undefined || shared.bytes === BYTES.snapshot || shared.readers > 0) return
-    const { position, unapplied } = this.#node.visibleLog
-    if (position !== shared.position || unapplied.length > 0) return
+    const { position, unapplied, hidesKeys = false } = this.#node.visibleLog
+    if (position !== shared.position || unapplied.length > 0 || hidesKeys) return
     void shared.snapshot.close()
     shared.snapshot = this.#db.snapshot()
     this.#bytes -= shared.bytes - BYTES.snapshot
@@ -103,7 +105,8 @@ export class Snapshots {
   }
 
   #present (range: ByteRange | undefined): SharedSnapshot {
-    const { position, unapplied } = this.#node.visibleLog
+    const { position, unapplied, hidesKeys = false } = this.#node.visibleLog
+    if (hidesKeys) this.#newest = undefined
     const isRead = range === undefined ? () => true : rangeFilter(range)
     if (this.#newest?.position === position && !this.#omitted.some(isRead)) return this.#newest
     const bodies = unapplied
@@ -117,9 +120,10 @@ export class Snapshots {
       for (const { length } of keys) bytes += BYTES.operation + 2 * length
     }
     const snapshot = this.#db.snapshot(omits ? { [STORE_ONLY]: true } : undefined)
-    this.#newest = { position, snapshot, bytes, holders: 0, readers: 0 }
+    const shared = { position, snapshot, bytes, holders: 0, readers: 0 }
+    if (!hidesKeys) this.#newest = shared
     this.#omitted = omits ? keys : []
     this.#bytes += bytes
-    return this.#newest
+    return shared
   }
 }

@@ -1,5 +1,6 @@
 /** A program's repeated reads save messages, and are never stale. */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
@@ -13,6 +14,8 @@ import { statusWhen } from '../../support/program/status.ts'
 import { defer, eventually, tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 600_000
+/** Unlike the admin token, it may write while the program runs. */
+const DATA_TOKEN = '0123456789abcdef'.repeat(2)
 
 test('a polling program sees each acknowledged write, even if it or its supervisor is frozen meanwhile', { timeout }, async t => {
   const acknowledged = join(await tempDirectory(t), 'acknowledged')
@@ -29,13 +32,15 @@ test('a polling program sees each acknowledged write, even if it or its supervis
       if (found !== last) console.log('saw', last = found)
       if (turn % 50 === 0) first = await first.close().then(() => db.values())
       if (turn % 10 === 0) await sleep(1)
-    }`)
+    }`, { env: { QUORUM_LEVEL_DATA_TOKENS: DATA_TOKEN } })
   const operator = machines.find((_, i) => all[i] !== active) as Machine
   const [program, supervisor] = [await pidOf(active), active.child.pid as number]
   for (const [i, frozen] of [undefined, program, undefined, supervisor].entries()) {
     await eventually(() => all.some(({ stdout }) => stdout.includes(`saw ${i}`)), 120_000)
     if (frozen !== undefined) process.kill(frozen, 'SIGSTOP')
-    const { code, stderr } = await operator.command(['put', operator.monitor, 'k', String(i + 1), '--sublevel', 'db', '--yes'])
+    const { code, stderr } = await operator.command(
+      ['put', operator.monitor, 'k', String(i + 1), '--sublevel', 'db', '--yes'], { env: { QUORUM_LEVEL_ADMIN_TOKEN: DATA_TOKEN } }
+    )
     t.equal(code, 0, stderr)
     writeFileSync(`${acknowledged}~`, String(i + 1))
     renameSync(`${acknowledged}~`, acknowledged)
@@ -44,6 +49,24 @@ test('a polling program sees each acknowledged write, even if it or its supervis
   }
   await eventually(() => all.some(({ stdout }) => stdout.includes('saw 4')), 120_000)
   t.same(all.flatMap(({ stdout }) => stdout.match(/stale.*/) ?? []), [])
+})
+
+test('a supervisor that waits for the directory revokes the lease of a program whose supervisor and guard are killed', { timeout }, async t => {
+  const machine = (await loneMachine(t)).install(`const db = new ClassicLevel('db')
+    console.log('up', process.ppid)
+    for (;; await sleep(20)) await db.get('k')`)
+  const first = machine.alone()
+  const guard = await pidOf(first)
+  const term = readdirSync(machine.directory).find(name => name.startsWith('quorum-level-term-')) as string
+  await using lease = await open(join(machine.directory, term, 'lease'))
+  const second = machine.alone()
+  await second.until(() => /another process/i.test(second.stderr))
+  await eventually(async () => (await lease.stat()).size > 0)
+  process.kill(guard, 'SIGSTOP')
+  first.child.kill('SIGKILL')
+  process.kill(guard, 'SIGKILL')
+  await second.prints(/up/)
+  t.equal((await lease.stat()).size, 0)
 })
 
 test('no read is stale across a switchover, or around a script', { timeout }, async t => {

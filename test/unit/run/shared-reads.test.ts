@@ -1,9 +1,15 @@
 /** When a program may repeat a reply, and how many round trips its requests take. */
+import { statSync } from 'node:fs'
+import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { Test } from 'tape'
+import { realInternals } from '../../../lib/replicator/internals.ts'
 import { Currency } from '../../../lib/replicator/kernel/currency.ts'
+import { requireKernel } from '../../../lib/replicator/kernel/kernel.ts'
+import { DatabaseReplicator } from '../../../lib/replicator/replicator.ts'
 import { LocalReads } from '../../../lib/run/local-reads.ts'
 import type { Channel } from '../../../lib/run/preload/channel.ts'
 import { IteratorProxy } from '../../../lib/run/preload/iterator-proxy.ts'
@@ -13,6 +19,9 @@ import { classicRange } from '../../../lib/run/preload/ranges.ts'
 import { RecentReads } from '../../../lib/run/preload/recent-reads.ts'
 import type { Item } from '../../../lib/run/protocol.ts'
 import { calls, LEASE_MS } from '../../../lib/run/protocol.ts'
+import { ReadLease, revokeEarlierLeases } from '../../../lib/run/read-lease.ts'
+import { Snapshots } from '../../../lib/run/snapshots.ts'
+import { Started } from '../../support/program/machines.ts'
 import { DB, openSession } from '../../support/program/session.ts'
 import type { TestNode } from '../../support/toolkit.ts'
 import { cluster, defer, eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -57,6 +66,49 @@ test('a lease ends when a key expires, even if its deletion cannot commit', { ti
     return false
   })
   t.notOk(lease.isHeld)
+})
+
+test('a new iterator hides a key that has expired since an open one began', { timeout }, async t => {
+  const { nodes, board } = await cluster(t, { minConsensus: 2 })
+  const { db, port, replicator } = nodes.find(({ replicator }) => !replicator.stats().isCoordinator) as TestNode
+  const snapshots = new Snapshots(db, requireKernel(replicator))
+  await db.put('k', 'v', { ttlMs: 1000 } as object)
+  // The deletion cannot commit, so the log stays as it is.
+  board.unplug(port)
+  defer(t, () => board.plug(port))
+  const earlier = snapshots.hold()
+  const found = await db.get('k', { snapshot: earlier.snapshot })
+  await eventually(() => db.getSync('k') === undefined)
+  snapshots.beforeWrite()
+  t.equal(await snapshots.read(undefined, snapshot => db.get('k', { snapshot })), undefined)
+  t.equal(await db.get('k', { snapshot: earlier.snapshot }), found, 'the open one does not change')
+  await snapshots.release(earlier)
+})
+
+test("a restarted node revokes an orphaned program's lease before it starts, but not that of a live supervisor", { timeout }, async t => {
+  const directory = await tempDirectory(t)
+  const holder = "new (require('classic-level').ClassicLevel)(process.argv[1]).open().then(() => console.log('open')); setInterval(() => {}, 1000)"
+  const earlier = new Started(t, [process.execPath, '-e', holder, directory], process.cwd())
+  await earlier.prints(/open/)
+  const path = join(await mkdtemp(join(directory, 'quorum-level-term-')), 'lease')
+  const lease = new ReadLease({ lease: () => true })
+  lease.open(path, t.error)
+  defer(t, () => { lease.close() })
+  lease.onRead()
+  const db = new ClassicLevel(directory)
+  const sizes: number[] = []
+  const onLocked = (): void => {
+    sizes.push(statSync(path).size)
+    revokeEarlierLeases(directory)
+    t.equal(replicator.stats().id, '', 'the node has not read its state yet')
+  }
+  const replicator = new DatabaseReplicator(db, { busyTimeoutMs: timeout }, { ...realInternals, onLocked })
+  defer(t, () => db.close())
+  await eventually(() => /another process/.test(replicator.stats().waitingFor))
+  t.same(sizes, [], 'the old supervisor could still renew it')
+  earlier.child.kill('SIGKILL')
+  await replicator.ready()
+  t.same([sizes, statSync(path).size], [[16], 0])
 })
 
 test('synchronous gets outlast a garbage collection, but a cold disk blocks the node only briefly', { timeout }, async t => {
