@@ -2,7 +2,6 @@ import { compareBytes } from '../base/bytes.ts'
 import type { Tree } from '../base/treap.ts'
 import { Treap } from '../base/treap.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
-import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
 
 /** The keys of a range that may be in the store, in order or in reverse. */
@@ -189,7 +188,7 @@ export class KeyIndex {
     for (const [i, chunk] of chunks.entries()) {
       if (i > 0) await this.#nextTurn()
       if (range.index !== index) return
-      for (const key of chunk) if (!deleted.has(toHex(key))) this.#add(range, new Uint8Array(key))
+      for (const key of chunk) if (!deleted.has(key.toHex())) this.#add(range, new Uint8Array(key))
     }
     index.deleted = null
     // Drop the ranges that the new index covers.
@@ -215,7 +214,7 @@ export class KeyIndex {
     const before = index.keys
     index.keys = this.#treap.remove(before, key)
     if (index.keys !== before) index.bytes -= key.length + KEY_OVERHEAD
-    index.deleted?.add(toHex(key))
+    index.deleted?.add(key.toHex())
   }
 }
 

@@ -1,6 +1,5 @@
 import { countWhile } from '../base/binary-search.ts'
 import { compareBytes } from '../base/bytes.ts'
-import { toHex } from '../wire/hex.ts'
 import type { Operation } from '../wire/operations.ts'
 
 /** The last operation on each key among uncommitted or unapplied writes, which reads see on top of the store. */
@@ -62,7 +61,7 @@ export class Overlay {
  * never collide.
  */
 export function mapKeyOf (key: Uint8Array): string {
-  return key.length > 1000 ? toHex(key) : String.fromCharCode.apply(null, key as unknown as number[])
+  return key.length > 1000 ? key.toHex() : String.fromCharCode.apply(null, key as unknown as number[])
 }
 
 function byKey (a: Operation, b: Operation): number {

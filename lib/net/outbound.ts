@@ -8,7 +8,6 @@ import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeProof }
 import { WireError } from '../wire/bytes.ts'
 import { decodeVerdict, decodeWelcome, encodeHello, encodeVerdict, handshakeBytesMax } from '../wire/handshake.ts'
 import type { VersionRange } from '../wire/handshake.ts'
-import { toHex } from '../wire/hex.ts'
 import type { Method } from '../wire/rpc-frame.ts'
 import type { NetContext } from './context.ts'
 import type { LiveSession } from './live-session.ts'
@@ -156,7 +155,7 @@ export class Outbound implements LinkHandler {
 
   /** Authenticates both sides by the secret, before this node reveals its identity. */
   #authenticate (link: RpcLink, secret: Secret): void {
-    const nonce = toHex(this.#context.env.randomBytes(challengeBytes))
+    const nonce = this.#context.env.randomBytes(challengeBytes).toHex()
     const auth = encodeAuth({ versions: this.#versions, nonce })
     this.#call(link, 'auth', auth, (challenge) => {
       const { code } = decodeChallenge(challenge, this.#versions)

@@ -9,7 +9,6 @@ import type { Environment } from '../base/env.ts'
 import type { Outcome } from '../base/errors.ts'
 import { codes, ReplicatorError, secondsOf } from '../base/errors.ts'
 import { Conditions } from '../base/wait.ts'
-import { toHex } from '../wire/hex.ts'
 
 export interface MemberChangesHost {
   readonly id: MemberId
@@ -233,7 +232,7 @@ export class MemberChanges {
   async #recover (members: readonly MemberId[], from: string): Promise<void> {
     this.#survivors = members
     this.observe()
-    this.#input({ type: 'recover', members, cluster: successorClusterId(from, toHex(this.#env.randomBytes(5))) })
+    this.#input({ type: 'recover', members, cluster: successorClusterId(from, this.#env.randomBytes(5).toHex()) })
     const haveMet = (): boolean => {
       if (this.#survivors !== members) throw refused('recover() was called again')
       const view = this.#host.core?.knownView ?? null

@@ -2,7 +2,6 @@ import type { Group } from '../core/model/entry.ts'
 import type { HashTable } from '../core/model/hash-table.ts'
 import { hashKey, Operations } from '../core/model/operations.ts'
 import { WireError } from '../wire/bytes.ts'
-import { toHex } from '../wire/hex.ts'
 import type { Lifetime, Operation } from '../wire/operations.ts'
 import { isOneKey } from './keys.ts'
 import type { Expiry } from './layout.ts'
@@ -267,7 +266,7 @@ export async function lifetimesIn (
 ): Promise<Map<string, Lifetime>> {
   const lifetimes = new Map<string, Lifetime>()
   const note = (key: Uint8Array, { by, at }: Expiry): void => {
-    lifetimes.set(toHex(key), by === 'owner' ? 'owned' : Math.max(1, at - age))
+    lifetimes.set(key.toHex(), by === 'owner' ? 'owned' : Math.max(1, at - age))
   }
   if (isOneKey(from, to)) {
     const going = await readExpiry(store, from)

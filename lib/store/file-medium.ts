@@ -1,6 +1,5 @@
 import type { Group } from '../core/model/entry.ts'
 import type { Environment } from '../base/env.ts'
-import { toHex } from '../wire/hex.ts'
 import type { FileLog } from './file-log.ts'
 import { encodeLogFile, logFileKey } from './layout.ts'
 import type { LogMedium, LogWrite } from './log-medium.ts'
@@ -23,7 +22,7 @@ export class FileMedium implements LogMedium {
   async write ({ begin, cut, groups, operations, truncate, sync }: LogWrite): Promise<void> {
     const log = this.#log
     if (begin !== null) {
-      const id = toHex(this.#env.randomBytes(8))
+      const id = this.#env.randomBytes(8).toHex()
       await log.begin(id, begin)
       // Until this batch is durable, recovery uses the previous log.
       await this.#store.batch([...operations, { type: 'put', key: logFileKey, value: encodeLogFile(id) }], {

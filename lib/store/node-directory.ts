@@ -10,7 +10,6 @@ import { RESTORED_SUFFIX } from './restored-file.ts'
 import { RestoredSeeds } from './restored-seeds.ts'
 import { nonFatalError } from './store-error.ts'
 import { nodeFiles } from './system-files.ts'
-import { toHex } from '../wire/hex.ts'
 
 const NAME = /^[0-9a-f]{16}\.run$/
 /** A crash within this time of a start may be a crash loop. */
@@ -52,7 +51,7 @@ export class NodeDirectory implements Directory {
   async take (): Promise<void> {
     if (this.#held !== null) return
     await makeDirectory(this.#directory)
-    const name = `${toHex(crypto.getRandomValues(new Uint8Array(8)))}.run`
+    const name = `${crypto.getRandomValues(new Uint8Array(8)).toHex()}.run`
     const handle = await retryIfBusy(() => fs.promises.open(this.#at(name), 'wx'))
     this.#held = { name, handle }
     try {

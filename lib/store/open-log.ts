@@ -2,7 +2,6 @@ import type { Group, EntryId } from '../core/model/entry.ts'
 import { lastPosition } from '../core/model/entry.ts'
 import type { Environment } from '../base/env.ts'
 import { decodeGroup } from '../wire/group.ts'
-import { toHex } from '../wire/hex.ts'
 import { FileLog } from './file-log.ts'
 import { FileMedium } from './file-medium.ts'
 import type { Files } from './files.ts'
@@ -50,7 +49,7 @@ export async function openLog (
     await log.destroy()
     return stored
   }
-  if (!isThere) await moveIntoFiles(store, log, base, toHex(env.randomBytes(8)))
+  if (!isThere) await moveIntoFiles(store, log, base, env.randomBytes(8).toHex())
   await log.start()
   // Deletes the records that this or an earlier start moved into files.
   await stored.clear()

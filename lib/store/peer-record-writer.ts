@@ -1,4 +1,3 @@
-import { toHex } from '../wire/hex.ts'
 import type { Address } from '../wire/identity.ts'
 import type { Operation } from '../wire/operations.ts'
 import type { Sighting } from './layout.ts'
@@ -39,7 +38,7 @@ export class PeerRecordWriter {
 
   #add (note: Operation): void {
     if (this.#stopped) return
-    this.#pending.set(toHex(note.key), note)
+    this.#pending.set(note.key.toHex(), note)
     this.#writing ??= this.#write()
   }
 

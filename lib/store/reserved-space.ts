@@ -1,7 +1,6 @@
 /** Distinguishes a node's records from keys of the user that begin with the same eight 0xff bytes. */
 import { compareBytes } from '../base/bytes.ts'
 import { codes, ReplicatorError } from '../base/errors.ts'
-import { toHex } from '../wire/hex.ts'
 import { RESERVED } from './keys.ts'
 import {
   acceptedKey, appliedKey, copyKey, fenceKey, identityKey, intactKey, isStateRecord, promiseKey, reservedEnd, viewKey
@@ -46,7 +45,7 @@ export async function assertNoReservedKey (store: Store): Promise<void> {
 }
 
 export function shownKey (key: Uint8Array): string {
-  return `0x${toHex(key.subarray(0, SHOWN_BYTES))}${key.length > SHOWN_BYTES ? '…' : ''}`
+  return `0x${key.subarray(0, SHOWN_BYTES).toHex()}${key.length > SHOWN_BYTES ? '…' : ''}`
 }
 
 /** A page stores its fencing token, of eight bytes, before its node starts. */

@@ -4,7 +4,6 @@ import type { Group, EntryId } from '../core/model/entry.ts'
 import { ByteReader, ByteWriter, WireError, setU32, setU64 } from '../wire/bytes.ts'
 import { crc32c } from '../wire/crc32c.ts'
 import { FormatError } from '../wire/group.ts'
-import { fromHex, toHex } from '../wire/hex.ts'
 import { scratchSlab } from '../wire/slab.ts'
 import type { Files } from './files.ts'
 
@@ -85,7 +84,7 @@ export function parseName (name: string): { sequence: number, kind: FileKind } |
 
 export function makeSegment (header: SegmentHeader): Segment {
   const common = new Uint8Array(16 + SALT_BYTES)
-  common.set(fromHex(header.id))
+  common.set(Uint8Array.fromHex(header.id))
   setU64(common, 8, header.sequence)
   common.set(header.salt, 16)
   return { ...header, name: fileName(header.sequence, 'log'), seed: crc32c(common) }
@@ -96,7 +95,7 @@ export function encodeSegment (segment: SegmentHeader): Uint8Array {
   const writer = new ByteWriter(128)
   writer.raw(magic)
   writer.u8(SEGMENT_FORMAT)
-  writer.raw(fromHex(segment.id))
+  writer.hex(segment.id)
   for (const number of [
     segment.sequence,
     segment.previous,
@@ -136,7 +135,7 @@ function decodeCopy (bytes: Uint8Array): SegmentHeader | null {
   const reader = new ByteReader(bytes)
   try {
     if (compareBytes(reader.raw(magic.length), magic) !== 0 || reader.u8() !== SEGMENT_FORMAT) return null
-    const id = toHex(reader.raw(8))
+    const id = reader.raw(8).toHex()
     const sequence = reader.varint()
     const previous = reader.varint()
     const oldest = reader.varint()

@@ -2,7 +2,6 @@ import type { ErrorCode } from '../base/errors.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { commonVersion, ownVersions, readCode, readVersions, strangerCode, writeVersions } from './handshake.ts'
 import type { VersionRange } from './handshake.ts'
-import { fromHex, toHex } from './hex.ts'
 
 /**
  * The messages with which two nodes prove to each other that they have the same secret, before the handshake. See
@@ -37,7 +36,7 @@ export interface Challenge {
 export function encodeAuth (auth: Auth): Uint8Array {
   const writer = new ByteWriter(64)
   writeVersions(writer, auth.versions)
-  if (auth.nonce !== null) writer.raw(fromHex(auth.nonce))
+  if (auth.nonce !== null) writer.hex(auth.nonce)
   return writer.finish()
 }
 
@@ -45,7 +44,7 @@ export function decodeAuth (bytes: Uint8Array, own = ownVersions): Auth {
   const reader = new ByteReader(bytes)
   const versions = readVersions(reader)
   if (commonVersion(versions, own) === 0) return { versions, nonce: null }
-  const nonce = toHex(reader.raw(challengeBytes))
+  const nonce = reader.raw(challengeBytes).toHex()
   reader.end()
   return { versions, nonce }
 }
@@ -55,7 +54,7 @@ export function encodeChallenge (challenge: Challenge): Uint8Array {
   writeVersions(writer, challenge.versions)
   writer.varint(challenge.version)
   if (challenge.nonce === null) writer.text(challenge.code ?? '')
-  else writer.raw(fromHex(challenge.nonce))
+  else writer.hex(challenge.nonce)
   return writer.finish()
 }
 
@@ -65,7 +64,7 @@ export function decodeChallenge (bytes: Uint8Array, own = ownVersions): Challeng
   const version = reader.varint()
   if (version === 0) return { versions, version, code: strangerCode(readCode(reader)), nonce: null }
   if (version !== commonVersion(versions, own)) reader.fail('not the highest common version')
-  const nonce = toHex(reader.raw(challengeBytes))
+  const nonce = reader.raw(challengeBytes).toHex()
   reader.end()
   return { versions, version, code: null, nonce }
 }

@@ -76,6 +76,12 @@ export class ByteWriter {
     this.#length += length
   }
 
+  /** Writes the bytes that `digits` spells, without a length. */
+  hex (digits: string): void {
+    this.#reserve(digits.length >> 1)
+    this.#length += this.#buffer.subarray(this.#length).setFromHex(digits).written
+  }
+
   /** A varint length, then the bytes. */
   bytes (bytes: Uint8Array): void {
     this.varint(bytes.length)

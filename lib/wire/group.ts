@@ -2,7 +2,6 @@ import type { Entry, Group, SkipReason, Stamp } from '../core/model/entry.ts'
 import { groupBytes, skipReasons } from '../core/model/entry.ts'
 import { ByteReader, ByteWriter, setU32, WireError } from './bytes.ts'
 import { crc32c } from './crc32c.ts'
-import { fromHex, toHex } from './hex.ts'
 import { checkOperations } from './operations.ts'
 import { entrySlab } from './slab.ts'
 
@@ -64,14 +63,14 @@ function encodeEntry (writer: ByteWriter, entry: Entry): void {
   const key = entry.kind === 'write' ? entry.key ?? '' : ''
   if (entry.kind === 'register') {
     writer.u8(entry.instead !== undefined ? kinds.placed : entry.observer === true ? kinds.observed : kinds.register)
-    writer.raw(fromHex(entry.node))
+    writer.hex(entry.node)
     writer.varint(entry.start)
     if (entry.instead !== undefined) writer.varint(entry.instead)
     return
   }
   if (entry.kind === 'line') {
     writer.u8(kinds.line)
-    writer.raw(fromHex(entry.name))
+    writer.hex(entry.name)
     return
   }
   const sessionMs = entry.kind === 'write' ? entry.sessionMs : undefined
@@ -131,7 +130,7 @@ function decodeEntry (reader: ByteReader, isStamped: boolean): Entry {
   if (kind === kinds.register || kind === kinds.observed) {
     return {
       kind: 'register',
-      node: toHex(reader.raw(16)),
+      node: reader.raw(16).toHex(),
       start: reader.varint(),
       ...kind === kinds.observed ? { observer: true } : {}
     }
@@ -140,13 +139,13 @@ function decodeEntry (reader: ByteReader, isStamped: boolean): Entry {
   if (kind === kinds.placed && isStamped) {
     return {
       kind: 'register',
-      node: toHex(reader.raw(16)),
+      node: reader.raw(16).toHex(),
       start: reader.varint(),
       observer: true,
       instead: reader.varint()
     }
   }
-  if (kind === kinds.line && isStamped) return { kind: 'line', name: toHex(reader.raw(LINE_BYTES)) }
+  if (kind === kinds.line && isStamped) return { kind: 'line', name: reader.raw(LINE_BYTES).toHex() }
 
   const origin = reader.varint()
   if (kind === kinds.end && isStamped) return { kind: 'end', origin }

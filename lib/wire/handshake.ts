@@ -3,7 +3,6 @@ import type { ErrorCode } from '../base/errors.ts'
 import { toBytes } from '../base/text.ts'
 import { NEWEST_LEVEL } from '../core/model/level.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
-import { fromHex, toHex } from './hex.ts'
 import type { Address, Identity } from './identity.ts'
 import { readHistory, writeHistory } from './identity.ts'
 
@@ -178,12 +177,12 @@ function isRefusal (text: string): text is ErrorCode {
 
 function writeIntroduction (writer: ByteWriter, introduction: Introduction): void {
   const { instance, identity } = introduction
-  writer.raw(fromHex(instance))
-  writer.raw(fromHex(identity.id))
+  writer.hex(instance)
+  writer.hex(identity.id)
   writer.varint(identity.start)
   writeHistory(writer, identity.history)
   writer.u8(identity.cluster === '' ? 0 : 1)
-  writer.raw(fromHex(identity.cluster))
+  writer.hex(identity.cluster)
   writer.u8(identity.address === null ? 0 : 1)
   if (identity.address !== null) writeAddress(writer, identity.address)
   writer.text(identity.name)
@@ -191,11 +190,11 @@ function writeIntroduction (writer: ByteWriter, introduction: Introduction): voi
 }
 
 function readIntroduction (reader: ByteReader): Introduction {
-  const instance = toHex(reader.raw(instanceBytes))
-  const id = toHex(reader.raw(idBytes))
+  const instance = reader.raw(instanceBytes).toHex()
+  const id = reader.raw(idBytes).toHex()
   const start = reader.varint()
   const history = readHistory(reader)
-  const cluster = reader.flag() ? toHex(reader.raw(idBytes)) : ''
+  const cluster = reader.flag() ? reader.raw(idBytes).toHex() : ''
   const address = reader.flag() ? readAddress(reader) : null
   const name = reader.text(nameLengthMax * 4)
   if (name.length > nameLengthMax) reader.fail('name too long')

@@ -1,5 +1,4 @@
 import type { ByteReader, ByteWriter } from './bytes.ts'
-import { fromHex, toHex } from './hex.ts'
 
 /** Where a node can be dialled. */
 export interface Address {
@@ -50,9 +49,9 @@ export function readHistory (reader: ByteReader): string[] {
 }
 
 export function writeNonce (writer: ByteWriter, nonce: string): void {
-  writer.raw(fromHex(nonce))
+  writer.hex(nonce)
 }
 
 export function readNonce (reader: ByteReader): string {
-  return toHex(reader.raw(nonceBytes))
+  return reader.raw(nonceBytes).toHex()
 }

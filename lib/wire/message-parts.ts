@@ -13,7 +13,6 @@ import type { ByteReader, ByteWriter } from './bytes.ts'
 import type { Codec } from './codec.ts'
 import { checked, flag, list, pair, struct, text, u32, uint } from './codec.ts'
 import { decodeGroup, encodeGroup, KEY_BYTES_MAX, LINE_BYTES } from './group.ts'
-import { fromHex, toHex } from './hex.ts'
 import {
   NAME_BYTES_MAX, readId, readIds, readOptionalId, readSortedIds, readView, writeId, writeIds, writeOptionalId,
   writeView
@@ -89,8 +88,8 @@ export const outline = checked(
 )
 
 const line: Codec<string> = {
-  write (writer, name) { writer.raw(fromHex(name)) },
-  read: reader => toHex(reader.raw(LINE_BYTES))
+  write (writer, name) { writer.hex(name) },
+  read: reader => reader.raw(LINE_BYTES).toHex()
 }
 
 export const lineage = struct({

@@ -3,7 +3,6 @@ import type { Deadline, KeyRange, ReadSet } from '../core/model/read-set.ts'
 import { hasExtras } from '../core/model/read-set.ts'
 import { ByteReader, ByteWriter, ITEMS_MAX, readList } from './bytes.ts'
 import { LINE_BYTES } from './group.ts'
-import { fromHex, toHex } from './hex.ts'
 
 /** Sorts after all keys. */
 const END = new Uint8Array(12).fill(0xff)
@@ -11,13 +10,13 @@ const END = new Uint8Array(12).fill(0xff)
  * The prefix of a final dummy range, which carries the fields that version 2 lacks. It contains no key, so older nodes
  * forward it without effect. See `spec/wire.md`, "Read sets".
  */
-const MARK = Uint8Array.of(...END, ...fromHex('71756f72756d'))
+const MARK = Uint8Array.of(...END, ...Uint8Array.fromHex('71756f72756d'))
 const MARK_END = Uint8Array.of(...END, 0xff)
 const [LINKED, FOLLOWS] = [1, 2]
 
 export function writeReads (writer: ByteWriter, reads: ReadSet): void {
   const { line, position, keys, favourMs } = reads
-  writer.raw(fromHex(line))
+  writer.hex(line)
   writer.varint(position)
   writer.varint(favourMs)
   writer.varint(keys.length)
@@ -51,7 +50,7 @@ function withExtras ({ ranges, link, deadlines = [], writes = [] }: ReadSet): Ke
 }
 
 export function readReads (reader: ByteReader): ReadSet {
-  const line = toHex(reader.raw(LINE_BYTES))
+  const line = reader.raw(LINE_BYTES).toHex()
   const position = reader.varint()
   const favourMs = reader.varint()
   const keys = readList(reader, 4, ITEMS_MAX, 'keys', () => reader.u32())

@@ -1,17 +1,16 @@
 import { MEMBERS_MAX } from '../core/model/constants.ts'
 import type { LiveMember, View } from '../core/model/view.ts'
 import type { ByteReader, ByteWriter } from './bytes.ts'
-import { fromHex, toHex } from './hex.ts'
 
 /** The maximum UTF-8 size of a name of 64 UTF-16 units. */
 export const NAME_BYTES_MAX = 192
 
 export function writeId (writer: ByteWriter, id: string): void {
-  writer.raw(fromHex(id))
+  writer.hex(id)
 }
 
 export function readId (reader: ByteReader): string {
-  return toHex(reader.raw(16))
+  return reader.raw(16).toHex()
 }
 
 export function writeIds (writer: ByteWriter, ids: readonly string[]): void {

@@ -17,7 +17,6 @@ import type { CallName, EntriesPiece, FeedItem } from '../../lib/wire/client-mes
 import { callName, callNames, calls, CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, failure, greeting, progress, viewUpdate } from '../../lib/wire/client-messages.ts'
 import type { Codec } from '../../lib/wire/codec.ts'
 import { encode, uint } from '../../lib/wire/codec.ts'
-import { toHex } from '../../lib/wire/hex.ts'
 import { Groups } from '../sim/checkers/groups.ts'
 import { OneOrder } from '../sim/checkers/one-order.ts'
 import { concat } from '../support/bytes.ts'
@@ -151,7 +150,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     const args = (): Uint8Array => encode(calls[name].args as Codec<unknown>, messages.args(name))
     const frame = concat(encode(uint, id), encode(callName, name), random.chance(0.05) ? mutate(random, args(), args()) : args())
     names.set(id, name)
-    sent = `${name} ${toHex(frame)}`
+    sent = `${name} ${frame.toHex()}`
     if (pieceBytes === undefined) link.send('frame', frame)
     else sendInPieces(frame, pieceBytes)
     await cluster.run(() => false, random.pick([0, 0, 5, 20]))
@@ -161,7 +160,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
   // Leases expire meanwhile.
   await cluster.run(() => false, 20_000)
 
-  const prefixes = access.readOnly === true ? [] : [hiddenKey('locks', root), hiddenKey('receipts', `${toHex(CLIENT_ID)}${root}/`)].map(toText)
+  const prefixes = access.readOnly === true ? [] : [hiddenKey('locks', root), hiddenKey('receipts', `${CLIENT_ID.toHex()}${root}/`)].map(toText)
   const isAllowed = (key: string): boolean =>
     key.startsWith(toText(RESERVED)) ? prefixes.some(prefix => key.startsWith(prefix)) : access.readOnly !== true && key.startsWith(root)
   const changes = [...order.log.values()].flatMap(record => groups.of(record).writes.flatMap(({ changes }) => changes))

@@ -9,7 +9,6 @@ import { encodeAuth, encodeProof, proofBytes } from '../../lib/wire/auth.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
 import { encodeHello, encodeVerdict } from '../../lib/wire/handshake.ts'
 import type { Hello } from '../../lib/wire/handshake.ts'
-import { toHex } from '../../lib/wire/hex.ts'
 import type { Identity } from '../../lib/wire/identity.ts'
 import type { WireMessage } from '../../lib/wire/messages.ts'
 import { decodeRpcFrame, rpcPayload } from '../../lib/wire/rpc-frame.ts'
@@ -230,7 +229,7 @@ class ConnectionRun {
         continue
       }
       const isInvalid = refuses(frame)
-      this.transcript.push(`  ${isInvalid ? 'invalid ' : ''}${toHex(frame.subarray(0, 300))}`)
+      this.transcript.push(`  ${isInvalid ? 'invalid ' : ''}${frame.subarray(0, 300).toHex()}`)
       peer.send(frame)
       this.#counts.frames++
       if (random.chance(0.3) || isInvalid) await peer.settled()
@@ -254,12 +253,12 @@ class ConnectionRun {
       const said = callIn(changed)
       const body = said?.[0] === 'frame' ? rpcPayload(said) : null
       if (body !== null && this.#sparing(body) !== body) return null
-      this.transcript.push(`  sealed ${toHex(changed.subarray(0, 300))}`)
+      this.transcript.push(`  sealed ${changed.subarray(0, 300).toHex()}`)
       peer.sendSealed(changed)
       isInvalid = said === null || (body !== null && refuses(body))
     } else if (random.chance(0.3)) {
       const sent = peer.sendSealed(call)
-      this.transcript.push(`  twice ${toHex(sent.subarray(0, 300))}`)
+      this.transcript.push(`  twice ${sent.subarray(0, 300).toHex()}`)
       peer.sendRaw(sent)
       isInvalid = true
     } else {
@@ -268,7 +267,7 @@ class ConnectionRun {
         isInvalid = compareBytes(tag, changed) !== 0
         return changed
       })
-      this.transcript.push(`  with another tag ${toHex(sent.subarray(0, 300))}`)
+      this.transcript.push(`  with another tag ${sent.subarray(0, 300).toHex()}`)
     }
     this.#counts.frames++
     await peer.settled()

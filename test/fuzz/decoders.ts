@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { ReplicatorError } from '../../lib/base/errors.ts'
 import type { Random } from '../../lib/tools/sim/random.ts'
 import { WireError } from '../../lib/wire/bytes.ts'
-import { toHex } from '../../lib/wire/hex.ts'
 import { Generator } from './generate.ts'
 import { mutate } from './mutate.ts'
 import type { Target } from './targets.ts'
@@ -66,7 +65,7 @@ export function fuzzDecoder (random: Random, counts: DecoderCounts): Finding | n
   else if (verdict === 'refused') counts.refused++
   // What a generator makes has to mean something, or nothing of this does.
   const problem = verdict === 'refused' && isSound && !mayBeRefused.has(target.name) ? 'refuses what is valid' : verdict
-  return problem === 'decoded' || problem === 'refused' ? null : { target: target.name, problem, how: toHex(bytes) }
+  return problem === 'decoded' || problem === 'refused' ? null : { target: target.name, problem, how: bytes.toHex() }
 }
 
 /** Their generators change groups behind the checksums, or make what is only half of something. */
@@ -96,8 +95,8 @@ function weighty (value: unknown, bytes: number): string | null {
 function unstable (target: Target, bytes: Uint8Array, value: unknown): string | null {
   try {
     const encoded = target.encode(value)
-    if (!isDeepStrictEqual(plain(target.decode(encoded)), plain(value))) return `is something else when it is encoded again: ${toHex(encoded)}`
-    if (target.canonical && Buffer.compare(encoded, bytes) !== 0) return `has a second encoding: ${toHex(encoded)}`
+    if (!isDeepStrictEqual(plain(target.decode(encoded)), plain(value))) return `is something else when it is encoded again: ${encoded.toHex()}`
+    if (target.canonical && Buffer.compare(encoded, bytes) !== 0) return `has a second encoding: ${encoded.toHex()}`
     return null
   } catch (error) {
     return `cannot be encoded again: ${describeError(error)}`

@@ -16,7 +16,6 @@ import type { Auth, Challenge } from '../../lib/wire/auth.ts'
 import { challengeBytes } from '../../lib/wire/auth.ts'
 import type { Hello, Introduction, HandshakeVerdict, VersionRange, Welcome } from '../../lib/wire/handshake.ts'
 import { ownVersions, refusals } from '../../lib/wire/handshake.ts'
-import { toHex } from '../../lib/wire/hex.ts'
 import type { Address, Identity } from '../../lib/wire/identity.ts'
 import type { WireMessage } from '../../lib/wire/messages.ts'
 import type { Operation } from '../../lib/wire/operations.ts'
@@ -90,7 +89,7 @@ export class Generator {
   }
 
   hex (bytes: number): string {
-    return toHex(Uint8Array.from({ length: bytes }, () => this.random.below(256)))
+    return Uint8Array.from({ length: bytes }, () => this.random.below(256)).toHex()
   }
 
   id (): string {

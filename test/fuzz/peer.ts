@@ -6,7 +6,6 @@ import type { FrameMacs } from '../../lib/net/frame-mac.ts'
 import type { Secret, Role, Transcript } from '../../lib/net/secret.ts'
 import { challengeBytes, decodeChallenge, decodeProof, encodeAuth, encodeChallenge, encodeProof } from '../../lib/wire/auth.ts'
 import { decodeVerdict, decodeWelcome, encodeHello, encodeVerdict, encodeWelcome, ownVersions } from '../../lib/wire/handshake.ts'
-import { toHex } from '../../lib/wire/hex.ts'
 import type { Identity } from '../../lib/wire/identity.ts'
 import type { WireMessage } from '../../lib/wire/messages.ts'
 import { readMessages } from '../../lib/wire/messages.ts'
@@ -207,5 +206,5 @@ export class Peer {
 }
 
 function nonce (): string {
-  return toHex(realEnvironment.randomBytes(challengeBytes))
+  return realEnvironment.randomBytes(challengeBytes).toHex()
 }

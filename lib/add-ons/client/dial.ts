@@ -14,7 +14,6 @@ import {
 } from '../../wire/client-messages.ts'
 import { encode } from '../../wire/codec.ts'
 import { ownVersions } from '../../wire/handshake.ts'
-import { toHex } from '../../wire/hex.ts'
 import type { Address } from '../../wire/identity.ts'
 import type { Method } from '../../wire/rpc-frame.ts'
 import type { ConnectionSettings } from './connection.ts'
@@ -94,7 +93,7 @@ async function handshake (
       })
     })
 
-  const auth = encodeAuth({ versions: ownVersions, nonce: toHex(env.randomBytes(challengeBytes)) })
+  const auth = encodeAuth({ versions: ownVersions, nonce: env.randomBytes(challengeBytes).toHex() })
   const challenge = await step('auth', auth, reply => new Uint8Array(reply))
   const { code } = decodeChallenge(challenge)
   if (code === codes.unauthorized) {

@@ -11,7 +11,6 @@ import type { IncrementOptions } from '../../replicator/transactions/increment.t
 import { isReserved } from '../../store/keys.ts'
 import type { ArgsOf } from '../../wire/client-messages.ts'
 import { INCREMENTS_MAX } from '../../wire/client-messages.ts'
-import { toHex } from '../../wire/hex.ts'
 import { isWatched } from '../handle/hooks.ts'
 import type { Pipeline } from './pipeline.ts'
 import type { Session } from './session.ts'
@@ -58,7 +57,7 @@ export class Increments {
     const key = new Uint8Array(keyBytesOf(db, this.#db, given, options.keyEncoding))
     if (isReserved(key) || this.#session.leases.holds(key)) return null
 
-    const name = [toHex(key), isJson, ttlMs, options.timeoutMs].join()
+    const name = [key.toHex(), isJson, ttlMs, options.timeoutMs].join()
     const now = this.#session.env.now()
     let open = this.#batches.get(name)
     const isLate = open !== undefined && now - open.batch.beganAt > DEADLINE_SHARE * timeoutMs

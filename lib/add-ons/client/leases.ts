@@ -8,7 +8,6 @@ import type { ReadTracker } from '../../database/read-tracker.ts'
 import { isOwnedBy } from '../../store/keys.ts'
 import type { WriteResult } from '../../wire/client-messages.ts'
 import { crc32c } from '../../wire/crc32c.ts'
-import { toHex } from '../../wire/hex.ts'
 import { operationsOf } from '../../wire/operations.ts'
 import type { Owner } from '../handle/index.ts'
 import type { Connector } from './connector.ts'
@@ -98,7 +97,7 @@ export class ClientLeases {
 
   /** Returns the lease of a single lock ticket. */
   leaseOf (key: Uint8Array): Owner {
-    const name = toHex(key)
+    const name = key.toHex()
     const validityOf = (): LeaseTimer | undefined => this.#lockTimers.get(name)
     return {
       get ownedMs () { return validityOf()?.leftMs ?? 0 },
@@ -107,7 +106,7 @@ export class ClientLeases {
     }
   }
 
-  holds (key: Uint8Array): boolean { return this.#leases.size > 0 && this.#leases.has(toHex(key)) }
+  holds (key: Uint8Array): boolean { return this.#leases.size > 0 && this.#leases.has(key.toHex()) }
 
   begin (): SendTime { return { at: this.#env.now(), wall: this.#env.wall(), order: ++this.#order } }
 
@@ -117,7 +116,7 @@ export class ClientLeases {
     const [order, safeUntil, dueAt] = [++this.#order, this.#safeAfter(sending), sending.at + this.#renewMs]
     for (const body of bodies) {
       for (const operation of operationsOf(body)) {
-        const name = toHex(operation.key)
+        const name = operation.key.toHex()
         // This write has replaced the puts that were acknowledged before it was sent, and its own earlier ones.
         const leases = (this.#leases.get(name) ?? [])
           .filter(lease => lease.order > sending.order && lease.order !== order)
@@ -140,7 +139,7 @@ export class ClientLeases {
 
   /** Stops renewing the key, so that it expires. */
   abandon (key: Uint8Array): void {
-    this.#set(toHex(key), [])
+    this.#set(key.toHex(), [])
     if (this.#leases.size === 0 && this.#releaseBy === null) this.#validity.setEnd(NEVER)
   }
 

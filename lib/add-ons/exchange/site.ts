@@ -4,7 +4,6 @@ import type { WaitOptions } from '../../base/wait.ts'
 import { Conditions } from '../../base/wait.ts'
 import type { Kernel } from '../../replicator/kernel/kernel.ts'
 import { isLegacyOwnKey } from '../../store/own-keys.ts'
-import { toHex } from '../../wire/hex.ts'
 import type { OutgoingDelta, Receipt, Replica, SiteSummary } from './delta-transport.ts'
 import { DataChecks, UncheckedError } from './data-checks.ts'
 import type { StepDraft } from './draft.ts'
@@ -136,7 +135,7 @@ export class Site implements Replica {
 
   unpark (id: string): Promise<number> { return this.perform(draft => restoreInbox(draft, id)) }
 
-  async export (since: Vector, id = toHex(this.env.randomBytes(ID_BYTES))): Promise<OutgoingDelta | null> {
+  async export (since: Vector, id = this.env.randomBytes(ID_BYTES).toHex()): Promise<OutgoingDelta | null> {
     for (;;) {
       const head = await this.settle()
       if (covers(since, head.vector)) return null
@@ -168,7 +167,7 @@ export class Site implements Replica {
     const open = async (snapshot: RawSnapshot): Promise<OutgoingDelta | null> => {
       const { head } = await this.steps.heads.at(snapshot) ?? {}
       if (head === undefined || !this.#isSettled(head) || !canContinue(remainder, head)) return null
-      const header = this.#headerOf(head, since, toHex(this.env.randomBytes(ID_BYTES)))
+      const header = this.#headerOf(head, since, this.env.randomBytes(ID_BYTES).toHex())
       return new DeltaReader(snapshot, this.#scope, header, head.offset, rest)
     }
     for (let head = await this.settle(); canContinue(remainder, head); head = await this.settle()) {

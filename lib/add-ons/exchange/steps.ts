@@ -6,7 +6,6 @@ import type { WriterHandover } from '../../replicator/writer-handover.ts'
 import { HIDDEN, hiddenOwners } from '../../store/keys.ts'
 import { RESTORING } from '../../store/own-keys.ts'
 import { WireError } from '../../wire/bytes.ts'
-import { toHex } from '../../wire/hex.ts'
 import type { OutgoingDelta } from './delta-transport.ts'
 import { StepDraft } from './draft.ts'
 import type { LatestStep } from './export.ts'
@@ -194,7 +193,7 @@ export class SiteSteps {
       return draft
     }
 
-    head.stamp = toHex(env.randomBytes(ID_BYTES))
+    head.stamp = env.randomBytes(ID_BYTES).toHex()
     if (last.counter > this.writer.counter) head.vector = union(head.vector, new Map([[last.writer, last.counter]]))
     const out = draft.finish()
     const base = head.wiping === null ? baseFor(head, stored?.base ?? FIRST_BASE) : FIRST_BASE
@@ -250,7 +249,7 @@ export class SiteSteps {
   }
 
   #rotateWriter (): void {
-    this.writer = newWriter(toHex(this.#scope.env.randomBytes(WRITER_BYTES)))
+    this.writer = newWriter(this.#scope.env.randomBytes(WRITER_BYTES).toHex())
   }
 }
 

@@ -9,7 +9,6 @@ import { hiddenRange } from '../../replicator/kernel/hidden.ts'
 import { isOwnedBy, isReserved, RESERVED } from '../../store/keys.ts'
 import { OPEN_END } from '../../wire/client-messages.ts'
 import { KEY_BYTES_MAX } from '../../wire/group.ts'
-import { toHex } from '../../wire/hex.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { checkOperations, TTL_MS_MAX } from '../../wire/operations.ts'
 
@@ -131,7 +130,7 @@ export class Rights {
 
 export function scopedIdempotencyKey (root: string, key: string): string {
   const scoped = toBytes(root + key)
-  return scoped.length <= KEY_BYTES_MAX ? root + key : toHex(sha256(scoped))
+  return scoped.length <= KEY_BYTES_MAX ? root + key : sha256(scoped).toHex()
 }
 
 function denied (message: string): ReplicatorError {

@@ -7,7 +7,6 @@ import { Links } from '../../net/links/links.ts'
 import type { Address, Network } from '../../net/network.ts'
 import type { Resolver } from '../../net/resolver.ts'
 import type { Settings } from '../../config/options.ts'
-import { toHex } from '../../wire/hex.ts'
 import { nonceBytes } from '../../wire/identity.ts'
 
 export interface ProbeOptions {
@@ -34,7 +33,7 @@ export class Probe {
   readonly #links: Links
 
   constructor ({ network, settings, env, resolver, cluster, peers }: ProbeOptions) {
-    const [id, nonce] = [toHex(env.randomBytes(16)), toHex(env.randomBytes(nonceBytes))]
+    const [id, nonce] = [env.randomBytes(16).toHex(), env.randomBytes(nonceBytes).toHex()]
     this.id = id
     const isObserver = settings.role === 'observer'
     const owner =

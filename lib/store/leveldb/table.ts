@@ -3,7 +3,6 @@ import type { FileHandle } from 'node:fs/promises'
 import { compareBytes } from '../../base/bytes.ts'
 import { readAt } from '../../files/disk.ts'
 import { crc32c } from '../../wire/crc32c.ts'
-import { toHex } from '../../wire/hex.ts'
 import type { Throttle } from '../store-guard.ts'
 import { RecordCursor, Damage, isChecksum } from './format.ts'
 import { isBefore, userKeyOf } from './internal-key.ts'
@@ -171,7 +170,7 @@ async function readFooter (reader: TableReader, size: number): Promise<{ metaInd
 }
 
 function parseFooter (footer: Uint8Array, size: number): { metaIndex: Block, index: Block } {
-  if (toHex(footer.subarray(-8)) !== MAGIC) throw new Damage('its footer is damaged')
+  if (footer.subarray(-8).toHex() !== MAGIC) throw new Damage('its footer is damaged')
   const cursor = new RecordCursor(footer)
   const metaIndex = blockAt(cursor)
   const index = blockAt(cursor)

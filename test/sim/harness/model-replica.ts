@@ -9,7 +9,6 @@ import type { OutgoingDelta, Receipt, Replica, SpoolRecords, SiteSummary } from 
 import type { Header } from '../../../lib/add-ons/exchange/model/delta.ts'
 import type { Dot, Vector } from '../../../lib/add-ons/exchange/model/vector.ts'
 import { covers, EMPTY, hasDot, intersection, union } from '../../../lib/add-ons/exchange/model/vector.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 
 interface Version extends Dot {
   readonly key: string
@@ -60,7 +59,7 @@ export class ModelReplica implements Replica {
     this.site = this.cluster = site
     this.env = env
     this.#store = store
-    this.#writer = toHex(env.randomBytes(8))
+    this.#writer = env.randomBytes(8).toHex()
     this.#changed = new Conditions(env)
   }
 
@@ -80,7 +79,7 @@ export class ModelReplica implements Replica {
     return { vector, bytes, inbox: inbox && { id: inbox.id, pieces: inbox.pieces.length } }
   }
 
-  async export (known: Vector, id = toHex(this.env.randomBytes(8))): Promise<OutgoingDelta | null> {
+  async export (known: Vector, id = this.env.randomBytes(8).toHex()): Promise<OutgoingDelta | null> {
     const { vector, versions } = this.#store
     if (covers(known, vector)) return null
     const pieces: Version[][] = [[]]

@@ -9,7 +9,6 @@ import { FrameMac } from '../../../lib/net/frame-mac.ts'
 import { Secret } from '../../../lib/net/secret.ts'
 import { decodeChallenge, encodeAuth, encodeChallenge, encodeProof } from '../../../lib/wire/auth.ts'
 import { decodeWelcome, encodeHello, encodeVerdict, encodeWelcome, ownVersions } from '../../../lib/wire/handshake.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 import type { Method } from '../../../lib/wire/rpc-frame.ts'
 import { closeAll, crossing, exchange, idOf, Node, nonceOf } from './node.ts'
 import type { NodeOptions } from './node.ts'
@@ -155,7 +154,7 @@ test('auth: a stranger is told nothing but the versions', timeout, async (t) => 
   const hello = encodeHello({ versions: ownVersions, body: { instance: 'aa'.repeat(8), identity: stranger, dialled: { host: 'x', port: 1 } } })
   const reply = await puppet.ask('hello', hello)
   t.same(decodeWelcome(reply), { versions: ownVersions, version: 0, code: codes.unauthorized, body: null })
-  t.notOk(toHex(reply).includes(node.identity.id))
+  t.notOk(reply.toHex().includes(node.identity.id))
   await puppet.gone
 
   const asking = Puppet.dial(address)

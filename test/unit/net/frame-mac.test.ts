@@ -13,7 +13,6 @@ import { RpcLink } from '../../../lib/net/rpc-link.ts'
 import { FrameMac, tagBytes } from '../../../lib/net/frame-mac.ts'
 import { Secret } from '../../../lib/net/secret.ts'
 import { WireError } from '../../../lib/wire/bytes.ts'
-import { fromHex, toHex } from '../../../lib/wire/hex.ts'
 
 const timeout = { timeout: 30000 }
 const bytes = (...values: number[]) => Uint8Array.from(values)
@@ -45,15 +44,15 @@ test('secret: vectors', timeout, async (t) => {
   const { vectors } = JSON.parse(readFileSync(new URL('../../../spec/vectors/secret.json', import.meta.url), 'utf8'))
   t.ok(vectors.length > 0, 'there are vectors')
   for (const { name, secret: text, auth, challenge, proofs, frames } of vectors) {
-    const secret = new Secret(fromHex(text))
-    const transcript = { auth: fromHex(auth), challenge: fromHex(challenge) }
+    const secret = new Secret(Uint8Array.fromHex(text))
+    const transcript = { auth: Uint8Array.fromHex(auth), challenge: Uint8Array.fromHex(challenge) }
     for (const role of ['dialler', 'acceptor'] as const) {
-      t.is(toHex(secret.proof(role, transcript)), proofs[role], `${name}: proof of the ${role}`)
+      t.is(secret.proof(role, transcript).toHex(), proofs[role], `${name}: proof of the ${role}`)
       const { sending } = secret.frameMacs(role, transcript)
       const { receiving } = secret.frameMacs(role === 'dialler' ? 'acceptor' : 'dialler', transcript)
       for (const { frame, tag } of frames[role]) {
-        t.is(toHex(sending.tag(fromHex(frame))), tag, `${name}: tag of a frame of the ${role}`)
-        t.is(toHex(receiving.open(fromHex(frame + tag))), frame, `${name}: taken by the other side`)
+        t.is(sending.tag(Uint8Array.fromHex(frame)).toHex(), tag, `${name}: tag of a frame of the ${role}`)
+        t.is(receiving.open(Uint8Array.fromHex(frame + tag)).toHex(), frame, `${name}: taken by the other side`)
       }
     }
   }

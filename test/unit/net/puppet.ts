@@ -11,7 +11,6 @@ import {
   decodeVerdict, decodeWelcome, encodeHello, encodeVerdict, encodeWelcome, ownVersions
 } from '../../../lib/wire/handshake.ts'
 import type { HandshakeVerdict, VersionRange, Welcome } from '../../../lib/wire/handshake.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 import type { Method } from '../../../lib/wire/rpc-frame.ts'
 
 export interface Call {
@@ -23,7 +22,7 @@ export interface Call {
 const instance = 'aa'.repeat(8)
 
 function nonce (): string {
-  return toHex(realEnvironment.randomBytes(challengeBytes))
+  return realEnvironment.randomBytes(challengeBytes).toHex()
 }
 
 /** One connection whose other side is a node, and whose steps a test takes one by one. */

@@ -7,7 +7,6 @@ import type { SegmentHeader } from '../../../lib/store/segment.ts'
 import { FIRST_BLOCK, encodeBlockHeader, encodeSegment, fileName, makeSegment } from '../../../lib/store/segment.ts'
 import { WireError } from '../../../lib/wire/bytes.ts'
 import { FormatError, encodeGroup } from '../../../lib/wire/group.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
 import { seedsOr } from '../../support/seeds.ts'
@@ -209,7 +208,7 @@ class Story {
   /** A crash may come before it is noted. */
   async #begin (): Promise<boolean> {
     const base = this.#random.chance(0.3) ? emptyLog : { position: 1 + this.#random.below(1000), epoch: this.#epoch }
-    const begun = toHex(Uint8Array.from({ length: 8 }, () => this.#random.below(256)))
+    const begun = Uint8Array.from({ length: 8 }, () => this.#random.below(256)).toHex()
     await this.#log.begin(begun, base)
     if (this.#random.chance(0.2)) return false
     const isFirst = this.#noted === null

@@ -11,7 +11,6 @@ import { fixedLimits } from '../../../lib/config/limits.ts'
 import { Applier } from '../../../lib/store/apply.ts'
 import { LogWriter } from '../../../lib/store/log-writer.ts'
 import { encodeGroup } from '../../../lib/wire/group.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import { viewOf } from '../../support/core-parts.ts'
 import type { Batch, RecordingStore } from './store-setup.ts'
@@ -46,7 +45,7 @@ async function setup ({ sync = false } = {}): Promise<Setup> {
 
 /** Operations for comparison: type, key and value. */
 function plain (operations: readonly Operation[]): string[] {
-  return operations.map((op) => `${op.type} ${toHex(op.key)} ${op.type === 'put' ? toHex(op.value) : ''}`)
+  return operations.map((op) => `${op.type} ${op.key.toHex()} ${op.type === 'put' ? op.value.toHex() : ''}`)
 }
 
 function put (key: Uint8Array, value: Uint8Array): Operation {

@@ -6,7 +6,6 @@ import {
 } from '../../../lib/store/segment.ts'
 import { crc32c } from '../../../lib/wire/crc32c.ts'
 import { FormatError, encodeGroup } from '../../../lib/wire/group.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 import { FaultyFiles } from '../../support/faulty-files.ts'
 import { group, groups } from './store-setup.ts'
 
@@ -36,7 +35,7 @@ tape('the header of a segment, byte by byte', timeout, async (t) => {
     '716c766c2d6c6f67', '01', '1d'.repeat(8), 'ac02', 'ab02', '07', 'e807', '05', '80808001', '0102030405060708', 'aad88f2d'
   ].join('')
   t.equal(bytes.length, FIRST_BLOCK)
-  t.equal(toHex(bytes.subarray(0, copy.length / 2)), copy)
+  t.equal(bytes.subarray(0, copy.length / 2).toHex(), copy)
   t.deepEqual(bytes.subarray(0, 4096), bytes.subarray(4096))
   t.deepEqual(bytes.subarray(copy.length / 2, 4096), new Uint8Array(4096 - copy.length / 2))
 
@@ -71,10 +70,10 @@ tape('a block, byte by byte', timeout, async (t) => {
   const u32 = (number: number) => number.toString(16).padStart(8, '0')
   const expected = [
     '0102030405060708', 'e447ea51', u32(9000), u32(bytes.length), u32(2), '00000000000003e9',
-    u32(1), u32(first.length), toHex(first.subarray(0, 5)), u32(3), u32(second.length), toHex(second.subarray(0, 5)),
-    toHex(first), toHex(second)
+    u32(1), u32(first.length), first.subarray(0, 5).toHex(), u32(3), u32(second.length), second.subarray(0, 5).toHex(),
+    first.toHex(), second.toHex()
   ].join('')
-  t.equal(toHex(bytes), expected)
+  t.equal(bytes.toHex(), expected)
 
   t.deepEqual(decodeBlock(bytes, segment, 9000), {
     offset: 9000,
@@ -133,7 +132,7 @@ tape('blocks are read in pieces of any size', timeout, async (t) => {
 })
 
 for (const salt of [header.salt, new Uint8Array([0, 0, 3, 0, 5, 6, 7, 0])]) {
-  tape(`a block that follows is found wherever it is, by the salt ${toHex(salt)}`, timeout, async (t) => {
+  tape(`a block that follows is found wherever it is, by the salt ${salt.toHex()}`, timeout, async (t) => {
     const files = new FaultyFiles(new Random(1))
     const segment = makeSegment({ ...header, salt, size: 3 << 20 })
     const file = new Uint8Array(segment.size)

@@ -11,7 +11,6 @@ import { LogWriter } from '../../../lib/store/log-writer.ts'
 import { startBatch } from '../../../lib/store/recovery.ts'
 import type { Store } from '../../../lib/store/store.ts'
 import { StoreMedium } from '../../../lib/store/store-medium.ts'
-import { toHex } from '../../../lib/wire/hex.ts'
 import type { Operation } from '../../../lib/wire/operations.ts'
 import { encodeOperations } from '../../../lib/wire/operations.ts'
 import { DelayingGate } from '../database/delaying-gate.ts'
@@ -144,7 +143,7 @@ export async function dataOf (store: Store): Promise<Array<[string, string]>> {
 /** All that is in a store, for comparison. */
 export async function contentsOf (store: Store): Promise<string[]> {
   const contents: string[] = []
-  for await (const chunk of store.entries({})) for (const [key, value] of chunk) contents.push(`${toHex(key)}=${toHex(value)}`)
+  for await (const chunk of store.entries({})) for (const [key, value] of chunk) contents.push(`${key.toHex()}=${value.toHex()}`)
   return contents
 }
 

@@ -7,7 +7,6 @@ import type { Environment } from '../../../base/env.ts'
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.ts'
 import { crc32c } from '../../../wire/crc32c.ts'
-import { toHex } from '../../../wire/hex.ts'
 import type { Header } from '../model/delta.ts'
 import { damagedError, decodeHeader, encodeHeader, HEADER_BYTES_MAX, PIECE_BYTES_MAX } from '../model/delta.ts'
 
@@ -34,7 +33,7 @@ export function parseName (name: string): { id: string, part: FilePart } | null 
 
 /** A random id for a delta. Its last digits let the cluster recognise its own files without reading them. */
 export function newId (cluster: string, env: Environment): string {
-  return signed(toHex(env.randomBytes(RANDOM_DIGITS / 2)), cluster)
+  return signed(env.randomBytes(RANDOM_DIGITS / 2).toHex(), cluster)
 }
 
 /** Whether `newId()` has made this id for the cluster. One in 65,536 other ids passes, too. */

@@ -3,7 +3,6 @@ import { codes, ReplicatorError } from '../../../base/errors.ts'
 import type { KeyRange } from '../../../core/model/read-set.ts'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.ts'
 import { crc32c } from '../../../wire/crc32c.ts'
-import { fromHex, toHex } from '../../../wire/hex.ts'
 import type { Dot, Vector } from './vector.ts'
 import { covers, EMPTY, readDot, readVector, writeDot, writeVector } from './vector.ts'
 
@@ -96,7 +95,7 @@ export function isFull ({ since, horizon }: Header): boolean {
 export function encodeHeader (header: Header, base: HeaderBase = NO_BASE): Uint8Array {
   const out = new ByteWriter(256)
   out.u8(FORMAT)
-  out.raw(fromHex(header.id))
+  out.hex(header.id)
   out.text(header.name)
   out.bytes(header.range[0])
   out.bytes(header.range[1])
@@ -112,7 +111,7 @@ export function encodeHeader (header: Header, base: HeaderBase = NO_BASE): Uint8
 /** Throws LEVEL_EXCHANGE_DAMAGED, LEVEL_TOO_LARGE, or LEVEL_UPGRADE_NEEDED for a later format. */
 export function decodeHeader (bytes: Uint8Array, base: HeaderBase = NO_BASE): Header {
   return decode(bytes, HEADER_BYTES_MAX, reader => {
-    const id = toHex(reader.raw(ID_BYTES))
+    const id = reader.raw(ID_BYTES).toHex()
     const name = reader.text(NAME_BYTES_MAX)
     const range: KeyRange = [new Uint8Array(reader.bytes()), new Uint8Array(reader.bytes())]
     const [schema, site] = [reader.varint(), reader.text(NAME_BYTES_MAX)]
@@ -128,7 +127,7 @@ const [HAS_WRITE, HAS_VALUE, HAS_TTL, HAS_SITE] = [1, 2, 4, 8]
 export function encodePiece ({ id, number, isLast, items }: Piece): Uint8Array {
   const out = new ByteWriter(items.reduce((bytes, item) => bytes + itemBytes(item), 32))
   out.u8(FORMAT)
-  out.raw(fromHex(id))
+  out.hex(id)
   out.varint(number)
   out.flag(isLast)
   out.varint(items.length)
@@ -156,7 +155,7 @@ export function encodePiece ({ id, number, isLast, items }: Piece): Uint8Array {
 /** Throws like `decodeHeader()`. Keys and values are views on `bytes`. */
 export function decodePiece (bytes: Uint8Array): Piece {
   return decode(bytes, PIECE_BYTES_MAX, reader => {
-    const [id, number, isLast] = [toHex(reader.raw(ID_BYTES)), reader.varint(), reader.flag()]
+    const [id, number, isLast] = [reader.raw(ID_BYTES).toHex(), reader.varint(), reader.flag()]
     const count = reader.count(3)
     if (count > PIECE_ITEMS) reader.fail('too many items')
     const items: Item[] = []

@@ -4,7 +4,6 @@
  */
 import { codes, ReplicatorError } from '../../../base/errors.ts'
 import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
-import { fromHex, toHex } from '../../../wire/hex.ts'
 import type { HeaderBase } from './delta.ts'
 import { FORMAT, ID_BYTES } from './delta.ts'
 import type { List } from './records.ts'
@@ -135,7 +134,7 @@ export function baseFor (head: Head, base: Base): Base {
 
 export function encodeBase ({ id, vector, horizon }: Base): Uint8Array {
   const out = new ByteWriter()
-  out.raw(fromHex(id))
+  out.hex(id)
   writeVector(out, vector)
   writeVector(out, horizon)
   return out.finish()
@@ -143,7 +142,7 @@ export function encodeBase ({ id, vector, horizon }: Base): Uint8Array {
 
 export function decodeBase (bytes: Uint8Array): Base {
   const reader = new ByteReader(bytes)
-  const base = { id: toHex(reader.raw(ID_BYTES)), vector: readOwn(reader, EMPTY), horizon: readOwn(reader, EMPTY) }
+  const base = { id: reader.raw(ID_BYTES).toHex(), vector: readOwn(reader, EMPTY), horizon: readOwn(reader, EMPTY) }
   reader.end()
   return base
 }
@@ -152,7 +151,7 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
   const { place, scan, audit, inbox } = head
   const out = new ByteWriter(256)
   out.u8(FORMAT)
-  for (const id of [base.id, head.stamp, place.line]) out.raw(fromHex(id))
+  for (const id of [base.id, head.stamp, place.line]) out.hex(id)
   const offsets = [Math.max(0, head.offset), Math.max(0, -head.offset)]
   for (const number of [place.first, place.done, head.time, head.now, ...offsets, head.keys, head.bytes]) {
     out.varint(number)
@@ -168,7 +167,7 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
   if (audit !== null) for (const number of [audit.keys, audit.deleted, audit.time]) out.varint(number)
   out.optionalBytes(inbox?.key ?? null)
   if (inbox !== null) {
-    out.raw(fromHex(inbox.id))
+    out.hex(inbox.id)
     for (const number of [inbox.pieces, inbox.at, inbox.patienceMs]) out.varint(number)
     out.flag(inbox.next !== null)
     if (inbox.next !== null) for (const number of [inbox.next.piece, inbox.next.item]) out.varint(number)
@@ -178,7 +177,7 @@ export function encodeHead (head: Head, base: Base): Uint8Array {
   if (inbox?.first === undefined && parked.length === 0) return out.finish()
   for (const number of [inbox?.first ?? 0, inbox?.phase ?? 0, parked.length]) out.varint(number)
   for (const { id, key, at, phase, end } of parked) {
-    out.raw(fromHex(id))
+    out.hex(id)
     out.bytes(key)
     for (const number of [at, phase, end]) out.varint(number)
   }
@@ -191,12 +190,12 @@ export function baseIdOf (bytes: Uint8Array): string {
   if (reader.u8() > FORMAT) {
     throw new ReplicatorError(codes.logFormat, 'A later version of quorum-level has stored this exchange: upgrade')
   }
-  return toHex(reader.raw(ID_BYTES))
+  return reader.raw(ID_BYTES).toHex()
 }
 
 export function decodeHead (bytes: Uint8Array, base: Base): Head {
   const reader = new ByteReader(bytes)
-  const id = (): string => toHex(reader.raw(ID_BYTES))
+  const id = (): string => reader.raw(ID_BYTES).toHex()
   const number = (): number => reader.varint()
   if (reader.u8() !== FORMAT || id() !== base.id) reader.fail('another format or base')
   const stamp = id()

@@ -3,7 +3,6 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { toBytes } from '../../../base/text.ts'
 import type { KeyRange } from '../../../core/model/read-set.ts'
 import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
-import { toHex } from '../../../wire/hex.ts'
 import { NAME_BYTES_MAX } from './delta.ts'
 import type { Row, Version } from './row.ts'
 import { isLive } from './row.ts'
@@ -81,7 +80,7 @@ export class RecordKeys {
 
   dotOfValue (record: Uint8Array): Dot {
     const start = this.#prefix.length + 1
-    const writer = toHex(record.subarray(start, start + WRITER_BYTES))
+    const writer = record.subarray(start, start + WRITER_BYTES).toHex()
     return { writer, counter: this.counterOfValue(record) }
   }
 

@@ -1,5 +1,4 @@
 import type { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
-import { fromHex, toHex } from '../../../wire/hex.ts'
 
 /** Identifies a version by its writer's id (16 hex digits) and that writer's sequence number. */
 export interface Dot {
@@ -87,11 +86,11 @@ let last = { writer: '0'.repeat(2 * WRITER_BYTES), bytes: new Uint8Array(WRITER_
 
 function remember (bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset)
-  last = { writer: toHex(bytes), bytes, high: view.getUint32(0), low: view.getUint32(4) }
+  last = { writer: bytes.toHex(), bytes, high: view.getUint32(0), low: view.getUint32(4) }
 }
 
 export function bytesOfWriter (writer: string): Uint8Array {
-  if (writer !== last.writer) remember(fromHex(writer))
+  if (writer !== last.writer) remember(Uint8Array.fromHex(writer))
   return last.bytes
 }
 

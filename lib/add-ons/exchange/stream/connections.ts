@@ -7,7 +7,6 @@ import { exchangeCluster } from '../../../net/kinds.ts'
 import type { Address, Identity, NetworkHandler, Session } from '../../../net/network.ts'
 import { WireError } from '../../../wire/bytes.ts'
 import { ownVersions } from '../../../wire/handshake.ts'
-import { toHex } from '../../../wire/hex.ts'
 import { nonceBytes } from '../../../wire/identity.ts'
 import type { SiteSessionParts } from './site-session.ts'
 import { SiteSession } from './site-session.ts'
@@ -50,10 +49,10 @@ export class Connections implements NetworkHandler {
     this.#events = events
     this.#onChange = onChange
     this.#identity = {
-      id: toHex(env.randomBytes(16)),
+      id: env.randomBytes(16).toHex(),
       start: 1,
-      history: [toHex(env.randomBytes(nonceBytes))],
-      cluster: exchangeCluster(name, toHex(sha256(toBytes(name)))),
+      history: [env.randomBytes(nonceBytes).toHex()],
+      cluster: exchangeCluster(name, sha256(toBytes(name)).toHex()),
       address,
       name: '',
       observer: false

@@ -2,7 +2,6 @@
 import { ByteReader, ByteWriter } from '../../../wire/bytes.ts'
 import type { VersionRange } from '../../../wire/handshake.ts'
 import { commonVersion } from '../../../wire/handshake.ts'
-import { fromHex, toHex } from '../../../wire/hex.ts'
 import type { Direction, SiteSummary } from '../delta-transport.ts'
 import type { HeaderBase, Remainder } from '../model/delta.ts'
 import { ID_BYTES, NAME_BYTES_MAX } from '../model/delta.ts'
@@ -113,7 +112,7 @@ function writeFields (out: ByteWriter, message: Message, base: HeaderBase): void
       out.varint(message.request)
       out.flag(message.resume !== null)
       if (message.resume === null) return
-      out.raw(fromHex(message.resume.id))
+      out.hex(message.resume.id)
       return out.varint(message.resume.pieces)
     case 'remainder': return writeRemainder(out, message.remainder)
     case 'delta':
@@ -144,7 +143,7 @@ function readMessage (reader: ByteReader, base: HeaderBase): Message {
     case 'horizon': return { type, vector: readVector(reader, base.horizon) }
     case 'want': {
       const request = reader.varint()
-      const resume = reader.flag() ? { id: toHex(reader.raw(ID_BYTES)), pieces: reader.varint() } : null
+      const resume = reader.flag() ? { id: reader.raw(ID_BYTES).toHex(), pieces: reader.varint() } : null
       return { type, request, resume }
     }
     case 'remainder': return { type, remainder: readRemainder(reader) }
@@ -166,7 +165,7 @@ function readMessage (reader: ByteReader, base: HeaderBase): Message {
 }
 
 function writeRemainder (out: ByteWriter, { id, end, needs, since, isFull, rest }: Remainder): void {
-  out.raw(fromHex(id))
+  out.hex(id)
   out.varint(end)
   writeVector(out, needs)
   writeVector(out, since, needs)
@@ -179,7 +178,7 @@ function writeRemainder (out: ByteWriter, { id, end, needs, since, isFull, rest 
 }
 
 function readRemainder (reader: ByteReader): Remainder {
-  const [id, end, needs] = [toHex(reader.raw(ID_BYTES)), reader.varint(), readVector(reader)]
+  const [id, end, needs] = [reader.raw(ID_BYTES).toHex(), reader.varint(), readVector(reader)]
   const [since, isFull, key] = [readVector(reader, needs), reader.flag(), reader.optionalBytes()]
   const [until, sent] = [key === null ? needs : readVector(reader, needs), [] as Dot[]]
   for (let left = key === null ? 0 : reader.count(9); left > 0; left--) sent.push(readDot(reader))

@@ -3,7 +3,6 @@ import { codes } from '../../../base/errors.ts'
 import type { TransactionOptions } from '../../../replicator/transactions/call.ts'
 import { OF_ADAPTER, ONCE, RENEWAL } from '../../../replicator/transactions/call.ts'
 import type { Transaction } from '../../../replicator/transactions/transaction.ts'
-import { toHex } from '../../../wire/hex.ts'
 import { deathKeysOf, moveToEarlier } from '../dead-letters.ts'
 import { QueueDraft } from '../draft.ts'
 import type { Claim, EndingRules, JobEnding, Policy } from '../endings.ts'
@@ -98,7 +97,7 @@ export class Claims {
   #firstInDoubt: number | null = null
 
   constructor (storage: Storage, policy: Policy, rules: EndingRules, lease: LeaseSource) {
-    this.worker = toHex(storage.env.randomBytes(8))
+    this.worker = storage.env.randomBytes(8).toHex()
     this.#storage = storage
     this.#policy = policy
     this.#rules = rules

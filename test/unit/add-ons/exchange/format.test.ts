@@ -7,7 +7,6 @@ import { decodeRow, RecordKeys, writeRow } from '../../../../lib/add-ons/exchang
 import { fingerprintOf } from '../../../../lib/add-ons/exchange/model/row.ts'
 import { PREFIX } from '../../../../lib/add-ons/exchange/steps.ts'
 import { ByteWriter } from '../../../../lib/wire/bytes.ts'
-import { fromHex, toHex } from '../../../../lib/wire/hex.ts'
 
 const FILE = 'spec/vectors/exchange.json'
 const bytes = (text: string) => new TextEncoder().encode(text)
@@ -52,10 +51,10 @@ test('the encoders give the bytes of the test vectors, and the decoders read the
     rowKey: keys.row(bytes('!c!a')),
     valueKey: keys.value(dot),
     listKey: keys.listed('ended', 5000, bytes('!c!b'))
-  }).map(([name, encoded]) => [name, toHex(encoded)]))
+  }).map(([name, encoded]) => [name, encoded.toHex()]))
   if (process.env.VECTORS === 'write') writeFileSync(FILE, `${JSON.stringify(made, null, 2)}\n`)
   const stored = JSON.parse(readFileSync(FILE, 'utf8'))
   t.same(made, stored)
-  t.same([decodeHeader(fromHex(stored.header)), decodePiece(fromHex(stored.piece))], [header, piece])
-  t.same([decodeRow(fromHex(stored.row)), decodeHead(fromHex(stored.head), FIRST_BASE)], [row, head])
+  t.same([decodeHeader(Uint8Array.fromHex(stored.header)), decodePiece(Uint8Array.fromHex(stored.piece))], [header, piece])
+  t.same([decodeRow(Uint8Array.fromHex(stored.row)), decodeHead(Uint8Array.fromHex(stored.head), FIRST_BASE)], [row, head])
 })

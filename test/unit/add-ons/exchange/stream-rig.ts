@@ -13,7 +13,6 @@ import type { NetworkBehaviour } from '../../../../lib/tools/sim/fabric.ts'
 import { Fabric } from '../../../../lib/tools/sim/fabric.ts'
 import { SimProcess } from '../../../../lib/tools/sim/process.ts'
 import { World } from '../../../../lib/tools/sim/world.ts'
-import { toHex } from '../../../../lib/wire/hex.ts'
 
 type Call = 'standing' | 'export' | 'piece' | 'receive'
 
@@ -44,7 +43,7 @@ export class VectorReplica implements Replica {
     this.env = env
     this.name = name
     this.site = env.name
-    this.writer = toHex(env.randomBytes(8))
+    this.writer = env.randomBytes(8).toHex()
     this.#changes = new Conditions(env)
   }
 
@@ -70,7 +69,7 @@ export class VectorReplica implements Replica {
     const { name, site, vector, horizon, shape } = this
     await this.#call('export')
     if (covers(since, vector)) return null
-    const id = toHex(this.env.randomBytes(8))
+    const id = this.env.randomBytes(8).toHex()
     const range: Header['range'] = [new Uint8Array(0), new Uint8Array(0)]
     let next = 0
     const outgoing: OutgoingDelta = {
