@@ -1,9 +1,15 @@
+import { once } from 'node:events'
 import { createServer } from 'node:http'
+import { createSecureServer } from 'node:http2'
+import type { AddressInfo, Socket } from 'node:net'
+import { connect, createServer as createRelay } from 'node:net'
+import { getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, restore, s3, verify } from '../../../../lib/add-ons/archive/index.ts'
 import type { Folder } from '../../../../lib/add-ons/archive/index.ts'
+import { authority } from '../../../interop/certificate.ts'
 import { rejection } from '../../replicator/trio.ts'
 import { credentials, listen, serveBucket, strictBucketOf } from './s3-server.ts'
 
@@ -93,6 +99,33 @@ test('a file may take long, as long as more of it comes', { timeout }, async (t)
   const folder = s3({ bucket: 'backups', endpoint, credentials, timeoutMs: 1000 })
   t.equal(Buffer.from(await folder.read('slow.qla')).toString(), 'x'.repeat(15))
   t.match(String(await rejection(folder.read('mute.qla'))), /s3:\/\/backups\/ has sent nothing for 1 s: GET mute.qla/)
+})
+
+test('the retry of a timeout has a new connection, even if the service offers HTTP/2', { timeout }, async (t) => {
+  const ca = authority()
+  const trusted = getCACertificates()
+  setDefaultCACertificates([ca.cert])
+  t.teardown(() => { setDefaultCACertificates(trusted) })
+  const service = createSecureServer({ ...ca.issue('bucket', { names: ['127.0.0.1'] }), allowHTTP1: true }, (_, response) => {
+    response.writeHead(200, { 'content-type': 'binary/octet-stream' }).end('the file')
+  })
+  const sockets: Socket[] = []
+  const relay = createRelay(near => {
+    const far = connect((service.address() as AddressInfo).port, '127.0.0.1')
+    near.on('error', () => {}).pipe(far).on('error', () => {}).pipe(near)
+    sockets.push(near, far)
+  })
+  await Promise.all([service, relay].map(server => once(server.listen(0, '127.0.0.1'), 'listening')))
+  t.teardown(() => {
+    for (const socket of sockets) socket.destroy()
+    for (const server of [service, relay]) server.close()
+  })
+  const endpoint = `https://127.0.0.1:${(relay.address() as AddressInfo).port}`
+  const folder = s3({ bucket: 'backups', endpoint, credentials, timeoutMs: 3000 })
+  await folder.read('a.qla')
+  // As behind a NAT that has forgotten the connection.
+  for (const socket of sockets) socket.unpipe().resume()
+  t.equal(await folder.read('a.qla').then(String, String), 'the file')
 })
 
 test('what is no listing, or ends too early, is no empty bucket', { timeout }, async (t) => {
