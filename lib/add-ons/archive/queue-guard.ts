@@ -2,8 +2,19 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
 import { possibleQueuesOf, queueRegisteredBy, registryKeyOf } from '../queue/queue-keys.ts'
+import { REGISTRY } from '../queue/storage.ts'
 import { PREFIX_LENGTH_MAX } from '../table/table-prefixes.ts'
 import type { RangeTarget } from './range-target.ts'
+
+const REGISTRY_BYTES = Buffer.from(REGISTRY)
+
+/**
+ * Whether this key lists a queue. A load writes such keys last, because `QueueGuard` takes a listed queue for one in
+ * use, and would refuse to complete it after an interruption. Producers and workers list their queue themselves.
+ */
+export function listsQueue (key: Buffer): boolean {
+  return key[0] === 0x21 && key.includes(REGISTRY_BYTES) && queueRegisteredBy(key.toString('latin1')) !== undefined
+}
 
 /** Refuses raw writes that would change a queue: its keys depend on each other, so jobs would be lost or repeated. */
 export class QueueGuard {
@@ -17,8 +28,7 @@ export class QueueGuard {
   async check (puts: ReadonlyArray<{ readonly key: Buffer, readonly value: Buffer }>): Promise<void> {
     const keys = puts.map(({ key }) => key[0] === 0x21 ? key.toString('latin1', 0, PREFIX_LENGTH_MAX) : '')
     const possible = keys.map(key => key === '' ? [] : possibleQueuesOf(key))
-    const named = keys.flatMap(key => queueRegisteredBy(key) ?? [])
-    const unknown = [...new Set([...possible.flat(), ...named])].filter(prefix => !this.#existed.has(prefix))
+    const unknown = [...new Set(possible.flat())].filter(prefix => !this.#existed.has(prefix))
     const names = unknown.length === 0 ? [] : await this.#getMany(unknown.map(at => Buffer.from(registryKeyOf(at))))
     unknown.forEach((prefix, i) => this.#existed.set(prefix, names[i] !== undefined))
 

@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { isDeepStrictEqual } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
@@ -32,6 +33,36 @@ test('load() refuses to change a queue that existed before, and no other', { tim
     await Promise.all([db.sublevel(name).clear(), db.sublevel('quorum-level.queues').del(name)])
     await load(db, all)
     t.deepEqual(await db.sublevel(name).iterator().all(), await from.db.sublevel(name).iterator().all(), 'once it is deleted')
+  }
+})
+
+test('a load that was cut at any entry can be repeated, unless the queue has come into use', { timeout }, async (t) => {
+  const { pipe } = await deskOf(t)
+  const from = alone(t)
+  // Their keys come before and after those of the registry, and each job fills a batch.
+  for (const name of ['mails', 'reports', 'mails', 'reports']) await queue(from.replicator, name).add('x'.repeat(300_000))
+  await from.db.put('user/1', 'ann')
+  const lines = await Array.fromAsync(dump(from.replicator))
+  const expected = await from.db.iterator().all()
+  const { db, replicator, node } = await startNode(t)
+  const ways: Record<string, (text: string) => Promise<boolean>> = {
+    'load()': text => load(db, text).then(() => true, () => false),
+    'the command': async text => (await pipe(text, `load ${node} - -y`)).code === 0
+  }
+  for (const [way, loads] of Object.entries(ways)) {
+    const wrong: number[] = []
+    for (const cut of lines.keys()) {
+      await db.clear()
+      const outcomes = [await loads(`${lines.slice(0, cut).join('')}{"key":`), await loads(lines.join(''))]
+      if (!isDeepStrictEqual([outcomes, await db.iterator().all()], [[false, true], expected])) wrong.push(cut)
+    }
+    t.deepEqual(wrong, [], way)
+    await db.clear()
+    const jobs = lines.flatMap((line, i) => line.startsWith('{"key":"!reports!!due!') ? i : [])
+    await loads(`${lines.slice(0, jobs[1]! + 1).join('')}{"key":`)
+    t.equal((await db.sublevel(['reports', 'due']).keys().all()).length, 1, 'the cut is within the queue')
+    await queue(replicator, 'reports').add('new')
+    t.notOk(await loads(lines.join('')), 'a producer has used it since')
   }
 })
 
