@@ -20,6 +20,8 @@ const UNKNOWN_COMPRESSION = 0xff
 
 /** Reports damage in a directory, but lets a dump continue, since this may be the data's last copy. */
 export class Salvage {
+  /** Whether the directory may lack acknowledged writes that its node has logged. */
+  mayLackWrites = false
   readonly #directory: string
   readonly #output: Output
   readonly #damagedTables: Table[] = []
