@@ -1,8 +1,8 @@
 /** `quorum-level serve` as real processes on the loopback interface, with real clients. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
-import { cp, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { existsSync, readFileSync } from 'node:fs'
+import { cp, mkdir, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import type { Test } from 'tape'
@@ -259,4 +259,40 @@ test('secrets in quotes are logged, and work with their quotes', { timeout }, as
   t.equal(await errorCode(client(t, [`127.0.0.1:${port}`], env.QUORUM_LEVEL_CLIENT_SECRET).get('key')), 'resolved')
   t.equal(await node.stop(), 0)
   t.deepEqual(node.output.stderr.match(/\w+-doubtful|the-secret/g), ['secret-doubtful', 'secret-doubtful', 'list-doubtful'])
+})
+
+test('without peers, it founds no empty database beside a backup', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const [port] = (await freePorts(1)).map(String) as [string]
+  const [directory, disk] = [join(root, 'data'), join(root, 'disk')]
+  const folder = join(disk, 'backup')
+  const secret = 'the-secret-of-the-clients'
+  const start = (archive = folder): Running =>
+    serve(t, [directory, '--port', port, '--monitor', 'off', '--archive', archive], { QUORUM_LEVEL_CLIENT_SECRET: secret })
+  const waits = (node: Running): Promise<unknown> => eventually(() => /first start waits.*disk/.test(node.output.stderr))
+
+  const first = start()
+  await waits(first)
+  t.notOk(existsSync(directory), 'an unreachable folder delays the first start')
+  await mkdir(disk)
+  await first.ready()
+  const db = client(t, [`127.0.0.1:${port}`], secret)
+  await db.put('balance', '100')
+  t.equal(await first.stop(), 0)
+
+  const files = await readdir(folder)
+  await rm(directory, { recursive: true })
+  await rename(disk, `${disk}.away`)
+  const stopped = start()
+  await waits(stopped)
+  t.deepEqual([await stopped.stop(), existsSync(directory)], [0, false], 'a signal ends the wait')
+  await rename(`${disk}.away`, disk)
+  await mkdir(directory)
+  const refused = start()
+  t.deepEqual([await refused.exited, await readdir(directory), await readdir(folder)], [2, [], files])
+
+  const [, advice = ''] = /run 'quorum-level (restore .*?)'.*LEVEL_HAS_DATA/.exec(refused.output.stderr) ?? []
+  t.equal((await runCommand(advice.split(' '))).code, 0)
+  await start(join(root, 'not mounted/backup')).ready()
+  t.equal(await db.get('balance'), '100', 'with its data, a node does not wait for the archive')
 })
