@@ -25,10 +25,10 @@ export class LastOperations {
   /** One bit per operation: whether it is the last on its key. */
   #isLast = new Uint8Array(0)
 
-  /** `db`: the database that is restored into. */
-  constructor (db: AnyLevel) {
+  /** `into`: the database or the directory that is restored into. */
+  constructor (into: AnyLevel | string) {
     // The system's temporary directory may be read-only, or in memory.
-    this.#directory = directoryOfStore(db) ?? tmpdir()
+    this.#directory = typeof into === 'string' ? into : directoryOfStore(into) ?? tmpdir()
     this.#numbers = new SpillingMap(this.#directory)
   }
 

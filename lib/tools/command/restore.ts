@@ -1,24 +1,15 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Catalog } from '../../add-ons/archive/catalog.ts'
-import { choose } from '../../add-ons/archive/choice.ts'
-import { branches } from '../../add-ons/archive/index.ts'
-import type { Folder, Key } from '../../add-ons/archive/index.ts'
-import { Fault, Reader } from '../../add-ons/archive/reader.ts'
 import { restoreWith } from '../../add-ons/archive/restore.ts'
-import { readKey } from '../../add-ons/folders/seal.ts'
-import type { SourceOptions } from '../../add-ons/archive/source.ts'
-import { findCheckpoint, RestoreSource } from '../../add-ons/archive/source.ts'
-import { readTime } from '../../add-ons/archive/time.ts'
-import { codes, ReplicatorError } from '../../base/errors.ts'
+import { counted } from '../../add-ons/monitor/format.ts'
 import { RestoreMarker } from '../../store/restore-marker.ts'
+import type { Moment } from './archive-moment.ts'
+import { describeRestored, momentOptions, withArchive } from './archive-moment.ts'
 import { command } from './command.ts'
 import { checkDatabaseDirectory, directoryOf, permissionWarning, prepareUndo } from './database-directory.ts'
-import { checkedFolderOf, environmentHelp, keyOf } from './folder.ts'
+import { environmentHelp } from './folder.ts'
 import { openDatabase } from './open-database.ts'
 import type { Output } from './output.ts'
-
-const CHECKPOINTS_SHOWN = 10
 
 export const restore = command({
   summary:
@@ -27,91 +18,26 @@ export const restore = command({
   notes: environmentHelp,
   words: 'FOLDER DIR',
   options: {
-    to: {
-      value: 'MOMENT',
-      what: 'restore to this checkpoint, log position or time (local unless it has a zone); default: the latest state'
-    },
-    branch: { value: 'NAME', what: 'the history to restore, if the archive has several' },
-    'allow-unencrypted': { what: 'use unencrypted files even if an encryption key is set' }
+    ...momentOptions,
+    'without-ttl': { what: 'ignore the TTLs in the archive, so that the keys will not expire' }
   },
   examples: [
     ['restore /mnt/disk/backup/shop ./shop --to 2026-12-22T14:29:59+01:00', 'to just before an accidental deletion'],
     ["restore /mnt/disk/backup/shop ./shop --to '10 minutes ago'", 'prints how it interpreted the time'],
     ['restore s3://shop-backup/ ./shop', 'the latest state, from a bucket']
   ],
-  async run ([text = '', typed = ''], { to, branch, 'allow-unencrypted': isAllowed }, output) {
+  async run ([text = '', typed = ''], flags, output) {
     const directory = directoryOf(typed)
     await checkDatabaseDirectory(directory)
-    const [key, folder] = [keyOf(), await checkedFolderOf(text)]
-    const archive = { folder, ...key && { key }, branch, allowUnencrypted: isAllowed || undefined }
-    try {
-      // Check the archive's listing first, because even opening a database changes its files.
-      const catalog = await new Reader(folder, readKey(key)).catalog()
-      const options = { ...archive, to: to === undefined ? to : await momentOf(to, archive, catalog, output) }
-      await checkMoment(options, catalog)
-      await restoreInto(directory, options, output)
-    } catch (error) {
-      if (error instanceof ReplicatorError) error.message = withFlags(error.message)
-      throw error
-    }
+    // This checks the archive's listing first, because even opening a database changes its files.
+    await withArchive(text, flags, output, async options => {
+      await restoreInto(directory, { ...options, ttl: !flags['without-ttl'] }, output)
+    })
     return true
   }
 })
 
-export interface Archive {
-  readonly folder: Folder
-  readonly key?: Key
-  readonly branch: string | undefined
-  readonly allowUnencrypted: boolean | undefined
-}
-
-/** Parses `--to`, and prints its interpretation. A checkpoint's name takes precedence over a position or time. */
-export async function momentOf (
-  text: string, { folder, key, branch, allowUnencrypted }: Archive, catalog: Catalog, output: Output
-): Promise<Date | number | string> {
-  const found = await findCheckpoint(new Reader(folder, readKey(key)), catalog, text, branch, allowUnencrypted === true)
-  if (found !== null && !(found instanceof Fault)) {
-    output.note(`Read '${text}' as the checkpoint at position ${found.number}`)
-    return text
-  }
-  const moment = /^\s*\d{1,15}\s*$/.test(text) ? Number(text) : readTime(text, new Date())
-  // A temporarily unavailable file may contain the checkpoint, so do not guess.
-  if (found !== null && (moment === null || found.kind !== 'damaged')) throw found.error
-  if (moment === null) {
-    const all = (await branches(folder, key ? { key } : {}))
-      .filter(there => branch === undefined || there.branch === branch)
-    const names = [...new Set(all.flatMap(({ checkpoints }) => checkpoints.map(({ name }) => JSON.stringify(name))))]
-    const shown = names.slice(-CHECKPOINTS_SHOWN).join(', ') + (names.length > CHECKPOINTS_SHOWN ? ', and older' : '')
-    throw new ReplicatorError(
-      codes.archiveGap,
-      `The archive has no checkpoint ${JSON.stringify(text)}, and that is neither a position nor a time like ` +
-        `'2026-12-25 03:14:52 +0100' or '10 minutes ago'. Its checkpoints: ${shown || 'none'}`
-    )
-  }
-  if (found !== null) output.note(`There may be a checkpoint called ${text}, too: ${found.error.message}`)
-  output.note(`Read '${text}' as ${
-    typeof moment === 'number' ? `position ${moment}` : `${moment.toISOString()} (${moment.toString()})`
-  }`)
-  return moment
-}
-
-/** Rejects if the archive lacks the moment or the branch. */
-async function checkMoment (options: SourceOptions, catalog: Catalog): Promise<void> {
-  const request = await new RestoreSource(options).resolveRequest(catalog)
-  try {
-    choose(catalog, request)
-  } catch (error) {
-    // Tolerate a fork, since an interrupted restore has recorded its branch.
-    if ((error as { code?: unknown }).code === codes.archiveForked) return
-    const { time = -Infinity } = request
-    if (catalog.files.every(file => file.time < time)) {
-      (error as Error).message += '. That time is after its last write: for the newest state, leave out --to'
-    }
-    throw error
-  }
-}
-
-async function restoreInto (directory: string, options: SourceOptions & Archive, output: Output): Promise<void> {
+async function restoreInto (directory: string, options: Moment & { ttl: boolean }, output: Output): Promise<void> {
   const undo = await prepareUndo(directory)
   const marker = RestoreMarker.in(directory)
   const db = await openDatabase(directory, options.folder, async () => {
@@ -124,14 +50,11 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
       output.progress(2 * files > of ? 'restoring' : 'checking', files / of)
     }
     const restored = await restoreWith({ ...options, into: db, onProgress }, marker)
-    const { position, time, unencrypted } = restored
     const exposure = await permissionWarning(directory)
     if (exposure !== null) output.note(exposure.message)
-    await output.print(
-      restored,
-      `${directory} has everything up to position ${position}, written at ${time.toISOString()}` +
-        (unencrypted === undefined ? '' : `\nFiles used that are not encrypted: ${unencrypted.length}`)
-    )
+    const { lostTtls } = restored
+    const permanent = lostTtls === undefined ? '' : `\n${counted(lostTtls, 'key')} had a TTL, and will not expire`
+    await output.print(restored, describeRestored(directory, restored) + permanent)
   } catch (error) {
     isEmpty = (await db.keys({ limit: 1 }).all()).length === 0
     throw error
@@ -140,11 +63,4 @@ async function restoreInto (directory: string, options: SourceOptions & Archive,
     // Remove an empty database, or a service might start on it.
     if (isEmpty) await undo()
   }
-}
-
-/** Replaces the option names in a library message with flags. */
-export function withFlags (message: string): string {
-  return message
-    .replace(/(?:the option|(?<=with )) ?'(to|branch)'/g, '--$1')
-    .replace("set the option 'allowUnencrypted'", 'add --allow-unencrypted')
 }

@@ -5,8 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import type { Test } from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
-import type { Machine, Started } from '../../support/program/machines.ts'
-import { isAlive, site } from '../../support/program/machines.ts'
+import { branches } from '../../../lib/add-ons/archive/index.ts'
+import type { Machine } from '../../support/program/machines.ts'
+import { isAlive, site, Started } from '../../support/program/machines.ts'
 import type { Client, RealProgram, Records } from '../../support/program/real-programs.ts'
 import { dynalite, pouchdbServer, yjsServer } from '../../support/program/real-programs.ts'
 import { eventually } from '../../support/toolkit.ts'
@@ -34,6 +35,8 @@ class Ledger {
     this.#client = client
     this.#port = port
   }
+
+  get kept (): string[] { return [...this.#kept] }
 
   /** Writes before, during and after the fault, and then compares the program's records. */
   async across (name: string, fault: () => Promise<unknown> = async () => {}): Promise<void> {
@@ -167,6 +170,26 @@ async function survives (t: Test, { project, declaration, files = [], start, cli
     }))
   }
   await compareExtras('the faults')
+
+  // A drill: the backup becomes plain directories while the program takes writes, and a second program runs on them.
+  const drill = join(folder, 'drill')
+  let saved: string[] = []
+  await ledger.across('an export of the archive', async () => {
+    saved = ledger.kept
+    const moment = new Date()
+    const isArchived = async (): Promise<boolean> => (await branches(archive))[0]!.moments.some(({ to }) => to > moment)
+    await eventually(async () => await isArchived() || await delay(RETRY_MS, false), WAIT_MS)
+    await run(['export', archive, drill])
+  })
+  const [drillPort] = await freePorts(1) as [number]
+  const second = new Started(t, start(drillPort).command, drill, start(drillPort).env ?? {})
+  const copied = await ledger.retry(() => client.read(drillPort))
+  const wrong = (records: Records): string[] => [...saved, ...Object.keys(records)].filter(id => records[id] !== bodyOf(id))
+  t.same(copied.flatMap(wrong), [], `the drill: at least ${saved.length} records`)
+  if (client.extras) t.same(...await client.extras(drillPort), 'the drill: the other data')
+  await client.write(drillPort, 'drilled', 'yes')
+  t.ok((await client.read(drillPort)).every(records => records.drilled === 'yes'), 'the drill: a write')
+  await second.kill()
 
   // The archive follows within seconds, so a disaster before that would lose the latest writes.
   for (const { machine } of hosts) {

@@ -1,4 +1,4 @@
-/** An archive's snapshot and log, `verify`, and restores into a directory and into the running cluster. */
+/** An archive's snapshot and log, `verify`, restores into a directory and into the running cluster, and `export`. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
@@ -52,6 +52,18 @@ export const archives: Feature = {
         await inGroups(shape, rewritten, group => data.batch(group.map(i => ({ type: 'del', key: keyOf(i) }))))
         const { written } = await command('restore-range', backup, scene.monitor, '--sublevel', 'data', '--to', String(position), '--yes')
         assert.equal(written, sizeOf(shape, rewritten))
+      },
+      compare: hasKeys(model)
+    }, {
+      name: 'export',
+      async run (scene) {
+        // These records make the sublevel a directory of a program.
+        const catalog = scene.db.sublevel('quorum-level.run')
+        await catalog.put('id', '0123456789abcdef')
+        await catalog.put('directory/data', 'present')
+        await archived(scene)
+        await command('export', join(scene.folder, 'archive'), join(scene.folder, 'exported'))
+        await compareKeys(new ClassicLevel(join(scene.folder, 'exported/data')), shape, model)
       },
       compare: hasKeys(model)
     }]

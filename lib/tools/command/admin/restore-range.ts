@@ -7,11 +7,11 @@ import { RestoreSource } from '../../../add-ons/archive/source.ts'
 import { ReplicatorError } from '../../../base/errors.ts'
 import { quoted } from '../../../base/quoted.ts'
 import { counted, decimal } from '../../../add-ons/monitor/format.ts'
+import { momentOf, momentOptions, withFlags } from '../archive-moment.ts'
 import { isAddress } from '../ask-monitor.ts'
 import { command, UsageError } from '../command.ts'
 import { checkedFolderOf, environmentHelp, keyOptionOf } from '../folder.ts'
 import { printableInLine } from '../printable.ts'
-import { momentOf, restore, withFlags } from '../restore.ts'
 import { AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { partialFailure, confirm, yesOption } from './confirm.ts'
 import type { Range } from './keys.ts'
@@ -36,7 +36,7 @@ export const restoreRange = command({
     'then 1. It skips ended sessions. A queue that currently has keys is skipped and reported.',
   words: 'FOLDER NODE',
   options: {
-    ...restore.options,
+    ...momentOptions,
     ...selectionOptions,
     overwrite: { what: 'also restore keys whose value has changed' },
     'dry-run': { what: 'only count the keys, and write nothing' },

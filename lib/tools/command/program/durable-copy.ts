@@ -15,10 +15,20 @@ export class DurableCopy {
   #bytes = 0
 
   static async create (path: string): Promise<DurableCopy> {
+    return await DurableCopy.#open(path, true)
+  }
+
+  /** Continues a copy after its `finish()`. */
+  static async reopen (path: string): Promise<DurableCopy> {
+    return await DurableCopy.#open(path, false)
+  }
+
+  static async #open (path: string, isNew: boolean): Promise<DurableCopy> {
     const ClassicLevel = await loadClassicLevel()
-    const db: Database = new ClassicLevel(path, { ...BYTES, errorIfExists: true })
+    const db: Database = new ClassicLevel(path, { ...BYTES, createIfMissing: isNew, errorIfExists: isNew })
     await db.open().catch(({ message, cause }: Error) => {
-      throw new Error(`${path} could not be created: ${(cause as Error | undefined)?.message ?? message}`)
+      const why = (cause as Error | undefined)?.message ?? message
+      throw new Error(`${path} could not be ${isNew ? 'created' : 'opened'}: ${why}`)
     })
     return new DurableCopy(db)
   }

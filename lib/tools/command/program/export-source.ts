@@ -22,7 +22,7 @@ export interface Exported {
 /** Takes the entries of one directory, in the order of their keys. */
 export type Sink = Pick<DurableCopy, 'put' | 'finish' | 'close'>
 
-interface Reading {
+export interface Reading {
   /** The number of entries in each directory. */
   readonly counts: ReadonlyMap<string, number>
   /** The catalog and the pin, from the same moment as the entries. */
@@ -89,11 +89,16 @@ export async function readCluster (
     throw new Error('The program has created or destroyed a directory as the export began. Export again')
   }
   for (const [name, count] of counts) if (count === 0) await (await open(name)).finish()
+  return { counts, catalog, pin: reportPin(records, output) }
+}
+
+/** Returns the pin among the catalog's records, and warns of the files that an export therefore lacks. */
+export function reportPin (records: ReadonlyArray<readonly [Buffer, Buffer]>, output: Output): Pin | null {
   const record = records.find(([key]) => String(key) === programKeys.pin)
   const pin = record === undefined ? null : parsePin(String(record[1]))
   if (pin !== null) {
     const lacking = `The export lacks the changes to these files, which only ${pin.name} has: ${pin.paths.join(', ')}`
     output.note(printableInLine(lacking))
   }
-  return { counts, catalog, pin }
+  return pin
 }

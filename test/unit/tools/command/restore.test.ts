@@ -2,11 +2,13 @@
 import { chmod, mkdir, mkdtemp, readdir, rm, writeFile, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
-import { archive } from '../../../../lib/add-ons/archive/index.ts'
+import { archive, dump } from '../../../../lib/add-ons/archive/index.ts'
 import { runCommand } from '../../../support/run-command.ts'
+import { tempDirectory } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
 
@@ -95,4 +97,22 @@ test('verify ends with 1 for what is wrong, and with 2 for what it could not rea
   await rm(first)
   t.match(await verify('--quick'), /^1 .*lacks files/s)
   t.match((await runCommand(['restore', folder, join(root, 'gap')])).stderr, /earlier moment with --to, or a history with --branch\./)
+})
+
+test('restore --without-ttl makes keys permanent', { timeout }, async (t) => {
+  const root = await tempDirectory(t)
+  const source = Replicator(new MemoryLevel())
+  const kept = archive(source, join(root, 'backup'))
+  await source.db.put('session', 'ann', { ttlMs: 3_600_000 })
+  await kept.close()
+  await source.close()
+  for (const flags of [[], ['--without-ttl']]) {
+    const directory = join(root, `db${flags.length}`)
+    const { code, stdout } = await runCommand(['restore', join(root, 'backup'), directory, ...flags])
+    const node = Replicator(new ClassicLevel(directory))
+    const [{ value, ttlMs }] = (await Array.fromAsync(dump(node))).map(line => JSON.parse(line))
+    await node.db.close()
+    const isPermanent = flags.length > 0
+    t.deepEqual([code, value, ttlMs === undefined, stdout.includes('1 key had a TTL')], [0, 'ann', isPermanent, isPermanent])
+  }
 })
