@@ -187,6 +187,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],
   'unit/tools/command/deep-rows': ALL,
   'unit/tools/command/dump': ['no write but the last leaves', 'a damaged directory is named', 'a damaged key costs'],
+  'unit/tools/command/export-archive': ['each moment of an archive becomes'],
   'unit/tools/command/rows-search': ['a search finds a part anywhere in a long text'],
   'unit/tools/command/secret-doubts': ['a secret keeps its quotes, name or comment, and'],
   'unit/tools/command/untidy-rows': ['each answer about untidy rows is right, or has a']

@@ -261,6 +261,7 @@ unit/add-ons/archive/catalog
 unit/add-ons/archive/durability
 unit/add-ons/archive/each-start
 unit/add-ons/archive/interrupted
+unit/add-ons/archive/load-refusals
 unit/add-ons/archive/other-clusters
 unit/add-ons/archive/restore
 unit/add-ons/archive/restore-kinds
@@ -397,6 +398,7 @@ unit/tools/command/check
 unit/tools/command/deep-rows
 unit/tools/command/directories
 unit/tools/command/dump
+unit/tools/command/export-archive lib/add-ons/archive docs/recovery.md
 unit/tools/command/log
 unit/tools/command/restore
 unit/tools/command/restore-rows

@@ -37,6 +37,34 @@ export const toolMutants: readonly Mutant[] = [
     test: 'test/unit/tools/command/put.test.ts'
   },
   {
+    name: 'tool: a heading in a list of secrets has all rights',
+    file: 'lib/tools/command/serve/access-line.ts',
+    find: '!isOneSecret && !HEX_SECRET.test(word)',
+    replace: 'false',
+    test: 'test/unit/tools/command/access-line.test.ts'
+  },
+  {
+    name: 'tool: a load lists a queue before it has written its jobs',
+    file: 'lib/add-ons/archive/queue-guard.ts',
+    find: 'return key[0] === 0x21 &&',
+    replace: 'return false &&',
+    test: 'test/unit/add-ons/archive/load-refusals.test.ts'
+  },
+  {
+    name: 'tool: a dump ignores the writes that are only in the log',
+    file: 'lib/tools/command/admin/unapplied-writes.ts',
+    find: 'first + i > position',
+    replace: 'false',
+    test: 'test/unit/tools/command/dump.test.ts'
+  },
+  {
+    name: 'tool: an export of an archive revives deleted keys',
+    file: 'lib/tools/command/program/export-archive.ts',
+    find: 'for (const operation of write.last)',
+    replace: 'for (const operation of write.operations)',
+    test: 'test/unit/tools/command/export-archive.test.ts'
+  },
+  {
     name: 'tool: serve takes an empty variable for a secret',
     file: 'lib/tools/command/serve/secrets.ts',
     find: 'env[source] ? [',
