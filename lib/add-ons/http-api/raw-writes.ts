@@ -1,8 +1,7 @@
 import type { Operations } from '../archive/batches.ts'
-import { parseRow } from '../table/keys.ts'
 import {
-  definitionsKeyOf, OWN_TABLE_WARNING, PREFIX_LENGTH_MAX, prefixOfKey, rowsPrefixOf, UNKNOWN_TABLE_WARNING,
-  WrittenTables
+  definitionsKeyOf, hasIndexes, OWN_TABLE_WARNING, PREFIX_LENGTH_MAX, prefixOfKey, rowsPrefixOf,
+  UNKNOWN_TABLE_WARNING, WrittenTables
 } from '../table/table-prefixes.ts'
 import { assertDefinitionsParsable } from './guarded-snapshot.ts'
 import type { AdminNode } from './job.ts'
@@ -59,18 +58,14 @@ export class RawWrites {
       // LevelDB's `hasMany()` steps over the deleted keys behind each absent one, so it only replaces many gets.
       const found = db.supports.has && keys.length > GETS_MAX ? await db.hasMany(keys, options) : keys.map(() => true)
       for (const [i, key] of keys.entries()) {
-        if (found[i] === true) found[i] = hasIndexes(await readOne(reads, () => db.get<string, string>(key, options)))
+        if (found[i] !== true) continue
+        const definitions = await readOne(reads, () => db.get<string, string>(key, options))
+        assertDefinitionsParsable(definitions)
+        found[i] = hasIndexes(definitions)
       }
       return found
     } finally {
       await snapshot?.close()
     }
   }
-}
-
-/** Assumes that unparsable definitions have indexes. */
-function hasIndexes (definitions: string | undefined): boolean {
-  assertDefinitionsParsable(definitions)
-  const indexes = parseRow(definitions)?.indexes
-  return Array.isArray(indexes) ? indexes.length > 0 : definitions !== undefined
 }

@@ -1,6 +1,7 @@
 /** Relates keys of the database to the tables that they may belong to. A table's prefix is that of its rows. */
 import { quoted } from '../../base/quoted.ts'
 import { sublevelNames } from '../../base/sublevel-prefix.ts'
+import { parseRow } from './keys.ts'
 
 const META_SUFFIX = '.table!'
 /** The longest prefix of a table or queue that the tools support. */
@@ -24,6 +25,12 @@ export function prefixOfKey (key: Uint8Array): string {
   if (key[0] !== 0x21) return ''
   const start = Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1', 0, PREFIX_LENGTH_MAX)
   return /^(?:![#-~]+!)+/.exec(start)?.[0] ?? ''
+}
+
+/** Whether the text at `definitionsKeyOf()` belongs to a table with indexes. Unparsable definitions may have some. */
+export function hasIndexes (definitions: string | undefined): boolean {
+  const indexes = parseRow(definitions)?.indexes
+  return Array.isArray(indexes) ? indexes.length > 0 : definitions !== undefined
 }
 
 /** Finds the tables affected by raw writes, which bypass indexes. */

@@ -10,11 +10,12 @@ import { dataOf } from './data.ts'
 import { Encoding, keyOptions, KeySpace, shortened, valueOption } from './keys.ts'
 import { ProgramGuard } from './program-guard.ts'
 import { queueGuardOf } from './queue-warning.ts'
-import { warnOfTables } from './table-warning.ts'
+import { assertNoIndexedRow, warnOfTables } from './table-warning.ts'
 
 export const put = command({
   summary: 'Writes a key. Asks for confirmation before replacing a value.',
-  notes: `${nodeHelp} If VALUE is -, it is read from standard input, byte for byte. It refuses to change a queue.`,
+  notes: `${nodeHelp} If VALUE is -, it is read from standard input, byte for byte. It refuses to change a queue, ` +
+    'or a row of a table with indexes.',
   words: 'NODE KEY VALUE',
   options: {
     ...keyOptions,
@@ -39,6 +40,7 @@ export const put = command({
     const program = new ProgramGuard(client)
     await program.checkKeys([key])
     await queueGuardOf(client).check([{ key, value }])
+    await assertNoIndexedRow(client, key)
     const old = await dataOf(client).get(key)
     if (old !== null && !ifAbsent && (!value.equals(bytesOf(old.value)) || (old.ttlMs ?? ttlMs) !== undefined)) {
       const lasting = (ms: number | undefined): string => ms === undefined ? '' : ` (expires in ${duration(ms)})`

@@ -1,7 +1,24 @@
+import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
 import type { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
-import { OWN_TABLE_WARNING, UNKNOWN_TABLE_WARNING } from '../../../add-ons/table/table-prefixes.ts'
+import {
+  definitionsKeyOf, hasIndexes, OWN_TABLE_WARNING, prefixOfKey, UNKNOWN_TABLE_WARNING
+} from '../../../add-ons/table/table-prefixes.ts'
+import { codes, ReplicatorError } from '../../../base/errors.ts'
+import { quoted } from '../../../base/quoted.ts'
+import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import type { Output } from '../output.ts'
 import type { AdminClient } from './client.ts'
+import { dataOf } from './data.ts'
+
+/** Rejects if `key` belongs to the rows of a table with indexes, which a raw write would bypass. */
+export async function assertNoIndexedRow (client: AdminClient, key: Uint8Array): Promise<void> {
+  const prefix = prefixOfKey(key)
+  const definitions = prefix === '' ? null : await dataOf(client).get(Buffer.from(definitionsKeyOf(prefix)))
+  if (definitions === null || !hasIndexes(Buffer.from(bytesOf(definitions.value)).toString())) return
+  const message = `This would bypass the indexes of the table ${quoted(sublevelNames(prefix).join(' > '))}. ` +
+    'Use the command rows, with --insert or --set'
+  throw new ReplicatorError(codes.notSupported, message, { outcome: 'aborted' })
+}
 
 /**
  * Warns of tables whose indexes a command has bypassed, and returns a summary, or '' if there are none. It looks the

@@ -120,17 +120,17 @@ test('rows changes a row once through a proxy that repeats requests', { timeout 
   t.equal((await orders.get(17))!.total, 31)
 })
 
-test('put, del and load name the repair, and tables does it', { timeout }, async (t) => {
-  const { run, ask, pipe, node, rows } = await start(t)
+test('del and load name the repair, and tables does it', { timeout }, async (t) => {
+  const { run, ask, pipe, node, rows, db } = await start(t)
   t.match((await run(`tables ${node}`)).stdout, /^orders +byMail +mail +unique +ready$/m)
-  for (const line of ['put NODE #b18 {"id":18,"status":"new"}', 'del NODE #b17', 'load NODE - --json', 'del NODE --prefix #a']) {
+  for (const line of ['del NODE #b17', 'load NODE - --json', 'del NODE --prefix #a']) {
     const { stderr } = await pipe('{"key":"#a1","value":"{\\"id\\":1,\\"status\\":1}"}\n', `${line.replace('NODE', node)} --sublevel orders -y`)
     t.match(stderr, /run: quorum-level tables NODE orders --repair\n/, line)
     const codes = []
     for (const words of ['--check', '--repair', '--repair -y', '--check']) codes.push((await run(`tables ${node} orders ${words}`)).code)
     t.deepEqual(codes, [1, 2, 0, 0])
   }
-  await run(`put ${node} 5 broken --sublevel orders`)
+  await db.sublevel('orders').put('5', 'broken')
   const { code, stdout, stderr } = await ask('y\n', `tables ${node} orders --repair`)
   t.ok(code === 1 && stdout.includes('The value at "5"') && stderr.includes('checked: '), stdout)
   t.equal((await run(`${rows} 5 --delete -y`)).stdout, 'Deleted the row "5"\n')
