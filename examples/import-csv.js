@@ -1,11 +1,22 @@
 // Imports a CSV file of any size into a table. See docs/tables.md#import-a-csv-file.
-// For your own table, change `Product`, `required` and `cast()`.
+// For your own table, change `Product`, `required`, `ZONE` and `cast()`.
 import { createReadStream } from 'node:fs'
 import { pipeline } from 'node:stream'
 import { parse } from 'csv-parse'
 import { z } from 'zod'
 
-export const Product = z.object({ sku: z.string(), name: z.string(), price: z.number(), inStock: z.boolean().optional() })
+const Time = z.union([z.date(), z.iso.datetime({ offset: true })]).pipe(z.coerce.date())
+export const Product = z.object({
+  sku: z.string(),
+  name: z.string(),
+  price: z.number(),
+  inStock: z.boolean().optional(),
+  countedAt: Time.optional()
+})
+
+// The zone of the file's times that have none, such as 2027-04-06 09:30. It can be a name like 'Europe/Berlin'.
+const ZONE = 'UTC'
+const LOCAL_TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:[0-5]\d(\.\d{1,3})?)?$/
 
 const simplify = name => name.toLowerCase().replace(/[\s"_-]/g, '')
 const fieldOf = name => Object.keys(Product.shape).find(field => simplify(field) === simplify(name))
@@ -50,10 +61,20 @@ export async function importGoodRows (table, path, logger = console) {
 function cast (cell, { header, column, quoting }) {
   if (header) return cell
   // An empty cell is a missing field. In a column of text, "" is empty text.
-  if (cell === '' && (!quoting || column === 'price' || column === 'inStock')) return undefined
+  if (cell === '' && (!quoting || ['price', 'inStock', 'countedAt'].includes(column))) return undefined
   if (column === 'price' && /^[-+]?\d*\.?\d+(e[-+]?\d+)?$/i.test(cell.trim())) return Number(cell)
   if (column === 'inStock' && /^(true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
+  if (column === 'countedAt' && LOCAL_TIME.test(cell)) return timeOf(cell) ?? cell
   return cell
+}
+
+// Undefined for an impossible date, and for a time that the zone skips or repeats when its clocks change.
+function timeOf (cell) {
+  try {
+    return new Date(Temporal.ZonedDateTime.from(`${cell}[${ZONE}]`, { disambiguation: 'reject' }).epochMilliseconds)
+  } catch {
+    return undefined
+  }
 }
 
 async function * decode (path) {

@@ -77,3 +77,19 @@ test('the second import stops where the parser may skip good rows', { timeout },
   t.equal(error.code, 'CSV_INVALID_CLOSING_QUOTE')
   t.deepEqual(skipped.map(line => line.split(':')[0]), ['Line 2', 'Line 3'])
 })
+
+test('a year of hourly times without a zone is imported whole, whatever the zone of the process', { timeout }, async (t) => {
+  const { TZ } = process.env
+  process.env.TZ = 'Europe/Berlin'
+  t.teardown(() => { if (TZ === undefined) delete process.env.TZ; else process.env.TZ = TZ })
+  const times = Array.from({ length: 8760 }, (_, hour) => new Date(Date.UTC(2027, 0, 1, hour)).toISOString())
+  const lines = times.map(time => `a,Lamp,1,${time.slice(0, 16).replace('T', ' ')}\n`)
+  const { Product, importCsv } = await importScope(t, `sku,name,price,counted at\n${lines.join('')}`)
+  const counts: any = table(served(t).node, 'counts', { schema: Product, key: ['countedAt'] } as any)
+  await importCsv(counts, 'products.csv')
+  t.deepEqual((await counts.rows.values().all()).map((row: any) => row.countedAt), times)
+
+  const cells = ['06.04.2027', '2027-02-30 09:00', '1806969600', '2027-04-06', '2027-04-06T11:00:00+02:00', '']
+  const { skipped, rows } = await runImport(t, 'skip', `sku,name,price,countedAt\n${cells.map((cell, i) => `${i},Lamp,1,${cell}\n`).join('')}`)
+  t.deepEqual([skipped.length, rows.map((row: any) => row.countedAt)], [4, ['2027-04-06T09:00:00.000Z', undefined]])
+})

@@ -180,6 +180,18 @@ test("the manual's import reads its export back unchanged", { timeout }, async (
   await writeFile(join(folder, 'products.json'), json({ sku: 'z', name: 'Lamp', price: null }))
   const importing = manual('docs/data.md').run('import-json', { products: imported, open: (name: string) => open(join(folder, name)) })
   t.equal(await errorCode(importing), 'LEVEL_INVALID_ROW', 'null does not become 0')
+
+  const good = json({ sku: 'y', name: 'Zoë', price: 1 })
+  const importFile = async (file: string | Buffer) => {
+    await writeFile(join(folder, 'products.json'), file)
+    const scope = { products: imported, open: (name: string) => open(join(folder, name)) }
+    return await manual('docs/data.md').run('import-json', scope).catch(({ message }) => message) as string
+  }
+  t.match(await importFile(Buffer.from(good, 'latin1')), /not valid for encoding utf-8/)
+  t.equal(await imported.get('y'), undefined, 'a file in Windows-1252 stores nothing')
+  await importFile(Buffer.from(`\ufeff${good}`, 'utf16le'))
+  t.equal((await imported.get('y')).name, 'Zoë')
+  for (const bad of ['{', '{}']) t.match(await importFile(`${good}\r\n\r${good}\n${bad}\n${good}`), /^Line 4: /)
 })
 
 test('an export says how many values it has changed, and how to avoid that', { timeout }, async (t) => {
