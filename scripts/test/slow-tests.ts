@@ -161,6 +161,7 @@ released/queues lib/add-ons/queue
 released/refusals lib/add-ons/client lib/add-ons/serve lib/add-ons/exchange lib/add-ons/live
 released/secret-files lib/files lib/tools/command/serve
 released/table-programs lib/add-ons/table
+released/table-times lib/add-ons/table
 released/tables lib/add-ons/table
 released/transfers lib/core
 sim/active-storm lib/add-ons/lock
@@ -331,6 +332,7 @@ unit/add-ons/table/random-schemas
 unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas
 unit/add-ons/table/shared-edits
+unit/add-ons/table/terms
 unit/add-ons/table/unbuilt-unique
 unit/base/await-using index.ts
 unit/base/option-rule lib/database index.ts

@@ -8,8 +8,8 @@ import type { IndexedValue, IndexField } from './index-field.ts'
 import { ORDERED_TYPES } from './index-field.ts'
 import type { Warning } from './protocol.ts'
 import { adminLimits } from './protocol.ts'
-import type { Period } from './times.ts'
-import { instantOf, MILLISECONDS, periodOf, storedFormOf, TIME_EXAMPLE } from './times.ts'
+import type { Period } from '../table/times.ts'
+import { instantOf, MILLISECONDS, periodOf, storedFormOf, TIME_EXAMPLE } from '../table/times.ts'
 import { excerptOf, nameOfType, typeOf } from './typed-values.ts'
 
 /** No time zone is further from UTC. */

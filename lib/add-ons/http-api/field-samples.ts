@@ -11,7 +11,7 @@ import type { StoredTable } from '../table/stored-table.ts'
 import { GuardedSnapshot } from './guarded-snapshot.ts'
 import type { Warning } from './protocol.ts'
 import { valueAt } from './row-paths.ts'
-import { hasStoredForm, MILLISECONDS, normalTimeOf, periodOf, TIME_EXAMPLE } from './times.ts'
+import { hasStoredForm, MILLISECONDS, normalTimeOf, periodOf, TIME_EXAMPLE } from '../table/times.ts'
 import { excerptOf, typeOf } from './typed-values.ts'
 
 /**

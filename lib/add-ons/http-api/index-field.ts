@@ -1,6 +1,7 @@
 /** Looks at the values that one field has in the key or an index. It reads keys, and no rows. */
 import { PRIMARY } from '../table/definitions.ts'
 import { describeKey } from '../table/errors.ts'
+import { timeFields } from '../table/indexed-times.ts'
 import { decodeKey, isRowKey } from '../table/keys.ts'
 import type { RangeOptions } from '../table/query.ts'
 import { QueryRange } from '../table/query.ts'
@@ -36,6 +37,8 @@ export interface IndexedValue {
 export class IndexField {
   readonly name: string
   readonly described: FieldType
+  /** Whether any alternative of the description makes it a time. */
+  readonly isTime: boolean
   /** Whether the field supports bounds. In a primary key, only the last does. */
   readonly takesBounds: boolean
   readonly #target: QueryTarget
@@ -47,6 +50,7 @@ export class IndexField {
     const { path, ...described } = indexedField(table, index, eq.length, budget)
     this.name = path === undefined ? 'the key' : excerptOf(path)
     this.described = described
+    this.isTime = path !== undefined && timeFields(table.description, [path]).length > 0
     this.takesBounds = index !== PRIMARY || eq.length >= (table.key?.length ?? 1) - 1
     this.#target = target
     this.#eq = eq

@@ -2,7 +2,7 @@
 import type { Bound } from './bound-warnings.ts'
 import type { QueryTarget } from './index-field.ts'
 import { IndexField } from './index-field.ts'
-import { periodOf, storedFormOf } from './times.ts'
+import { periodOf, storedFormOf } from '../table/times.ts'
 import { excerptOf, untaggedTextOf } from './typed-values.ts'
 
 const signs = { eq: '=', gt: '>', gte: '>=', lt: '<', lte: '<=', prefix: 'begins with' } as const

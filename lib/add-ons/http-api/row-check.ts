@@ -12,7 +12,7 @@ import type { FieldType } from './described-fields.ts'
 import { childSchemas, elementOf, fieldTypeOf, flatten, isReadOnly, propertyOf } from './described-fields.ts'
 import { childOf, setAt, valueAt } from './row-paths.ts'
 import type { StepBudget } from './step-budget.ts'
-import { normalTimeOf, TIME_EXAMPLE } from './times.ts'
+import { normalTimeOf, TIME_EXAMPLE } from '../table/times.ts'
 import { nameOfType } from './typed-values.ts'
 
 const FAULTS_MAX = 10

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { PRIMARY } from '../table/definitions.ts'
 import { invalidKey, invalidRow } from '../table/errors.ts'
+import { timeFields } from '../table/indexed-times.ts'
 import type { Row } from '../table/keys.ts'
 import { decodeKey, fieldOf, isObject, KEY_VALUE, keyOfRow, parseRow } from '../table/keys.ts'
 import type { StoredTable } from '../table/stored-table.ts'
@@ -19,10 +20,10 @@ import { setAt } from './row-paths.ts'
 import type { Scope } from './scope.ts'
 import { tableFields } from './scope.ts'
 import { withStoredDigits } from './stored-digits.ts'
-import { assertTimesUnique, sentTimesOf } from './unique-times.ts'
-import { normalTimeOf } from './times.ts'
+import { assertTimesUnique, assertWholeMilliseconds, sentTimesOf } from './unique-times.ts'
+import { normalTimeOf } from '../table/times.ts'
 import { setTypedFields, typedField } from './typed-fields.ts'
-import { typeOf } from './typed-values.ts'
+import { excerptOf, excludedTypeError, typeOf } from './typed-values.ts'
 import { conditionFailed, versionOf } from './version.ts'
 import type { OpenTable, Operation, OperationReader, WriteContext } from './write-context.ts'
 
@@ -56,6 +57,7 @@ export const del: OperationReader = (json, root) => {
       const { stored, table } = await context.table(prefix)
       const key = await withStoredTimes(context, stored, fields.key)
       const json = await readIfVersion(context, stored, rowKeyOf(stored, key), 'replace', fields.ifVersion)
+      if (json === undefined) assertKeyTypes(context, stored, key)
       const before = parseRow(json)
       return {
         deleted: await table.del(key as never, { tx: context.tx }),
@@ -86,6 +88,7 @@ function putOperation ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: Pu
       const rowKey = rowKeyOf(stored, key)
       const json = await readIfVersion(context, stored, rowKey, keepTtl ? 'update' : 'replace', fields.ifVersion)
       const before = parseRow(json)
+      assertWholeMilliseconds(opened, before, row)
       const sentTimes = sentTimesOf(opened, row)
       if (description !== undefined) {
         checkRow(description, before, row, context.budget)
@@ -114,10 +117,18 @@ function putOperation ({ row: given, typed = [], ttlMs, keepTtl, ...fields }: Pu
 /** Normalizes the timestamps in a key, unless a row exists under the key as given. */
 async function withStoredTimes (context: WriteContext, table: StoredTable, key: unknown[]): Promise<unknown[]> {
   if (table.description === undefined) return key
-  const normal = key.map((value, i) =>
-    indexedField(table, PRIMARY, i, context.budget).format === 'date-time' ? normalTimeOf(value) ?? value : value)
+  const times = timeFields(table.description, table.key ?? [])
+  const normal = key.map((value, i) => times.includes(table.key?.[i] ?? '') ? normalTimeOf(value) ?? value : value)
   if (isDeepStrictEqual(key, normal)) return key
   return await context.get(table.prefix + rowKeyOf(table, key)) === undefined ? normal : key
+}
+
+function assertKeyTypes ({ budget }: WriteContext, table: StoredTable, key: unknown[]): void {
+  for (const [i, value] of key.entries()) {
+    const { path = '', ...described } = indexedField(table, PRIMARY, i, budget)
+    const refusal = excludedTypeError({ name: excerptOf(path), described }, value)
+    if (refusal !== undefined) throw refusal
+  }
 }
 
 function keyFor (table: StoredTable, row: Row, given: unknown[] | undefined): string {

@@ -14,7 +14,7 @@ import { list, object, fieldError } from './fields.ts'
 import { inexactNumberOf, whyInexact } from './json-numbers.ts'
 import type { TypedField, Warning } from './protocol.ts'
 import { setAt, valueAt } from './row-paths.ts'
-import { periodOf, TIME_EXAMPLE } from './times.ts'
+import { periodOf, TIME_EXAMPLE } from '../table/times.ts'
 import { excerptOf, nameOfType, numberJsonOf, resemblesNumber, typeOf, whyNoNumber } from './typed-values.ts'
 import type { WriteContext } from './write-context.ts'
 

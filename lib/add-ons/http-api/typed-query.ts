@@ -13,13 +13,13 @@ import type { OrderedType, QueryTarget } from './index-field.ts'
 import { IndexField } from './index-field.ts'
 import type { Warning } from './protocol.ts'
 import { readAsOf } from './read-as.ts'
-import type { Period } from './times.ts'
+import type { Period } from '../table/times.ts'
 import {
   hasStoredForm, instantOf, MILLISECONDS, normalTimeOf, periodOf, storedFormOf, TIME_EXAMPLE
-} from './times.ts'
+} from '../table/times.ts'
 import {
-  ambiguous, excerptOf, existing, meaningsOf, nameOfType, numberJsonOf, untaggedTextOf, resemblesNumber,
-  resolveTyped, typeOf, whyNoNumber
+  ambiguous, excerptOf, excludedTypeError, existing, meaningsOf, nameOfType, numberJsonOf, untaggedTextOf,
+  resemblesNumber, resolveTyped, typeOf, whyNoNumber
 } from './typed-values.ts'
 
 const BOUND_NAMES = ['gt', 'gte', 'lt', 'lte'] as const
@@ -98,10 +98,13 @@ async function resolveEqual (
   const { eq } = await resolveTyped(table, index, { eq: all }, exists, (given, before) => {
     const field = new IndexField(target, before)
     const text = untaggedTextOf(given)
-    const time = field.described.format === 'date-time' ? normalTimeOf(text ?? given) : undefined
+    const time = field.isTime ? normalTimeOf(text ?? given) : undefined
     const meanings = text === undefined ? meaningsOf(given) : declaredMeaningsOf(field, given)
     if (time !== undefined) return { meanings, otherwise: () => Promise.resolve(time) }
-    return text === undefined ? { meanings } : { meanings, otherwise: () => convert(field, text) }
+    if (text !== undefined) return { meanings, otherwise: () => convert(field, text) }
+    // Rows may have a type that the description excludes, so such a value is refused only if it finds nothing.
+    const refusal = excludedTypeError(field, meanings[0])
+    return refusal === undefined ? { meanings } : { meanings, otherwise: () => Promise.reject(refusal), isForced: true }
   })
   return eq
 }
@@ -110,10 +113,14 @@ async function resolveEqual (
 async function resolveBound (
   field: IndexField, name: Bound['name'], given: unknown, isEquality: boolean
 ): Promise<Bound> {
-  const isDeclaredTime = field.described.format === 'date-time' && periodOf(given) !== undefined
+  const isDeclaredTime = field.described.format === 'date-time'
+    ? periodOf(given) !== undefined
+    : field.isTime && normalTimeOf(given) !== undefined
   const text = isDeclaredTime ? given as string : untaggedTextOf(given)
   if (text === undefined) {
     const [value] = meaningsOf(given)
+    const refusal = excludedTypeError(field, value)
+    if (refusal !== undefined && await field.anyOfType(typeOf(value) as OrderedType) === undefined) throw refusal
     // Plain values and explicit types, as in `17::number`, are not converted.
     return { name, value, text: typeof given === 'string' ? given : undefined, isTyped: false }
   }
@@ -174,7 +181,8 @@ async function toTimeText (field: IndexField, text: string, period: Period, end:
   const isDeclared = field.described.format === 'date-time'
   if (period.unit === 'time') {
     const stored = storedFormOf(period.first)
-    if (isDeclared || !field.takesBounds) return isDeclared ? stored : text
+    if (isDeclared || (field.isTime && period.hasZone)) return stored
+    if (!field.takesBounds) return text
     const isNextStored = hasStoredForm((await field.first({ gte: stored }))?.value)
     return isNextStored || hasStoredForm((await field.first({ lt: stored, reverse: true }))?.value) ? stored : text
   }

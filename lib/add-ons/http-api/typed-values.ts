@@ -5,6 +5,7 @@ import { invalidKey } from '../table/errors.ts'
 import { isKeyValue, isObject } from '../table/keys.ts'
 import type { StoredTable } from '../table/stored-table.ts'
 import { withDetails } from './job.ts'
+import type { DescribedField } from './protocol.ts'
 
 const LITERAL = /^(?:true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?)$/
 const NUMBER = /^(?:\+|(-|\u2212))?(\d+(?:\.\d*)?|\.\d+)([eE][+-]?\d+)?$/
@@ -25,6 +26,8 @@ export interface Interpretations {
   readonly meanings: readonly unknown[]
   /** The fallback if `meanings` is empty, or only a string that the index lacks. */
   readonly otherwise?: () => Promise<unknown>
+  /** Whether the fallback also replaces a value of another type that the index lacks. */
+  readonly isForced?: boolean
 }
 
 /**
@@ -44,11 +47,11 @@ export async function resolveTyped (
   let tuples: unknown[][] = [[]]
   for (const given of query.eq) {
     const [before = []] = tuples
-    const { meanings, otherwise } = read(given, before)
+    const { meanings, otherwise, isForced = false } = read(given, before)
     const values = meanings.length > 1 ? meanings.filter(canBeStored) : meanings
     const all = tuples.flatMap(tuple => values.map(value => [...tuple, value]))
     tuples = all.length === 1 && otherwise === undefined ? all : await existing(all, eq => exists({ eq }))
-    const isOpen = otherwise !== undefined && values.every(value => typeof value === 'string')
+    const isOpen = otherwise !== undefined && (isForced || values.every(value => typeof value === 'string'))
     if (tuples.length === 0) tuples = [[...before, isOpen ? await otherwise() : values[0]]]
     if (tuples.length > TUPLES_MAX) break
   }
@@ -67,6 +70,16 @@ export function ambiguous (given: unknown): Error {
   const { typed } = given as { typed: string }
   const choices = meaningsOf(given).map(value => `${typed}::${typeOf(value)}`)
   return withDetails(invalidKey(`The table has both types here: write ${choices.join(' or ')}`), { typed, choices })
+}
+
+/** The error for a value of a key or a query whose type the field's description excludes; else undefined. */
+export function excludedTypeError (
+  { name, described: { types } }: { name: string, described: Pick<DescribedField, 'types'> }, value: unknown
+): Error | undefined {
+  const type = typeOf(value)
+  if (types === undefined || !['string', 'number', 'boolean'].includes(type)) return undefined
+  if (types.includes(type) || (type === 'number' && types.includes('integer'))) return undefined
+  return invalidKey(`${name} is ${types.map(nameOfType).join(' or ')}, not ${nameOfType(type)}: convert the value`)
 }
 
 export function typeOf (value: unknown): string {

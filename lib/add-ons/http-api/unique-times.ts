@@ -8,18 +8,27 @@ import { nameOf } from '../../database/conditions.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { StoredEntry } from '../table/entries.ts'
 import { liveEntries } from '../table/entries.ts'
-import { TableError } from '../table/errors.ts'
+import { invalidField, TableError } from '../table/errors.ts'
 import { stringsIn } from '../table/indexed-times.ts'
 import type { Index, Row } from '../table/keys.ts'
 import { encodeTerm, ENTRY_LENGTH_MAX, entryPrefix } from '../table/keys.ts'
 import { entriesOnlyIn, foldCase } from '../table/row-entries.ts'
 import { entryAt } from '../table/storage.ts'
 import type { Term } from '../table/types.ts'
-import { normalTimeOf } from './times.ts'
+import { FINER_DIGITS_REFUSAL, hasFinerDigits, normalTimeOf } from '../table/times.ts'
 import type { OpenTable } from './write-context.ts'
 
 /** For each indexed time field, maps normalized values to the text that was sent. */
 type SentTimes = ReadonlyMap<string, ReadonlyMap<Term, string>>
+
+/** Refuses a new time that would lose digits in the key or a unique index. Call it before `row` is normalized. */
+export function assertWholeMilliseconds ({ uniqueTimes }: OpenTable, before: Row | undefined, row: Row): void {
+  for (const field of uniqueTimes) {
+    const kept = new Set(before && stringsIn(before, field))
+    const isRefused = stringsIn(row, field).some(text => hasFinerDigits(text) && !kept.has(text))
+    if (isRefused) throw invalidField(field, FINER_DIGITS_REFUSAL)
+  }
+}
 
 /** Must be called before the timestamps in `row` are normalized. */
 export function sentTimesOf ({ stored, uniqueTimes }: OpenTable, row: Row): Map<Index, SentTimes> {

@@ -12,12 +12,14 @@ import { PerTransaction } from '../handle/call-order.ts'
 import { parseProgress } from './build.ts'
 import { indexNamed } from './definitions.ts'
 import type { StoredEntry } from './entries.ts'
+import { liveEntries } from './entries.ts'
 import { TableError } from './errors.ts'
-import type { Index } from './keys.ts'
+import type { Entry, Index } from './keys.ts'
 import { isRowKey, parseRow } from './keys.ts'
+import { completedFor } from './missing-defaults.ts'
 import { entriesOf } from './row-entries.ts'
 import type { TableStorage } from './storage.ts'
-import { DEFINITIONS, progressAt } from './storage.ts'
+import { DEFINITIONS, progressAt, rowAt } from './storage.ts'
 
 const ROWS_MAX = 10_000
 /** The most characters of rows and their entries that a search handles. */
@@ -53,6 +55,26 @@ export async function unbuiltEntries (
   return [...wanted].flatMap(entry => holders.get(entry)?.map(key => [entry, key] as const) ?? [])
 }
 
+/** Returns those of the `found` entries whose rows still have their values in `tx`. */
+export async function stillHeld (
+  storage: TableStorage, tx: Transaction, index: Index, found: readonly StoredEntry[]
+): Promise<Set<string>> {
+  const held = await liveEntries(storage, tx, [index], found)
+  for (const [entry, key] of storage.declared.schema === undefined ? [] : found) {
+    if (held.has(entry)) continue
+    const [text] = await storage.read(tx, [rowAt(key)])
+    if ((await entriesWithDefaults(storage, index, key, text)).has(entry)) held.add(entry)
+  }
+  return held
+}
+
+async function entriesWithDefaults (
+  { declared }: TableStorage, index: Index, key: string, text: string | undefined
+): Promise<Map<string, Entry>> {
+  const row = parseRow(text)
+  return entriesOf([index], key, row && await completedFor(declared, index, row))
+}
+
 /** With `only`, looks for just these entries, and searches a failed build's remaining rows without a limit. */
 async function findHolders (
   storage: TableStorage, tx: Transaction, index: Index, only?: ReadonlySet<string>
@@ -72,7 +94,7 @@ async function findHolders (
     const { entries: rows, isCut } = await storage.scan(undefined, 'rows', { ...range, limit: PAGE_ROWS })
     for (const [key, text] of rows.filter(([key]) => isRowKey(key))) {
       size += text.length
-      for (const entry of entriesOf([index], key, parseRow(text)).keys()) {
+      for (const entry of (await entriesWithDefaults(storage, index, key, text)).keys()) {
         size += entry.length
         if (only?.has(entry) !== false && holders.get(entry)?.push(key) === undefined) holders.set(entry, [key])
       }

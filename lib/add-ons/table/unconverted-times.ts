@@ -1,4 +1,4 @@
-/** Keeps a new schema from writing times into a key or a unique index that holds some in another form. */
+/** Keeps a program from starting while its key or an index has times in another form, which its calls would miss. */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { describeKey, TableError } from './errors.ts'
@@ -10,40 +10,57 @@ import type { KeyRange, TableStorage } from './storage.ts'
 import { DESCRIPTION, rowAt } from './storage.ts'
 
 const PAGE_ENTRIES = 1000
-/** An encoded term that may be such a time. An index can hold it in lower case. */
-const SUSPECT = /^s\d{4}-\d\d-\d\d(?!T\d\d:\d\d:\d\d\.\d{3}Z$)[T ]\d\d/i
+
+/** The positions of the time fields in an index, or in the key if `index` is undefined. */
+interface TimePlace {
+  readonly index: Index | undefined
+  readonly positions: readonly number[]
+}
 
 /**
- * Searches the key and the unique indexes for such times, unless the stored description says that this is done.
- * Resolves with the description to store, so each start is refused until the rows are converted.
+ * Searches the key and the indexes for such times, unless the stored description says that this is done. Resolves with
+ * the description to store, so each start is refused until the rows are converted.
  */
 export async function describeConverted (
   storage: TableStorage, indexes: readonly Index[], description: string | undefined,
   build: (index: Index) => Promise<void>, signal: AbortSignal | undefined
 ): Promise<string | undefined> {
   const parsed = readDescription(description)
-  const timed = [undefined, ...indexes.filter(({ unique }) => unique)].flatMap(index => {
+  const places = [undefined, ...indexes].flatMap(index => {
     const fields = index?.fields ?? storage.declared.key ?? []
     const positions = timeFields(parsed, fields).map(field => fields.indexOf(field))
     return positions.length === 0 ? [] : [{ index, positions }]
   })
-  if (description === undefined || timed.length === 0) return description
+  if (description === undefined || places.length === 0) return description
+  const unique = places.filter(({ index }) => index?.unique !== false)
+  const plain = places.filter(({ index }) => index?.unique === false)
   // An equal description alone proves nothing: 1.2.0 stored it without a search, and an index may be newer.
-  const places = timed.flatMap(({ index, positions }) => positions.map(position => `${index?.id ?? 0}.${position}`))
-  const mark = `{"$comment":"converted ${places.join()}",`
-  const [stored] = await storage.read(undefined, [DESCRIPTION])
-  for (const { index, positions } of stored?.startsWith(mark) === true ? [] : timed) {
+  // Release 2.0.0 looks for exactly the first mark, at the start.
+  const uniqueMark = `{${markOf('$comment', unique)}`
+  const wholeMark = uniqueMark + markOf('x-comment', plain)
+  const [stored = ''] = await storage.read(undefined, [DESCRIPTION])
+  const unsearched = [...stored.startsWith(uniqueMark) ? [] : unique, ...stored.startsWith(wholeMark) ? [] : plain]
+  for (const { index, positions } of unsearched) {
     if (index !== undefined) await build(index)
     const key = await (index ? findInIndex(storage, index, positions, signal) : findInKeys(storage, positions, signal))
-    if (key === undefined) continue
-    const message = `The row ${describeKey(storage.declared, key)} of the table ${storage.name} has a time that is ` +
-      `not in the form of toISOString(), so ${index ? `the unique index ${quoted(index.name)}` : 'the key'} would ` +
-      'accept that time again. Before ready(), convert the rows in otherTimeForms of check(), or let the schema ' +
-      'allow only their form. See docs/tables.md#times'
-    throw new TableError(codes.invalidRow, message, { ...index && { index: index.name }, key })
+    if (key !== undefined) throw unconvertedError(storage, index, key)
   }
-  const marked = mark + description.slice(1)
-  return marked.length <= DESCRIPTION_LENGTH_MAX ? marked : description
+  const marked = [wholeMark, uniqueMark].map(mark => mark + description.slice(1))
+  return marked.find(text => text.length <= DESCRIPTION_LENGTH_MAX) ?? description
+}
+
+/** A member of the description's JSON that lists searched places; empty if there are none. */
+function markOf (keyword: string, places: readonly TimePlace[]): string {
+  const names = places.flatMap(({ index, positions }) => positions.map(position => `${index?.id ?? 0}.${position}`))
+  return names.length === 0 ? '' : `"${keyword}":"converted ${names.join()}",`
+}
+
+function unconvertedError (storage: TableStorage, index: Index | undefined, key: string): TableError {
+  const place = index === undefined ? 'the key' : `the index ${quoted(index.name)}`
+  const message = `The row ${describeKey(storage.declared, key)} of the table ${storage.name} has a time that is ` +
+    `not in the form of toISOString(), so ${place} would miss it. Before ready(), convert all such rows with the ` +
+    'loop in docs/table-changes.md#convert-old-times, or let the schema allow only their form'
+  return new TableError(codes.invalidRow, message, { ...index && { index: index.name }, key })
 }
 
 async function findInKeys (
@@ -63,15 +80,19 @@ async function findInKeys (
 }
 
 async function findInIndex (
-  storage: TableStorage, { id, fields }: Index, positions: readonly number[], signal: AbortSignal | undefined
+  storage: TableStorage, { id, fields, lower }: Index, positions: readonly number[], signal: AbortSignal | undefined
 ): Promise<string | undefined> {
   const { gte: prefix, lt } = rangeOf(entryPrefix(id))
+  const isSuspect = (terms: readonly string[], position: number): boolean => {
+    const text = terms[position]?.slice('s'.length) ?? ''
+    return OTHER_FORM.test(lower?.includes(fields[position] as string) === true ? text.toUpperCase() : text)
+  }
   for (let gt = prefix; ;) {
     signal?.throwIfAborted()
     const { entries, isCut } = await storage.scan(undefined, 'meta', { gt, lt, limit: PAGE_ENTRIES })
     for (const [entry, key] of entries) {
       const terms = entry.slice(prefix.length).split('\0')
-      if (!positions.some(position => SUSPECT.test(terms[position] ?? ''))) continue
+      if (!positions.some(position => isSuspect(terms, position))) continue
       // The entry may be stale.
       const row = parseRow((await storage.read(undefined, [rowAt(key)]))[0])
       if (row !== undefined && positions.some(at => hasOtherTimeForm(row, fields[at] as string))) return key

@@ -232,7 +232,7 @@ class Generator {
       [4, () => `${rows}.${this.#pick('insert', 'put')}(${this.#row()}, ${options})`],
       [2, () => `${rows}.update(${id}, ${this.#change()}, ${options})`],
       [1, () => `${rows}.del(${id}, ${options})`],
-      [1, () => `${rows}.getMany([${id}, ${this.#pick('0', '1', '"1"', '1.5')}], ${this.#options({}, tx)})`],
+      [1, () => `${rows}.getMany([${id}, ${this.#pick('0', '1', '9', '1.5')}], ${this.#options({}, tx)})`],
       [1, () => `${rows}.upsert(${id}, row => ({ id: ${id}, owner: "o0", ...row, rank: (row?.rank ?? 0) + 1 }), ${options})`, '0.7.0'],
       [0.3, () => `${rows}.delMany(${this.#query({ limit: this.#pick(undefined, 2) }, tx)})`, '0.7.0']
     ])

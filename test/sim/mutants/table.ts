@@ -113,5 +113,33 @@ export const tableMutants: readonly Mutant[] = [
     find: 'this.#raiseStart(this.#prefix + gte)',
     replace: 'this.#raiseStart(gte)',
     test: 'test/unit/add-ons/table/scans.test.ts'
+  },
+  {
+    name: 'table: a transaction commits without an unfinished write',
+    file: 'lib/replicator/transactions/transaction.ts',
+    find: 'this.#openWrites > 0',
+    replace: 'false',
+    test: 'test/unit/add-ons/table/unawaited-writes.test.ts'
+  },
+  {
+    name: 'table: a query compares a zoned time as text',
+    file: 'lib/add-ons/table/terms.ts',
+    find: 'const term = termOf(value, isTime)',
+    replace: 'const term = termOf(value, false)',
+    test: 'test/unit/add-ons/table/indexed-times.test.ts'
+  },
+  {
+    name: 'table: a cursor shows an excluded row',
+    file: 'lib/add-ons/table/table.ts',
+    find: '= endsAtExcludedRow\n',
+    replace: '= false\n',
+    test: 'test/unit/add-ons/table/sealed-cursors.test.ts'
+  },
+  {
+    name: 'table: an old row without its default does not hold its unique value',
+    file: 'lib/add-ons/table/unbuilt-rows.ts',
+    find: 'row && await completedFor(declared, index, row)',
+    replace: 'row',
+    test: 'test/unit/add-ons/table/new-defaults.test.ts'
   }
 ]

@@ -1,9 +1,11 @@
 import type { ValuePath } from '../json.ts'
-import { isPlain, YEAR_10000 } from '../json.ts'
+import { isPlain } from '../json.ts'
 import type { Row } from '../keys.ts'
 import type { Issue } from '../types.ts'
 
 const YEAR_0 = -62_167_219_200_000
+/** From this time on, the ISO string of a `Date` begins with `+`, and sorts before all others. */
+const YEAR_10000 = 253_402_300_800_000
 
 /** Finds the first value that JSON would lose or alter. `value` must be serializable. */
 export function lossIn (value: unknown): Issue & { path: ValuePath } | undefined {

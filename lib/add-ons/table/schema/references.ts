@@ -46,7 +46,7 @@ export function targetsIn (root: object): Map<object, Row> {
 }
 
 /** Follows a JSON Pointer such as `#/$defs/Address`. */
-export function partAt (document: unknown, pointer: string): unknown {
+function partAt (document: unknown, pointer: string): unknown {
   if (!pointer.startsWith('#/')) return undefined
   return pointer.split('/').slice(1).reduce((part: unknown, step) =>
     (part as Row | undefined)?.[step.replaceAll('~1', '/').replaceAll('~0', '~')], document)

@@ -15,6 +15,7 @@ import type { ValuePath } from '../json.ts'
 import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { addMissingFields } from './missing-fields.ts'
+import type { FieldTerms } from '../terms.ts'
 import type { Issue, Schema, Validation } from '../types.ts'
 import { ignoredIssue, keepUnknownFields, unpairedIssue } from './unknown-fields.ts'
 import { andThen, tryValidate, storedRowOf } from './validation.ts'
@@ -49,10 +50,20 @@ interface Completed {
 export class RowValidator {
   readonly #declared: Declaration
   readonly #stamps: readonly string[]
+  readonly #terms: FieldTerms
+  #converting: Schema | undefined
 
-  constructor (declared: Declaration) {
+  constructor (declared: Declaration, terms: FieldTerms) {
     this.#declared = declared
     this.#stamps = declared.stamps ?? []
+    this.#terms = terms
+  }
+
+  /** The declared schema, with the conversion of indexed times as its last step, so that all rules cover that too. */
+  get #schema (): Schema | undefined {
+    const { schema } = this.#declared
+    this.#converting ??= schema && convertingTimes(schema, this.#terms)
+    return this.#converting
   }
 
   /** Returns the schema's output after a JSON round trip. */
@@ -63,7 +74,7 @@ export class RowValidator {
 
   /** Calls the function of an update, and returns the row to store. */
   update (update: RowUpdate): Row | Promise<Row> {
-    const { schema } = this.#declared
+    const schema = this.#schema
     if (schema !== undefined) return this.#updateBy(schema, update)
     const { turn, stored, change, assertKey } = update
     const draft = copyOf(stored)
@@ -104,7 +115,7 @@ export class RowValidator {
    * would never be stored, so it is left out.
    */
   addDefaults (row: Row): void | Promise<void> {
-    const { schema } = this.#declared
+    const schema = this.#schema
     return schema && andThen(withDefaults(schema, row, this.#stamps), first => {
       if (equalsJson(first, row)) return
       return andThen(withDefaults(schema, row, this.#stamps), second => {
@@ -118,7 +129,7 @@ export class RowValidator {
 
   /** Returns the error if the schema rejects or changes `row`, ignoring changes that it also makes to `accepted`. */
   faultOf (row: Row, accepted?: Row): Error | undefined | Promise<Error | undefined> {
-    const { schema } = this.#declared
+    const schema = this.#schema
     return schema && andThen(this.#issuesOf(schema, row, accepted), issues =>
       issues.length > 0 ? invalidRow(issues) : undefined)
   }
@@ -184,8 +195,9 @@ export class RowValidator {
 
   /** The schema may change `given`, so `original` holds a copy. */
   #validate (given: unknown, original: unknown, checksOutput = true): Row | Promise<Row> {
-    const { schema } = this.#declared
+    const schema = this.#schema
     if (schema === undefined) return this.#rowOf({ value: given })
+    this.#terms.assertInput(given)
     return andThen(schema['~standard'].validate(given), first => {
       const row = this.#rowOf(first)
       if (!checksOutput || equalsJson(original, row)) return row
@@ -200,10 +212,19 @@ export class RowValidator {
 
   #rowOf (result: Validation<unknown>): Row {
     const row = storedRowOf(result, this.#declared)
-    const loss = lossIn((result as { value: unknown }).value)
+    const { value } = result as { value: unknown }
+    const loss = lossIn(value)
     if (loss !== undefined) throw invalidRow([loss])
-    return row
+    this.#terms.assertOutput(value)
+    return this.#terms.inRow(row)
   }
+}
+
+function convertingTimes (schema: Schema, terms: FieldTerms): Schema {
+  if (terms.times.length === 0) return schema
+  const convert = (result: Validation<unknown>): Validation<unknown> =>
+    result.issues === undefined ? { value: terms.inOutput(result.value) } : result
+  return { '~standard': { validate: value => andThen(schema['~standard'].validate(value), convert) } }
 }
 
 /** The schema's `output` for `row`, after JSON. Its value is `row` itself if the two are equal. */
@@ -221,7 +242,7 @@ function revalidate (schema: Schema, row: Row): Validation<Row> | Promise<Valida
 }
 
 /** `row` itself, or a copy with the fields that the schema adds to it. A refusal counts only if it repeats. */
-function withDefaults (schema: Schema, row: Row, stamps: readonly string[]): Row | Promise<Row> {
+export function withDefaults (schema: Schema, row: Row, stamps: readonly string[]): Row | Promise<Row> {
   const confirmed = andThen(revalidate(schema, row), first =>
     first.issues === undefined ? first : revalidate(schema, row))
   return andThen(confirmed, result => completedBy(result, row, stamps))
@@ -242,7 +263,8 @@ function isStripped ({ path, to }: Difference, output: Validation<unknown>): boo
 
 function refusedOutputIssue (issues: readonly Issue[]): Issue {
   const message = `The schema refuses its own output, as JSON stores it (${describeIssues(issues)}). ` +
-    'Let it accept that form, as z.coerce.date() does for a Date, or convert the value before the table gets it'
+    'Let it accept that form, or convert the value before the table gets it. For a Date, zod needs ' +
+    'z.union([z.date(), z.iso.datetime({ offset: true })]).pipe(z.coerce.date())'
   return { message, path: issues[0]?.path }
 }
 

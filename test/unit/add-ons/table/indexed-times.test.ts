@@ -19,39 +19,67 @@ const places: Array<[options: object, fields: (at: string) => object]> = [
   ]
 ]
 
-onBoth('each kind of write refuses a new indexed time in another form, and check() lists an old one', async (t, { owner }) => {
+onBoth('each kind of write converts an indexed time, and check() lists an old one', async (t, { owner }) => {
   const writes = [
     (rows: any, row: object) => rows.put(row), (rows: any, row: object) => rows.putMany([row]), (rows: any, row: any) => rows.upsert(row.id, () => row)
   ]
   for (const [i, [options, fields]] of places.entries()) {
     for (const [j, write] of writes.entries()) {
-      const declare = () => table(owner, `t${i}${j}`, { key: ['id'], ...options })
-      const rows = declare()
+      const declare = (more = {}) => table(owner, `t${i}${j}`, { key: ['id'], ...options, ...more })
+      const rows: any = declare()
       await rows.ready()
-      await write(rows, { id: 'a', ...fields(stored) })
-      // A table that has not called ready() refuses, too.
-      for (const [writer, at] of [[rows, short], [declare(), offset]] as const) {
-        const { code, message } = await caught(write(writer, { id: 'b', ...fields(at) }))
-        t.deepEqual([code, /at: .*toISOString/.test(message)], ['LEVEL_INVALID_ROW', true])
+      await write(rows, { id: 'a', ...fields(offset) })
+      t.deepEqual(await rows.get('a'), { id: 'a', ...fields(stored) })
+      t.equal(await rows.count('by', { eq: i === 3 ? ['Oslo', short] : [short] }), 1)
+      // So does a table that has not called ready(), and one that does not declare the index.
+      for (const writer of [rows, declare(), declare({ indexes: {} })]) {
+        t.equal(await errorCode(write(writer, { id: 'b', ...fields(short) })), 'LEVEL_CONDITION_FAILED')
+        t.match((await caught(write(writer, { id: 'b', ...fields('2027-04-06T10:00:00.0001Z') }))).message, /at: .*whole milliseconds/)
       }
       t.deepEqual(await rows.check(), { rows: 1, ...clean })
-      await table(owner, `t${i}${j}`, { key: ['id'] }).put({ id: 'b', ...fields(short) })
-      await write(rows, { id: 'b', ...fields(short) })
-      t.deepEqual(await rows.check(), { rows: 2, ...clean, otherTimeForms: ['b'] }, 'an old row stays writable')
+      await table(owner, `t${i}${j}`, { key: ['id'] }).put({ id: 'a', ...fields(short) })
+      t.deepEqual(await rows.check(), { rows: 1, ...clean, invalid: ['a'], otherTimeForms: ['a'] })
+      await write(rows, { id: 'a', ...fields(short) })
+      t.deepEqual(await rows.check(), { rows: 1, ...clean }, 'any write converts an old row')
     }
   }
 })
 
-onBoth('the advice of the refusal keeps the times of old rows unique', async (t, { owner }) => {
-  const indexes = { by: { fields: ['at'], unique: true } } as const
-  const declare = (at?: z.ZodType) => table(owner, 'slots', { key: ['id'], indexes, ...at && { schema: z.object({ id, at }) } })
+onBoth('a plain index of times is searched once, and its mark does not disturb that of 2.0.0', async (t, { db, users }) => {
+  const indexes = { plain: ['at'], unique: { fields: ['end'], unique: true } }
+  const declare = () => users({ indexes, schema: z.object({ id, at: time, end: time }) })
+  await users({ indexes }).put({ id: 'a', at: offset, end: stored })
+  const { code, index } = await caught(declare().ready())
+  t.deepEqual([code, index], ['LEVEL_INVALID_ROW', 'plain'])
+  await declare().update('a', row => row)
   await declare().ready()
-  await declare().put({ id: 'a', at: short })
-  const timed = declare(time)
-  const { message } = await caught(timed.put({ id: 'b', at: short }))
-  t.match(message, /stored rows .* check\(\).*precision: 0/)
-  t.deepEqual((await timed.check()).otherTimeForms, ['a'])
-  t.equal(await errorCode(declare(z.iso.datetime({ precision: 0 })).put({ id: 'b', at: short })), 'LEVEL_CONDITION_FAILED')
+  t.match(await db.sublevel('users.table').get('description'), /^\{"\$comment":"converted 2.0","x-comment":"converted 1.0","type"/)
+  await users().put({ id: 'b', at: offset })
+  t.equal(await errorCode(declare().ready()), 'resolved', 'the search is not repeated')
+})
+
+onBoth('the loop of the manual converts all old rows, in an index and in the key', async (t, { owner }) => {
+  const startOf = (i: number) => Temporal.Instant.fromEpochMilliseconds(1.8e12 + i * 500).toString({ timeZone: '+02:00' })
+  const count = Number(process.env.OLD_ROWS ?? 250)
+  for (const key of ['id', 'start']) {
+    const name = `by-${key}`
+    const options = { key: [key], indexes: { bySlot: { fields: ['room', 'start'], unique: true } } }
+    const raw: any = table(owner, name, options as any)
+    await raw.putMany(Array.from({ length: count }, (_, i) => ({ id: `v${i}`, room: 'Oslo', start: startOf(i) })))
+    await raw.put({ id: 'v0', room: 'Oslo', start: startOf(0) }, { ttlMs: 3_600_000 })
+    const visits: any = table(owner, name, { ...options, schema: z.object({ id, room: id, start: time }) } as any)
+    t.match((await caught(visits.ready())).message, /table-changes.md#convert-old-times/)
+    if (count <= 1000) t.equal((await raw.getMany((await visits.check()).otherTimeForms)).filter(Boolean).length, 100)
+
+    const loop = manual('docs/table-changes.md').block('convert')
+      .replace("'visits', { key: ['id'] }", `'${name}', { key: ['${key}'] }`).replace('[row.id]', `[row.${key}]`)
+    // eslint-disable-next-line no-new-func
+    await new Function('db', 'table', `return (async () => { ${loop} })()`)(owner, table)
+    await visits.ready()
+    const rows = await Array.fromAsync<any>(visits.iterate('bySlot'))
+    t.ok(rows.length === count && rows.every((row, i) => row.id === `v${i}` && row.start === new Date(startOf(i)).toISOString()))
+    t.ok(await owner.transaction((tx: any) => tx.timeLeft(visits.keyOf(rows[0][key]), { db: visits.rows })) > 0, 'a TTL stays')
+  }
 })
 
 onBoth('a new schema of a unique time is refused until the old rows are converted', async (t, { owner }) => {
@@ -62,7 +90,7 @@ onBoth('a new schema of a unique time is refused until the old rows are converte
     await plain.putMany([{ id: 'a', ...fields('2027-04-05T09:00:00.000Z') }, { id: 'b', ...fields(offset) }])
     for (let start = 0; start < 2; start++) {
       const { code, message } = await caught(declare().ready())
-      t.deepEqual([code, /"b".*otherTimeForms/.test(message)], ['LEVEL_INVALID_ROW', true])
+      t.deepEqual([code, /"b".*convert-old-times/.test(message)], ['LEVEL_INVALID_ROW', true])
     }
     t.deepEqual((await declare().check()).otherTimeForms, ['b'])
     await declare().update('b', () => ({ id: 'b', ...fields(stored) }))
@@ -106,7 +134,7 @@ onBoth('a time in the key is refused until the old rows are converted', async (t
     t.deepEqual([code, /09:00:00Z.*so the key would/.test(message)], ['LEVEL_INVALID_ROW', true])
     t.equal((await declare().check()).otherTimeForms?.length, 1)
     await declare().insert({ note: short, at: short })
-    t.ok(await declare().del(key.map(() => short) as any))
+    t.ok(await plain.del(key.map(() => short) as any))
     await declare().ready()
     t.equal(await errorCode(declare().insert({ note: short, at: offset })), 'LEVEL_CONDITION_FAILED')
 
@@ -128,11 +156,13 @@ onBoth('only the described times of a key or an index count', async (t, { owner,
 
   const days = table(owner, 'days', { schema: z.object({ at: time }), key: ['at'] })
   await days.ready()
-  t.equal(await errorCode(days.put({ at: short })), 'LEVEL_INVALID_ROW')
+  t.deepEqual(await days.put({ at: short }), { at: stored })
 })
 
-onBoth('the schema of the manual allows one form', async (t, { owner }) => {
-  await manual('docs/tables.md').run('times', { db: owner, table, z })
+onBoth('the schema of the manual stores one form, and guesses none', async (t, { owner }) => {
+  const { visit, Time } = await manual('docs/tables.md').run<any>('times', { db: owner, table, z }, '{ visit, Time }')
+  t.equal(visit.start, stored)
+  for (const value of ['06.04.2027', null, 1806969600, '2027-02-30T09:00:00Z', '2027-04-06T09:00:00']) t.notOk(Time.safeParse(value).success)
   const visits = table(owner, 'visits', { key: ['id'], indexes: { bySlot: { fields: ['room', 'start'], unique: true } } })
   t.equal(await errorCode(visits.insert({ id: 'v2', room: 'Oslo', start: stored })), 'LEVEL_CONDITION_FAILED')
 })
@@ -161,4 +191,27 @@ test('a tool refuses a time that is taken as typed or as stored', { timeout }, a
   const { code, stderr } = await run(`tables ${node} visits --check`)
   t.equal(code, 0)
   t.match(stderr, /indexed time in another form.*"a"/)
+})
+
+test('a tool gives a value the meaning that it has for a program', { timeout }, async (t) => {
+  const { create, call, write } = await startTableApi(t)
+  const schema = z.object({ id: z.int(), at: z.union([z.iso.date(), time]), seen: time })
+  await create('events', { schema, indexes: { byAt: { fields: ['at'], unique: true }, bySeen: ['seen'] } }, [{ id: 7, at: stored, seen: stored }])
+  const find = (query: object) => call('find', { table: 'events', ...query })
+  for (const query of [{ eq: [offset] }, { gte: offset }, { lte: offset }]) t.equal((await find({ index: 'byAt', ...query })).rows.length, 1)
+  t.equal((await find({ index: 'byAt', lt: offset })).rows.length, 0)
+
+  const refused = [
+    await call('row', { table: 'events', key: '7' }), await write({ type: 'del', table: 'events', key: '7' }),
+    await find({ eq: ['7'] }), await find({ gte: '7' }), await find({ index: 'bySeen', eq: [5] })
+  ]
+  for (const { code, message } of refused) t.match(`${code} ${message}`, /^LEVEL_INVALID_KEY .*('id' is a whole number, not text|'seen' is text, not a number)/)
+
+  const fine = '2027-04-06T10:00:00.000001Z'
+  const put = (row: object) => write({ type: 'put', table: 'events', row: { id: 8, at: '2027-04-07', seen: stored, ...row } })
+  t.match((await put({ at: fine })).message, /whole milliseconds/)
+  await put({ seen: fine })
+  t.equal((await find({ index: 'bySeen', eq: [fine] })).rows[0].row.seen, '2027-04-06T10:00:00.000Z')
+  await create('keyed', { key: ['at'], schema: z.object({ at: time }) }, [])
+  t.match((await write({ type: 'put', table: 'keyed', row: { at: fine } })).message, /whole milliseconds/)
 })

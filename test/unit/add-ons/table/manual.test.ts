@@ -81,7 +81,8 @@ test('the bookings of the recipes never overlap', { timeout }, async (t) => {
   const withoutSchema = table(scope.db, 'bookings', { key: ['id'] })
   t.equal(await errorCode(withoutSchema.update('b2', row => ({ ...row, status: 'booked' }))), 'LEVEL_CONDITION_FAILED')
 
-  const book = await page.run<any>('intervals', scope, 'book')
+  const Time = await page.run('times', { ...scope, db: served(t).node }, 'Time')
+  const book = await page.run<any>('intervals', { ...scope, Time }, 'book')
   const visit = ([start, end]: number[]) => book({ id: `${start}-${end}`, room: 'Oslo', start: new Date(start!), end: new Date(end!) })
   t.equal((await Promise.all([[10, 20], [15, 18], [12, 19]].map(visit))).filter(Boolean).length, 1)
   await visit([30, 40])

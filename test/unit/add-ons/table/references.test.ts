@@ -70,10 +70,9 @@ test('a field that a reference and its target both describe keeps both rules', {
   t.deepEqual(description, { properties: { age: { allOf: [{ type: 'integer' }, { minimum: 0 }] } } })
 })
 
-test('anchors that multiply the description are cut, and not refused', { timeout }, async t => {
+test('anchors that multiply the description are refused, as pointers are', { timeout }, async t => {
   const $defs = Array.from({ length: 16 }, (_, i) => ({ $anchor: `a${i}`, anyOf: Array(10).fill({ $ref: `#a${i + 1}` }) }))
-  const { description, warnings } = describe({ $ref: '#a0', $defs })
-  t.deepEqual([description.anyOf.length, warnings.length], [10, 1])
+  t.throws(() => describe({ $ref: '#a0', $defs }), /exceeds 65536 characters/)
 })
 
 test('ready() names the references that it cannot follow, once', { timeout }, async t => {

@@ -14,7 +14,7 @@ const refusedAt = (field: string) => ['LEVEL_INVALID_ROW', field]
 onBoth('a refusal names the field and the remedy, but no value', async (t, { users }) => {
   const put = (field: z.ZodType, value: unknown) => caught(users({ schema: z.object({ id, field }) }).put({ id: 1, field: value }))
   t.match((await put(z.string().transform(text => `hash of ${text}`), 'secret')).message, /^(?!.*secret).*field: .* before the table gets it, or add 'field' to 'stamps'/)
-  t.match((await put(z.date(), new Date(0))).message, /field: .*z\.coerce\.date\(\)/)
+  t.match((await put(z.date(), new Date(0))).message, /field: .*z\.union.*pipe\(z\.coerce\.date\(\)\)/)
   t.match((await put(z.preprocess((text: any) => text.split(','), z.array(z.string())), 'a')).message, /refuses its own output.*split/)
   t.equal(await users().get(1), undefined)
 })
