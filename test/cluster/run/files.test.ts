@@ -160,6 +160,12 @@ test('each way to change an undeclared file pins, and nothing else does', { time
     for (const bad of [() => fs.rmSync('tree'), () => writeFileSync('x'.repeat(300), ''), () => writeFileSync(null, '')]) try { bad() } catch {}
     ${cases.map(({ path, code }) => `p = '${path}'; ${code}`).join('\n')}
     await once(fs.createWriteStream('stream').end('new'), 'close')
+    await once(new fs.Utf8Stream({ dest: 'utf8-stream' }), 'ready'); new fs.Utf8Stream({ dest: 'utf8-sync', sync: true })
+    for (const name of ['made-sync', 'made-callback', 'made-promise']) fs.mkdirSync(name)
+    fs.closeSync(fs.mkstempSync('made-sync/').fd); fs.closeSync(fs.mkstempSync('local/').fd)
+    await new Promise(ok => fs.mkstemp('made-callback/', 'buffer', (_, { fd }) => fs.close(fd, ok)))
+    await (await fs.promises.mkstemp(Buffer.from('made-promise/'))).handle.close()
+    await new Promise(ok => fs.mkstemp('absent/', ok))
     fs.rmSync('tree', { recursive: true }); fs.renameSync('moved', 'local/moved')
     await once(new Worker('./app.mjs'), 'exit')
     childProcess.execFileSync(process.execPath, ['-e', 'fs.writeFileSync("of-child", "")'])
@@ -171,7 +177,8 @@ test('each way to change an undeclared file pins, and nothing else does', { time
   const late = process.platform === 'linux' ? ['held'] : []
   await supervisor.until(() => late.every(path => pinnedPaths(machine, supervisor).includes(path)))
   const { paths } = JSON.parse(await stored(machine, 'pin')) as { paths: string[] }
-  t.same(paths.map(path => relative(machine.home, path)).sort(), [
+  t.same(paths.map(path => relative(machine.home, path).replace(/^(made-\w+)\/\w{6}$/, '$1')).sort(), [
+    'made-sync', 'made-callback', 'made-promise', 'utf8-stream', 'utf8-sync',
     'before-level', ...cases.map(({ path }) => path), 'stream', 'tree/deep/key', 'moved', 'of-worker', 'of-child', 'uploads/*', ...late
   ].sort())
   t.same(supervisor.events('program-ended'), [], 'the writes succeed')
@@ -180,7 +187,7 @@ test('each way to change an undeclared file pins, and nothing else does', { time
 test('each way to write a --file whole is committed, and any other way pins', { timeout }, async t => {
   const [machine] = (await site(t)).machines
   prepareCases(machine)
-  const extras = ['aside', 'atomic', 'failed', 'streamed', 'large']
+  const extras = ['aside', 'atomic', 'mkstemp', 'failed', 'streamed', 'large']
   for (const name of extras) write(machine, name, 'old')
   const nameOf = (path: string): string => path.replace('/', '-')
   const paths = [...cases.map(({ path }) => path), ...extras]
@@ -189,6 +196,7 @@ test('each way to write a --file whole is committed, and any other way pins', { 
   const supervisor = machine.install(`${CALLERS}${cases.map(({ path, code }) => `p = '${path}'; ${code}`).join('\n')}
     fs.renameSync('aside', 'aside~')
     await once(fs.createWriteStream('atomic.3141592').end('new'), 'close'); fs.renameSync('atomic.3141592', 'atomic')
+    const draft = fs.mkstempSync('mkstemp.'); fs.writeSync(draft.fd, 'new'); await sleep(2500); fs.renameSync(draft.path, 'mkstemp')
     await fs.promises.writeFile('failed', 'new', { flag: 'wx' }).catch(() => {})
     await once(fs.createWriteStream('streamed').end('new'), 'close')
     fs.writeFileSync('large', Buffer.alloc(2 ** 20 + 1))
@@ -199,7 +207,7 @@ test('each way to write a --file whole is committed, and any other way pins', { 
   t.match(stderr, /only db1 has: \S+streamed, \S+large/)
   const contents = (name: string): string | null => existsSync(join(machine.home, name)) ? read(machine, name) : null
   t.same(cases.map(({ path }) => contents(`plain/${nameOf(path)}`)), cases.map(({ path }) => contents(path)))
-  t.same(extras.map(name => contents(`plain/${name}`)), ['old', 'new', 'old', 'old', 'old'])
+  t.same(extras.map(name => contents(`plain/${name}`)), ['old', 'new', 'new', 'old', 'old', 'old'])
 
   await supervisor.kill()
   const again = machine.install("console.log('done'); stay()").alone({ flags })

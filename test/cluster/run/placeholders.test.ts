@@ -138,6 +138,8 @@ test('a copy is refused, a deletion during the start loses nothing, and one afte
       () => new Promise((resolve, reject) => fs.copyFile('dbs/by-file/CURRENT', 'saved/CURRENT', error => error ? reject(error) : resolve())),
       () => fs.promises.readFile('dbs/by-file/CURRENT'),
       () => fs.readFileSync('dbs/by-file/CURRENT', 'utf8'),
+      () => fs.openAsBlob('dbs/by-file/CURRENT'),
+      () => fs.openAsBlobSync('dbs/by-file/CURRENT'),
       () => fs.createReadStream('dbs/streamed/CURRENT').toArray()
     ]) try { await copy() } catch (error) { console.log(error.code) }
     fs.rmSync('saved/tenant', { ...recursive, force: true })
@@ -147,7 +149,7 @@ test('a copy is refused, a deletion during the start loses nothing, and one afte
     fs.cpSync('saved/CURRENT', 'saved/copy')
     console.log(await attempt('cp'), fs.readdirSync('saved').sort().join())`, { flags: all })
   t.match(ending, OK)
-  t.equal(stdout, `${'EPERM\n'.repeat(8)}cp CURRENT,async,copy,sync\n`)
+  t.equal(stdout, `${'EPERM\n'.repeat(10)}cp CURRENT,async,copy,sync\n`)
   t.match(String(supervisor.events('directory-vanished')[0]?.message), /its data stays in the cluster/)
   t.match(String(supervisor.events('call-refused')[0]?.message), /would have no data.*--archive/)
 
@@ -159,6 +161,26 @@ test('a copy is refused, a deletion during the start loses nothing, and one afte
     console.log(await attempt('later'))`, { flags: all })
   t.equal(afterChild.stdout, 'undefined\n', 'a child process does not keep the program from deleting a directory')
   t.equal((await machine.once(read, { flags: all })).stdout, `${names.join('\n')}\n`)
+})
+
+test('a disposable folder deletes its directories, and so does rm() below a --local pattern', { timeout }, async t => {
+  const all = [...flags, '--local', 'dbs/shop/*']
+  const machine = await loneMachine(t, all)
+  const { ending, stdout } = await machine.once(`
+    const use = async path => { const db = new ClassicLevel(path); await db.put('k', 'v'); await db.close() }
+    { using folder = fs.mkdtempDisposableSync('dbs/sync-'); await use(folder.path) }
+    { await using folder = await fs.promises.mkdtempDisposable('dbs/async-'); await use(folder.path + '/inner') }
+    const folder = fs.mkdtempDisposableSync('dbs/removed-')
+    await use(folder.path)
+    folder.remove()
+    folder.remove()
+    for (const name of ['kept', 'deleted']) await use('dbs/shop/' + name)
+    fs.rmSync('dbs/shop/deleted', { recursive: true })
+    await fs.promises.cp('dbs/shop/kept', 'dbs/shop/copy', { recursive: true }).catch(({ code }) => console.log(code))`, { flags: all })
+  t.match(ending, OK)
+  t.equal(stdout, 'EPERM\n')
+  const later = await machine.once("console.log(fs.readdirSync('dbs'), fs.readdirSync('dbs/shop'))", { flags: all })
+  t.equal(later.stdout, "[ 'shop' ] [ 'kept' ]\n")
 })
 
 test("a program that unlinks each entry of a directory can delete it, since LevelDB's has only files", { timeout }, async t => {
