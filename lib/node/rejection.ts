@@ -12,6 +12,7 @@ const codeOf = {
   ended: codes.withdrawn,
   unreachable: codes.unreachable,
   copied: codes.timeout,
+  restoring: codes.incomplete,
   closed: codes.closed,
   failed: codes.storeFailed
 } as const satisfies Record<Rejection, ErrorCode>
@@ -25,6 +26,7 @@ const reasonOf = {
   crowded: 'too many nodes have ephemeral keys: see docs/reference/limits.md',
   ended: 'the ephemeral keys of this node expired while it was cut off. Put them again',
   copied: 'this node was catching up by a snapshot, and missed the result',
+  restoring: 'this database has only a part of what was being restored. Wait for that restore, or repeat it',
   unreachable: 'too few peers can be reached',
   closed: 'the replicator is closed',
   failed: 'this node has stopped'

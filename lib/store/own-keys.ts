@@ -2,12 +2,12 @@
 import { beginsWith } from '../base/bytes.ts'
 import { toBytes } from '../base/text.ts'
 
+export { RESTORING } from '../core/model/restore-key.ts'
+
 /** The name of the sublevel of archives and restores. No application chooses it. */
 export const ARCHIVE_SUBLEVEL = 'quorum-level-archive'
 
 const ARCHIVE = toBytes(`!${ARCHIVE_SUBLEVEL}!`)
-/** This key exists from the first write of a restore to its last. */
-export const RESTORING: Uint8Array = toBytes(`!${ARCHIVE_SUBLEVEL}!restoring`)
 const LOCKS = toBytes('!locks!')
 /** The suffix of a lock ticket's key: a slash, a time and a UUID. */
 const TICKET_SUFFIX = /^\/\d{16}-[\da-f-]{36}$/

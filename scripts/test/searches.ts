@@ -102,6 +102,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'sim/queues': ALL,
   'sim/readiness': ['members stay ready while others join, leave and'],
   'sim/recorded-seeds': ALL,
+  'sim/restore-storm': ['a storm of restores'],
   'sim/scrub-seeds': ALL,
   'sim/seeds': ['no seed shows a violation'],
   'sim/slow-link-seeds': ALL,

@@ -159,6 +159,7 @@ released/program-upgrade lib/run
 released/queue-programs lib/add-ons/queue
 released/queues lib/add-ons/queue
 released/refusals lib/add-ons/client lib/add-ons/serve lib/add-ons/exchange lib/add-ons/live
+released/restores lib/add-ons/archive
 released/secret-files lib/files lib/tools/command/serve
 released/table-programs lib/add-ons/table
 released/table-times lib/add-ons/table
@@ -199,6 +200,7 @@ sim/founding lib/core
 sim/full-disks lib/replicator/life
 sim/hidden
 sim/idle-time
+sim/late-writes lib/add-ons/archive lib/add-ons/lock
 sim/model lib/core
 sim/moving lib/replicator/autopilot
 sim/observer-outages lib/core
@@ -213,6 +215,7 @@ sim/read-bursts lib/database
 sim/readiness
 sim/readme
 sim/recorded-seeds lib/core lib/store lib/node
+sim/restore-storm lib/add-ons/archive lib/replicator/unfinished-restore.ts
 sim/round-trips
 sim/scrub lib/node/scrub
 sim/scrub-restarts lib/node/scrub

@@ -1,4 +1,6 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { retry, sleep } from '../../base/wait.ts'
+import { handleOf } from '../handle/index.ts'
 import { Catalog } from './catalog.ts'
 import { ContentWriter } from './content.ts'
 import type { Folder } from '../folders/folder.ts'
@@ -8,6 +10,7 @@ import { nameFile } from './names.ts'
 import { originsOf } from './origin.ts'
 import type { Restored, RestoreOptions } from './restore.ts'
 import { readRestoreOptions, restore } from './restore.ts'
+import { isClient, rootOf } from './root-database.ts'
 import { readKey, seal } from '../folders/seal.ts'
 import { RestoreSource } from './source.ts'
 import { Target } from './target.ts'
@@ -15,6 +18,8 @@ import { timelinesOf } from './timelines.ts'
 
 /** A marker file that distinguishes a new archive directory from the mount point of a missing disk. */
 const MOUNTED = 'ARCHIVE'
+const RETRY_MS = 100
+const WAITING = 'restoreIfEmpty() waits for a node to finish its restore. If none is running, repeat it on a node'
 
 /**
  * For each start of a process that may have lost its disk: restores into an empty database if the folder has a backup.
@@ -24,8 +29,21 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   readRestoreOptions(options)
   const { folder } = new RestoreSource(options)
   const target = new Target(options.into)
-  const isInUse = (): Promise<boolean> => target.restoring(() => target.isInUse())
-  if (await isInUse()) return null
+  const attempt = (): Promise<Restored | null> => restoreInto(target, folder, options)
+  if (!isClient(target.db)) return await attempt()
+  // The nodes refuse a client until one of them has finished the restore.
+  const handle = handleOf(rootOf(target.db).root)
+  return await retry(attempt, {
+    when: ({ code }) => code === codes.incomplete,
+    pause: async (failures, signal) => {
+      if (failures === 1) handle.warn(WAITING)
+      await sleep(handle.env, RETRY_MS, signal)
+    }
+  })
+}
+
+async function restoreInto (target: Target, folder: Folder, options: RestoreOptions): Promise<Restored | null> {
+  if (await target.isInUse()) return null
   const names = await folder.list()
   const catalog = await Catalog.of(names)
   const timelines = timelinesOf(catalog)
@@ -38,7 +56,7 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   }
   const restored = await restore({ ...options, folder }).catch(async (error: ReplicatorError) => {
     // Another process has restored meanwhile.
-    if (error?.code === codes.hasData && await isInUse()) return null
+    if (error?.code === codes.hasData && await target.isInUse()) return null
     throw error
   })
   if (restored === null) return null

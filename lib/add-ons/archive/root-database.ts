@@ -8,6 +8,11 @@ export function keepsTtls (db: AnyLevel): boolean {
   return HANDLE in root || kernelOf({ db: root }) !== null
 }
 
+/** Whether this is a client, or a sublevel of one. */
+export function isClient (db: AnyLevel): boolean {
+  return HANDLE in rootOf(db).root
+}
+
 /** The nearest replicated database or client above `db`, else its topmost parent; and the prefix of `db` in that. */
 export function rootOf (db: AnyLevel): { root: AnyLevel, prefix: Uint8Array } {
   let [root, prefix]: [AnyLevel, Uint8Array] = [db, new Uint8Array(0)]

@@ -81,8 +81,11 @@ export class Tickets {
     try {
       return { answer: await this.#sampleAge(send(ticket)) }
     } catch (error) {
+      const { code, outcome } = error as ReplicatorError
       // The ticket was too old. This answer has updated the log age for the retry.
-      if ((error as ReplicatorError).code === codes.withdrawn && !isInDoubt(error)) return 'void'
+      if (code === codes.withdrawn && !isInDoubt(error)) return 'void'
+      // The write has raced with the start of a restore. Its receipt does not show whether the restore overwrites it.
+      if (code === codes.incomplete && outcome === 'unknown') throw error
       if (isInDoubt(error)) return await this.#settle(connection, ticket, error, deadline)
       this.#connector.failOver(connection, withOutcome(error, 'aborted'), deadline)
       return 'void'

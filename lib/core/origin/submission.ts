@@ -1,4 +1,4 @@
-import type { Rejection } from '../model/effects.ts'
+import type { Rejection, WriteCall } from '../model/effects.ts'
 import type { SkipReason } from '../model/entry.ts'
 import type { SubmittedWrite } from '../model/messages.ts'
 import { readBytes } from '../model/read-set.ts'
@@ -25,6 +25,7 @@ export interface Submission {
   readonly withdrawAt: number
   /** See `WriteCall`. */
   readonly afterRead: number
+  readonly isRefusedAt?: WriteCall['isRefusedAt']
   /** The origin id used for submitting; 0 until then, like `number`. */
   origin: number
   number: number

@@ -71,7 +71,7 @@ export class Submissions {
 
   add (calls: readonly WriteCall[]): void {
     const isFirst = this.queued === 0
-    for (const { ticket, write, seed, deadline, afterRead = 0 } of calls) {
+    for (const { ticket, write, seed, deadline, afterRead = 0, isRefusedAt } of calls) {
       const withdrawMs = Math.min(this.#limits.withdrawMs, Math.max(0, deadline - this.#host.now) / 4)
       const submission: Submission = {
         ticket,
@@ -80,6 +80,7 @@ export class Submissions {
         deadline,
         withdrawAt: deadline - withdrawMs,
         afterRead,
+        isRefusedAt,
         origin: 0,
         number: 0,
         withdrawn: false,
@@ -172,6 +173,9 @@ export class Submissions {
           why: whySkipped(submission, entry.reason),
           transaction: writeIdOf(submission)
         })
+      } else if (submission.isRefusedAt?.(submission.write.body, position) === true) {
+        // The write has committed, but the restore may overwrite it.
+        this.#settle(submission, { outcome: 'unknown', why: 'restoring', transaction: writeIdOf(submission) })
       } else {
         // A 'repeated' skip counts as committed: the first write with its idempotency key is earlier in the log.
         this.#unassured.push({ position, submission: this.#decided(submission), repeated: entry.kind === 'skip' })
@@ -387,6 +391,11 @@ export class Submissions {
     for (const submission of queue) {
       if (this.#undecided.size >= windowWrites || this.#undecidedBytes >= windowBytes) break
       if (submission.afterRead > this.#issuedReads) break
+      used++
+      if (submission.isRefusedAt?.(submission.write.body, Infinity) === true) {
+        this.#notifyCaller(submission, { outcome: 'aborted', why: 'restoring', transaction: null })
+        continue
+      }
       const size = sizeOf(submission)
       if (bytes + size > submitBytesMax) send()
       // Begin ownership now, not at the call: the session may have ended while the write was queued.
@@ -397,7 +406,6 @@ export class Submissions {
       this.#undecidedBytes += size
       writes.push(submission.write)
       bytes += size
-      used++
     }
     send()
     queue.splice(0, used)

@@ -147,5 +147,26 @@ export const archiveMutants: readonly Mutant[] = [
     find: '[Buffer.concat([prefix, key]), value]',
     replace: '[key, value]',
     test: 'test/unit/add-ons/archive/dump.test.ts'
+  },
+  {
+    name: 'restore: its writes are not fenced',
+    file: 'lib/node/requests.ts',
+    find: 'if (fence != null) return fence(body, key)',
+    replace: '',
+    test: 'test/sim/late-writes.test.ts'
+  },
+  {
+    name: 'restore: a write that races with its start is acknowledged',
+    file: 'lib/core/origin/submissions.ts',
+    find: 'submission.isRefusedAt?.(submission.write.body, position) === true',
+    replace: 'false',
+    test: 'test/sim/restore-storm.test.ts'
+  },
+  {
+    name: 'restore: a read that has waited passes an unfinished one',
+    file: 'lib/node/reads.ts',
+    find: 'onDue?.()',
+    replace: '',
+    test: 'test/sim/restore-storm.test.ts'
   }
 ]

@@ -5,6 +5,7 @@ import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { load, restore } from '../../../../lib/add-ons/archive/index.ts'
+import { asRestore } from '../../../../lib/add-ons/archive/restore-turn.ts'
 import { SimDisk } from '../../../../lib/tools/sim/disk.ts'
 import { SimCluster } from '../../../../lib/tools/sim/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
@@ -97,7 +98,7 @@ test('a node refuses reads after a power cut only if the restore has not finishe
       await cluster.until(machine.db.put(RESTORING, '{}'))
       await cluster.run(() => false, 1000)
       machine.disk.flush()
-      await cluster.until(isFinished ? machine.db.del(RESTORING) : machine.db.put('a', '1'))
+      await cluster.until(isFinished ? machine.db.del(RESTORING) : asRestore(machine.db, () => machine.db.put('a', '1')))
       machine.cutPower()
       if (isFinished && machine.disk.get(RESTORING) !== undefined) lostEnds++
       await cluster.start().until(machine.replicator.ready())

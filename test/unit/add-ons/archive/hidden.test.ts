@@ -2,6 +2,7 @@ import test from 'tape'
 import { archive, branches, dump, restore, restoreRange, verify } from '../../../../lib/add-ons/archive/index.ts'
 import { hiddenKey, HiddenSpace } from '../../../../lib/replicator/kernel/hidden.ts'
 import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
+import { asRestore } from '../../../../lib/add-ons/archive/restore-turn.ts'
 import { acquire } from '../../../../lib/add-ons/lock/index.ts'
 import { isOwnedBy } from '../../../../lib/store/keys.ts'
 import type { Operation } from '../../../../lib/wire/operations.ts'
@@ -138,7 +139,8 @@ test('an interrupted restore goes on with its records, or drops them if it begin
   await restore({ folder, into: replicator, onProgress }).then(() => { t.fail() }, ({ message }) => { t.equal(message, 'interrupted') })
   t.deepEqual(await hiddenKeys(replicator, 'exchange'), ['large', 'lasting'])
   const own = db.sublevel<string, object>('quorum-level-archive', { valueEncoding: 'json' })
-  await requireKernel(replicator).restoring(async () => {
+  await own.open()
+  await asRestore(db, async () => {
     await own.put('restoring', { ...await own.get('restoring'), file: 'pruned' })
     await write(replicator, record('of the pruned file'))
   })

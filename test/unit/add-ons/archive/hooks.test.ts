@@ -4,7 +4,7 @@ import test from 'tape'
 import { MemoryLevel } from 'memory-level'
 import { archive, load, restore, restoreRange } from '../../../../lib/add-ons/archive/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
-import { kernelOf } from '../../../../lib/replicator/kernel/kernel.ts'
+import { asRestore } from '../../../../lib/add-ons/archive/restore-turn.ts'
 import { deskOf, startNode } from '../../../support/admin.ts'
 import type { Ended } from '../../../support/run-command.ts'
 
@@ -58,7 +58,7 @@ test('a hook that makes an object of bytes is refused, and any other runs', { ti
       prewrite.delete(hook)
       t.match(outcome, name in harmful ? /made an object.*LEVEL_HOOK_ERROR/s : /^written$/, `${way}, ${name}`)
       const read = (): Promise<string[]> => target.db.values().all()
-      t.doesNotMatch(String(await (kernelOf(target)?.restoring(read) ?? read())), /object/)
+      t.doesNotMatch(String(await asRestore(target.db, read)), /object/)
       t.ok((prewrite as any).noop, 'no guard is left')
       if (name in harmful) await write(target)
       t.deepEqual(await target.db.values().all(), [VALUE])

@@ -8,6 +8,9 @@ import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, dump, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
 import { kernelParts } from '../../../../lib/replicator/kernel/kernel-parts.ts'
+import { captureContext } from '../../../../lib/base/context.ts'
+import { hiddenRange } from '../../../../lib/replicator/kernel/hidden.ts'
+import { requireKernel } from '../../../../lib/replicator/kernel/kernel.ts'
 import { RESTORING } from '../../../../lib/store/own-keys.ts'
 import { servedCluster } from '../../../support/served.ts'
 import { cluster, defer, errorCode, eventually, tempDirectory } from '../../../support/toolkit.ts'
@@ -63,6 +66,16 @@ async function interrupt (t: test.Test, folder: MemoryFolder, into: any): Promis
   t.equal(await restore({ folder, into, onProgress }).catch(({ message }) => message), 'cut')
 }
 
+/** The folder, with a pause before each read. */
+function slowed (folder: MemoryFolder, pauseMs: number): any {
+  return {
+    list: () => folder.list(),
+    read: (name: string) => delay(pauseMs).then(() => folder.read(name)),
+    create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
+    delete: (name: string) => folder.delete(name)
+  }
+}
+
 test('each call rejects: in the same process, after a restart, and after a failed attempt', { timeout }, async (t) => {
   const [root, folder] = await Promise.all([tempDirectory(t), backUp(t)])
   for (const when of ['same process', 'restart', 'opened before', 'local reads']) {
@@ -103,41 +116,117 @@ test('so do clients, and a node that joins meanwhile, until any node has finishe
   t.deepEqual([await late.db.get('c'), await readOnA()], ['1', '1'])
 })
 
-test('so do the other running members, but not while a client restores', { timeout }, async (t) => {
-  const [{ a, b }, other, folder] = await Promise.all([servedCluster(t), servedCluster(t), backUp(t)])
+test('so do the other running members, and the restoring one', { timeout }, async (t) => {
+  const [{ a, b, client }, folder] = await Promise.all([servedCluster(t), backUp(t)])
   t.equal(await b.db.get('c'), undefined)
+  const remote = client({ timeoutMs: 500 })
   await interrupt(t, folder, a.replicator)
   await b.replicator.sync()
   t.deepEqual(await outcomesOf(b.replicator), all(INCOMPLETE))
-  await restore({ folder, into: a.replicator })
+  t.notEqual(await errorCode(remote.put('d', '1')), 'resolved', "a client's write")
+  let during: Promise<string> | undefined
+  const { promise: paused, resolve: onPaused } = Promise.withResolvers<void>()
+  const outcomes = paused.then(() => outcomesOf(a.replicator))
+  const read = async (name: string): Promise<Uint8Array> => {
+    onPaused()
+    await outcomes
+    return await folder.read(name)
+  }
+  const onProgress = (): void => { during ??= errorCode(a.db.put('d', '1')) }
+  await restore({ folder: { ...slowed(folder, 0), read }, into: a.replicator, onProgress })
+  t.deepEqual([await outcomes, await during], [all(INCOMPLETE), INCOMPLETE], 'while restore() runs')
   t.deepEqual(await b.db.keys().all(), ['a', 'b', 'c'])
-
-  const client = other.client()
-  await interrupt(t, folder, client)
-  await restore({ folder, into: client })
-  t.deepEqual(await client.keys().all(), ['a', 'b', 'c'])
 })
 
-/** The folder, with a pause before each read. */
-function slowed (folder: MemoryFolder, pauseMs: number): any {
-  return {
-    list: () => folder.list(),
-    read: (name: string) => delay(pauseMs).then(() => folder.read(name)),
-    create: (name: string, bytes: Uint8Array) => folder.create(name, bytes),
-    delete: (name: string) => folder.delete(name)
+test('calls before ready() reject too, with their own timeout, signal and outcome', { timeout }, async (t) => {
+  const [{ a, c, start, board }, folder] = await Promise.all([cluster(t, { store: 'disk', minConsensus: 1 }), backUp(t)])
+  await c.db.close()
+  await interrupt(t, folder, a.replicator)
+  const { replicator, port } = start('c', { readTimeoutMs: timeout, writeTimeoutMs: timeout })
+  board.unplug(port)
+  const failureOf = (call: unknown): Promise<string> =>
+    Promise.resolve(call).then(() => 'ok', ({ code, outcome }) => `${code} ${outcome}`)
+  const waiting = Object.entries(calls).filter(([name]) => name !== 'getSync' && name !== 'snapshot')
+  const early = waiting.map(async ([name, call]) => `${name}: ${await errorCode(() => call(replicator))}`)
+  const put = failureOf(replicator.db.put('c', 'new'))
+  const write = (tx: any): unknown => tx.put('c', 'new')
+  t.equal(await failureOf(replicator.transaction(write, { timeoutMs: 50 })), 'LEVEL_TIMEOUT aborted')
+  t.equal(await errorCode(replicator.transaction(write, { signal: AbortSignal.timeout(50) })), 'LEVEL_ABORTED')
+  board.plug(port)
+  t.deepEqual(await Promise.all(early), waiting.map(([name]) => `${name}: ${INCOMPLETE}`))
+  t.equal(await put, `${INCOMPLETE} aborted`)
+  await restore({ folder, into: a.replicator })
+  await replicator.db.put('c', 'later')
+  t.deepEqual(await replicator.db.values().all(), ['1', '1', 'later'], 'no refused write has taken effect')
+})
+
+test('a client cannot restore, and its restoreIfEmpty() waits for a node that does', { timeout }, async (t) => {
+  const [{ a, client }, folder] = await Promise.all([servedCluster(t), backUp(t)])
+  for (const into of [client(), client().sublevel('part')]) {
+    for (const way of [restore, restoreIfEmpty]) t.equal(await errorCode(way({ folder, into })), 'LEVEL_NOT_SUPPORTED')
   }
-}
+  t.deepEqual(await a.db.keys().all(), [])
+  await interrupt(t, folder, a.replicator)
+  const warnings: string[] = []
+  const logger = { debug () {}, info () {}, warn (text: string) { warnings.push(text) }, error () {} }
+  const waiting = restoreIfEmpty({ folder, into: client({ timeoutMs: 300, logger }) })
+  await eventually(() => warnings.some(text => text.includes('waits for a node to finish its restore')))
+  await restore({ folder, into: a.replicator })
+  t.equal(await waiting, null)
+  t.equal(await restoreIfEmpty({ folder, into: client() }), null)
+})
+
+test('a write during the check of the files is not overwritten', { timeout }, async (t) => {
+  const folder = await backUp(t)
+  for (const db of [alone(t).db, alone(t, { level: 1 }).db, new MemoryLevel()]) {
+    let written: Promise<void> | undefined
+    const read = (name: string): Promise<Uint8Array> => (written ??= db.put('c', 'new')).then(() => folder.read(name))
+    t.equal(await errorCode(restore({ folder: { ...slowed(folder, 0), read }, into: db })), 'LEVEL_HAS_DATA')
+    t.deepEqual(await db.iterator().all(), [['c', 'new']])
+  }
+})
+
+test('the fence leaves room for the largest value that could be written', { timeout }, async (t) => {
+  const { start } = await cluster(t)
+  const cases: any[] = [[alone(t, { writeBytesMax: 2000 }), 2000], [start('o', OBSERVER), 2 ** 20]]
+  for (const [{ db, replicator }, bytesMax] of cases) {
+    const [source, folder] = [alone(t, { writeBytesMax: bytesMax }), new MemoryFolder()]
+    let length = bytesMax
+    while (await errorCode(source.db.put('k', 'x'.repeat(length))) !== 'resolved') length--
+    await archive(source.replicator, folder).close()
+    await restore({ folder, into: replicator })
+    t.equal((await db.get('k')).length, length)
+  }
+})
+
+test('a lone member that loses its lock continues, unless another restore has', { timeout }, async (t) => {
+  const [{ db, replicator }, folder] = [alone(t), await backUp(t)]
+  const outside = captureContext()
+  const { hidden } = requireKernel(replicator)
+  const batch: any = db.batch.bind(db)
+  const meanwhile: Array<() => Promise<unknown>> = []
+  db.batch = (async (...args: unknown[]) => {
+    await outside(() => hidden.clear(hiddenRange('locks')).then(() => meanwhile.shift()?.()))
+    await batch(...args)
+  }) as any
+  await restore({ folder, into: replicator })
+  t.deepEqual(await db.keys().all(), ['a', 'b', 'c'])
+  await db.clear()
+  meanwhile.push(() => restore({ folder, into: replicator }).then(() => db.put('c', 'new')))
+  t.equal(await errorCode(restore({ folder, into: replicator })), 'LEVEL_ABORTED')
+  t.deepEqual(await db.values().all(), ['1', '1', 'new'])
+})
 
 test('of several processes that start together, one restores, and none undoes a later write', { timeout }, async (t) => {
   const folder = await backUp(t)
-  for (const way of ['members', 'clients', 'observers']) {
+  for (const way of ['members', 'observers']) {
     for (const sublevel of [undefined, 'part']) {
       const { nodes, client, start } = await servedCluster(t)
       const partOf = (db: any): any => sublevel === undefined ? db : db.sublevel(sublevel)
       const outcomes = await Promise.all(nodes.map(async (member, i) => {
         const node = way === 'observers' ? start(`o${i}`, OBSERVER) : member
-        const owner: any = way === 'clients' ? client() : node.replicator
-        const db = partOf(owner.db ?? owner)
+        const owner: any = node.replicator
+        const db = partOf(owner.db)
         const restored = await restoreIfEmpty({ folder: slowed(folder, 10 * i), into: sublevel === undefined ? owner : db })
         const before = await db.getMany(['a', 'b'])
         await owner.increment('c', 1, { db })
@@ -196,7 +285,7 @@ test('restores also take turns without failover, into wrapped databases, and wit
     await batch(...args)
   }
   const first = restoreSlowly(founder, founder, 0)
-  await eventually(() => founder!.db.has('a'))
+  await eventually(async () => await errorCode(founder!.db.has('a')) === INCOMPLETE)
   wires.set('a', founder!)
   wires.set('b', joiner!)
   const outcomes = await Promise.all([first, restoreSlowly(joiner, joiner, 0)])

@@ -41,7 +41,7 @@ test('a retry after a restore counts once, whoever wrote, archived or restored',
   await Promise.all([source.b.replicator.sync(), observer.sync()])
   await Promise.all(folders.map(({ backup }) => backup.flush().then(() => backup.close())))
 
-  for (const [i, way] of ['replicator', 'database', 'client', 'directory'].entries()) {
+  for (const [i, way] of ['replicator', 'database', 'observer', 'directory'].entries()) {
     const { folder } = folders[i % 2]!
     let [node, remote]: any[] = []
     if (way === 'directory') {
@@ -53,7 +53,8 @@ test('a retry after a restore counts once, whoever wrote, archived or restored',
     } else {
       const target = await servedCluster(t)
       ;[node, remote] = [target.a.replicator, target.client()]
-      await restore({ folder, into: way === 'client' ? remote : way === 'database' ? node.db : node })
+      const into = way === 'observer' ? target.start('o', { role: 'observer', minConsensus: undefined }).replicator : node
+      await restore({ folder, into: way === 'database' ? into.db : into })
     }
     for (const when of ['before the snapshot', 'after it']) await pay(when, node, remote)
     t.deepEqual(await node.db.iterator().all(), [['balance', '4'], ['order', 'shipped']], way)

@@ -94,7 +94,6 @@ test('every way to restore keeps TTLs, or refuses to lose them', { timeout }, as
   const ways: Record<string, (target: any) => Promise<unknown>> = {
     'restore()': ({ replicator }) => restore({ folder, into: replicator }),
     'restore() into a wrapped database': ({ db }) => restore({ folder, into: db }),
-    'restore() into a client': async ({ replicator }) => await restore({ folder, into: await clientOf(replicator) }),
     'restoreIfEmpty()': ({ replicator }) => restoreIfEmpty({ folder, into: replicator }),
     'restoreRange()': ({ replicator }) => restoreRange({ folder, into: replicator }),
     'restore-range': ({ node }) => run(`restore-range ${folder} ${node} --yes`),

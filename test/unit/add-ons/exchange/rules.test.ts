@@ -1,6 +1,7 @@
 /** Each rule of `spec/exchange.md` at the moment that needs it, in virtual time. */
 import tape from 'tape'
 import type { Test } from 'tape'
+import { asRestore } from '../../../../lib/add-ons/archive/restore-turn.ts'
 import { sleep } from '../../../../lib/base/wait.ts'
 import { resolveConflict } from '../../../../lib/add-ons/exchange/conflicts.ts'
 import { exchange } from '../../../../lib/add-ons/exchange/index.ts'
@@ -445,7 +446,7 @@ test('a delta is checked, also if the first try at it meets the step of another 
 test('what a restore writes after exchange() is adopted', { exchange: { name: 'first', lt: '!' } }, async (t, { a }) => {
   await a.db.put('!quorum-level-archive!restoring', '{}')
   const site = runSite(a.machine.replicator, { gte: 'a' })
-  await a.db.put('k', 'restored')
+  await asRestore(a.machine.db, () => a.db.put('k', 'restored'))
   await a.db.del('!quorum-level-archive!restoring')
   t.same(decodePiece((await exported(site, EMPTY))!.pieces[0]!).items.map(({ write }) => write!.time), [0])
 })

@@ -112,6 +112,7 @@ test('a signal ends a transaction in line, whenever it aborts', { timeout }, asy
       },
       takeSnapshot: () => ({ snapshot: null, overlay: null, line: '', position: 0, isCurrent: true, isOfThisView: true, release: () => null }),
       hasKey: () => false,
+      assertRestored () {},
       nextLink: () => 1,
       probe: async () => true,
       waitingFor: () => '',

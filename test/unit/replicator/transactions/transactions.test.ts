@@ -296,6 +296,7 @@ test('one that stands behind others is aborted at once', { timeout }, async (t) 
     backlogMax: 100_000,
     part: null,
     hasKey: () => false,
+    assertRestored () {},
     nextLink: () => 1,
     probe: async () => true,
     waitingFor: () => '',
