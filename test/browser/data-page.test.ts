@@ -544,7 +544,7 @@ inChromium("a program's keys: found in their sublevel, told apart, shown with th
   await enter('Token', TOKEN)
   await enter('Prefix', 'user:1')
   await shows('No key has this prefix')
-  await page.getByText('Searching the sublevels').waitFor({ state: 'detached' })
+  await page.getByText('Searching').waitFor({ state: 'detached' })
   t.deepEqual(await page.locator('main a').allTextContents(), ['!data!user:1', '!dbs/a!!users!user:1'])
   await fitsScreens(t, page, 'offers')
   await follow('!data!user:1')
@@ -555,9 +555,9 @@ inChromium("a program's keys: found in their sublevel, told apart, shown with th
   t.deepEqual((await page.locator('td > a').allInnerTexts()).map(text => text.slice(-2)), ['x1', 'x2'])
   await fitsScreens(t, page, 'shortened')
   await enter('Prefix', ' two')
-  await follow('two spaces')
+  await follow(/two spaces/)
   await shows('7 bytes')
-  t.equal(await page.locator('h1').innerText(), 'Keys ›  two  spaces ')
+  t.equal(await page.locator('h1').innerText(), 'Keys ›  two  spaces\\x20')
   await fitsScreens(t, page, 'spaces')
 
   await follow('Keys')
@@ -574,6 +574,43 @@ inChromium("a program's keys: found in their sublevel, told apart, shown with th
     await link.waitFor()
     t.deepEqual(await page.evaluate(() => [scrollY > 0, scrollY, document.activeElement?.textContent]), [true, top, 'doc/00090'])
   }
+})
+
+inChromium('keys that differ in a zero byte or a last space look different, and a phone shows their sizes', async (t) => {
+  const { db, node } = await startNode(t)
+  const keys = ['a', 'a ', 'a  ', 'a\0', ...[80, 81].map(zeros => `b${'\0'.repeat(zeros)}1`)]
+  const value = JSON.stringify({ path: 'C:\\temp', text: LONG_TEXT.repeat(1000) })
+  await db.batch(keys.map((key, i) => ({ type: 'put', key, value: i === 0 ? value : 'v' })))
+  const { page, shows, enter } = await newPage(t)
+  await page.goto(`http://${node}/admin/`)
+  await enter('Token', TOKEN)
+  await shows('6 keys on this page')
+  t.equal(new Set((await page.locator('td > a').allInnerTexts()).map(text => text.trim())).size, keys.length)
+  t.equal((await page.locator('td > span').first().innerText()).slice(0, 30), value.slice(0, 30))
+  await fitsScreens(t, page, 'similar')
+  for (const width of [320, 375, 430]) {
+    await page.setViewportSize({ width, height: 740 })
+    t.equal(await page.locator('.keys').evaluate(grid => grid.scrollWidth - grid.clientWidth), 0, `${width} px`)
+  }
+})
+
+inChromium('a search of 260 sublevels shows its progress, and overlaps its requests', async (t) => {
+  const { db, node } = await startNode(t)
+  const others = Array.from({ length: 260 }, (_, i) => `!dbs/${100 + i}!other`)
+  const found = ['!dbs/100!user:1', '!dbs/359!user:1', '!dbs/200!!users!user:1']
+  await db.batch([...others, ...found].map(key => ({ type: 'put', key, value: 'v' })))
+  await fill(db, '!dbs/150!doc/', 500, 'a document')
+  const { page, shows, enter } = await newPage(t)
+  await page.goto(`http://${node}/admin/`)
+  await enter('Token', TOKEN)
+  await shows('keys on this page')
+  let [pending, rounds] = [0, 0]
+  page.on('request', () => { if (pending++ === 0) rounds++ }).on('requestfinished', () => pending--).on('requestfailed', () => pending--)
+  await enter('Prefix', 'user:1')
+  await shows(/Searching: \d+ sublevels so far/)
+  await page.getByText('Searching').waitFor({ state: 'detached' })
+  t.deepEqual(await page.locator('main a').allTextContents(), found)
+  t.ok(rounds < 260, `${rounds} rounds of requests`)
 })
 
 inChromium('plain keys of an eventual node, which has no tables or queues', async (t) => {

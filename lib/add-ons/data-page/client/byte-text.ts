@@ -30,6 +30,16 @@ export function escapeBytes (bytes: Bytes): string {
   return typeof bytes === 'string' ? bytes.replace(ESCAPED, escape) : escape(bytes)
 }
 
+/** Like `escapeBytes()`, and also shows a space at the end. */
+export function escapeKey (key: Bytes): string {
+  return escapeBytes(key).replace(/ $/, '\\x20')
+}
+
+/** Like `escapeBytes()`, but leaves the backslashes of text as they are, since a preview is never parsed. */
+export function escapePreview (bytes: Bytes): string {
+  return typeof bytes === 'string' ? bytes.split('\\').map(escapeBytes).join('\\') : escapeBytes(bytes)
+}
+
 /** The inverse of `escapeBytes()`. Throws if a backslash begins no escape. */
 export function parseBytes (text: string): { base64: string } {
   const binary = binaryOf(text).replace(/\\(?:x([\da-fA-F]{2})|\\)?/g, (match, hex?: string) => {

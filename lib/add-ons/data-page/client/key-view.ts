@@ -2,7 +2,7 @@
 import type { Bytes, Entry } from '../../http-api/protocol.ts'
 import { counted, duration, size } from '../../monitor/format.ts'
 import { call } from './api.ts'
-import { byteLength, escapeBytes, hexDump, parseBytes, startOf } from './byte-text.ts'
+import { byteLength, escapeBytes, escapeKey, escapePreview, hexDump, parseBytes, startOf } from './byte-text.ts'
 import type { Content } from './dom.ts'
 import { box, button, element, fill, form, grid, heading, labelled, note, submit, textInput } from './dom.ts'
 import { indentJson } from './indent-json.ts'
@@ -27,7 +27,7 @@ function pageOf (params: URLSearchParams): Record<string, string> {
 }
 
 function previewOf (bytes: Bytes): ReturnType<typeof cellOf> {
-  return cellOf(escapeBytes(startOf(bytes, 2 * CELL_CHARS)))
+  return cellOf(escapePreview(startOf(bytes, 2 * CELL_CHARS)))
 }
 
 export async function keysView (view: View): Promise<Content> {
@@ -37,7 +37,7 @@ export async function keysView (view: View): Promise<Content> {
     'scan', { ...range, limit: PAGE_SIZE + 1 }, view.signal, PAGE_BYTES)
   const entries = lines.slice(0, PAGE_SIZE)
   const cursor = end.isCut === true || lines.length > PAGE_SIZE ? escapeBytes(entries.at(-1)!.key) : null
-  const keys = entries.map(({ key }) => escapeBytes(key))
+  const keys = entries.map(({ key }) => escapeKey(key))
   const labels = shortenKeys(keys)
   const rows = entries.map(({ value }, i) => [
     element('a', { href: keysAddress(prefix, { ...pageOf(view.params), key: keys[i]! }) }, labels[i] || '""'),
@@ -65,9 +65,11 @@ export async function keysView (view: View): Promise<Content> {
 
 /** An element that gets a link for each sublevel in which the prefix has keys. */
 function offers (prefix: string, signal: AbortSignal): Content {
-  const [links, status] = [box('stack'), box('contents', note('Searching the sublevels…'))]
+  const links = box('stack')
+  const status = box('contents', note('Searching the sublevels…'))
+  const onProgress = (count: number): void => { fill(status, note(`Searching: ${counted(count, 'sublevel')} so far…`)) }
   async function search (): Promise<Content> {
-    for await (const sublevel of sublevelsWith(prefix, signal)) {
+    for await (const sublevel of sublevelsWith(prefix, signal, onProgress)) {
       if (sublevel === null) return note('Further sublevels were not searched.')
       if (links.childElementCount === 0) links.append(note('Found in a sublevel:'))
       links.append(element('a', { className: 'key', href: keysAddress(sublevel + prefix) }, sublevel + prefix))
