@@ -1,5 +1,7 @@
 /** The log of `quorum-level serve`. See `docs/reference/logs.md`. */
 import type { Logger, ReplicatorStats } from '../../../../index.ts'
+import { codes } from '../../../base/errors.ts'
+import { failedAttempts } from '../../../base/failed-attempt.ts'
 import type { LogFields } from '../../../base/log-fields.ts'
 import { TAKES_FIELDS } from '../../../base/log-fields.ts'
 import type { Output } from '../output.ts'
@@ -8,6 +10,8 @@ import { inFlagTerms } from '../tls.ts'
 
 /** Repeats within this time are counted instead of printed. */
 const REPEAT_MS = 60_000
+/** Machines start one after the other, so a peer that does not answer is no error for this long. */
+const STARTUP_MS = 60_000
 /** Bounds the cache of node names, since nodes come and go. */
 const NAMES_MAX = 1024
 
@@ -26,6 +30,8 @@ interface Line {
   readonly level: Severity
   readonly message: string
   readonly facts: LogFields
+  /** Whether it reports a peer that could not be reached. */
+  readonly isUnreachable?: true
 }
 
 /** Writes lines to standard error, as JSON with `--json`. Call `tick()` about once a second, and `flush()` last. */
@@ -36,6 +42,7 @@ export class NodeLog implements Logger {
   readonly #output: Pick<Output, 'isJson' | 'note'>
   readonly #node: string | undefined
   readonly #now: () => number
+  readonly #startedAt: number
   readonly #names = new Map<string, string>()
   readonly #recent = new Map<string, { since: number, repeats: number, last: Line }>()
   /** The details of a `notready` event whose reason is not known yet. */
@@ -45,11 +52,12 @@ export class NodeLog implements Logger {
     this.#output = output
     this.#node = node
     this.#now = now
+    this.#startedAt = now()
   }
 
   debug (text: string): void {
     const { event, details } = parse(text, /: (up|waiting) \{/)
-    if (event === 'up') this.#rememberName(String(details.peer), String(details.name))
+    if (event === 'up') this.#onPeerUp(String(details.peer), String(details.name))
     if (event !== 'waiting') return
     if (this.#unexplained === null) this.#event('info', event, details)
     else this.#explain(String(details.reason))
@@ -61,7 +69,10 @@ export class NodeLog implements Logger {
 
   /** Warnings and errors with the same `key` count as repeats of each other. */
   write (level: Severity, message: string, facts: LogFields, key = level === 'info' ? null : message): void {
-    const line = { level, message, facts }
+    this.#write({ level, message, facts }, key)
+  }
+
+  #write (line: Line, key: string | null): void {
     const recent = key === null ? undefined : this.#recent.get(key)
     if (recent !== undefined) {
       recent.repeats++
@@ -73,10 +84,16 @@ export class NodeLog implements Logger {
   }
 
   /** Logs an error. `what` names the component that has failed, if it is not the replicator. */
-  failure ({ message, code }: Error & { code?: unknown }, what?: string): void {
+  failure (error: Error & { code?: unknown }, what?: string): void {
+    const { message, code } = error
     const text = `${what === undefined ? '' : `${what}: `}${inFlagTerms(this.#withNames(message))}`
-    if (typeof code !== 'string') this.write('error', text, { event: 'error' })
-    else this.write('error', text.includes(code) ? text : `${text} (${code})`, { event: 'error', code })
+    if (typeof code !== 'string') return this.write('error', text, { event: 'error' })
+    const whole = text.includes(code) ? text : `${text} (${code})`
+    if (!isUnreachable(error)) return this.write('error', whole, { event: 'error', code })
+    const isEarly = this.#now() - this.#startedAt < STARTUP_MS
+    const level = isEarly ? 'info' : 'error'
+    const facts = { event: isEarly ? 'peer-absent' : 'error', code }
+    this.#write({ level, message: whole, facts, isUnreachable: true }, `${level} ${whole}`)
   }
 
   tick (): void {
@@ -103,6 +120,12 @@ export class NodeLog implements Logger {
     }
     if (event === 'notready' && details.waitingFor === '') this.#unexplained = details
     else this.#event(level, event, details)
+  }
+
+  /** The repeats so far may be about this peer. Those of a peer that is still unreachable are counted again. */
+  #onPeerUp (id: string, name: string): void {
+    this.#rememberName(id, name)
+    for (const recent of this.#recent.values()) if (recent.last.isUnreachable) recent.repeats = 0
   }
 
   #explain (waitingFor: string): void {
@@ -164,6 +187,13 @@ export class NodeLog implements Logger {
     const count = repeats === undefined ? '' : ` (repeated ${repeats === 1 ? 'once' : `${repeats} times`})`
     this.#output.note(`${time} ${level} ${printableInLine(message)}${count}`)
   }
+}
+
+/** Whether a dial has failed without an answer. A refusal, such as for a wrong secret, does not pass by itself. */
+function isUnreachable (error: Error & { code?: unknown }): boolean {
+  const attempt = failedAttempts.get(error)
+  if (attempt === undefined || attempt.isInbound === true) return false
+  return error.code === codes.connectionLost || error.code === codes.timeout
 }
 
 /** Skips lines not matching `wanted`, to avoid parsing most debug output. */

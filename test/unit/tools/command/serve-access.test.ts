@@ -13,6 +13,7 @@ import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { kernelOf } from '../../../../lib/replicator/kernel/kernel.ts'
 import { AccessList, clientSecrets, dataTokens } from '../../../../lib/tools/command/serve/access-list.ts'
 import { clientsOf } from '../../../../lib/tools/command/serve/clients.ts'
+import { dialError } from '../../../../lib/base/failed-attempt.ts'
 import { NodeLog } from '../../../../lib/tools/command/serve/logger.ts'
 import { warnOfOtherCluster } from '../../../../lib/tools/command/serve/warnings.ts'
 import { startNode, TOKEN } from '../../../support/admin.ts'
@@ -240,6 +241,28 @@ test('the log names members, explains notready, and counts repeats', { timeout }
   t.deepEqual(taken('code', 'repeats'), [undefined, 60, 60, 59].map(repeats => ['LEVEL_CONNECTION_LOST', repeats]))
   for (let i = 0; i < 2; i++) event('warn', 'admin del', { from: '127.0.0.1', keys: 1 })
   t.deepEqual(taken('event', 'route', 'keys'), [['admin', 'del', 1], ['admin', 'del', 1]], 'each change has its line')
+})
+
+test('a peer that starts later is no error, and one that is back is not reported again', { timeout }, async (t) => {
+  let now = 0
+  const { log, lines } = logOf(() => now)
+  function pass (seconds: number, code?: 'LEVEL_CONNECTION_LOST' | 'LEVEL_UNAUTHORIZED'): string[] {
+    for (const end = now + 1000 * seconds; now < end; now += 1000) {
+      if (code !== undefined) log.failure(dialError(code, 'db2:3100', 'a reason', null))
+      log.tick()
+    }
+    return lines.splice(0).map(({ level, repeats }) => repeats === undefined ? level : `${level}, repeated`)
+  }
+  const connect = (): void => { log.debug('quorum-level (db1): up {"peer":"b","name":"db2"}') }
+  t.deepEqual(pass(1, 'LEVEL_UNAUTHORIZED'), ['error'])
+  t.deepEqual(pass(45, 'LEVEL_CONNECTION_LOST'), ['info'])
+  connect()
+  t.deepEqual(pass(180), [])
+  t.deepEqual(pass(30, 'LEVEL_CONNECTION_LOST'), ['error'])
+  connect()
+  t.deepEqual(pass(40, 'LEVEL_CONNECTION_LOST'), ['error, repeated'], 'that was another peer')
+  connect()
+  t.deepEqual(pass(180), [])
 })
 
 test("each line of the log has an event, and a program's logger gets only the text", { timeout }, async (t) => {
