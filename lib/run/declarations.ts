@@ -14,7 +14,10 @@ export interface Declaration {
   readonly kind: Kind | 'file' | 'local'
   /** Empty for a local one. */
   readonly name: string
+  /** Absolute. */
   readonly path: string
+  /** The path as it was typed. A relative one follows the working directory. */
+  readonly given?: string
 }
 
 /** A path leads through a link in a replicated folder. */
@@ -24,13 +27,16 @@ export class LinkError extends SetupError {}
 export class Layout {
   /** The real path of the node's directory. */
   readonly node: string
+  /** The real path of the program's working directory. */
+  readonly cwd: string
   /** The longest path first, since the innermost declaration decides. */
   readonly #declarations: readonly Declaration[]
   /** The declared paths, with all links resolved but a last one. */
   readonly #ownPaths: ReadonlySet<string>
 
   /** Rejects if the paths contradict each other, or the node's `directory`. */
-  static async resolve (declarations: readonly Declaration[], directory: string): Promise<Layout> {
+  static async resolve (declared: readonly Declaration[], directory: string, cwd = process.cwd()): Promise<Layout> {
+    const declarations = declared.map(one => ({ ...one, path: resolve(cwd, one.given ?? one.path) }))
     const all = await Promise.all(declarations.map(async one => ({ ...one, path: await realPathOf(one.path) })))
     const node = await realPathOf(resolve(directory))
     for (const [i, { kind, path }] of all.entries()) {
@@ -40,11 +46,14 @@ export class Layout {
       }
     }
     const ownPaths = await Promise.all(declarations.map(({ path }) => ownPathOf(path)))
-    return new Layout(all.sort((a, b) => b.path.length - a.path.length), new Set(ownPaths), node)
+    return new Layout(all.sort((a, b) => b.path.length - a.path.length), new Set(ownPaths), node, cwd)
   }
 
-  private constructor (declarations: readonly Declaration[], ownPaths: ReadonlySet<string>, node: string) {
+  private constructor (
+    declarations: readonly Declaration[], ownPaths: ReadonlySet<string>, node: string, cwd: string
+  ) {
     this.node = node
+    this.cwd = cwd
     this.#declarations = declarations
     this.#ownPaths = ownPaths
   }

@@ -2,10 +2,11 @@
  * When all machines are stopped together, the program's last writes still need a majority. So the active machine
  * announces its stop, and the others keep their nodes open until it is over.
  */
+import { parseTerm, programKeys, UTF8 } from '../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep } from '../base/wait.ts'
 import type { Kernel } from '../replicator/kernel/kernel.ts'
-import { DRAIN_MAX_MS, STOP_MS } from './term.ts'
+import { DRAIN_MAX_MS } from './term.ts'
 
 /** An ephemeral key, so it ends with its node. */
 const STOPPING_KEY = '!quorum-level.stop!program'
@@ -33,7 +34,8 @@ export async function announcingStop<Result> (
 
 export async function untilProgramHasStopped (kernel: Kernel): Promise<void> {
   if (kernel.status !== 'ready' || kernel.members <= 1) return
-  const deadline = performance.now() + TOGETHER_MS + DRAIN_MAX_MS + STOP_MS
+  const { stopMs } = parseTerm(kernel.db.getSync(programKeys.term, UTF8) as string | undefined ?? '')
+  const deadline = performance.now() + TOGETHER_MS + DRAIN_MAX_MS + stopMs
   await sleep(realEnvironment, TOGETHER_MS)
   // A consistent read would wait for the members that have left meanwhile.
   while (performance.now() < deadline && kernel.db.status === 'open' && kernel.db.getSync(STOPPING_KEY) !== undefined) {

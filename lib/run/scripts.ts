@@ -8,7 +8,7 @@ import { runActive } from '../add-ons/lock/index.ts'
 import { ticketOwners } from '../add-ons/monitor/program.ts'
 import type { ProgramRecords, ScriptRun, Stop } from '../add-ons/monitor/program-records.ts'
 import {
-  AFTER_EXPORT, parseStop, programKeys, readProgramRecords, runningScript, UTF8
+  AFTER_EXPORT, parseStop, programKeys, readProgramRecords, runningScript, STOP_MS, UTF8
 } from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
@@ -18,12 +18,11 @@ import { BYTES, LOCK } from './catalog.ts'
 import type { EligibilityCheck } from './eligibility.ts'
 import type { Log } from './log.ts'
 import { untilRecord } from './orders.ts'
+import { summaryOf } from './outcome.ts'
 import { assertStartable } from './processes/executable.ts'
 import type { Exit } from './processes/guard.ts'
 import type { Script, ScriptResult } from './script-socket.ts'
 import type { TermSettings } from './term.ts'
-import { STOP_MS } from './term.ts'
-import { summaryOf } from './term-reporter.ts'
 
 /** Runs a command on the fenced database. By default, that is the program. */
 export type Launch = (
@@ -35,12 +34,14 @@ interface ScriptHost {
   readonly replicator: Replicator<any>
   readonly eligibility: EligibilityCheck
   readonly launch: Launch
+  /** Resolves with the working directory of a start now. */
+  readonly cwdNow: () => Promise<string>
   readonly log: Log
   readonly ended: AbortSignal
 }
 
-/** A script waits this long for the lock, which a program that is still stopping holds. */
-const WAIT_MS = 2 * STOP_MS
+/** A program that is still stopping holds the lock. A script waits for its time to stop, and this much longer. */
+const WAIT_MARGIN_MS = 30_000
 const UNFINISHED_MAX = 20
 const NOT_STOPPED = "The program is not stopped: first run 'quorum-level program stop NODE'"
 const OVERTAKEN = 'Another script has begun, or the program was started'
@@ -52,21 +53,21 @@ export class Scripts {
 
   /** Never rejects. */
   async run (script: Script): Promise<ScriptResult> {
-    const { replicator, eligibility, ended } = this.#host
+    const { replicator, eligibility, cwdNow, ended } = this.#host
     let result: Promise<ScriptResult> | undefined
     const leaving = new AbortController()
     const refuse = (message: string): void => { if (result === undefined) leaving.abort(new Error(message)) }
     try {
-      await assertStartable(script.command[0] as string)
-      const seen = await this.#check()
+      await assertStartable(script.command[0] as string, await cwdNow())
+      const { stop: seen, waitMs } = await this.#check()
       await eligibility.mark()
       await withSignal([ended, leaving.signal], async signal => {
         onAbort(script.interrupted, () => { refuse('It was interrupted') })
         // These reject only when the wait is over.
         untilRecord(replicator, programKeys.stop, text => text === undefined || !isSame(parseStop(text), seen), signal)
           .then(() => { refuse(OVERTAKEN) }, () => {})
-        sleep(realEnvironment, WAIT_MS, signal)
-          .then(() => { refuse(`The lock was not free within ${WAIT_MS / 1000} s: see the status`) }, () => {})
+        sleep(realEnvironment, waitMs, signal)
+          .then(() => { refuse(`The lock was not free within ${waitMs / 1000} s: see the status`) }, () => {})
         await runActive(replicator, LOCK, async (over, term) => {
           await (result ??= this.#runTerm(script, seen, term.open(BYTES), over))
           // After a lost term, runActive() would queue again.
@@ -80,13 +81,14 @@ export class Scripts {
   }
 
   /** Throws unless a script could begin. */
-  async #check (): Promise<Stop> {
+  async #check (): Promise<{ stop: Stop, waitMs: number }> {
     const { replicator } = this.#host
-    const stop = this.#stopIn(await readProgramRecords(replicator.db))
+    const records = await readProgramRecords(replicator.db)
+    const stop = this.#stopIn(records)
     const [holder] = await ticketOwners(replicator)
     const running = runningScript(stop, holder)
     if (running !== undefined) throw new Error(`Another script is running on ${running.name}`)
-    return stop
+    return { stop, waitMs: (records.term?.stopMs ?? STOP_MS) + WAIT_MARGIN_MS }
   }
 
   #stopIn (records: ProgramRecords): Stop {
@@ -131,7 +133,7 @@ export class Scripts {
     nodeLog.write('info', `Running ${command[0]} once, for 'quorum-level exec'`, { event: 'script-started' })
     const log: Log = {
       write (level, message, facts, key) {
-        if (facts.event === 'program-started') return
+        if (facts.event === 'program-started' || facts.event === 'program-process') return
         nodeLog.write(level, message, facts, key)
         if (level !== 'info') note(message)
       }

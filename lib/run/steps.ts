@@ -57,7 +57,7 @@ export interface Backend {
   readonly log: Log
   readonly files: ProgramFiles
   /** Called when the program has opened a replicated directory. */
-  readonly onOpened: () => void
+  readonly onOpened: (pid: number) => void
   /** Resolves when the connections that have ended have released their directories. */
   released (): Promise<unknown>
 }
@@ -158,7 +158,7 @@ export class Steps {
       const [createIfMissing, errorIfExists, multithreading] = flags.map(Boolean) as [boolean, boolean, boolean]
       const unlock = await directories.open(name, { location, pid, createIfMissing, errorIfExists, multithreading })
       this.#databases.set(handle as number, { range: rangeOf(name), unlock, snapshots: new Map() })
-      this.#backend.onOpened()
+      this.#backend.onOpened(pid)
     }
     return [false]
   }

@@ -4,19 +4,21 @@
  * `term.ts` starts the program with the code of `preload/`, which replaces LevelDB's addon by calls over a local socket
  * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
  * maps paths to sublevels, and `files.ts` handles all other files. `processes/` starts, finds and ends the program's
- * processes. `term-reporter.ts` feeds the status. `orders.ts` follows the commands of `quorum-level program`, and
- * `scripts.ts` runs those of `exec`. See `spec/run.md`.
+ * processes. `term-reporter.ts` decides whether the program runs, from `health-check.ts` and `forward/port-watch.ts`.
+ * `orders.ts` follows the commands of `quorum-level program`, and `scripts.ts` runs those of `exec`.
+ * See `spec/run.md`.
  */
 import { once } from 'node:events'
 import type { Term } from '../add-ons/lock/index.ts'
 import { runActive } from '../add-ons/lock/index.ts'
 import type { ActiveJob } from '../add-ons/lock/term.ts'
-import { ownPrograms } from '../add-ons/monitor/program.ts'
+import type { OwnProgram } from '../add-ons/monitor/own-program.ts'
+import { ownPrograms } from '../add-ons/monitor/own-program.ts'
 import type { ProgramRecords } from '../add-ons/monitor/program-records.ts'
 import { readProgramRecords } from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
-import { onAbort, sleep, withSignal } from '../base/wait.ts'
+import { onAbort, retry, sleep, withSignal } from '../base/wait.ts'
 import { isSuccessorCluster } from '../core/members/successor-cluster.ts'
 import type { Replicator } from '../factory.ts'
 import { Currency } from '../replicator/kernel/currency.ts'
@@ -28,21 +30,27 @@ import type { Setup } from './eligibility.ts'
 import { EligibilityCheck } from './eligibility.ts'
 import { ProgramFiles } from './files.ts'
 import type { Forwarding } from './forward/index.ts'
+import type { HealthCheck } from './health-check.ts'
+import { watchHealth } from './health-check.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { localNamesOf } from './local-names.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
 import { Orders } from './orders.ts'
+import { ofError, ofExit } from './outcome.ts'
+import { assertStartable } from './processes/executable.ts'
 import { assertSocketWorks, endEarlierTerms } from './processes/term-folder.ts'
 import { acceptScripts } from './script-socket.ts'
 import type { Launch } from './scripts.ts'
 import { Scripts } from './scripts.ts'
 import { SetupError } from './setup-error.ts'
 import { Reserver } from './standby.ts'
+import type { TermSettings } from './term.ts'
 import { runProgram } from './term.ts'
-import { STABLE_MS, summaryOf, TermReporter } from './term-reporter.ts'
+import { recordLostTerm, TermReporter } from './term-reporter.ts'
+import { resolveWorkingDirectory } from './working-directory.ts'
 
-/** The pause before a machine queues again doubles with each exit, unless the program had run for `STABLE_MS`. */
+/** The pause before a machine queues again doubles with each exit, unless the program had become stable. */
 const [PAUSE_MIN_MS, PAUSE_MAX_MS] = [1000, 30_000]
 const POLL_MS = 50
 /** This long after the failure timeout, another machine has taken the role of a silent one. */
@@ -56,14 +64,18 @@ export interface Supervision {
   readonly declarations: readonly Declaration[]
   /** Null with `--node-only`. */
   readonly command: readonly string[] | null
+  /** The name of the program's working directory, which each start resolves again. */
+  readonly workingDirectory: string
   readonly hangSeconds: number
+  readonly stopMs: number
+  readonly health?: HealthCheck | undefined
   readonly forwarding?: Forwarding | undefined
   readonly stop: AbortSignal
 }
 
 interface Ending {
   readonly message: string
-  readonly ranMs: number
+  readonly wasStable: boolean
   /** Whether the command has exited with 0, as a script would. */
   readonly hasSucceeded: boolean
 }
@@ -80,10 +92,9 @@ export async function supervise (
 async function runTerms (
   supervision: Supervision, replicator: Replicator<any>, log: Log, ended: AbortSignal
 ): Promise<void> {
-  const { directory, cluster, declarations, command, hangSeconds, forwarding, stop } = supervision
+  const { directory, cluster, declarations, command, hangSeconds, stopMs, health, forwarding, stop } = supervision
   const kernel = requireKernel(replicator)
-  const layoutNow = (): Promise<Layout> => Layout.resolve(declarations, directory)
-  const own = { exits: 0, isRunning: false }
+  const own: OwnProgram = { exits: 0, isRunning: false, lostTerm: null }
   ownPrograms.set(replicator.db, own)
   // Until the database is open, its directory may be another supervisor's.
   while (replicator.db.status !== 'open') await sleep(realEnvironment, POLL_MS, ended)
@@ -92,6 +103,12 @@ async function runTerms (
   await untilReadyIn(cluster.toLowerCase(), replicator, ended)
   await forwarding?.listen(stop)
   if (command === null) return
+  const cwdNow = (): Promise<string> => resolveWorkingDirectory(supervision.workingDirectory)
+  const layoutNow = async (): Promise<Layout> => {
+    const cwd = await cwdNow()
+    await assertStartable(command[0] as string, cwd)
+    return await Layout.resolve(declarations, directory, cwd)
+  }
   const reserver = new Reserver(kernel, layoutNow, log)
   const report = (error: Error): void => {
     if (!ended.aborted) log.write('error', `The check of the directories: ${error.message}`, { event: 'error' })
@@ -107,7 +124,7 @@ async function runTerms (
 
   const takeoverSeconds = Math.ceil(kernel.settings.failureTimeoutMs / 1000) + TAKEOVER_MARGIN_SECONDS
   const silentSeconds = (): number | false => kernel.members > 1 && takeoverSeconds
-  const settings = { command, directory, silentSeconds, hangSeconds, store: replicator.db, log, stop }
+  const settings = { command, directory, silentSeconds, hangSeconds, stopMs, store: replicator.db, log, stop }
 
   const launch: Launch = (db, records, given) => announcingStop(kernel, stop, () => reserver.pausedFor(async () => {
     const { id, name } = replicator.stats()
@@ -134,35 +151,46 @@ async function runTerms (
   async function runTerm (
     db: AnyLevel, records: ProgramRecords, token: number, signal: AbortSignal, halt: AbortSignal
   ): Promise<Ending | null> {
-    const began = performance.now()
     const { id, name } = replicator.stats()
-    const reporting = { db, own, timers: realEnvironment, forwarding, local: localNamesOf(declarations) }
+    const hasHealthCheck = health !== undefined
+    const local = localNamesOf(declarations)
+    const reporting = { db, own, timers: realEnvironment, log, stopMs, hasHealthCheck, forwarding, local }
     const reporter = new TermReporter(reporting, records.term, { id, name, token })
-    const callers = forwarding?.callersOf(replicator, hangSeconds, log, isSo => { reporter.onLoopbackOnly(isSo) })
     const unlisten = onAbort(halt, () => { reporter.onStopping() })
     const onOpened = (): void => { reporter.onOpened() }
-    // The status needs no token, so it gets no message that could name a path or a key.
-    const { message, summary, code } = await launch(db, records, { signal, halt, onOpened, callers }).then(
-      exit => ({ message: `The program ${exit.description}`, summary: summaryOf(exit), code: exit.code }),
-      ({ message }: Error) =>
-        ({ message: `The program cannot continue on this machine. ${message}`, summary: 'see its log', code: null })
-    )
+    const checks = checksFor(reporter)
+    const outcome = await launch(db, records, { signal, halt, onOpened, forwarding, checks }).then(ofExit, ofError)
     unlisten()
-    const wasAsked = halt.aborted
-    await reporter.end(wasAsked ? null : summary)
-    if (wasAsked) log.write('info', message, { event: 'program-stopped' })
-    return wasAsked ? null : { message, ranMs: performance.now() - began, hasSucceeded: code === 0 }
+    if (!halt.aborted) {
+      await reporter.endAsFailed(outcome.summary)
+      return { message: outcome.message, wasStable: reporter.wasStable, hasSucceeded: outcome.code === 0 }
+    }
+    await (outcome.isOverdue ? reporter.endAsKilled() : reporter.endAsStopped())
+    log.write(outcome.isOverdue ? 'warn' : 'info', outcome.message, { event: 'program-stopped' }, null)
+    return null
   }
 
-  const scripts = new Scripts({ replicator, eligibility, launch, log, ended })
+  function checksFor (reporter: TermReporter): NonNullable<TermSettings['checks']> {
+    const checks: Array<(done: AbortSignal) => Promise<never>> = []
+    const onPorts = reporter.onPorts.bind(reporter)
+    const onHealth = reporter.onHealth.bind(reporter)
+    if (forwarding) checks.push(done => forwarding.watchPorts({ replicator, hangSeconds, log, onPorts }, done))
+    if (health) checks.push(done => watchHealth({ check: health, hangSeconds, onHealth }, done))
+    return checks
+  }
+
+  const endRecord = (): Promise<void> => recordLostTerm(replicator, replicator.stats().id, own)
+  const scripts = new Scripts({ replicator, eligibility, launch, cwdNow, log, ended })
   const closeSocket = await acceptScripts(directory, script => scripts.run(script), log)
   try {
     for (let pauseMs = 0; ;) {
+      // An outage fails the read or the write, and a successor's record the condition.
+      await retry(endRecord, { when: () => true, pause: () => sleep(realEnvironment, POLL_MS, ended), signal: ended })
       await eligibility.until(true, ended)
       const ending = await runWhileEligible(replicator, eligibility, holdLock, ended)
       if (ending === null) continue
       own.exits++
-      pauseMs = ending.ranMs >= STABLE_MS ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
+      pauseMs = ending.wasStable ? PAUSE_MIN_MS : Math.min(Math.max(2 * pauseMs, PAUSE_MIN_MS), PAUSE_MAX_MS)
       const advice = ending.hasSucceeded ? ". To run a script only once, use 'quorum-level exec' instead of 'run'" : ''
       const message = `${ending.message}. This machine is a standby again in ${pauseMs / 1000} s${advice}`
       log.write('error', message, { event: 'program-ended' }, null)

@@ -1,14 +1,20 @@
-import type { OwnProgram } from '../add-ons/monitor/program.ts'
+import type { Told } from '../add-ons/monitor/event-log.ts'
+import type { OwnProgram } from '../add-ons/monitor/own-program.ts'
 import type { TermRecord } from '../add-ons/monitor/program-records.ts'
-import { noTerm, programKeys, UTF8 } from '../add-ons/monitor/program-records.ts'
+import { isUnfinished, noTerm, parseTerm, programKeys, UTF8 } from '../add-ons/monitor/program-records.ts'
 import type { AnyLevel } from '../base/any-level.ts'
 import type { Environment, Timer } from '../base/env.ts'
+import type { Replicator } from '../factory.ts'
 import type { Forwarding } from './forward/index.ts'
-import type { Exit } from './processes/guard.ts'
+import type { Ports } from './forward/port-watch.ts'
+import type { Health } from './health-check.ts'
+import type { Log } from './log.ts'
 
-/** A program that has run for this long is stable. */
-export const STABLE_MS = 60_000
-/** A program that opens its directories only at its first request counts as running after this long. */
+/** A program that has run for this long without a break is stable. */
+const STABLE_MS = 60_000
+/** A program that has opened no replicated directory after this long is reported. */
+const UNUSED_MS = 60_000
+/** A program that opens its directories only at its first request counts as loaded after this long. */
 const LOADING_MS = 10_000
 const EVENTS_MAX = 30
 
@@ -17,73 +23,176 @@ export interface Reporting {
   readonly db: Pick<AnyLevel, 'put'>
   readonly timers: Pick<Environment, 'setTimer'>
   readonly own: OwnProgram
+  readonly log: Log
+  readonly stopMs: number
+  readonly hasHealthCheck: boolean
   readonly forwarding?: Pick<Forwarding, 'forwards' | 'onRecord'> | undefined
   readonly local?: TermRecord['local']
 }
 
 /**
- * Reports one term to all machines. It is `starting` until the program opens a replicated directory, then `running`,
- * and `stopping` after a request. It ends as `stopped` or `failed`; the record of a lost term stays as it was.
+ * Reports one term to all machines, and is the only place that decides whether the program is *running*. It is while
+ *
+ * - with `--forward`, its ports are open to its callers, and
+ * - with `--health`, it is healthy; without, it has opened a replicated directory, or has had `LOADING_MS` for that.
+ *
+ * Otherwise the term is `starting`, with `isUnhealthy` if it has run before. It is `stopping` after a request, and ends
+ * as `stopped` or `failed`. A lost term cannot write, so `recordLostTerm()` ends its record.
  */
 export class TermReporter {
+  /** Whether the program has been stable at some time in this term. */
+  wasStable = false
   readonly #reporting: Reporting
   readonly #timers: Timer[]
+  /** Set while the program is running. */
+  #stableTimer: Timer | undefined
   #record: TermRecord
   #hasOpened = false
-  #written: Promise<void> = Promise.resolve()
+  #hasLoaded = false
+  #hasRun = false
+  /** The latest result of each check; null before its first. */
+  #ports: Ports | null
+  #health: Health | null
+  /** Resolves with whether the latest record has committed. */
+  #written = Promise.resolve(true)
 
   constructor (reporting: Reporting, last: TermRecord | null, term: Pick<TermRecord, 'id' | 'name' | 'token'>) {
+    const { forwarding, hasHealthCheck, stopMs, timers, local = [] } = reporting
+    const { failures, exit, events, killedTerm } = last ?? noTerm
     this.#reporting = reporting
-    const { forwarding, local = [] } = reporting
-    this.#record = { ...last ?? noTerm, forwards: forwarding?.forwards ?? [], local, isLoopbackOnly: false }
-    this.#set({ ...term, state: 'starting', isUnused: false }, describeStart(last, term.name))
+    this.#ports = forwarding === undefined ? { problem: null, isLoopbackOnly: false } : null
+    this.#health = hasHealthCheck ? null : { problem: null, isOnProbation: false }
+    const forwards = forwarding?.forwards ?? []
+    this.#record = { ...noTerm, failures, exit, events, killedTerm, stopMs, local, forwards }
+    this.#set({ ...term, state: 'starting', holdsCallers: hasHealthCheck }, describeStart(last, term.name))
     this.#timers = [
-      reporting.timers.setTimer(() => { this.#onRunning() }, LOADING_MS),
-      reporting.timers.setTimer(() => { this.#set({ failures: 0, exit: '', isUnused: !this.#hasOpened }) }, STABLE_MS)
+      timers.setTimer(() => { this.#onLoaded() }, LOADING_MS),
+      timers.setTimer(() => { this.#set({ isUnused: !this.#hasOpened }) }, UNUSED_MS)
     ]
   }
 
   onOpened (): void {
     this.#hasOpened = true
-    if (this.#record.isUnused) this.#set({ isUnused: false })
-    this.#onRunning()
+    this.#set({ isUnused: false })
+    this.#onLoaded()
   }
 
-  onLoopbackOnly (isLoopbackOnly: boolean): void { this.#set({ isLoopbackOnly }) }
+  onPorts (ports: Ports): void {
+    this.#ports = ports
+    this.#update()
+  }
+
+  onHealth (health: Health): void {
+    this.#health = health
+    this.#update()
+  }
 
   onStopping (): void { this.#set({ state: 'stopping' }) }
 
-  /** `failure` says how the program has ended, unless it was asked to. Resolves when the record has settled. */
-  async end (failure: string | null): Promise<void> {
+  /** Records an end that nobody has asked for. Like the next two, it resolves when the record has settled. */
+  async endAsFailed (summary: string): Promise<void> {
     const { name, failures } = this.#record
-    for (const timer of this.#timers) timer.cancel()
-    const exit = `${name}: ${failure}`
-    if (failure === null) this.#set({ state: 'stopped' }, `The program stopped on ${name}`)
-    else this.#set({ state: 'failed', failures: failures + 1, exit }, `The program failed on ${exit}`)
-    await this.#written
+    const exit = `${name}: ${summary}`
+    await this.#end({ state: 'failed', failures: failures + 1, exit }, `The program failed on ${exit}`)
   }
 
-  #onRunning (): void {
-    if (this.#record.state === 'starting') this.#set({ state: 'running' })
+  async endAsStopped (): Promise<void> {
+    await this.#end({ state: 'stopped' }, `The program stopped on ${this.#record.name}`)
+  }
+
+  async endAsKilled (): Promise<void> {
+    const { name, token, stopMs } = this.#record
+    const event = `The program was killed on ${name}, because it had not stopped within ${stopMs / 1000} s`
+    await this.#end({ state: 'stopped', killedTerm: token }, event)
+  }
+
+  async #end (changes: Partial<TermRecord>, event: string): Promise<void> {
+    const at = Date.now()
+    for (const timer of this.#timers) timer.cancel()
+    this.#set(changes, event)
+    if (await this.#written) return
+    const text = `The program was ended on ${this.#record.name}, which had lost the majority or the role`
+    this.#reporting.own.lostTerm = { at, text }
+  }
+
+  #onLoaded (): void {
+    this.#hasLoaded = true
+    this.#update()
+  }
+
+  #update (): void {
+    const last = this.#record
+    if (last.state !== 'starting' && last.state !== 'running') return
+    const ports = this.#ports
+    const health = this.#health
+    const isHealthy = health?.problem === null && (this.#reporting.hasHealthCheck || this.#hasLoaded)
+    const isRunning = isHealthy && ports?.problem === null
+    const isLoopbackOnly = ports?.isLoopbackOnly === true
+    const isUnhealthy = !isRunning && (this.#hasRun || isLoopbackOnly)
+    const problem = ports?.problem ?? health?.problem ?? ''
+    this.#hasRun ||= isRunning
+    const event = isUnhealthy === last.isUnhealthy ? undefined : this.#logHealth(isUnhealthy, problem)
+    this.#set({
+      state: isRunning ? 'running' : 'starting',
+      problem,
+      isUnhealthy,
+      isLoopbackOnly,
+      isOnProbation: health?.isOnProbation === true,
+      holdsCallers: last.holdsCallers && !isHealthy
+    }, event)
+  }
+
+  /** Returns the message, as an event for the status. */
+  #logHealth (isUnhealthy: boolean, problem: string): string {
+    const { log } = this.#reporting
+    const { name } = this.#record
+    const message = isUnhealthy ? `The program is unhealthy on ${name}. ${problem}` : `The program recovered on ${name}`
+    if (isUnhealthy) log.write('warn', message, { event: 'program-unhealthy' })
+    else log.write('info', message, { event: 'program-healthy' })
+    return message
+  }
+
+  #onStable (): void {
+    this.wasStable = true
+    this.#set({ failures: 0, exit: '' })
   }
 
   /** The program does not wait for this write. The fence keeps the order, and ends the term if a write fails. */
   #set (changes: Partial<TermRecord>, event?: string): void {
-    const { db, own } = this.#reporting
-    const events = [...this.#record.events, ...event === undefined ? [] : [{ at: Date.now(), text: event }]]
-    this.#record = { ...this.#record, ...changes, events: events.slice(-EVENTS_MAX) }
+    const { db, own, timers, forwarding } = this.#reporting
+    const last = this.#record
+    const events = event === undefined ? last.events : withEvent(last.events, { at: Date.now(), text: event })
+    this.#record = { ...last, ...changes, events }
+    const text = JSON.stringify(this.#record)
+    if (text === JSON.stringify(last)) return
     own.isRunning = this.#record.state === 'running'
-    this.#written = db.put(programKeys.term, JSON.stringify(this.#record), UTF8).catch(() => {})
-    this.#reporting.forwarding?.onRecord(this.#record, this.#written)
+    if (!own.isRunning) this.#stableTimer?.cancel()
+    else if (last.state !== 'running') this.#stableTimer = timers.setTimer(() => { this.#onStable() }, STABLE_MS)
+    this.#written = db.put(programKeys.term, text, UTF8).then(() => true, () => false)
+    forwarding?.onRecord(this.#record, this.#written)
   }
 }
 
-/** How a command has ended, without a message that could name a path. */
-export function summaryOf ({ description }: Exit): string { return `it ${description.replace(/ \(.*/s, '')}` }
+/**
+ * Ends the record of a term that this member has lost, or whose supervisor was killed. The member's ticket can outlast
+ * that term, and the record would then still count. Call it between terms. The condition protects a successor's record.
+ */
+export async function recordLostTerm (
+  replicator: Pick<Replicator<any>, 'db' | 'put'>, id: string, { lostTerm }: OwnProgram
+): Promise<void> {
+  const ifValue = await replicator.db.get(programKeys.term, UTF8) as string | undefined
+  const record = parseTerm(ifValue ?? '')
+  if (record.id !== id || !isUnfinished(record)) return
+  const events = lostTerm === null ? record.events : withEvent(record.events, lostTerm)
+  const ended: TermRecord = { ...record, state: 'stopped', events }
+  await replicator.put(programKeys.term, JSON.stringify(ended), { ...UTF8, ifValue })
+}
+
+function withEvent (events: readonly Told[], event: Told): Told[] { return [...events, event].slice(-EVENTS_MAX) }
 
 function describeStart (last: TermRecord | null, name: string): string {
   if (last === null) return `The program started on ${name}`
   if (last.name === name) return `The program started again on ${name}`
-  const hasEnded = last.state === 'stopped' || last.state === 'failed'
-  return hasEnded ? `The program moved from ${last.name} to ${name}` : `${name} took the program over from ${last.name}`
+  if (isUnfinished(last)) return `${name} took the program over from ${last.name}`
+  return `The program moved from ${last.name} to ${name}`
 }

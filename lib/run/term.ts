@@ -11,17 +11,17 @@ import type { Layout } from './declarations.ts'
 import { Directories } from './directories.ts'
 import type { Log } from './log.ts'
 import { RULES_FILE } from './file-rules.ts'
-import type { Callers } from './forward/index.ts'
+import type { Forwarding } from './forward/index.ts'
 import type { Exit } from './processes/guard.ts'
+import { ProcessLog } from './processes/process-log.ts'
 import type { OnStreams } from './processes/program.ts'
 import { Program } from './processes/program.ts'
 import { openTermFolder } from './processes/term-folder.ts'
 import { isOnlyWrappers } from './processes/wrappers.ts'
+import { IF_SLOW, ProgramFailure, StopTimeout } from './program-failure.ts'
 import { ProgramSession, SharedState } from './session.ts'
 import type { Backend } from './steps.ts'
 
-/** How long the program may take to stop after SIGTERM. */
-export const STOP_MS = 30_000
 /** How long SIGTERM waits for all machines to hold their callers, and for the program to accept the earlier ones. */
 export const DRAIN_MAX_MS = 5000
 /** How long the connections of killed processes may take to end. */
@@ -43,15 +43,19 @@ export interface TermSettings {
   readonly silentSeconds: () => number | false
   readonly layout: Layout
   readonly hangSeconds: number
+  /** How long the program may take to stop after SIGTERM. */
+  readonly stopMs: number
   /** The fenced database. */
   readonly db: AnyLevel
   readonly store: Backend['store']
   readonly reads: Backend['reads']
   readonly files: Backend['files']
-  readonly onOpened: Backend['onOpened']
+  readonly onOpened: () => void
   readonly log: Log
   /** Only with `--forward`. */
-  readonly callers?: Callers | undefined
+  readonly forwarding?: Pick<Forwarding, 'drain'> | undefined
+  /** Each runs from the program's start until its stop begins. If one rejects before that, the program is killed. */
+  readonly checks?: ReadonlyArray<(done: AbortSignal) => Promise<never>>
   /** Aborts when the term ends. */
   readonly signal: AbortSignal
   /** Aborts at a graceful shutdown, during which the fence still lets writes pass. */
@@ -69,13 +73,18 @@ interface Connections {
 
 /** Resolves with how the program has ended. Rejects with the reason if it was killed, or could not begin. */
 export async function runProgram (settings: TermSettings): Promise<Exit> {
-  const { command, directory, silentSeconds, layout, db, store, reads, files, onOpened, log, signal, stop } = settings
-  const { halt, onStreams } = settings
+  const { command, directory, silentSeconds, layout, db, store, reads, files, log, signal, stop } = settings
+  const { halt, stopMs, forwarding, checks = [], onStreams } = settings
   const directories = await Directories.prepare(db, layout, log)
   const bypasses = new Bypasses(layout, name => directories.has(name))
   const sessions = new Set<ProgramSession>()
   const connections: Connections = { sessions, hasCrashed: false }
   const released = (): Promise<unknown> => ended([...sessions].filter(session => !session.isConnected))
+  const processLog = new ProcessLog(log)
+  const onOpened = (pid: number): void => {
+    settings.onOpened()
+    void program?.started.then(() => { processLog.onOpened(pid) })
+  }
   const backend = { db, store, reads, directories, files, onOpened, log, released }
   let program: Program | undefined
   const failed = new AbortController()
@@ -101,23 +110,21 @@ export async function runProgram (settings: TermSettings): Promise<Exit> {
     server.on('error', error => { shared.fail(error) })
     signal.throwIfAborted()
     if (halt.aborted) return exit
-    const started = program = new Program(command, carrier, silentSeconds, onStreams)
-    void started.started.then(pid => {
-      if (pid !== undefined) log.write('info', `The program runs as process ${pid}`, { event: 'program-started', pid })
-    })
+    const started = program = new Program(command, layout.cwd, carrier, silentSeconds, onStreams)
+    void started.started.then(pid => { if (pid !== undefined) processLog.onStarted(pid) })
     await withSignal([failed.signal], async done => {
       watch(settings, started, connections, directories, bypasses, done)
         .catch(error => done.aborted || shared.fail(error))
-      settings.callers?.watch(done).catch(error => done.aborted || shared.fail(error))
       onAbort(done, onAbort(signal, () => { if (!stop.aborted) shared.fail(signal.reason) }))
-      await withSignal([signal, halt, done], asked => Promise.race([started.exited, untilAborted(asked)]))
+      await withSignal([signal, halt, done], asked => {
+        for (const check of checks) check(asked).catch(error => asked.aborted || shared.fail(error))
+        return Promise.race([started.exited, untilAborted(asked)])
+      })
       if (!(stop.aborted || halt.aborted) || done.aborted) return
-      await settings.callers?.drain(DRAIN_MAX_MS, done)
+      await forwarding?.drain(DRAIN_MAX_MS, done)
       await checkOpenFiles(files, started).catch((error: Error) => { shared.fail(error) })
       const stopped = started.terminate(done).then(() => ended(sessions))
-      const late = sleep(realEnvironment, STOP_MS, done).then(() => {
-        shared.fail(new Error(`It has not stopped within ${STOP_MS / 1000} s of SIGTERM`))
-      })
+      const late = sleep(realEnvironment, stopMs, done).then(() => { shared.fail(new StopTimeout(stopMs)) })
       await Promise.allSettled([Promise.race([stopped, late])])
     })
   } finally {
@@ -158,12 +165,15 @@ async function watch (
     await sleep(realEnvironment, 1000, done)
     const { sessions, hasCrashed } = connections
     for (const session of sessions) {
-      if (session.tick() >= hangSeconds) throw new Error(`Its event loop has not turned for ${hangSeconds} s`)
+      if (session.tick() < hangSeconds) continue
+      throw new ProgramFailure(`Its event loop has not turned for ${hangSeconds} s. Find the cause, or ${IF_SLOW}`)
     }
     // A wrapper such as nodemon outlives the program, and waits for a change of its files.
     const isSuspect = sessions.size === 0 && (deadSeconds > 0 || seconds % WRAPPER_SECONDS === 0)
     deadSeconds = isSuspect && isOnlyWrappers(program.processes.list(), hasCrashed) ? deadSeconds + 1 : 0
-    if (deadSeconds >= hangSeconds) throw new Error(`It has crashed, and was not restarted within ${hangSeconds} s`)
+    if (deadSeconds >= hangSeconds) {
+      throw new ProgramFailure(`It has crashed, and was not restarted within ${hangSeconds} s`)
+    }
     if (seconds === UNOPENED_SECONDS) directories.isFirstMinute = false
     if (!directories.hasOpened && seconds === UNOPENED_SECONDS) {
       log.write('warn', 'The program has opened no declared directory, so nothing is replicated', { event: 'no-level' })

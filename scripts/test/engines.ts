@@ -11,8 +11,8 @@ const IN_ENGINE = new RegExp(`(?<=^test/browser/)(${otherEngines.join('|')})/`)
 
 /** The tests that are left out in an engine. `test/README.md` has the reasons. */
 const excluded: Record<string, readonly string[]> = {
-  firefox: ['board', 'monitor', 'react', 'redirects'],
-  webkit: ['board', 'monitor', 'react', 'redirects', 'todos']
+  firefox: ['board', 'monitor', 'program-status', 'react', 'redirects'],
+  webkit: ['board', 'monitor', 'program-status', 'react', 'redirects', 'todos']
 }
 
 /** Named as `nameOf()` names files, such as `browser/firefox/tabs`. */

@@ -142,4 +142,11 @@ test('the status page', { timeout }, async (t) => {
     if (SCREENSHOTS !== undefined) await page.screenshot({ path: join(SCREENSHOTS, `monitor-${name}.png`), fullPage: true })
   }
   t.deepEqual(problems, [], 'no errors')
+
+  await page.evaluate(() => { scrollTo(0, document.body.scrollHeight) })
+  watched.kill('berlin')
+  await page.getByRole('alert').waitFor()
+  const { y = -1 } = await page.getByRole('alert').boundingBox() ?? {}
+  t.ok(y >= 0 && await page.evaluate(() => scrollY) > 200, "a dead node's banner is in sight")
+  t.equal(await page.locator('main').evaluate(main => getComputedStyle(main).filter), 'grayscale(1)', 'and nothing is green')
 })

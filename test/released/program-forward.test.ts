@@ -1,10 +1,14 @@
 /** `--forward` while a supervisor of the last release runs the program. */
+import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { commandPath, site } from '../support/program/machines.ts'
+import type { ServiceHost } from '../support/program/service.ts'
+import { NAIVE_STOP, request, service } from '../support/program/service.ts'
 import { statusWhen, untilStandbys } from '../support/program/status.ts'
 import { releasedSource } from '../support/released.ts'
 import { OLDEST_MIXED, releaseNamed } from '../support/releases.ts'
+import { defer } from '../support/toolkit.ts'
 
 const timeout = 600_000
 
@@ -32,4 +36,39 @@ test(`a forwarded port leads to a holder of ${OLDEST_MIXED}, before and after a 
   await untilStandbys(db3, 1)
   await current.stop()
   t.is(await ask(), 'db1')
+})
+
+test(`an upgrade from ${OLDEST_MIXED} adds --health and --stop-timeout machine by machine, under callers`, { timeout }, async t => {
+  const executable = commandPath(releasedSource(releaseNamed(OLDEST_MIXED)))
+  const hosts = await service(t, [], { code: NAIVE_STOP })
+  const [first, second, last] = hosts
+  for (const host of hosts) host.start('join', { executable })
+  await untilStandbys(last.machine, 2)
+  async function upgrade (host: ServiceHost): Promise<void> {
+    await host.supervisor.stop()
+    host.start('join', { flags: ['--health', '/health', '--stop-timeout', '5s'] })
+    await untilStandbys(host.machine, 2)
+  }
+  const over = new AbortController()
+  defer(t, () => { over.abort() })
+  const replies: Array<string | null> = []
+  const calling = (async () => {
+    for (; !over.signal.aborted; await delay(100)) replies.push(await request(last.port, `/put/${replies.length}`, 60_000))
+  })()
+
+  await upgrade(first)
+  t.equal((await last.machine.steer('switchover', '--to', first.name)).code, 0)
+  await request(last.port, '/sick')
+  const { health } = await statusWhen(last.machine, ({ program }) => program?.state === 'starting')
+  t.not(health, 'good', 'the release does not call an unhealthy program running')
+  t.equal(await request(last.port), 'db1 release 1', 'and holds no caller for it')
+  t.equal((await first.machine.steer('switchover', '--to', second.name)).code, 0)
+  t.equal((await untilStandbys(first.machine, 2)).program?.stopTimeoutMs, 30_000, 'its term has the default')
+  await upgrade(second)
+  over.abort()
+  await calling
+  await upgrade(last)
+
+  t.same(replies.filter(reply => reply === null), [], `of ${replies.length} requests`)
+  t.equal(JSON.parse(await request(last.port, '/keys') ?? '').length, replies.length)
 })

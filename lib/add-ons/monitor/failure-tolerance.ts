@@ -18,10 +18,14 @@ function limitsOf ({ members, witnesses, minConsensus }: ReplicatorStats): { byM
   }
 }
 
-/** Null on witnesses and observers, and without other members. */
-export function describeTolerance (stats: ReplicatorStats): FailureTolerance | null {
+/** Null on witnesses and observers, and without other members. `canFailOver` is about the program of `run`. */
+export function describeTolerance (stats: ReplicatorStats, canFailOver = true): FailureTolerance | null {
   const { failureTolerance: members, minConsensus, hasMinConsensus } = stats
   if (members === null || stats.members.length === 1) return null
+  if (members > 0 && !canFailOver) {
+    const text = `The data would survive ${counted(members, 'member failure')}, but the program has no standby`
+    return { members, text }
+  }
   const { byMajority, byOption } = limitsOf(stats)
   const cause = hasMinConsensus ? `minConsensus is ${minConsensus}` : 'without minConsensus, writes need all members'
   const tolerance =

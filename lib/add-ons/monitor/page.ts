@@ -25,6 +25,7 @@ const EVENTS_SHOWN = 20
 /** Includes the collapsed events. */
 const EVENTS_MAX = 200
 const NO_DETAILS = "No details: this member's monitor did not respond, or is not listed in 'others' or --monitors."
+const UNKNOWN_ROLE: Remark = { health: 'fair', text: 'unknown to this node' }
 
 export const colors = `
 :root { color-scheme: light dark; --text: #1d2329; --soft: #5d6873; --back: #f4f5f7; --card: #fff; --line: #d9dde2;
@@ -42,6 +43,8 @@ h2 { font-size: .95rem; margin: 1.75rem 0 .6rem }
 .good { color: var(--good) } .fair { color: var(--fair) } .bad { color: var(--bad) } .soft { color: var(--soft) }
 #data { display: block; width: fit-content; margin-left: auto; color: var(--one) }
 #lost { background: var(--bad); color: var(--card); padding: .5rem .8rem; border-radius: .4rem; margin-bottom: 1rem }
+#lost { position: sticky; top: .5rem; z-index: 1 }
+#lost:not([hidden]) ~ main { filter: grayscale(1) }
 .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(100%, 19rem), 1fr)); gap: .8rem }
 .cards > * { background: var(--card); border: 1px solid var(--line); border-radius: .6rem;
   padding: .8rem 1rem; min-width: 0; overflow-wrap: anywhere }
@@ -73,8 +76,8 @@ summary { color: var(--soft); font-size: .9rem; padding: .25rem 0; cursor: point
 `
 
 /**
- * Refreshes the page by patching only changed nodes, which preserves selection and focus. A background tab, which shows
- * only its title, polls once a minute.
+ * Refreshes the page by patching only changed nodes, which preserves selection and focus. Nodes are paired by their
+ * position, so each optional section has a wrapper. A background tab, which shows only its title, polls once a minute.
  */
 const script = `
 const lost = document.getElementById('lost')
@@ -82,13 +85,17 @@ const link = document.getElementById('data')
 if (link !== null) link.href = location.href.replace(/[/]?([?#].*)?$/, '/admin/')
 let asked = Date.now()
 const change = (old, next) => {
+  if (old.nodeName !== next.nodeName) return old.replaceWith(next)
   const [parts, others] = [[...old.childNodes], [...next.childNodes]]
-  if (old.nodeName !== next.nodeName || parts.length !== others.length) return old.replaceWith(next)
+  for (const { name } of [...old.attributes ?? []]) {
+    if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name)
+  }
   for (const { name, value } of next.attributes ?? []) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value)
   }
   if (old.nodeType === Node.TEXT_NODE && old.data !== next.data) old.data = next.data
-  parts.forEach((part, i) => { change(part, others[i]) })
+  parts.forEach((part, i) => { i < others.length ? change(part, others[i]) : part.remove() })
+  for (const added of others.slice(parts.length)) old.append(added)
 }
 const update = async () => {
   if (document.hidden && Date.now() - asked < 60000) return
@@ -139,17 +146,17 @@ ${hasDataPage ? html`<a id="data" href="admin/">Browse data</a>` : null}<main>
 <p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>
 ${remarks.map(one => html`<p>${remark(one)}</p>`)}
 <p class="soft">Reported by node "${name}" at ${timeOf(at)} UTC</p></header>
-${status.program == null ? null : programSection(status.program, nodes)}
+<div>${status.program === undefined ? null : programSection(status.program, nodes)}</div>
 <section><h2>Members</h2><div class="cards">${nodes.map(node => card(node, at))}</div>
 ${observerLags.length === 0 ? null : html`<p>${describeObservers(observerLags, 'connected observer')}</p>`}
 </section>
-${activeSection(active, status)}
-${exchanges.length === 0
+<div>${activeSection(active, status)}</div>
+<div>${exchanges.length === 0
   ? null
-  : html`<section><h2>Exchanges</h2><div class="cards">${exchanges.map(exchangeCard)}</div></section>`}
-${queues.length === 0
+  : html`<section><h2>Exchanges</h2><div class="cards">${exchanges.map(exchangeCard)}</div></section>`}</div>
+<div>${queues.length === 0
   ? null
-  : html`<section><h2>Queues</h2><div class="cards">${queues.map(queueCard)}</div></section>`}
+  : html`<section><h2>Queues</h2><div class="cards">${queues.map(queueCard)}</div></section>`}</div>
 <section><h2>Last ten minutes (UTC)</h2><div class="cards charts">
 ${rateChart(name, at, history)}
 ${latencyChart(name, at, history)}
@@ -212,10 +219,10 @@ function facts (self: Self): Html[] {
 }
 
 /** Has a card for each member, so that one which could not take over stands out. */
-function programSection (program: ProgramReport, nodes: readonly NodeReport[]): Html {
+function programSection (program: ProgramReport | null, nodes: readonly NodeReport[]): Html {
   const members = nodes.filter(({ role }) => role === 'member')
   return html`<section><h2>Program</h2><div class="cards">${members.map(({ name }) => {
-    const { health, text } = roleOf(name, program)
+    const { health, text } = program === null ? UNKNOWN_ROLE : roleOf(name, program)
     return html`<article data-program="${name}"><h3><span class="${health}">${signs[health]}</span> ${name}</h3>
 <p class="${health === 'good' ? 'soft' : health}">${text}</p></article>`
   })}</div></section>`
@@ -226,7 +233,9 @@ function roleOf (name: string, { state, machine, standbys, pinnedTo, stop }: Pro
   if (stop !== null && name !== machine && name !== pinnedTo) return { health: 'fair', text: 'stopped' }
   const role = name !== machine ? 'not running' : `active, ${state}`
   if (name === pinnedTo) return { health: 'bad', text: `${role}, pinned here` }
+  if (name === machine && state === 'unhealthy') return { health: 'bad', text: role }
   if (name === machine) return { health: state === 'running' ? 'good' : 'fair', text: role }
+  if (machine === null && state === 'starting') return { health: 'fair', text: role }
   return standbys.includes(name) ? { health: 'good', text: 'standby' } : { health: 'fair', text: 'would not take over' }
 }
 

@@ -14,6 +14,8 @@ export const programKeys = {
   pin: `${CATALOG}pin`,
   stop: `${CATALOG}stopped`,
   move: `${STATE}move`,
+  /** Exists for a few seconds from `program start`, in which the machines queue for the lock again. */
+  start: `${STATE}start`,
   term: `${STATE}term`,
   /** An ephemeral key with the term to which that member forwards new callers. */
   forwarder: (id: string): string => `${STATE}forwarder/${id}`,
@@ -24,6 +26,10 @@ export const programKeys = {
 /** Something on that machine's disk is in the way of one of the cluster's directories. */
 export const BLOCKED = 'blocked'
 
+/** The default of `--stop-timeout`, which a supervisor of 2.0.0 always has, and its limit. */
+export const STOP_MS = 30_000
+export const STOP_MS_MAX = 24 * 3600_000
+
 /** Written through the fence, so a former active machine cannot overwrite it. It has no full path and no key. */
 export interface TermRecord {
   /** The id and name of the member. */
@@ -32,6 +38,18 @@ export interface TermRecord {
   /** The lock's fencing token, plus one for each `program restart` under that lock. */
   readonly token: number
   readonly state: 'starting' | 'running' | 'stopping' | 'stopped' | 'failed'
+  /** The check that keeps the state `starting`; empty if there is none. */
+  readonly problem: string
+  /** Whether that problem is more than a part of the start. It is no state, since 2.0.0 would hold all callers. */
+  readonly isUnhealthy: boolean
+  /** Whether the program has passed its health check only in its first seconds so far. */
+  readonly isOnProbation: boolean
+  /** Whether forwarded callers wait for the program's first passed health check. */
+  readonly holdsCallers: boolean
+  /** The `--stop-timeout` of that machine. */
+  readonly stopMs: number
+  /** The token of the latest term, on any machine, whose program has outlasted that limit; -1 if there is none. */
+  readonly killedTerm: number
   /** Whether the program has run for a minute without opening a replicated directory. */
   readonly isUnused: boolean
   /** The number of terms that have failed in a row, on any machine. A minute of running resets it. */
@@ -100,6 +118,8 @@ export interface Move {
 export interface ProgramRecords {
   readonly stop: Stop | null
   readonly move: Move | null
+  /** Whether `program start` has just been given. */
+  readonly isStarting: boolean
   readonly term: TermRecord | null
   readonly pin: Pin | null
   /** The names of the replicated files. */
@@ -111,6 +131,12 @@ export const noTerm: TermRecord = {
   name: '',
   token: 0,
   state: 'stopped',
+  problem: '',
+  isUnhealthy: false,
+  isOnProbation: false,
+  holdsCallers: false,
+  stopMs: STOP_MS,
+  killedTerm: -1,
   isUnused: false,
   failures: 0,
   exit: '',
@@ -122,8 +148,9 @@ export const noTerm: TermRecord = {
 
 export async function readProgramRecords (db: AnyLevel): Promise<ProgramRecords> {
   const below = (type: string): object => ({ gt: `${CATALOG}${type}/`, lt: `${CATALOG}${type}0`, ...UTF8 })
-  const [[term, pin, stop, move], declared, stored] = await Promise.all([
-    db.getMany<string, string>([programKeys.term, programKeys.pin, programKeys.stop, programKeys.move], UTF8),
+  const names = ['term', 'pin', 'stop', 'move', 'start'] as const
+  const [[term, pin, stop, move, start], declared, stored] = await Promise.all([
+    db.getMany<string, string>(names.map(name => programKeys[name]), UTF8),
     db.iterator<string, string>(below('declared')).all(),
     db.keys<string>(below('file')).all()
   ])
@@ -131,6 +158,7 @@ export async function readProgramRecords (db: AnyLevel): Promise<ProgramRecords>
   return {
     stop: stop === undefined ? null : parseStop(stop),
     move: move === undefined ? null : parseMove(move),
+    isStarting: start !== undefined,
     term: term === undefined ? null : parseTerm(term),
     pin: pin === undefined ? null : parsePin(pin),
     files: [...new Set(keys.map(key => key.slice(key.indexOf('/') + 1)))]
@@ -164,7 +192,14 @@ export function parseTerm (text: string): TermRecord {
   const events = listOf(json?.events).map(one => conformTo({ at: 0, text: '' }, one))
   const forwards = listOf(json?.forwards).map(one => conformTo({ port: 0, target: 0, isLoopback: false }, one))
     .filter(({ target }) => Number.isInteger(target) && target >= 1 && target <= 65_535)
-  return { ...conformTo(noTerm, json), events, forwards, local: listOf(json?.local).map(String) }
+  const record = conformTo(noTerm, json)
+  const stopMs = record.stopMs > 0 && record.stopMs <= STOP_MS_MAX ? record.stopMs : STOP_MS
+  return { ...record, stopMs, events, forwards, local: listOf(json?.local).map(String) }
+}
+
+/** Whether the record shows no end. The term may still be over, if it was lost. */
+export function isUnfinished ({ state }: TermRecord): boolean {
+  return state === 'starting' || state === 'running' || state === 'stopping'
 }
 
 /** The admin token can write these keys, and a typing error must not end every supervisor. */

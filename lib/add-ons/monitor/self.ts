@@ -9,6 +9,7 @@ import type { OwnExchange } from './exchanges.ts'
 import { describeExchange, readExchanges } from './exchanges.ts'
 import type { History } from './history.ts'
 import { conformTo } from './conform.ts'
+import { ownPrograms } from './own-program.ts'
 import type { OwnScrub } from './scrub.ts'
 import { COMPARING_LEVEL, describeScrub, noScrub } from './scrub.ts'
 
@@ -101,6 +102,8 @@ export interface Self {
   clients?: number
   /** Missing without the option `tls`. */
   tls?: OwnTls
+  /** Whether the program runs on this machine. Missing unless the node is one of `quorum-level run`. */
+  isProgramRunning?: boolean
 }
 
 const emptyReport: Self = {
@@ -135,6 +138,7 @@ export async function describeSelf (replicator: Watched, history: History, archi
   const { sync, failure } = stats
   const archived = archive?.stats()
   const clients = clientStatsOf(replicator)?.clients
+  const program = ownPrograms.get(replicator.db)
   return {
     id: stats.id,
     cluster: stats.cluster,
@@ -160,7 +164,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
     exchanges: stats.exchanges.map(exchange => describeExchange(exchange, Date.now())),
     scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1),
     ...clients === undefined ? {} : { clients },
-    ...describeTls(stats.tls)
+    ...describeTls(stats.tls),
+    ...program && { isProgramRunning: program.isRunning }
   }
 }
 
@@ -169,7 +174,11 @@ export function readSelf (json: unknown): Self | null {
   const self = conformTo(emptyReport, json)
   // Check `status`, because a node that could not open its database has no id.
   if (self.status === '') return null
-  const { exchanges, clients, tls } = json as Partial<Self>
-  const optional = { ...typeof clients === 'number' ? { clients } : {}, ...describeTls(tls) }
+  const { exchanges, clients, tls, isProgramRunning } = json as Partial<Self>
+  const optional = {
+    ...typeof clients === 'number' ? { clients } : {},
+    ...describeTls(tls),
+    ...typeof isProgramRunning === 'boolean' && { isProgramRunning }
+  }
   return { ...self, exchanges: readExchanges(exchanges), ...optional }
 }

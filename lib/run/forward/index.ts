@@ -10,7 +10,8 @@ import type { Replicator } from '../../factory.ts'
 import type { Log } from '../log.ts'
 import { hasBacklog } from './listeners.ts'
 import type { Forward, Refusal } from './messages.ts'
-import { HELD_BYTES, HOLD_MS } from './messages.ts'
+import { HELD_BYTES } from './messages.ts'
+import type { PortWatch } from './port-watch.ts'
 import { watchPorts } from './port-watch.ts'
 import { RouteRecords } from './route-records.ts'
 import { Router, termOf } from './router.ts'
@@ -21,14 +22,6 @@ import { ForwardingThread } from './thread.ts'
 const DRAIN_MS = 150
 const POLL_MS = 50
 
-/** The forwarding's part in a term of this machine. */
-export interface Callers {
-  /** Rejects if a port of the program stays closed, or when `done` aborts. */
-  watch (done: AbortSignal): Promise<void>
-  /** Resolves when no machine sends new callers, and the program has accepted the earlier ones, or at the limit. */
-  drain (limitMs: number, done: AbortSignal): Promise<void>
-}
-
 export class Forwarding {
   /** For the term's record. */
   readonly forwards: readonly ForwardRecord[]
@@ -38,7 +31,7 @@ export class Forwarding {
   #records: RouteRecords | undefined
   /** This machine's latest term, and the commit of its latest record. */
   #term = ''
-  #written: Promise<void> = Promise.resolve()
+  #written: Promise<unknown> = Promise.resolve()
 
   private constructor (forwards: readonly Forward[], thread: ForwardingThread) {
     this.forwards = forwards.map(recordOf)
@@ -65,7 +58,7 @@ export class Forwarding {
   /** Leads callers to the program until `close()`. */
   follow (replicator: Replicator<any>, log: Log): void {
     const reasons: Record<Refusal, string> = {
-      late: `it could not reach the program for ${HOLD_MS / 1000} s`,
+      late: 'it could not reach the program in time',
       large: `it sent ${HELD_BYTES / 1024} KiB while it waited for the program`,
       ended: 'it closed its side while it waited for the program',
       full: `this machine is at its limit of ${this.#thread.callersMax} connections, or of their memory`
@@ -80,27 +73,22 @@ export class Forwarding {
   }
 
   /** Takes each record of this machine's terms. `written` settles with its commit. */
-  onRecord (record: TermRecord, written: Promise<void>): void {
+  onRecord (record: TermRecord, written: Promise<unknown>): void {
     this.#term = termOf(record)
     this.#written = written
     this.#router.setOwn(record)
   }
 
-  /** `onLoopbackOnly` is told whether some callers cannot reach the program, because it listens only on loopback. */
-  callersOf (
-    replicator: Replicator<any>, hangSeconds: number, log: Log, onLoopbackOnly: (isSo: boolean) => void
-  ): Callers {
-    const draining = new AbortController()
-    const settings = { forwards: this.forwards, replicator, hangSeconds, log, onLoopbackOnly }
-    return {
-      watch: done => watchPorts(settings, draining.signal, done),
-      drain: async (limitMs, done) => {
-        draining.abort()
-        // These reject only at `done`.
-        await withSignal([done], signal => Promise.race([this.#drain(signal), sleep(realEnvironment, limitMs, signal)]))
-          .catch(() => {})
-      }
-    }
+  /** Rejects if a port of this machine's program stays closed, or when `done` aborts. */
+  watchPorts (settings: PortWatch, done: AbortSignal): Promise<never> {
+    return watchPorts(this.forwards, settings, done)
+  }
+
+  /** Resolves when no machine sends new callers, and the program has accepted the earlier ones, or at the limit. */
+  async drain (limitMs: number, done: AbortSignal): Promise<void> {
+    // These reject only at `done`.
+    await withSignal([done], signal => Promise.race([this.#drain(signal), sleep(realEnvironment, limitMs, signal)]))
+      .catch(() => {})
   }
 
   /** Resets the remaining connections. */

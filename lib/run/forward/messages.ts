@@ -25,6 +25,8 @@ export interface Route {
   readonly addresses: readonly string[]
   /** The program's port for each forward. Null holds new callers. */
   readonly targets: ReadonlyArray<number | null>
+  /** The time that the program may take to stop. It also applies until the next term. */
+  readonly stopMs: number
 }
 
 /** `route` is null between terms. `listen` opens the ports, `refuse` closes them, and `close` also resets callers. */
@@ -40,7 +42,7 @@ export type Report =
   | { readonly type: 'cannot-listen', readonly forward: Forward, readonly code: string }
   | { readonly type: 'refused', readonly reason: Refusal, readonly count: number }
 
-/** A caller waits for the program for at most this long. */
-export const HOLD_MS = 30_000
+/** A caller waits for the program for its time to stop, and this long for the drain before and the next start. */
+export const HOLD_MARGIN_MS = 35_000
 /** A held caller is reset once it has sent this much. */
 export const HELD_BYTES = 2 ** 16

@@ -1,54 +1,71 @@
 /** Checks during a term that the program listens where its callers are led. */
 import { hostname } from 'node:os'
+import { LOOPBACK_ONLY } from '../../add-ons/monitor/program.ts'
 import type { ForwardRecord } from '../../add-ons/monitor/program-records.ts'
 import { realEnvironment } from '../../base/env.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Replicator } from '../../factory.ts'
 import { isLocalHost } from '../../net/peer-address.ts'
 import type { Log } from '../log.ts'
+import { IF_SLOW, ProgramFailure } from '../program-failure.ts'
+import type { Listening } from './listeners.ts'
 import { listeningOn } from './listeners.ts'
 import { ownAddresses } from './own-addresses.ts'
 
-/** The tables of a busy machine are long, so ports that are open are checked only at this interval. */
-const OPEN_SECONDS = 10
+/** The tables of a busy machine are long, so they are read often only until all ports have been open for a while. */
+const OFTEN_MS = 250
+const RARELY_MS = 10_000
+const SETTLED_MS = 5000
 
-interface PortWatch {
-  readonly forwards: readonly ForwardRecord[]
+export interface Ports {
+  /** Null if all callers can reach the program, or if this system does not show its ports. */
+  readonly problem: string | null
+  /** Whether some callers cannot, because it listens only on loopback. */
+  readonly isLoopbackOnly: boolean
+}
+
+export interface PortWatch {
   readonly replicator: Replicator<any>
   readonly hangSeconds: number
   readonly log: Log
-  readonly onLoopbackOnly: (isSo: boolean) => void
+  readonly onPorts: (ports: Ports) => void
 }
 
-/** Rejects if a port stays closed, or when `done` aborts. Resolves after `draining`, since the ports then close. */
+/** Rejects if a port stays closed, or when `done` aborts. Time is counted in checks, so a freeze is no hang. */
 export async function watchPorts (
-  { forwards, replicator, hangSeconds, log, onLoopbackOnly }: PortWatch, draining: AbortSignal, done: AbortSignal
-): Promise<void> {
-  let closedSeconds = forwards.map(() => 0)
+  forwards: readonly ForwardRecord[], { replicator, hangSeconds, log, onPorts }: PortWatch, done: AbortSignal
+): Promise<never> {
+  let closedMs = 0
+  let openMs = 0
   let wasHidden = false
-  for (let seconds = 1; ; seconds = closedSeconds.some(Boolean) ? 1 : OPEN_SECONDS) {
-    await sleep(realEnvironment, 1000 * seconds, done)
-    // Without descriptors, nothing is known.
-    const states = await listeningOn(forwards.map(({ target }) => target)).catch(() => null)
-    if (draining.aborted) return
-    closedSeconds = closedSeconds.map((count, i) => states?.[i] === 'closed' ? count + 1 : 0)
-    const closed = forwards.find((_, i) => (closedSeconds[i] as number) >= hangSeconds)
+  for (;;) {
+    await sleep(realEnvironment, openMs < SETTLED_MS ? OFTEN_MS : RARELY_MS, done)
+    let states: Listening[] | null
+    try {
+      states = await listeningOn(forwards.map(({ target }) => target))
+    } catch {
+      // Without descriptors, nothing is known.
+      continue
+    }
+    done.throwIfAborted()
+    const closed = forwards.find((_, i) => states?.[i] === 'closed')
+    closedMs = closed === undefined ? 0 : closedMs + OFTEN_MS
+    openMs = closed === undefined ? openMs + OFTEN_MS : 0
     if (closed !== undefined) {
-      throw new Error(
-        `It has not listened on port ${closed.target} for ${hangSeconds} s. Check --forward, or if it needs longer ` +
-          'to start, raise --hang-timeout'
-      )
+      onPorts({ problem: `Its port ${closed.target} is closed`, isLoopbackOnly: false })
+      if (closedMs < 1000 * hangSeconds) continue
+      const failure = `It has not listened on port ${closed.target} for ${hangSeconds} s`
+      throw new ProgramFailure(`${failure}. Check --forward, or ${IF_SLOW}`)
     }
     const hidden = forwards.find(({ isLoopback }, i) =>
       states?.[i] === 'loopback' && (!isLoopback || hasOtherMachines(replicator)))
-    const isHidden = hidden !== undefined
-    if (states === null || isHidden === wasHidden) continue
-    wasHidden = isHidden
-    onLoopbackOnly(isHidden)
-    if (!isHidden) continue
-    const message = `The program listens on port ${hidden.target} only on loopback, so callers from other machines ` +
-      'cannot reach it. Have it listen on 0.0.0.0 or ::, behind a firewall'
-    log.write('warn', message, { event: 'loopback-only' })
+    if (hidden !== undefined && !wasHidden) {
+      const message = `The program listens on port ${hidden.target} only on loopback, so callers from other machines ` +
+        'cannot reach it. Have it listen on 0.0.0.0 or ::, behind a firewall'
+      log.write('warn', message, { event: 'loopback-only' })
+    }
+    wasHidden = hidden !== undefined
+    onPorts({ problem: wasHidden ? LOOPBACK_ONLY : null, isLoopbackOnly: wasHidden })
   }
 }
 

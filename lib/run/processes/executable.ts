@@ -1,21 +1,22 @@
 /** A standby whose command cannot start must not look ready, so the command is looked up as the system would. */
 import { constants } from 'node:fs'
 import { access, open, stat } from 'node:fs/promises'
-import { delimiter, join } from 'node:path'
+import { delimiter, resolve } from 'node:path'
 import { SetupError } from '../setup-error.ts'
 
 /** A script's first line: its interpreter, and the name that follows `env`, unless that is a flag or a variable. */
 const INTERPRETER = /^#![ \t]*([^ \t\n]+)(?:(?<=\/env)[ \t]+([^-\s][^ \t\n=]*)(?![^ \t\n]))?/
 const FIRST_LINE_BYTES = 256
 
-export async function assertStartable (name: string): Promise<void> {
-  const path = await find(name)
+/** Relative paths start at `cwd`. */
+export async function assertStartable (name: string, cwd = process.cwd()): Promise<void> {
+  const path = await find(name, cwd)
   if (path === undefined) {
     throw new SetupError(`The program's command ${JSON.stringify(name)} is no executable file. ${adviceFor(name)}`)
   }
   const [, interpreter, word] = INTERPRETER.exec(await headOf(path)) ?? []
   for (const needed of [interpreter, word]) {
-    if (needed === undefined || await find(needed) !== undefined) continue
+    if (needed === undefined || await find(needed, cwd) !== undefined) continue
     const advice = needed.endsWith('\r') ? 'Save the script without CRLF' : 'Install that, or check PATH'
     throw new SetupError(`${path} needs ${JSON.stringify(needed)}, which is no executable file. ${advice}`)
   }
@@ -27,9 +28,10 @@ function adviceFor (name: string): string {
   return /\s/.test(name) ? 'Do not put the whole command in quotes' : 'Check PATH and the execute bit'
 }
 
-async function find (name: string): Promise<string | undefined> {
+async function find (name: string, cwd: string): Promise<string | undefined> {
   const folders = (process.env.PATH ?? '/usr/bin:/bin').split(delimiter)
-  for (const path of name.includes('/') ? [name] : folders.map(folder => join(folder, name))) {
+  for (const folder of name.includes('/') ? [''] : folders) {
+    const path = resolve(cwd, folder, name)
     if (await access(path, constants.X_OK).then(async () => (await stat(path)).isFile(), () => false)) return path
   }
   return undefined

@@ -31,7 +31,8 @@ export class Program {
 
   /** `silentSeconds()` says for how long the program may outlive a supervisor that stalls now. */
   constructor (
-    [file = '', ...args]: readonly string[], carrier: Carrier, silentSeconds: () => Beat, onStreams?: OnStreams
+    [file = '', ...args]: readonly string[], cwd: string, carrier: Carrier, silentSeconds: () => Beat,
+    onStreams?: OnStreams
   ) {
     const env = programEnvironment()
     this.#folder = carrier.folder
@@ -40,7 +41,7 @@ export class Program {
     const own = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('NODE_')))
     const stream = onStreams === undefined ? 'inherit' : 'pipe'
     const guard = this.#guard = spawn(process.execPath, [bundlePath('guard')], {
-      detached: true, stdio: [stream, stream, stream, 'ipc'], env: own
+      cwd, detached: true, stdio: [stream, stream, stream, 'ipc'], env: own
     })
     if (guard.stdin && guard.stdout && guard.stderr) onStreams?.(guard.stdin, guard.stdout, guard.stderr)
     this.exited = new Promise(resolve => {

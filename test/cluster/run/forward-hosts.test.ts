@@ -26,7 +26,7 @@ test('callers of any host reach the program, never look local, and leave a host 
     new Started(t, ['nsenter', ...host.enter([process.execPath, commandPath(), ...words])], host.folder, { ...ENVIRONMENT, NAME: host.name })
   const adoption = start(db1, 'adopt', 'node', '--level', 'db', '--allow-empty', '--name', 'db1', '--json')
   await adoption.exited
-  const flags = ['--cluster', JSON.parse(adoption.stdout).cluster, '--level', 'db', '--forward', '0.0.0.0:80:8080', '--json']
+  const flags = ['--cluster', JSON.parse(adoption.stdout).cluster, '--level', 'db', '--forward', '0.0.0.0:80:8080', '--stop-timeout', '1s', '--json']
   const supervisors = hosts.map(host => {
     writeFileSync(join(host.folder, 'app.cjs'), APP)
     return start(host, 'run', 'node', 'db1:3100', 'db2:3100', 'db3:3100', '--name', host.name, ...flags, '--', process.execPath, 'app.cjs')
@@ -65,5 +65,5 @@ test('callers of any host reach the program, never look local, and leave a host 
   t.same([health, summary.text.includes('only on loopback')], ['bad', true])
   t.match(active.events('loopback-only')[0]?.message ?? '', /port 8080/)
   const remote = new End((await network.connect(`db${successor + 1}`, 80)).resume())
-  t.same([await remote.outcome, remote.text], ['ECONNRESET', ''], 'a remote caller is held for 30 s, and is not led to loopback')
+  t.same([await remote.outcome, remote.text], ['ECONNRESET', ''], 'a remote caller is held for 36 s, and is not led to loopback')
 })

@@ -27,6 +27,9 @@ test('a slip is refused with its cause, and changes nothing', { timeout }, async
     [`${run} 127.0.0.1 -- true`, /is like db1:3100/],
     [`${run} --archive= -- true`, /--archive/],
     [`${run} --archive none -- true`, /takes a folder or off, not 'none'/],
+    [`${run} --stop-timeout off -- true`, /--stop-timeout takes a time with its unit/],
+    [`${run} --stop-timeout 2d -- true`, /at most 24h/],
+    [`${run} --health /up -- true`, /Without --forward, --health needs/],
     [`${run} --hang-timeout 0 -- true`, /takes off, or a time/]
   ]
   for (const [line, cause] of slips) {

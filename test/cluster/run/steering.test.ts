@@ -63,7 +63,7 @@ test('a switchover and a restart keep the last write, and start the program only
   await untilStandbys(db1, 2)
   const unknown = await db1.steer('switchover', '--to', 'db9')
   t.equal(unknown.code, 2)
-  t.match(unknown.text, new RegExp(`'db9' is no standby.*Standbys: ${last}, db3\nNothing was changed`))
+  t.match(unknown.text, new RegExp(`'db9' is no standby.*Standbys: ${last}, db3.*\nNothing was changed`))
   t.same([startsOf(all), running(all)], next === 'db1'
     ? [['0,3', '', '1,2'], [true, false, false]]
     : [['0', '3', '1,2'], [false, true, false]])
@@ -105,7 +105,7 @@ test('a switchover fails if its target dies, if the program fails there, or if a
   release()
   const lost = await moving
   t.equal(lost.code, 1)
-  t.match(lost.text, /^The switchover to db3 has failed\. The program runs on db2/)
+  t.match(lost.text, /^The switchover to db3 has failed: db3 was not live \(not connected\)\. The program runs on db2/)
 
   db3.join({ flags })
   await untilStandbys(db1, 2)

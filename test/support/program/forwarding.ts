@@ -51,7 +51,7 @@ export async function program (t: Test, onEnd: (end: End) => void = () => {}, po
   return { server, ends, port: (server.address() as AddressInfo).port }
 }
 
-export function routeTo (term: string, port: number | null): Route { return { term, isHere: true, addresses: [], targets: [port] } }
+export function routeTo (term: string, port: number | null): Route { return { term, isHere: true, addresses: [], targets: [port], stopMs: 30_000 } }
 
 export interface Front { readonly forwarder: Forwarder, readonly reports: Report[], readonly port: number, call: (host?: string) => End }
 

@@ -3,18 +3,23 @@ import test from 'tape'
 import type { ProgramReport } from '../../../lib/add-ons/monitor/program.ts'
 import { remarkOnProgram } from '../../../lib/add-ons/monitor/program.ts'
 import type { TermRecord } from '../../../lib/add-ons/monitor/program-records.ts'
-import { noTerm, readProgramRecords } from '../../../lib/add-ons/monitor/program-records.ts'
-import { TermReporter } from '../../../lib/run/term-reporter.ts'
+import { noTerm, programKeys, readProgramRecords } from '../../../lib/add-ons/monitor/program-records.ts'
+import { recordLostTerm, TermReporter } from '../../../lib/run/term-reporter.ts'
 import { MemoryLevel } from 'memory-level'
+import { Replicator } from '../../../index.ts'
 
 const timeout = 30_000
 
-function begin (last: TermRecord | null) {
-  const [db, own] = [new MemoryLevel(), { exits: 0, isRunning: false }]
+function begin (last: TermRecord | null, { hasHealthCheck = false, hasPorts = false } = {}) {
+  const [db, own] = [new MemoryLevel(), { exits: 0, isRunning: false, lostTerm: null }]
+  let now = 0
   const due = new Map<() => void, number>()
-  const timers = { setTimer: (fn: () => void, ms: number) => due.set(fn, ms) && { cancel: () => { due.delete(fn) } } }
-  const reporter = new TermReporter({ db, own, timers }, last, { id: 'b', name: 'db2', token: 9 })
+  const timers = { setTimer: (fn: () => void, ms: number) => due.set(fn, now + ms) && { cancel: () => { due.delete(fn) } } }
+  const forwarding = hasPorts ? { forwards: [], onRecord () {} } : undefined
+  const reporting = { db, own, timers, log: { write () {} }, stopMs: 30_000, hasHealthCheck, forwarding }
+  const reporter = new TermReporter(reporting, last, { id: 'b', name: 'db2', token: 9 })
   async function at (seconds: number): Promise<TermRecord> {
+    now = seconds * 1000
     for (const [fn, ms] of due) if (ms <= seconds * 1000 && due.delete(fn)) fn()
     await db.open()
     return (await readProgramRecords(db)).term as TermRecord
@@ -27,19 +32,39 @@ test('a program that opens nothing counts as running, and then as unused', { tim
   const seen = async (seconds: number) => await at(seconds).then(({ state, failures, isUnused }) => [state, failures, isUnused, own.isRunning])
   t.same(await seen(9), ['starting', 2, false, false])
   t.same(await seen(10), ['running', 2, false, true])
-  t.same(await seen(60), ['running', 0, true, true], 'a minute of running resets the failures')
+  t.same(await seen(60), ['running', 2, true, true])
+  t.same(await seen(70), ['running', 0, true, true], 'a minute of running resets the failures')
   reporter.onOpened()
-  t.same(await seen(61), ['running', 0, false, true])
+  t.same(await seen(71), ['running', 0, false, true])
   reporter.onStopping()
   reporter.onOpened()
-  t.same(await seen(62), ['stopping', 0, false, false])
+  t.same(await seen(72), ['stopping', 0, false, false])
+})
+
+test("a member ends the record of its lost term, but never a successor's", { timeout }, async t => {
+  const replicator = Replicator(new MemoryLevel())
+  t.teardown(() => replicator.close())
+  const { db } = replicator
+  const own = { exits: 0, isRunning: false, lostTerm: { at: 5, text: 'It was ended' } }
+  const store = (id: string): Promise<void> => db.put(programKeys.term, JSON.stringify({ ...noTerm, id, state: 'running' }))
+  const stored = async (): Promise<unknown[]> => await readProgramRecords(db).then(({ term }) => [term?.id, term?.state, term?.events])
+  await store('a')
+  await recordLostTerm(replicator, 'b', own)
+  t.same(await stored(), ['a', 'running', []])
+  for (let i = 0; i < 2; i++) await recordLostTerm(replicator, 'a', own)
+  t.same(await stored(), ['a', 'stopped', [own.lostTerm]])
+
+  await store('a')
+  const overtaken = { db: { get: (key: string) => db.get(key).finally(() => store('b')) }, put: replicator.put.bind(replicator) }
+  t.equal(await recordLostTerm(overtaken as never, 'a', own).catch(error => error.code), 'LEVEL_CONDITION_FAILED')
+  t.same(await stored(), ['b', 'running', []])
 })
 
 test('failures add up over terms, and the events stay bounded', { timeout }, async t => {
   let last: TermRecord | null = null
   for (let i = 0; i < 50; i++) {
     const { reporter, at } = begin(last)
-    await reporter.end('it exited with code 1')
+    await reporter.endAsFailed('it exited with code 1')
     last = await at(60)
   }
   t.same([last?.failures, last?.events.length], [50, 30])
@@ -47,21 +72,21 @@ test('failures add up over terms, and the events stay bounded', { timeout }, asy
 
 test('records that were overwritten by hand are read without an error, and a pin or a stop still holds', { timeout }, async t => {
   const db = new MemoryLevel()
-  for (const text of ['', 'null', '7', '{"events":[null],"paths":3,"failures":"x"}']) {
+  for (const text of ['', 'null', '7', '{"stopMs":-1}', '{"stopMs":1e99}', '{"events":[null],"paths":3,"failures":"x"}']) {
     for (const key of ['program!term', 'program!move', 'run!pin', 'run!stopped']) await db.put(`!quorum-level.${key}`, text)
     const { term, pin, stop, move } = await readProgramRecords(db)
-    t.same([term?.failures, pin?.id, pin?.paths, stop?.unfinished, move?.term], [0, '', [], [], -1])
+    t.same([term?.stopMs, term?.failures, pin?.id, pin?.paths, stop?.unfinished, move?.term], [30_000, 0, '', [], [], -1])
   }
 })
 
 test('the health of each state', { timeout }, async t => {
   const well: ProgramReport = {
-    state: 'running', machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
+    state: 'running', problem: '', isOnProbation: false, stopTimeoutMs: 30_000, killedTerm: null, machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
     good: [{}, { local: ['./cache'] }],
     fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
-    bad: [{ state: 'nowhere' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
+    bad: [{ state: 'nowhere' }, { state: 'unhealthy' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
   }
   for (const [health, changes] of Object.entries(expected)) {
     t.same(changes.filter(one => remarkOnProgram({ report: { ...well, ...one }, events: [], isHere: false }, 3).health !== health), [], health)

@@ -35,9 +35,10 @@ export function readDeclarations (flags: ParsedOptions<typeof declarationOptions
 }
 
 function readLocal (text: string): Declaration {
-  const path = resolve(directoryOf(text))
+  const given = directoryOf(text)
+  const path = resolve(given)
   // No real name has this character, so only a path that covers every name matches.
-  if (!covers(realPathSync(path), join(process.cwd(), '\0'))) return { kind: 'local', name: '', path }
+  if (!covers(realPathSync(path), join(process.cwd(), '\0'))) return { kind: 'local', name: '', path, given }
   throw new UsageError(
     `--local ${quoted(text)} covers the whole working directory, so any file could be lost unnoticed. Name the ` +
       "folders and files that may be lost, like --local ./cache --local './*.log'"
@@ -45,12 +46,13 @@ function readLocal (text: string): Declaration {
 }
 
 function readDeclaration (kind: Kind | 'file', text: string): Declaration {
-  const [, given, rest = text] = /^([^/=]*)=(.*)$/s.exec(text) ?? []
-  const path = resolve(directoryOf(rest))
-  const name = given?.trim() ?? basename(path)
+  const [, named, rest = text] = /^([^/=]*)=(.*)$/s.exec(text) ?? []
+  const given = directoryOf(rest)
+  const path = resolve(given)
+  const name = named?.trim() ?? basename(path)
   if (kind === 'file' && rest.includes('*')) throw new UsageError('--file takes no pattern: give it once for each file')
   // Nodes keep records of their own in the reserved sublevels.
-  if (/^(?!\.\.?$|quorum-level|locks$)[\w.@+-]{1,100}$/.test(name)) return { kind, name, path }
+  if (/^(?!\.\.?$|quorum-level|locks$)[\w.@+-]{1,100}$/.test(name)) return { kind, name, path, given }
   throw new UsageError(
     `${quoted(name)} cannot be the name of a ${kind === 'file' ? kind : 'directory'}. Choose one of letters, ` +
       `digits, '.', '_' and '-', other than 'locks' and 'quorum-level…': ${flagOf[kind]} NAME=PATH`

@@ -3,22 +3,32 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Status } from '../../../add-ons/monitor/index.ts'
 import type { ProgramReport } from '../../../add-ons/monitor/program.ts'
 import { describeTooOld, remarkOnProgram } from '../../../add-ons/monitor/program.ts'
+import { STOP_MS } from '../../../add-ons/monitor/program-records.ts'
+import { describeState } from '../../../add-ons/monitor/report.ts'
 import type { TlsSource } from '../../../config/tls-source.ts'
 import { askMonitor, monitorAt, requestTlsOf } from '../ask-monitor.ts'
 import { AdminError, UsageError } from '../command.ts'
 import type { Output } from '../output.ts'
 import { printableInLine } from '../printable.ts'
 
-/** Covers a stop of 30 s, a takeover, and a slow start. */
-const WAIT_MS = 90_000
+/** A command waits for the program's time to stop, and this much longer, for a takeover and a slow start. */
+const WAIT_MARGIN_MS = 60_000
 /** A node that cannot tell for this long will not show the result. A shorter pause is part of a takeover. */
 const BLIND_MS = 20_000
 const POLL_MS = 200
 
-/** Returns null for success, the reason for a failure, or undefined to wait. `steadyMs` is the age of the state. */
-export type Verdict = (program: ProgramReport, steadyMs: number) => string | null | undefined
+/** The fields that a node of 2.0.0 does not send. */
+const DEFAULTS = { problem: '', isOnProbation: false, stopTimeoutMs: STOP_MS, killedTerm: null }
+
+/**
+ * Returns null for success, the reason for a failure, or undefined to wait. `steadyMs` is the age of the state, and
+ * `isLast` says that the wait is over.
+ */
+export type Verdict = (program: ProgramReport, steadyMs: number, isLast: boolean) => string | null | undefined
 
 export class Progress {
+  /** By name, the last state in which each member was seen while it was not live or not connected. */
+  readonly absences = new Map<string, string>()
   readonly #url: URL
   readonly #tls: TlsSource | null
   readonly #output: Output
@@ -44,7 +54,7 @@ export class Progress {
   }
 
   /** Prints the result, and resolves with whether it is a success. Rejects if it could not be seen. */
-  async until (verdict: Verdict): Promise<boolean> {
+  async until (before: ProgramReport, verdict: Verdict): Promise<boolean> {
     const began = performance.now()
     for (let [state, since, seenAt] = ['', began, began]; ; await delay(POLL_MS)) {
       const program = await this.#ask().catch(({ message }: Error) => message)
@@ -55,14 +65,17 @@ export class Progress {
       seenAt = performance.now()
       const current = JSON.stringify([program.state, program.machine, program.term])
       if (current !== state) [state, since] = [current, seenAt]
-      const [failure, text] = [verdict(program, seenAt - since), this.describe(program)]
+      const isLast = seenAt - began > before.stopTimeoutMs + WAIT_MARGIN_MS
+      const failure = verdict(program, seenAt - since, isLast)
+      const wasKilled = before.term !== null && program.killedTerm === before.term
+      const text = this.describe(program) + (wasKilled ? `\n${describeKill(before)}` : '')
       if (failure !== undefined) {
         const error = failure && printableInLine(failure)
-        await this.#output.print({ program, failure }, error === null ? text : `${error}. ${text}`)
+        await this.#output.print({ program, failure, wasKilled }, error === null ? text : `${error}. ${text}`)
         return failure === null
       }
-      if (seenAt - began > WAIT_MS) throw unknown(`The request is stored, but has had no result yet. ${text}`)
-      this.#output.count(() => text)
+      if (isLast) throw unknown(`The request is stored, but has had no result yet. ${text}`)
+      this.#output.count(() => this.describe(program))
     }
   }
 
@@ -77,8 +90,17 @@ export class Progress {
         'give the address of another node'))
     }
     this.#members = nodes.length
-    return program ?? printableInLine(`${name} cannot tell where the program runs. ${summary.text}`)
+    for (const node of nodes) if (!node.live || !node.connected) this.absences.set(node.name, describeState(node))
+    if (program === null) return printableInLine(`${name} cannot tell where the program runs. ${summary.text}`)
+    return { ...DEFAULTS, ...program }
   }
+}
+
+function describeKill ({ machine, stopTimeoutMs }: ProgramReport): string {
+  return printableInLine(
+    `The program had to be killed on ${machine}, because it had not stopped within ${stopTimeoutMs / 1000} s of ` +
+      'SIGTERM. Have it close its connections, or raise --stop-timeout: see docs/existing-programs.md#stop-gracefully'
+  )
 }
 
 function unknown (message: string): AdminError { return new AdminError({ message, outcome: 'unknown' }) }

@@ -1,0 +1,14 @@
+import type { Told } from './event-log.ts'
+
+/** A supervisor's knowledge of the program on its own machine. It needs no cluster, so it also holds in an outage. */
+export interface OwnProgram {
+  /** The number of times that the program has ended without being asked to. */
+  exits: number
+  /** Whether the program runs here, and passes its checks. */
+  isRunning: boolean
+  /** The end of this machine's latest term that was lost, and so could not record that through the fence. */
+  lostTerm: Told | null
+}
+
+/** By the database of each node of `quorum-level run`. */
+export const ownPrograms = new WeakMap<object, OwnProgram>()
