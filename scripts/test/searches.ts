@@ -143,6 +143,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/live/proxy': ALL,
   'unit/add-ons/lock/two-members': ['the dead holder is removed'],
   'unit/add-ons/queue/call-line': ['calls that are not awaited'],
+  'unit/add-ons/queue/group-line': ['adds that are not awaited'],
   'unit/add-ons/queue/missed-ticks': ['a first worker that comes late'],
   'unit/add-ons/queue/repeats': ['each call agrees with a model of the deaths of', 'after two kills, jobs with an attempt to spare'],
   'unit/add-ons/queue/revival-order': ['each job comes once, and each group in order', 'the command revives all dead jobs in the order'],

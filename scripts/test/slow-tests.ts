@@ -310,6 +310,7 @@ unit/add-ons/lock/two-members
 unit/add-ons/monitor/incident
 unit/add-ons/monitor/others
 unit/add-ons/queue/call-line
+unit/add-ons/queue/group-line
 unit/add-ons/queue/dead-letters
 unit/add-ons/queue/group-sequences
 unit/add-ons/queue/large-jobs

@@ -57,17 +57,28 @@ class CallLine implements Progress {
     return result
   }
 
-  async #runAfter<Result> (ready: Promise<unknown>, run: Run<Result>): Promise<Result> {
+  /** Starts the timeout of a call that waits for `what`. The caller must close the result. */
+  beginWait (what: string, options: TransactionOptions = {}): Call {
     const { env, writeTimeoutMs } = this.#handle
-    const call = new Call(env, ignore, {}, writeTimeoutMs, () =>
-      this.#handle.outage(0)?.waitingFor ?? 'it has waited for its schema, or for an earlier call with the same id')
+    const waitingFor = (): string => this.#handle.outage(0)?.waitingFor ?? `it has waited for ${what}`
+    return new Call(env, ignore, options, writeTimeoutMs, waitingFor)
+  }
+
+  /** The options that give a transaction the rest of a call's time. */
+  optionsAfter (call: Call): TransactionOptions | undefined {
+    const { env, writeTimeoutMs } = this.#handle
+    const leftMs = Math.max(1, Math.ceil(call.deadline - env.now()))
+    // Keep the default timeout if little of it was spent, because a backlog never extends an explicit one.
+    return leftMs > (1 - DEADLINE_SHARE) * writeTimeoutMs ? undefined : { timeoutMs: leftMs }
+  }
+
+  async #runAfter<Result> (ready: Promise<unknown>, run: Run<Result>): Promise<Result> {
+    const call = this.beginWait('its schema, or for an earlier call with the same id')
     try {
       await call.waitInBacklog(this, ready)
     } finally {
       call.close()
     }
-    const leftMs = Math.max(1, Math.ceil(call.deadline - env.now()))
-    // Keep the default timeout if little of it was spent, because a backlog never extends an explicit one.
-    return await run(leftMs > (1 - DEADLINE_SHARE) * writeTimeoutMs ? undefined : { timeoutMs: leftMs })
+    return await run(this.optionsAfter(call))
   }
 }
