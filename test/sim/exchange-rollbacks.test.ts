@@ -74,7 +74,8 @@ async function run (seed: number, courier: 'streams' | 'folder', burst = 0): Pro
   sync = open('a', false)
   for (let left = random.below(5); left > 0; left--) await write('a')
   if (burst > 0) await write('a', burst)
-  await cluster.until(sync.flush())
+  // Listing the conflicts gives the writes their versions, and needs no link.
+  await cluster.until(Array.fromAsync(sync.conflicts()))
   const here = writer.counter
   await reopen(true)
 

@@ -124,8 +124,9 @@ export interface DeltaTransport {
   /**
    * Resolves when every link's remote covers `vector`, and this site has everything that the remote had at some time
    * after the call, as far as the directions allow. Rejects on errors that no retry can fix, or when `signal` aborts.
+   * The result is false if there was no link.
    */
-  flush (vector: Vector, signal: AbortSignal): Promise<void>
+  flush (vector: Vector, signal: AbortSignal): Promise<boolean>
   /**
    * Returns the writer's highest counter at any remote, without using the replica. Rejects if a remote is unreachable.
    */

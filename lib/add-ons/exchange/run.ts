@@ -116,7 +116,7 @@ export class ExchangeRun {
     }
   }
 
-  /** With `needsCopy`, also waits until at least one other node has the local writes. */
+  /** With `needsCopy`, local writes that no other node is known to have make it wait for a link. */
   async flush (signal: AbortSignal, needsCopy: boolean, transports = this.transports): Promise<void> {
     for (;;) {
       const { rollback } = this.site
@@ -129,11 +129,14 @@ export class ExchangeRun {
   }
 
   async #flush (signal: AbortSignal, needsCopy: boolean, transports: DeltaTransport[]): Promise<void> {
+    const isEventual = this.#confirmed !== null
     const { vector } = await abortable(this.site.settle(), signal)
     for (;;) {
-      await Promise.all(transports.map(transport => transport.flush(vector, signal)))
-      if (!needsCopy || await abortable(this.#isCopied(vector), signal)) break
-      await this.#sessions.until(() => transports.some(isReached), { signal })
+      const areLinked = await Promise.all(transports.map(transport => transport.flush(vector, signal)))
+      // A site's link may have a direction that excludes these writes. An eventual node must get them to another node.
+      const isDone = !isEventual && areLinked.includes(true)
+      if (!needsCopy || isDone || await abortable(this.#isCopied(vector), signal)) break
+      await this.#sessions.until(() => transports.some(isEventual ? isReached : isConnected), { signal })
     }
     // Refresh the head, so that stats() and conflicts() include imports by this site's other nodes.
     await abortable(this.site.settle(), signal)
@@ -238,4 +241,8 @@ export class ExchangeRun {
 
 function isReached ({ links }: DeltaTransport): boolean {
   return links.some(({ connected, sends }) => connected && sends)
+}
+
+function isConnected ({ links }: DeltaTransport): boolean {
+  return links.some(({ connected }) => connected)
 }

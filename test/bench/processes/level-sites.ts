@@ -31,6 +31,10 @@ export async function levelSites (location: string): Promise<Sites> {
     receiving ??= exchange(target.replicator, { db: target.replicator.db, site: 'target', peers: [{ host, port }] })
     await receiving.flush(patiently)
   }
+  // Without a link, `flush()` would wait for one. Listing the conflicts only gives the writes their versions.
+  const settle = async (): Promise<void> => {
+    await (receiving === null ? Array.fromAsync(sending.conflicts()) : sending.flush(patiently))
+  }
   const disconnect = async (): Promise<void> => {
     await receiving?.close()
     receiving = null
@@ -40,9 +44,9 @@ export async function levelSites (location: string): Promise<Sites> {
     write: (entries) => source.db.batch(entries.map(putOf)),
     remove: (keys) => source.db.batch(keys.map((key) => ({ type: 'del', key }))),
     put: ({ key, value }) => source.db.put(key, value),
-    settle: () => sending.flush(patiently),
+    settle,
     async collect () {
-      await sending.flush(patiently)
+      await settle()
       while (sending.stats().tombstones > 0) await delay(20)
     },
     copy,

@@ -73,13 +73,13 @@ export class FolderTransport implements DeltaTransport {
       'or incomplete'
   }
 
-  async flush (vector: Vector, signal: AbortSignal): Promise<void> {
+  async flush (vector: Vector, signal: AbortSignal): Promise<boolean> {
     const first = this.#flushRound = this.#roundsStarted + 1
     // The versions to import are fixed by the first round after the call, or a busy folder would never flush.
     let offered = EMPTY
     let unread: string[] | null = null
     this.#pauses.check()
-    await this.#flushes.until(() => {
+    return await this.#flushes.until(() => {
       if (this.#last === null || this.#last.number < first) return false
       const { reach, vector: imported, isDone, hasVanished, lacking, faults } = this.#last.outcome
       const refusal = faults.find(({ kind }) => kind === 'refused')

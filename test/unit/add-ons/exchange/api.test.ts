@@ -306,7 +306,7 @@ test('many writers bring a warning and do not stop the exchange, and the manual 
   const [a, b] = [start('a', { logger }), start('b', { logger: { ...logger, warn () {} } })]
   await a.db.put('kept', 'v')
   const old = runSite(a.replicator)
-  const vector = new Map(Array.from({ length: 100_001 }, (_, i) => [(i + 1).toString(16).padStart(16, '0'), 1]))
+  const vector = new Map(Array.from({ length: 250_001 }, (_, i) => [(i + 1).toString(16).padStart(16, '0'), 1]))
   const header = { id: '1'.repeat(16), name: 'default', range: old.scope.range, schema: 1, site: 'crowd', since: new Map(), vector, horizon: new Map() }
   await deliver(old, { header, pieces: [encodePiece({ id: header.id, number: 0, isLast: true, items: [] })] })
   await old.stop()
@@ -314,11 +314,37 @@ test('many writers bring a warning and do not stop the exchange, and the manual 
   const [first, second] = [exchange(a.replicator, { db: a.replicator.db }), exchange(b.replicator, { db: b.replicator.db })]
   second.addPeer({ host: '127.0.0.1', port: (await first.listen({ host: '127.0.0.1', port: 0 })).address.port })
   await second.flush()
-  t.same([await b.db.get('kept'), second.stats().writers], ['v', 100_002])
-  t.same(warnings.filter(text => /writers/.test(text)).map(text => /had 100000 writers/.test(text)), [true])
+  t.same([await b.db.get('kept'), second.stats().writers], ['v', 250_002])
+  t.same(warnings.filter(text => /writers/.test(text)).map(text => /had 250000 writers/.test(text)), [true])
 
   await Promise.all([first.purge(), second.purge()])
   const anew = [a, b].map(({ replicator }) => exchange(replicator, { db: replicator.db, name: 'second', folder: path('second') }))
   await flush(...anew)
   t.same([await b.db.get('kept'), anew[1]!.stats().writers, anew[1]!.stats().conflicts], ['v', 2, 0])
+})
+
+test('without a link, flush() resolves only if no write is unsent', { timeout }, async t => {
+  const { start } = await setUp(t)
+  const [office, shop, standby] = [start('office'), start('shop'), start('standby')]
+  const hub = exchange(office.replicator, { db: office.db })
+  const refusal = () => hub.flush({ timeoutMs: 200 }).then(() => 'resolved', error => `${error.code}: ${error.message}`)
+  await hub.flush()
+  await office.db.put('milk', '119')
+  t.match(await refusal(), /^LEVEL_TIMEOUT/, 'before it listens')
+
+  const { address } = await hub.listen({ host: '127.0.0.1', port: 0 })
+  const flushed = hub.flush()
+  const partner = exchange(shop.replicator, { db: shop.db, peers: [address] })
+  await flushed
+  t.equal(await shop.db.get('milk'), '119', 'a flush waits for the partner')
+  await shop.db.put('sold', '1')
+  await partner.flush()
+  await partner.close()
+  while (hub.stats().links.length > 0) await new Promise(resolve => setTimeout(resolve, 10))
+  t.equal(await codeOf(hub.flush()), 'resolved', 'the partner that has left has every write')
+  await office.db.del('milk')
+  t.match(await refusal(), /^LEVEL_TIMEOUT.*no other node is connected/, 'a deletion is a write')
+
+  await standby.db.put('own', 'v')
+  t.equal(await codeOf(exchange(standby.replicator, { db: standby.db, direction: 'pull' }).flush()), 'resolved')
 })
