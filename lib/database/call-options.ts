@@ -55,6 +55,8 @@ export function checkOptions (place: Place, options: object, inherited?: object)
       continue
     }
     const advice = refusals[place].get(name)
+    // A `write` event copies a call's options into each operation, and a listener may pass those operations on.
+    if (advice !== undefined && 'encodedKey' in options) continue
     if (advice !== undefined) throw new TypeError(`${subjects[place]} takes no '${name}': ${advice}`)
     if (name === 'tx') assertNoTransaction(options, inherited)
     else if (!Object.hasOwn(writeRules, name)) assertNoNearMiss(place, name)

@@ -1,4 +1,5 @@
 /** The calls of a database that would lose an expiry, a transaction or a confinement. See also base/option-rule.test.ts. */
+import { once } from 'node:events'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import type { Test } from 'tape'
@@ -150,4 +151,32 @@ test('close() warns of a callback, and closes', { timeout }, async t => {
   Replicator(db, { logger: { debug () {}, info () {}, error () {}, warn (text: string) { warnings.push(text) } } })
   await db.close(done)
   t.deepEqual([db.status, warnings.filter(text => text.includes('callback')).length], ['closed', 1])
+})
+
+test("a 'write' listener can pass its operations on, whatever the options of their call", { timeout }, async t => {
+  const del = { type: 'del', key: 'b' }
+  const calls: Array<(db: any, idempotencyKey: string) => Promise<void>> = [
+    (db, idempotencyKey) => db.put('a', 'new', { idempotencyKey }),
+    (db, idempotencyKey) => db.del('b', { idempotencyKey }),
+    (db, idempotencyKey) => db.batch([put, del], { idempotencyKey, ttlMs: 3_600_000 }),
+    (db, idempotencyKey) => db.batch().put('a', 'new').del('b').write({ idempotencyKey, ttlMs: 3_600_000 }),
+    db => db.batch([put, del], { ephemeral: true }),
+    db => db.batch([put, del], { keepTtl: true, ttlMs: 3_600_000 })
+  ]
+  const { databases: [source] } = await open(t, 'member')
+  for (const place of ['member', 'client']) {
+    const { databases, owner } = await open(t, place)
+    const mirrors = databases.flatMap(db => [
+      [db, (operations: unknown[]) => db.batch(operations)],
+      [db, (operations: unknown[]) => owner.transaction((tx: any) => { tx.batch(operations, { db }) })]
+    ])
+    for (const [i, [target, mirror]] of mirrors.entries()) {
+      for (const [k, call] of calls.entries()) {
+        for (const db of [source, target]) await db.batch(['a', 'b'].map(key => ({ type: 'put', key, value: 'old' })))
+        const [[operations]] = await Promise.all([once(source, 'write'), call(source, `${place} ${i} ${k}`)])
+        await mirror(operations)
+        t.deepEqual(await target.getMany(['a', 'b']), await source.getMany(['a', 'b']), `${place} ${i}: ${call}`)
+      }
+    }
+  }
 })
