@@ -13,6 +13,7 @@ const noStore: StoreGate = {
   lookUpRange: () => null,
   waitForKeys: () => null,
   waitForRange: () => null,
+  waitToClear: () => null,
   onStoreOpening: nothing,
   onStoreOpen: nothing,
   onStoreUnopened: nothing,

@@ -107,6 +107,10 @@ export class DelayingGate implements Gate {
       (lte === undefined || compareBytes(key, lte) <= 0) && (lt === undefined || compareBytes(key, lt) < 0))
   }
 
+  waitToClear (range: ByteRange): Promise<void> | null {
+    return this.passes ? null : this.waitForRange(range)
+  }
+
   async onStoreOpening (): Promise<void> {}
 
   async onStoreOpen (): Promise<void> {

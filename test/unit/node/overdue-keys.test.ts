@@ -5,8 +5,10 @@ import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import { Replicator } from '../../../index.ts'
 import { queue } from '../../../lib/add-ons/queue/index.ts'
+import { RawStore } from '../../../lib/database/raw-store.ts'
 import { ExpirySweeper } from '../../../lib/node/expiry-sweeper.ts'
 import { kernelParts } from '../../../lib/replicator/kernel/kernel-parts.ts'
+import { isReserved } from '../../../lib/store/keys.ts'
 import type { SimMachine } from '../../../lib/tools/sim/cluster.ts'
 import { SimCluster } from '../../../lib/tools/sim/index.ts'
 import { Random } from '../../../lib/tools/sim/random.ts'
@@ -293,4 +295,24 @@ test('the first reads of a sublevel after a long stop return no expired key', { 
   await delay(2600)
   const { db } = open()
   t.deepEqual(await Promise.all([db.keys().all(), db.get('token9999'), db.get('user')]), [['user'], undefined, 'ann'])
+})
+
+test('a range read does not scan the expiry records, among which tombstones abound', { timeout }, async (t) => {
+  const { a } = await servedCluster(t, { store: 'disk' })
+  const sweeps = mock.method(ExpirySweeper.prototype, 'sweepIfDue', () => null)
+  defer(t, () => { sweeps.mock.restore() })
+  await a.db.batch([{ type: 'put', key: 'token', value: '1', ttlMs: 1 }, { type: 'put', key: 'user', value: 'ann' }])
+  await eventually(() => a.db.getSync('token') === undefined)
+  const scans = mock.method(RawStore.prototype, 'iterate')
+  defer(t, () => { scans.mock.restore() })
+  const snapshots = mock.method(a.db, 'snapshot')
+  t.deepEqual([await a.db.keys().all(), await a.replicator.transaction(tx => tx.keys().all())], [['user'], ['user']])
+  t.deepEqual(scans.mock.calls.filter(({ arguments: [{ gte }] }) => gte !== undefined && isReserved(gte)), [])
+  const snapshot = snapshots.mock.calls[0]?.result
+  t.equal(await errorCode(a.db.get('user', { snapshot })), 'LEVEL_SNAPSHOT_NOT_OPEN', 'the read closes its snapshot')
+
+  const open = a.db.keys()
+  const reading = errorCode(open.next())
+  await a.db.close()
+  t.match(await reading, /^(resolved|LEVEL_\w+_NOT_OPEN)$/, 'the database closes during such a read')
 })
