@@ -4,6 +4,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import type { Client } from '../../../../lib/add-ons/client/index.ts'
 import { servedCluster } from '../../../support/served.ts'
+import { errorCode } from '../../../support/toolkit.ts'
 
 const timeout = 30_000
 const manual = readFileSync('docs/transactions.md', 'utf8')
@@ -61,4 +62,18 @@ test('a rate limit', { timeout }, async (t) => {
 test('all recipes were run', { timeout }, async (t) => {
   t.deepEqual([...blocks.keys()], [])
   t.equal([...manual.matchAll(/```js\n/g)].length, 7, 'the five, and the first examples of transactions and of TTLs')
+})
+
+test('the line with keepTtl keeps a deadline, and revives no session', { timeout }, async (t) => {
+  const db = (await servedCluster(t)).client<any>({ valueEncoding: 'json' })
+  const [line] = /^await db\.put\(.*keepTtl.*/m.exec(manual) ?? []
+  const module = `export default async (db, id, session, changed) => {\n${line}\n}`
+  const { default: change } = await import(`data:text/javascript,${encodeURIComponent(module)}`)
+  const [session, changed] = [{ user: 'ann' }, { user: 'ann', cart: 1 }]
+  await db.put('sessions/1', session, { ttlMs: 3_600_000 })
+  await change(db, 1, session, changed)
+  t.deepEqual([await db.get('sessions/1'), await db.timeLeft('sessions/1') !== null], [changed, true])
+  await db.del('sessions/1')
+  t.equal(await errorCode(change(db, 1, changed, session)), 'LEVEL_CONDITION_FAILED')
+  t.notOk(await db.has('sessions/1'))
 })
