@@ -1,11 +1,13 @@
 /** Which keys `restore-range` brings back: a range of bytes, or rows of a table. */
 import type { Span } from '../../../add-ons/archive/range-target.ts'
-import { resolveTyped } from '../../../add-ons/http-api/typed-values.ts'
+import { meaningsOf, resolveTyped } from '../../../add-ons/http-api/typed-values.ts'
 import { PRIMARY } from '../../../add-ons/table/definitions.ts'
+import { timeFields } from '../../../add-ons/table/indexed-times.ts'
 import { decodeKey, isRowKey, rangeOf } from '../../../add-ons/table/keys.ts'
 import { QueryRange } from '../../../add-ons/table/query.ts'
 import { storedTable } from '../../../add-ons/table/stored-table.ts'
-import { definitionsKeyOf } from '../../../add-ons/table/table-prefixes.ts'
+import { definitionsKeyOf, descriptionKeyOf } from '../../../add-ons/table/table-prefixes.ts'
+import { normalTimeOf } from '../../../add-ons/table/times.ts'
 import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import type { ParsedOptions } from '../command.ts'
 import { UsageError } from '../command.ts'
@@ -69,7 +71,8 @@ export async function selectRows (
   const address = addressOf(names.at(-1), { sublevel: names.slice(0, -1) })
   await client.call('restore', { ...address, entries: [], dryRun: true })
   const definitions = await dataOf(client).get(Buffer.from(definitionsKeyOf(prefix)))
-  const table = storedTable(prefix, definitions?.value as string | undefined, undefined)
+  const described = await dataOf(client).get(Buffer.from(descriptionKeyOf(prefix)))
+  const table = storedTable(prefix, definitions?.value as string | undefined, described?.value as string | undefined)
   if (options.eq.length > (table.key?.length ?? 1)) {
     throw new UsageError(`There are more --eq than fields in the key: ${table.key?.join(', ') ?? 'one string'}`)
   }
@@ -82,8 +85,14 @@ export async function selectRows (
       includes: key => isRowKey(key.slice(prefix.length))
     }
   }
+  const times = timeFields(table.description, table.key ?? [])
   const typed = { eq: options.eq.map(typed => ({ typed })) }
-  const { eq } = await resolveTyped(table, PRIMARY, typed, query => hadRows(spanOf(query.eq)))
+  const { eq } = await resolveTyped(table, PRIMARY, typed, query => hadRows(spanOf(query.eq)), (given, before) => {
+    const meanings = meaningsOf(given)
+    const isTime = times.includes(table.key?.[before.length] ?? '')
+    const time = isTime ? normalTimeOf(meanings.at(-1)) : undefined
+    return time === undefined ? { meanings } : { meanings, otherwise: () => Promise.resolve(time) }
+  })
   const values = eq.map((value, i) => `${table.key?.[i] ?? 'the key'} ${printableJson(value)}`).join(' and ')
   return {
     span: spanOf(eq),

@@ -171,3 +171,15 @@ test('a restore that is cut off leaves the table right, and goes on when it is r
   t.equal((await run(`${line} --table bookings ${to} -y`)).stdout, `Wrote ${40 - count} rows\n`)
   t.deepEqual([await bookings.count('bySlot'), await check()], [40, clean])
 })
+
+test('--eq finds a time in the key by any zone', { timeout }, async (t) => {
+  const { replicator, run, line, save } = await start(t)
+  const jsonSchema = { properties: { at: { type: 'string', format: 'date-time' } } }
+  const events = table(replicator, 'events', { key: ['at'], jsonSchema })
+  await events.ready()
+  await events.putMany([{ at: '2027-04-06T09:00:00Z' }, { at: '2027-04-06T11:00:00Z' }])
+  await save()
+  await events.delMany('primary', {})
+  await run(`${line} --table events --eq 2027-04-06T11:00:00+02:00 --yes`)
+  t.deepEqual((await events.find('primary')).rows, [{ at: '2027-04-06T09:00:00.000Z' }])
+})
