@@ -137,6 +137,8 @@ export class Site {
   async #prepare (): Promise<void> {
     const { rows } = this.node
     await rows.ready()
+    // A random key would give each site other sealed cursors.
+    await rows.rows.parent.sublevel('rows.table').put('cursor-key', 'the same on all sites')
     if (this.place !== this.node) await this.place.rows.ready()
     await this.node.addDead(['dead0', 'dead1'])
   }

@@ -60,7 +60,7 @@ onBoth('a plain index of times is searched once, and its mark does not disturb t
 
 onBoth('the loop of the manual converts all old rows, in an index and in the key', async (t, { owner }) => {
   const startOf = (i: number) => Temporal.Instant.fromEpochMilliseconds(1.8e12 + i * 500).toString({ timeZone: '+02:00' })
-  const count = Number(process.env.OLD_ROWS ?? 250)
+  const count = 250
   for (const key of ['id', 'start']) {
     const name = `by-${key}`
     const options = { key: [key], indexes: { bySlot: { fields: ['room', 'start'], unique: true } } }
@@ -69,7 +69,7 @@ onBoth('the loop of the manual converts all old rows, in an index and in the key
     await raw.put({ id: 'v0', room: 'Oslo', start: startOf(0) }, { ttlMs: 3_600_000 })
     const visits: any = table(owner, name, { ...options, schema: z.object({ id, room: id, start: time }) } as any)
     t.match((await caught(visits.ready())).message, /table-changes.md#convert-old-times/)
-    if (count <= 1000) t.equal((await raw.getMany((await visits.check()).otherTimeForms)).filter(Boolean).length, 100)
+    t.equal((await raw.getMany((await visits.check()).otherTimeForms)).filter(Boolean).length, 100)
 
     const loop = manual('docs/table-changes.md').block('convert')
       .replace("'visits', { key: ['id'] }", `'${name}', { key: ['${key}'] }`).replace('[row.id]', `[row.${key}]`)

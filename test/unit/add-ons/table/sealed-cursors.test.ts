@@ -3,7 +3,7 @@ import test from 'tape'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { secrets, servedCluster } from '../../../support/served.ts'
 import { errorCode } from '../../../support/toolkit.ts'
-import { ids, timeout } from './support.ts'
+import { ids, onBoth, timeout } from './support.ts'
 
 const open = (owner: any, name = 'users'): any => table(owner, name, { key: ['id'], indexes: { byEmail: ['email'] } })
 const isPublic = (n: number) => n % 17 < 2
@@ -58,4 +58,17 @@ test('pages continue in any process, and their cursors show no excluded row', { 
     node.find('primary', { after: cursor }), node.find('byEmail', { after: cursor, reverse: true }), other.find('byEmail', { after: cursor })
   ]
   for (const code of await Promise.all(calls.map(call => errorCode(call)))) t.equal(code, 'LEVEL_INVALID_CURSOR')
+})
+
+onBoth('the key of a cursor outlives the transaction that first needs it', async (t, { owner }) => {
+  const rows = open(owner)
+  await rows.putMany(members)
+  let cursor
+  const aborted = owner.transaction(async (tx: any) => {
+    await rows.del('49-private', { tx })
+    cursor = (await rows.find('byEmail', { ...query, tx })).cursor
+    throw new RangeError('aborted')
+  })
+  t.equal(await errorCode(aborted), 'RangeError')
+  t.deepEqual(ids(await rows.find('byEmail', { ...query, after: cursor, scanLimit: 13 })), ['17-public', '18-public'])
 })
