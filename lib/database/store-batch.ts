@@ -1,5 +1,7 @@
 import { AbstractChainedBatch } from 'abstract-level'
 import type { Format, PrivateChainedBatch, PrivateLevel, PrivateOperation } from './private-api.ts'
+import type { CacheWrite } from './store-cache.ts'
+import { storeCaches } from './store-cache.ts'
 
 /** The default `_put`, which identifies a store without native chained batches. */
 const { _put: noPut } = AbstractChainedBatch.prototype as unknown as PrivateChainedBatch
@@ -13,17 +15,17 @@ const SPARE_BYTES_MAX = 1024 * 1024
 type BatchApi = Pick<PrivateLevel, '_batch' | '_chainedBatch'>
 
 export class ChainedBatchPool {
+  readonly root: PrivateLevel
   readonly api: BatchApi
   readonly formats: { readonly keyEncoding: Format, readonly valueEncoding: Format }
   /** Whether chained batches are faster than arrays. Otherwise they only spread large batches over several turns. */
   readonly areFast: boolean
   /** An empty batch for reuse. */
   spare: PrivateChainedBatch | null = null
-  readonly #root: PrivateLevel
 
   /** Must run before the methods of `root` are replaced. */
   constructor (root: PrivateLevel, api: BatchApi, format: Format, isLevelDb: boolean) {
-    this.#root = root
+    this.root = root
     this.api = api
     this.formats = Object.freeze({ keyEncoding: format, valueEncoding: format })
     // A subclass that overrides only `_batch` expects to see the writes.
@@ -37,27 +39,33 @@ export class ChainedBatchPool {
     if (spare !== null) return spare
     const batch = this.api._chainedBatch()
     // This internal batch must stay usable while the database closes.
-    this.#root.detachResource(batch)
+    this.root.detachResource(batch)
     return batch._put === noPut ? null : batch
   }
 }
 
-/** One atomic write to the storage, as an array or as a chained batch. */
+/**
+ * One atomic write to the storage, as an array or as a chained batch. This is the only way in which the package writes
+ * to a replicated store, so the read cache sees every write. Always call `end()`.
+ */
 export class StoreBatch {
   count = 0
   readonly #pool: ChainedBatchPool
   readonly #operations: PrivateOperation[] = []
+  readonly #cached: CacheWrite | undefined
   #chained: PrivateChainedBatch | null = null
   #bytes = 0
 
   constructor (pool: ChainedBatchPool) {
     this.#pool = pool
+    this.#cached = storeCaches.get(pool.root)?.beginWrite()
   }
 
   /** Adds a put, or a deletion if `value` is null. */
   add (key: Uint8Array, value: Uint8Array | null): void {
     const { formats, areFast } = this.#pool
     const { keyEncoding, valueEncoding } = formats
+    this.#cached?.add(key, value)
     this.count++
     this.#bytes += key.length + (value?.length ?? 0)
     if (this.#chained !== null) {
@@ -85,6 +93,11 @@ export class StoreBatch {
 
   write (options: { sync: boolean }): Promise<void> {
     return this.#chained === null ? this.#pool.api._batch(this.#operations, options) : this.#chained._write(options)
+  }
+
+  /** Call it once, when the write has succeeded, has failed, or will not be made. */
+  end (isWritten: boolean): void {
+    this.#cached?.end(isWritten)
   }
 
   /** Recycles the chained batch after a successful write. */

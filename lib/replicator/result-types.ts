@@ -20,4 +20,4 @@ export type { ErasedNode, EraseReport, RemainingCopy } from './erasure/report.ts
 export type { AutopilotAction, SyncProgress } from './events.ts'
 export type { ExchangeStats, LinkStats, SiteStats } from './exchange-stats.ts'
 export type { Change, Changed, Lasts, LogNews, Piece } from './feeds/changes.ts'
-export type { AutopilotStats, PeerStats, ReplicatorStats, ReplicatorStatus } from './stats.ts'
+export type { AutopilotStats, CacheStats, PeerStats, ReplicatorStats, ReplicatorStatus } from './stats.ts'

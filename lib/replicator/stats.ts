@@ -58,6 +58,17 @@ export interface AutopilotStats {
   actions: Record<AutopilotAction, number>
 }
 
+export interface CacheStats {
+  /** The estimated heap that this database's cached values and ranges take. */
+  bytes: number
+  /** The limit of `bytes`. Without the option `cacheBytes`, all caches of a thread share it. */
+  bytesMax: number
+  /** The keys and ranges that were found in the cache, since the replicator was created. */
+  hits: number
+  /** The keys and ranges that were looked up in the cache, and then read from the store. */
+  misses: number
+}
+
 /** What a node knows of itself and its cluster. */
 export interface ReplicatorStats {
   /** This node's id, as 32 hex digits; empty until the store has been read. */
@@ -149,6 +160,8 @@ export interface ReplicatorStats {
    * observers' writes that this node has coordinated, from arrival to commit.
    */
   latency: { write: Latency, append: Latency, apply: Latency, observerWrite: Latency }
+  /** The read cache; null while it is off. */
+  cache: CacheStats | null
   /** The number of this node's writes that are submitted, and have no outcome yet. */
   pendingWrites: number
   /** The number of this node's writes that are not submitted yet. */
@@ -194,11 +207,11 @@ const absent = {
 }
 
 /** The fields that the replicator supplies, rather than the node. */
-type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets' | 'autopilot' | 'waitingFor'
+type Given = 'status' | 'statusSince' | 'lastError' | 'exchanges' | 'secrets' | 'autopilot' | 'waitingFor' | 'cache'
 
 export function statsOf (
   node: Node,
-  { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor }: Pick<ReplicatorStats, Given>,
+  { status, statusSince, lastError, exchanges, secrets, autopilot, waitingFor, cache }: Pick<ReplicatorStats, Given>,
   settings: Settings
 ): ReplicatorStats {
   const { core, info } = node
@@ -280,6 +293,7 @@ export function statsOf (
     logPlace: info.logLocation,
     disk: node.disk,
     latency: { write: committed, ...node.latency },
+    cache,
     pendingWrites: core?.submissions.undecided ?? 0,
     queuedWrites: core === null ? node.requests.callers.size : core.submissions.queued + node.queuedWrites,
     waitingBytes: node.requests.callers.bytes,

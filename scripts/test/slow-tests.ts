@@ -108,6 +108,7 @@ level/intercept-waiting lib/database
 level/replicator-classic lib/database
 level/rocksdb/bare lib/add-ons/compat
 level/rocksdb/wrapped lib/database lib/add-ons/compat
+level/tiny-cache lib/replicator/read-cache
 level/trio-classic lib/database
 level/trio-memory lib/database
 property/core-chaos lib/core
@@ -382,6 +383,11 @@ unit/replicator/notices
 unit/replicator/observer
 unit/replicator/one-node
 unit/replicator/peer-address
+unit/replicator/read-cache/cache lib/database
+unit/replicator/read-cache/memory
+unit/replicator/read-cache/model
+unit/replicator/read-cache/replaced lib/database
+unit/replicator/read-cache/storm lib/database
 unit/replicator/split-keys
 unit/replicator/transactions/contention
 unit/replicator/transactions/options

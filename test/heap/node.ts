@@ -41,9 +41,20 @@ await replicator.listen(port, host)
 const server = monitorServer(replicator, monitor(replicator, { adminToken: TOKEN, archive: backup }))
 await once(server.listen(setup.monitorPorts[index], host), 'listening')
 await replicator.ready()
+await fillCache()
 orders.on('line', step => {
   const scene = { ...setup, owner: replicator, db, monitor: `${host}:${setup.monitorPorts[index]}` }
   // A difference ends the process.
   void steps(setup.shape)[Number(step)]!.compare(scene).then(() => { console.log('equal') })
 })
 console.log('ready')
+
+/** Each step runs beside a full read cache. Absent keys fill it without changing the data. */
+async function fillCache (): Promise<void> {
+  for (let i = 0; ; i++) {
+    const { bytes, bytesMax } = replicator.stats().cache!
+    if (bytes > 0.99 * bytesMax) return
+    // A nearly full cache admits a key at its second read.
+    await db.getMany(Array.from({ length: 500 }, (_, j) => `absent ${i >> 1} ${j} `.padEnd(1000)))
+  }
+}

@@ -22,9 +22,9 @@ export interface TestedOptions {
 export type ReplicatorClass = new (db: Level, options: TestedOptions) => TestedReplicator
 
 /** A database that is wrapped alone, without peers. */
-export function wrapAlone (Replicator: ReplicatorClass): Wrap {
+export function wrapAlone (Replicator: ReplicatorClass, options: object = {}): Wrap {
   return (db) => {
-    track({ db, others: [], replicators: [new Replicator(db, { peers: [] })] })
+    track({ db, others: [], replicators: [new Replicator(db, { peers: [], ...options })] })
     return db
   }
 }

@@ -45,6 +45,7 @@ export const all: Required<ReplicatorOptions> = {
   logBytesMax: undefined,
   observersMax: undefined,
   traceMax: undefined,
+  cacheBytes: undefined,
   name: maybe.name,
   role: 'witness',
   sublevel: undefined,

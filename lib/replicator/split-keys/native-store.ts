@@ -23,7 +23,7 @@ export interface NativeIterator {
   _close (): Promise<void>
 }
 
-interface Methods extends PointApi, Pick<PrivateLevel, '_batch' | '_open' | '_close'> {
+interface Methods extends PointApi, Pick<PrivateLevel, '_batch' | '_chainedBatch' | '_open' | '_close'> {
   _iterator (options: PrivateRangeOptions): NativeIterator
   _snapshot (options: object): NativeSnapshot
   compactRange (start: Uint8Array, end: Uint8Array, options: object): Promise<void>
@@ -41,8 +41,8 @@ const SEEKS_MAX = 16
 /** The sample size of `compareKeys()`. */
 const SAMPLE_KEYS = 16
 const METHODS = [
-  '_get', '_getSync', '_getMany', '_has', '_hasMany', '_batch', '_open', '_close', '_iterator', '_snapshot',
-  'compactRange'
+  '_get', '_getSync', '_getMany', '_has', '_hasMany', '_batch', '_chainedBatch', '_open', '_close', '_iterator',
+  '_snapshot', 'compactRange'
 ] as const
 
 const symbols = AbstractIterator as unknown as { keyEncoding: symbol, valueEncoding: symbol }
@@ -66,7 +66,8 @@ export function handleKeyOf (root: PrivateLevel): symbol | undefined {
   return Object.getOwnPropertySymbols(root).find(symbol => symbol.description === 'context')
 }
 
-function basePrototypeOf (object: object): object {
+/** The prototype of the class that extends `AbstractLevel` directly. */
+export function basePrototypeOf (object: object): object {
   const parent = Object.getPrototypeOf(object) as object | null
   return parent === null || parent === AbstractLevel.prototype ? object : basePrototypeOf(parent)
 }

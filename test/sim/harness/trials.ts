@@ -20,6 +20,8 @@ export interface Trials {
   lateReads: boolean
   /** Stores finish their calls in any order. */
   reorders: boolean
+  /** The size of each node's read cache; 0: none. A store with `lateReads` has none either. */
+  cacheBytes: number
   /** So many programs follow what happens, each on one node after the other. */
   consumers: number
   /** So many callers of each process want locks, and nothing else happens but that keys go; 0: a run of the other kind. */
@@ -73,6 +75,7 @@ export const noTrials: Trials = {
   plainStores: false,
   lateReads: false,
   reorders: false,
+  cacheBytes: 0,
   consumers: 0,
   locks: 0,
   goingBytes: 0,
@@ -116,6 +119,7 @@ export function drawTrials (settings: SimSettings): void {
   const deals = new Random(seed ^ 0xdea1)
   if (deals.chance(0.4)) settings.transactions = deals.pick([1, 2, 5])
   Object.assign(settings, storeTrials(seed), { plainStores: deals.chance(0.15) })
+  if (!settings.lateReads) settings.cacheBytes = new Random(seed ^ 0xcac4e).pick([0, 1024, 4096, 2 ** 20])
   settings.smallLimits = new Random(seed ^ 0x5a11).chance(0.2)
   const feeds = new Random(seed ^ 0xfeed5)
   if (feeds.chance(0.4)) settings.consumers = feeds.pick([1, 2, 4])

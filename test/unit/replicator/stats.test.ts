@@ -61,6 +61,7 @@ test('before the database is open', { timeout }, async (t) => {
     applied: 0,
     logBytes: 0,
     logPlace: null,
+    cache: null,
     disk: { busyMs: 0, slowestMs: 0 },
     pendingWrites: 0,
     queuedWrites: 0,

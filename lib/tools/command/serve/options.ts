@@ -6,6 +6,7 @@ import { quoted, quotedAddress } from '../../../base/quoted.ts'
 import { fixedLimits } from '../../../config/limits.ts'
 import type { PeerName } from '../../../config/options.ts'
 import { readAddress } from '../../../net/read-peers.ts'
+import { cacheBytesMax } from '../../../replicator/read-cache/create.ts'
 import { isClusterId } from '../../../replicator/read-options.ts'
 import type { ParsedOptions } from '../command.ts'
 import { isOff, UsageError, wholeNumberOf } from '../command.ts'
@@ -47,6 +48,9 @@ export const options = {
   keep: { value: 'AGE', what: 'the retention period of the archive: 36h, 30d, 8w (default: keep all)' },
   'scrub-bytes-per-second': {
     value: 'SIZE', what: 'the rate limit of scrubs: 8000000, 8MB, 8MiB, Infinity (default: 2MiB)'
+  },
+  'cache-bytes': {
+    value: 'SIZE', what: "the size of the read cache, like 512MiB; 0 disables it (default: 1/16 of the heap's limit)"
   },
   ...serverTlsOptions
 } as const
@@ -107,6 +111,7 @@ export function readSettings (words: readonly string[], flags: Flags, env = proc
       ...tls && { tls: tls.asOption },
       schema: wholeNumberOf('schema', flags.schema),
       scrubBytesPerSecond: readScrubRate(flags['scrub-bytes-per-second']),
+      cacheBytes: readCacheBytes(flags['cache-bytes']),
       autopilot: isAlone ? undefined : { members: readMembers(flags.members, addresses.length) }
     },
     endpoint: { ...at, port },
@@ -152,10 +157,26 @@ function readMembers (text: string | undefined, listed: number): number {
 function readScrubRate (text: string | undefined): number | undefined {
   if (text === undefined) return undefined
   if (/^\s*infinity\s*$/i.test(text)) return Infinity
-  const [, number, unit = ' ', binary] = /^(\d+(?:\.\d+)?) *(?:([kmg])(i)?)?b?(?:\/s)?$/i.exec(text.trim()) ?? []
-  const bytes = Math.round(Number(number) * (binary === undefined ? 1000 : 1024) ** ' kmg'.indexOf(unit.toLowerCase()))
+  const bytes = bytesOf(text.trim().replace(/(?<=\S)\/s$/i, ''))
   if (Number.isSafeInteger(bytes) && bytes >= 2 ** 16) return bytes
   throw new UsageError(`--scrub-bytes-per-second takes a size from 64KiB, like 8MB, or Infinity, not ${quoted(text)}`)
+}
+
+function readCacheBytes (text: string | undefined): number | undefined {
+  if (text === undefined) return undefined
+  const bytes = isOff(text.trim()) ? 0 : bytesOf(text.trim())
+  if (Number.isNaN(bytes)) throw new UsageError(`--cache-bytes takes a size like 512MiB, or 0, not ${quoted(text)}`)
+  if (bytes <= cacheBytesMax()) return bytes
+  throw new UsageError(
+    `--cache-bytes takes at most ${Math.floor(cacheBytesMax() / 2 ** 20)}MiB, half of the heap's limit: ` +
+    'lower it, or raise --max-old-space-size in NODE_OPTIONS'
+  )
+}
+
+/** Parses a size like 8000000, 8MB or 8MiB; NaN if the text is none. */
+function bytesOf (text: string): number {
+  const [, number, unit = ' ', binary] = /^(\d+(?:\.\d+)?) *(?:([kmg])(i)?)?b?$/i.exec(text) ?? []
+  return Math.round(Number(number) * (binary === undefined ? 1000 : 1024) ** ' kmg'.indexOf(unit.toLowerCase()))
 }
 
 function readMonitor (text: string, at: { host?: string }, nodePort: number): Endpoint | null {

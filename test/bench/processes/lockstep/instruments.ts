@@ -26,6 +26,8 @@ export async function instrument (scheduler: Scheduler, library: string): Promis
   const load = (path: string): Promise<any> => import(new URL(`lib/${path}.js`, library).href)
   Object.assign((await load('base/env')).realEnvironment, scheduler.environment)
   Object.assign((await load('add-ons/client/environment')).clientEnvironment, scheduler.environment, { isFinishing: undefined, processName: undefined })
+  // Releases before 3.0.0 have no read cache.
+  if (fs.existsSync(new URL('lib/replicator/read-cache', library))) Object.assign((await load('replicator/read-cache/create')).realTurns, scheduler.environment)
   // The guard against split keys uses the global timers.
   Object.assign(globalThis, { setTimeout: scheduler.environment.setTimer, clearTimeout: (timer?: Timer | number) => { if (typeof timer === 'object') timer?.cancel() } })
   instrumentLevelDb(scheduler)

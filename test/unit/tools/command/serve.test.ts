@@ -93,6 +93,13 @@ test('serve: a wrong command line is refused before anything is made', { timeout
   t.deepEqual((await readdir(root)).sort(), Object.keys(files).sort())
 })
 
+test('serve: the size of the read cache', { timeout }, async (t) => {
+  const sizeOf = (text?: string) => readSettings([], flags({ 'cache-bytes': text }), {}).replicator.cacheBytes
+  t.deepEqual([undefined, '0', ' Off', '8000000', '8MB', '1.5 MiB '].map(sizeOf), [undefined, 0, 0, 8e6, 8e6, 1_572_864])
+  for (const text of ['', '-1', 'Infinity', '8MB/s', 'large']) t.throws(() => sizeOf(text), /--cache-bytes takes a size/, text)
+  t.throws(() => sizeOf('9000GB'), /--cache-bytes takes at most \d+MiB/)
+})
+
 test('serve: the rate of scrubs', { timeout }, async (t) => {
   const rateOf = (text?: string) => readSettings([], flags({ 'scrub-bytes-per-second': text }), {}).replicator.scrubBytesPerSecond
   t.deepEqual(

@@ -1,0 +1,76 @@
+import type { Item } from './item.ts'
+import { HashFilter } from './keys.ts'
+
+/** Bounds the pause in which V8 rehashes a `Map` of items. */
+const ITEMS_MAX = 2 ** 22
+/** A pool counts as full from this share of its size. */
+const FULL_SHARE = 0.9
+/** The pool remembers one recent miss for this many bytes of its size. */
+const BYTES_PER_MISS = 2048
+const MISSES_MIN = 64
+const FILTER_BITS_PER_MISS = 32
+
+/** The memory of one cache, or of several. It evicts by the CLOCK algorithm. */
+export class CachePool {
+  readonly bytesMax: number
+  readonly #items: Item[] = []
+  readonly #missed: HashFilter
+  readonly #missesMax: number
+  #misses = 0
+  #bytes = 0
+  #hand = 0
+
+  constructor (bytesMax: number) {
+    this.bytesMax = bytesMax
+    this.#missesMax = Math.max(MISSES_MIN, Math.min(ITEMS_MAX, bytesMax / BYTES_PER_MISS))
+    this.#missed = new HashFilter(this.#missesMax * FILTER_BITS_PER_MISS)
+  }
+
+  get isFull (): boolean {
+    return this.#bytes > FULL_SHARE * this.bytesMax || this.#items.length === ITEMS_MAX
+  }
+
+  /** Records a miss, and returns whether this hash has probably missed before, not long ago. */
+  isRepeatedMiss (hash: number): boolean {
+    if (this.#missed.mayHave(hash)) return true
+    if (++this.#misses > this.#missesMax) {
+      this.#misses = 0
+      this.#missed.clear()
+    }
+    this.#missed.add(hash)
+    return false
+  }
+
+  /** Adds an item that its table already holds. Like `resize()`, this may drop any item, including this one. */
+  add (item: Item, bytes: number): void {
+    item.slot = this.#items.push(item) - 1
+    this.resize(item, bytes)
+  }
+
+  resize (item: Item, bytes: number): void {
+    this.#charge(item, bytes)
+    while (this.#bytes > this.bytesMax || this.#items.length > ITEMS_MAX) {
+      this.#hand = (this.#hand + 1) % this.#items.length
+      const candidate = this.#items[this.#hand] as Item
+      if (candidate.isUsed) candidate.isUsed = false
+      else candidate.table.drop(candidate)
+    }
+  }
+
+  /** The newest item takes the free slot. After an eviction, it thus has a whole round of the hand ahead of it. */
+  remove (item: Item): void {
+    const last = this.#items.pop() as Item
+    if (last !== item) {
+      this.#items[item.slot] = last
+      last.slot = item.slot
+    }
+    item.slot = -1
+    this.#charge(item, 0)
+  }
+
+  #charge (item: Item, bytes: number): void {
+    this.#bytes += bytes - item.bytes
+    item.table.bytes += bytes - item.bytes
+    item.bytes = bytes
+  }
+}

@@ -1,0 +1,108 @@
+import { isUtf8 } from 'node:buffer'
+import type { Data, Format } from '../../database/private-api.ts'
+import type { Changes, ItemTable } from './item.ts'
+import { heapBytesOf, isLossless, Item, LOADING } from './item.ts'
+import { copyId, idOf } from './keys.ts'
+import type { CachePool } from './pool.ts'
+
+/** Longer values are not cached. */
+const VALUE_LENGTH_MAX = 16 * 1024
+/** The heap that a value takes besides its characters and those of its key. */
+const OVERHEAD_BYTES = 208
+
+/** The value of one key. It is kept as a string, which callers can share, and which costs less than a buffer. */
+export class CachedValue extends Item {
+  readonly id: string
+  readonly hash: number
+  /** Undefined if the key is absent. */
+  text: string | undefined = undefined
+  /** The encoding that turns `text` into the stored bytes. */
+  encoding: 'utf8' | 'latin1' = 'utf8'
+
+  constructor (table: ItemTable, since: number, id: string, hash: number) {
+    super(table, since)
+    this.id = id
+    this.hash = hash
+  }
+
+  /** Returns the value as classic-level would: bytes are a `Buffer` that shares no memory. */
+  read (format: Format | undefined): Data | undefined {
+    const { text, encoding } = this
+    if (text === undefined || (format === 'utf8' && encoding === 'utf8')) return text
+    const bytes = Buffer.allocUnsafeSlow(Buffer.byteLength(text, encoding))
+    bytes.write(text, encoding)
+    return format === 'utf8' ? bytes.toString() : bytes
+  }
+}
+
+/** The cached values of one store. They are found by hash, so that a write of an uncached key allocates nothing. */
+export class ValueTable implements ItemTable {
+  bytes = 0
+  readonly #pool: CachePool
+  readonly #byHash = new Map<number, CachedValue>()
+
+  constructor (pool: CachePool) {
+    this.#pool = pool
+  }
+
+  /** Returns the key's item, in any state. */
+  find (id: string, hash: number): CachedValue | undefined {
+    const item = this.#byHash.get(hash)
+    return item?.id === id ? item : undefined
+  }
+
+  /** Adds an item for a read that is about to begin. It replaces that of another key with the same hash. */
+  reserve (id: string, hash: number, version: number): CachedValue {
+    const other = this.#byHash.get(hash)
+    if (other !== undefined) this.drop(other)
+    const item = new CachedValue(this, version, copyId(id), hash)
+    this.#byHash.set(hash, item)
+    this.#pool.add(item, OVERHEAD_BYTES + id.length)
+    return item
+  }
+
+  /** Keeps the result of an item's first read, unless a write has overtaken that read. */
+  fill (item: CachedValue, value: Data | undefined): void {
+    if (item.isDropped || item.awaits !== LOADING) return
+    item.awaits = null
+    this.#set(item, value)
+  }
+
+  onWrite (changes: Changes, hash: number, key: Uint8Array, value: Uint8Array | null): void {
+    const item = this.#byHash.get(hash)
+    if (item === undefined || item.id !== idOf(key)) return
+    if (item.claim(changes)) this.#set(item, value ?? undefined)
+    else this.drop(item)
+  }
+
+  drop (item: CachedValue): void {
+    if (item.isDropped) return
+    this.#byHash.delete(item.hash)
+    this.#pool.remove(item)
+    // A write in flight may still list the item.
+    item.text = undefined
+  }
+
+  clear (): void {
+    for (const item of this.#byHash.values()) this.#pool.remove(item)
+    this.#byHash.clear()
+  }
+
+  #set (item: CachedValue, value: Data | undefined): void {
+    if (value !== undefined && !isCacheable(value)) return this.drop(item)
+    if (typeof value === 'object') {
+      item.encoding = isUtf8(value) ? 'utf8' : 'latin1'
+      item.text = Buffer.from(value.buffer, value.byteOffset, value.length).toString(item.encoding)
+    } else {
+      item.encoding = 'utf8'
+      item.text = value
+    }
+    const { id, text = '', encoding } = item
+    const textBytes = encoding === 'utf8' ? heapBytesOf(text) : text.length
+    this.#pool.resize(item, OVERHEAD_BYTES + id.length + textBytes)
+  }
+}
+
+function isCacheable (value: Data): boolean {
+  return value.length <= VALUE_LENGTH_MAX && (typeof value !== 'string' || isLossless(value))
+}
