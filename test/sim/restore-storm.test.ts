@@ -49,7 +49,8 @@ async function storm (seed: number, files: Map<string, Uint8Array>) {
   }
 
   async function write (name: string, process: SimProcess, db: any, owner: any): Promise<void> {
-    const own = KEYS.filter((_, i) => OWNERS[i % OWNERS.length] === name)
+    // Some keys have no writer, and so show whether the backup was restored.
+    const own = KEYS.filter((_, i) => OWNERS[i % (OWNERS.length + 1)] === name)
     const put = async (send: (key: string, value: string) => Promise<unknown>): Promise<void> => {
       if (!mayWrite) return
       const [key, value] = [random.pick(own), `${name} ${++count}`]
