@@ -1,4 +1,4 @@
-/** A program under `run` sees a directory only while the catalog has its record, so `restore-range` restores that too. */
+/** A program under `run` sees a directory only while the catalog has its record, so `restore-range` restores both. */
 import type { Operations } from '../../../add-ons/archive/batches.ts'
 import { restoreSpan } from '../../../add-ons/archive/restore-range.ts'
 import type { RestoreSource } from '../../../add-ons/archive/source.ts'
