@@ -18,7 +18,7 @@ const BLIND_MS = 20_000
 const POLL_MS = 200
 
 /** The fields that a node of 2.0.0 does not send. */
-const DEFAULTS = { problem: '', isOnProbation: false, stopTimeoutMs: STOP_MS, killedTerm: null }
+const DEFAULTS = { problem: '', isOnProbation: false, stopTimeoutMs: STOP_MS, killedTerm: null, local: [] }
 
 /**
  * Returns null for success, the reason for a failure, or undefined to wait. `steadyMs` is the age of the state, and
