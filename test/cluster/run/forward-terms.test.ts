@@ -1,5 +1,5 @@
 /** Forwarded callers reach only a program that can serve them: not one that is about to stop, and no script. */
-import { writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
@@ -56,4 +56,22 @@ test("a script on the program's port gets no callers, although its machine's las
   await Promise.race([reply, delay(3000)])
   script.child.stdin?.end()
   t.same([await script.exited, (await db2.steer('start')).code, await reply], [0, 0, 'program'])
+})
+
+test("a machine looks the active one's name up again during a term", { timeout }, async t => {
+  const [{ folder, machines: [db1, db2] }, [port = 0, target]] = [await site(t), await freePorts(2)]
+  const [resolver, cache] = [join(folder, 'resolver.cjs'), join(folder, 'stale')]
+  writeFileSync(cache, '')
+  writeFileSync(resolver, `const dns = require('node:dns/promises'), { lookup } = dns
+    dns.lookup = async (...args) => require('node:fs').existsSync(${JSON.stringify(cache)}) ? (console.log('stale'), []) : lookup(...args)
+    require('node:module').syncBuiltinESMExports()`)
+  await db1.adopt()
+  db1.install(answers('program', target)).join()
+  const forwarder = db2.join({ flags: ['--node-only', '--forward', `${port}:${target}`], nodeFlags: ['--require', resolver] })
+  const { program } = await untilStandbys(db2, 0)
+  await forwarder.prints(/stale/)
+  const reply = ask(port, 'held')
+  t.equal(await Promise.race([reply, delay(1000, 'held')]), 'held')
+  rmSync(cache)
+  t.same([await reply, (await untilStandbys(db2, 0)).program?.term], ['program', program?.term])
 })
