@@ -4,7 +4,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path'
 import { unless } from '../files/disk.ts'
 import type { Kind } from './catalog.ts'
 import { componentsOf, nameIn } from './catalog.ts'
-import { isWithin } from './file-rules.ts'
+import { isWithin, LOSS } from './file-rules.ts'
 import { SetupError } from './setup-error.ts'
 
 export const flagOf: Readonly<Record<Kind | 'file', string>> =
@@ -88,7 +88,8 @@ export class Layout {
     if (this.ownerOf(dirname(own))?.kind === 'folder' && !this.#ownPaths.has(own) && await realPathOf(own) !== own) {
       throw new LinkError(
         `${own} is a link in a replicated folder, which other machines would lack. Remove it, or declare the link's ` +
-          'own path, which also declares its target: with --level or --level-folder to replicate that, or with --local'
+          'own path, which also declares its target: with --level or --level-folder to replicate that, or with ' +
+          `--local. ${LOSS}`
       )
     }
     await this.assertNoLinkOn(dirname(path))

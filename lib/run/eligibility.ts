@@ -7,6 +7,7 @@ import type { Replicator } from '../factory.ts'
 import { requireKernel } from '../replicator/kernel/kernel.ts'
 import { CATALOG, rangeOf } from './catalog.ts'
 import type { Declaration } from './declarations.ts'
+import { commandsToDrop, quote } from './flag-advice.ts'
 import type { Log } from './log.ts'
 
 /** The status records sort just before the catalog. */
@@ -26,13 +27,16 @@ export function obstacleIn (
   }
   const declared = declarations.filter(({ kind }) => kind === 'file')
   const lacking = files.find(name => !declared.some(one => one.name === name))
-  if (lacking !== undefined) return `The cluster has a file that is not declared here: add --file ${lacking}=PATH`
+  if (lacking !== undefined) {
+    return `The cluster has a file that is not declared here: add --file ${lacking}=PATH. To stop replicating it ` +
+      `instead, run ${commandsToDrop(lacking)}`
+  }
   // A standby's copy of a new file may be stale, or the one that came with the code.
   const added = declared.find(({ name }) => !files.includes(name))
   if (added === undefined || isAlone || (pin ?? term)?.id === id) return null
   return `The cluster has no file '${added.name}' yet. ` +
     (term === null ? 'Publish' : `Restart ${term.name}, which ran the program last, with the same --file. Or publish`) +
-    ` the right copy: quorum-level put NODE file/${added.name} - --sublevel ${CATALOG} < ${added.path}`
+    ` the right copy: quorum-level put NODE file/${added.name} - --sublevel ${CATALOG} < ${quote(added.path)}`
 }
 
 /** The result of a check of this machine's disk. */

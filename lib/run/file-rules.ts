@@ -8,6 +8,8 @@ export const RULES_FILE = 'rules.json'
 export const OLD_TABLES = 'tables-before-adoption'
 /** LevelDB needs a file of this name to create or repair a database, so a placeholder's folder keeps it from both. */
 export const BARRIER = '000001.dbtmp'
+/** Each message that advises `--local` has this too. */
+export const LOSS = 'Whatever --local covers is gone after each takeover'
 
 /** A `file` is replicated, and a `local` one may be lost. A change of any other pins the program to its machine. */
 export type FileKind = 'file' | 'local' | 'undeclared'

@@ -17,9 +17,10 @@ import type { Declaration, Layout } from './declarations.ts'
 import type { Log } from './log.ts'
 import { withPath } from './pinned-paths.ts'
 import type { FileRules } from './file-rules.ts'
-import { entryFor, kindOf } from './file-rules.ts'
+import { entryFor, kindOf, LOSS } from './file-rules.ts'
+import { FlagAdvice } from './flag-advice.ts'
 import { assertWritable } from './placeholder.ts'
-import { adviceOn, rulesOf, straysAt, writtenFilesOf } from './stray-files.ts'
+import { rulesOf, straysAt, writtenFilesOf } from './stray-files.ts'
 
 export const FILE_BYTES_MAX = 2 ** 20
 /** In the node's directory. It has the hash of each file as this machine last saw it, and the replaced copies. */
@@ -60,6 +61,7 @@ export class ProgramFiles {
   readonly #layout: Layout
   readonly #machine: Pick<Pin, 'id' | 'name'>
   readonly #log: Log
+  readonly #advice: FlagAdvice
   /** The pin's entries for undeclared files. */
   #strays: readonly string[] = []
   /** The pin's entries for replicated files whose changes cannot be committed. */
@@ -74,13 +76,17 @@ export class ProgramFiles {
     this.#layout = layout
     this.#machine = machine
     this.#log = log
+    this.#advice = new FlagAdvice(layout)
   }
 
   /** Lifts this machine's pin as far as the flags cover it, and lays the cluster's files down. */
   async prepare ({ pin, files }: ProgramRecords): Promise<void> {
     const pinned = pin?.paths ?? []
     this.#strays = pinned.filter(path => kindOf(this.rules, path) === 'undeclared')
-    for (const path of this.#strays) this.#report(path, adviceOn(path, this.#layout, !path.endsWith('/*')))
+    for (const path of this.#strays) {
+      const isSmall = await readSmall(path).catch(() => undefined) !== undefined
+      this.#report(path, await this.#advice.onFile(path, isSmall))
+    }
     for (const { path } of this.#layout.files) if (pinned.includes(path)) this.#uncommitted.add(path)
     for (const file of this.#layout.files) {
       if (files.includes(file.name) && !pinned.includes(file.path)) await this.#layDown(file)
@@ -101,8 +107,9 @@ export class ProgramFiles {
     this.#strays = withPath(before, path)
     const entry = entryFor(this.#strays, path) as string
     if (this.#strays === before) return await this.#lastWrite.then(() => entry)
-    this.#report(entry, adviceOn(entry, this.#layout, isWhole && entry === path))
-    return await this.#save().then(() => entry)
+    const reported = this.#advice.onFile(entry, isWhole && entry === path).then(text => { this.#report(entry, text) })
+    await Promise.all([reported, this.#save()])
+    return entry
   }
 
   /** Another machine would still have a deleted file. */
@@ -143,7 +150,7 @@ export class ProgramFiles {
   get #entries (): string[] { return [...this.#strays, ...this.#uncommitted] }
 
   async #pinFile (path: string, why: string): Promise<void> {
-    this.#report(path, `${why}. If it may be lost, give it to --local instead`)
+    this.#report(path, `${why}. ${this.#advice.onDeclaredFile(path)}`)
     const isNew = !this.#uncommitted.has(path)
     this.#uncommitted.add(path)
     await (isNew ? this.#save() : this.#lastWrite)
@@ -151,7 +158,7 @@ export class ProgramFiles {
 
   #report (path: string, advice: string): void {
     const message = `The program is pinned to this machine, and cannot fail over, because it changes ${path}: ${advice}`
-    this.#log.write('error', message, { event: 'pinned', path })
+    this.#log.write('error', `${message}. ${LOSS}`, { event: 'pinned', path })
   }
 
   #save (): Promise<void> {

@@ -11,7 +11,7 @@ import { makeDirectory, removeIfEmpty, replaceFile, syncDirectory, unless } from
 import { tags } from '../store/leveldb/manifest.ts'
 import { manifestWith } from '../store/leveldb/manifest-writer.ts'
 import type { Layout } from './declarations.ts'
-import { BARRIER, OLD_TABLES } from './file-rules.ts'
+import { BARRIER, LOSS, OLD_TABLES } from './file-rules.ts'
 import { SetupError } from './setup-error.ts'
 
 /** The copy of an adopted directory's CURRENT. */
@@ -20,6 +20,8 @@ export const ORIGINAL_CURRENT = 'CURRENT.before-adoption'
 const MARK = 'this-directory-is-replicated--start-the-program-with-quorum-level-run'
 /** Advice for whoever opens a placeholder. It is stored as the comparator's name, which LevelDB prints. */
 const ADVICE = `${MARK}. To run a script once, such as a migration, use 'quorum-level exec'. This placeholder`
+/** Only for a directory in a folder, since a declared one cannot also be local. */
+const AS_CACHE = `. If it is only a cache, declare it with --local. ${LOSS}`
 const PLACEHOLDER = new RegExp(`^${MARK}--([\\da-f]+)--([#-~]+)\\n$`)
 const TABLE = /^\d+\.(ldb|sst)$/
 export const DATA_FILE = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+)$/
@@ -62,7 +64,7 @@ export function assertUnused (path: string, name: string, contents: Contents, id
     throw new SetupError(
       `${path} holds a real LevelDB, whose writes the cluster may lack. Stop the program that uses it. If no ` +
         "machine has run 'quorum-level adopt' yet, do so on the one with the right data. If the cluster already has " +
-        'that data, rename this directory, and keep it. If it is only a cache, declare it with --local'
+        `that data, rename this directory, and keep it${name.includes('/') ? AS_CACHE : ''}`
     )
   }
   if (contents !== null && contents.id !== (id ?? contents.id)) {

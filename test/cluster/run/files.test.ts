@@ -59,7 +59,7 @@ test('an undeclared write keeps the program on its machine, until that declares 
   t.doesNotMatch(await textAt(db3, '/status.json') + await textAt(db3, '/'), /config\.json/, 'the status has no path')
   t.match(await textAt(db3, '/metrics'), /^quorum_level_program_pinned 1$/m)
   t.match((await second.until(() => second.events('no-standby')[0])).message, /pinned to db1/)
-  t.match(String(first.events('pinned')[0]?.message), /add --file \.\/config\.json to replicate it, or --local \.\/config\.json/)
+  t.match(String(first.events('pinned')[0]?.message), /add --file \.\/config\.json if the program writes it whole, or --local \.\/config\.json/)
 
   const declared = db1.join({ flags: FILE })
   await declared.prints(/has saved by db1/)

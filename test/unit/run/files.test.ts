@@ -3,8 +3,9 @@ import { join, resolve } from 'node:path'
 import test from 'tape'
 import { Layout } from '../../../lib/run/declarations.ts'
 import { covers, kindOf } from '../../../lib/run/file-rules.ts'
+import { FlagAdvice } from '../../../lib/run/flag-advice.ts'
 import { withPath } from '../../../lib/run/pinned-paths.ts'
-import { adviceOn, rulesOf } from '../../../lib/run/stray-files.ts'
+import { rulesOf } from '../../../lib/run/stray-files.ts'
 
 const timeout = 30_000
 const skip = process.platform === 'win32'
@@ -66,11 +67,11 @@ test('a pin stays small, and covers every path that it was given', { timeout, sk
 })
 
 test('the advice names one flag for a whole folder, but never one that holds the data', { timeout, skip }, async t => {
-  const layout = await layoutOf()
-  const localOf = (path: string): string | undefined => /--local (.*) if/.exec(adviceOn(resolve(path), layout, false))?.[1]
+  const advice = new FlagAdvice(await layoutOf())
+  const localOf = async (path: string): Promise<string | undefined> => /--local (.*) if/.exec(await advice.onFile(resolve(path), false))?.[1]
   t.same(
-    ['uploads/a/b', 'uploads/*', 'app.log', "it's here", '/srv-x/store/secret', '/srv-x/store/index/meta', '/mnt-x/files/a'].map(localOf),
+    await Promise.all(['uploads/a/b', 'uploads/*', 'app.log', "it's here", '/srv-x/store/secret', '/srv-x/store/index/meta', '/mnt-x/files/a'].map(localOf)),
     ['./uploads', './uploads', './app.log', "'./it'\\''s here'", '/srv-x/store/secret', '/srv-x/store/index/meta', '/mnt-x/files']
   )
-  t.match(adviceOn(join(process.cwd(), '*'), layout, false), /program unpin/)
+  t.match(await advice.onFile(join(process.cwd(), '*'), false), /program unpin/)
 })

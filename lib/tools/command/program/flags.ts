@@ -4,7 +4,7 @@ import { quoted } from '../../../base/quoted.ts'
 import type { Kind } from '../../../run/catalog.ts'
 import type { Declaration } from '../../../run/declarations.ts'
 import { flagOf } from '../../../run/declarations.ts'
-import { covers, realPathSync } from '../../../run/file-rules.ts'
+import { covers, LOSS, realPathSync } from '../../../run/file-rules.ts'
 import type { ParsedOptions } from '../command.ts'
 import { UsageError } from '../command.ts'
 import { directoryOf } from '../database-directory.ts'
@@ -41,7 +41,7 @@ function readLocal (text: string): Declaration {
   if (!covers(realPathSync(path), join(process.cwd(), '\0'))) return { kind: 'local', name: '', path, given }
   throw new UsageError(
     `--local ${quoted(text)} covers the whole working directory, so any file could be lost unnoticed. Name the ` +
-      "folders and files that may be lost, like --local ./cache --local './*.log'"
+      `folders and files that may be lost, like --local ./cache --local './*.log'. ${LOSS}`
   )
 }
 
