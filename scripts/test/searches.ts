@@ -187,6 +187,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/store/image-layout': ALL,
   'unit/store/replay': ['no key goes back or expires by an earlier'],
   'unit/store/reserved-keys': ALL,
+  'unit/run/flag-advice': ['the printed flags are accepted'],
   'unit/run/forward/streams': ALL,
   'unit/run/program': ['calls that nobody awaits give the results', 'a clear() of several writes'],
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],

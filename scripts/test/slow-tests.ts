@@ -412,6 +412,7 @@ unit/tools/command/directories
 unit/tools/command/dump
 unit/tools/command/export-archive lib/add-ons/archive docs/recovery.md
 unit/tools/command/log
+unit/tools/command/program-directories lib/tools/command/admin
 unit/tools/command/restore
 unit/tools/command/restore-rows
 unit/tools/command/rows-search
