@@ -1,4 +1,4 @@
-/** Which flag an undeclared path needs. Each piece of advice can be pasted as it is, and gives up no Level directory. */
+/** Which flag an undeclared path needs. Each piece of advice can be pasted, and gives up no Level directory. */
 import { opendir } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, dirname, join, relative } from 'node:path'
@@ -82,7 +82,8 @@ export class FlagAdvice {
   }
 
   #holdsLevel (folder: string): Promise<boolean> {
-    return this.#searches.getOrInsertComputed(folder, async () => (await levelDirectoriesIn(folder).next()).done !== true)
+    const search = async (): Promise<boolean> => (await levelDirectoriesIn(folder).next()).done !== true
+    return this.#searches.getOrInsertComputed(folder, search)
   }
 
   /** The value of a flag that takes `[NAME=]PATH`, with a name if the default is invalid or taken. */

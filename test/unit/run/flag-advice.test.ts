@@ -14,6 +14,7 @@ import { searchSeeds } from '../../support/tier.ts'
 import { tempDirectory } from '../../support/toolkit.ts'
 
 const timeout = 120_000
+const skip = process.platform === 'win32'
 const FOLDERS = ['shop', 'my files', 'data', 'locks', "it's"]
 const FILES = ['id.key', 'state', 'a=b', 'größe', '$HOME', 'quorum-level.json', '-x', 'a*']
 const MANY = { type: 'string', multiple: true, default: [] as string[] } as const
@@ -30,7 +31,7 @@ function layoutOf (cwd: string, args: string[]): Promise<Layout> {
 
 const refusalOf = (layout: Layout): Promise<string> => readDeclaredFiles(layout, false).then(() => '', ({ message }) => message)
 
-test('the printed flags are accepted, and leave each Level directory replicated', { timeout, skip: process.platform === 'win32' }, async t => {
+test('the printed flags are accepted, and leave each Level directory replicated', { timeout, skip }, async t => {
   const top = await tempDirectory(t)
   for (const seed of searchSeeds(100, 3)) {
     const random = new Random(seed)
