@@ -179,9 +179,9 @@ function eventList (events: readonly Told[], now: number): Html {
   })}</ol>`
 }
 
-/** A long reason goes below the heading. */
+/** In a long text, the reason or the further sentences go below the heading. */
 function headline ({ health, text }: Remark): Html {
-  const end = text.length > HEADLINE_MAX ? text.indexOf(': ') : -1
+  const end = text.length > HEADLINE_MAX ? text.search(/[:.] /) : -1
   const [heading, reason] = end === -1 ? [text, ''] : [text.slice(0, end + 1), text.slice(end + 2)]
   return html`<h1>${remark({ health, text: heading })}</h1><p>${reason}</p>`
 }
