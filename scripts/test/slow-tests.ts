@@ -16,6 +16,7 @@ browser/interruptions lib/browser lib/base/page lib/add-ons/live/client
 browser/live lib/add-ons/live lib/base/page
 browser/monitor lib/add-ons/monitor
 browser/new-url lib/add-ons/live lib/base/page
+browser/program-status lib/add-ons/monitor
 browser/react lib/add-ons/live/client examples/react/README.md
 browser/redirects lib/add-ons/adapters
 browser/tabs lib/browser lib/base/page
@@ -63,6 +64,7 @@ cluster/rocksdb lib/add-ons/compat
 cluster/rotation lib/net
 cluster/run lib/run lib/tools/command/program lib/tools/command/serve
 cluster/run/compose examples/program
+cluster/run/graceful-stop docs/existing-programs.md
 cluster/run/guide docs/existing-programs.md
 cluster/run/kubernetes examples/program examples/data-nodes
 cluster/run/runbooks docs/backup.md docs/deploying.md docs/recovery.md
@@ -392,6 +394,8 @@ unit/replicator/split-keys
 unit/replicator/transactions/contention
 unit/replicator/transactions/options
 unit/replicator/transactions/ttl
+unit/run/forward/late-ends lib/run/forward
+unit/run/health-check lib/run lib/tools/command/program
 unit/store/damage/foreign lib/tools/command
 unit/store/damage/leaving
 unit/store/damage/matrix

@@ -7,6 +7,8 @@ import { noTerm, programKeys, readProgramRecords } from '../../../lib/add-ons/mo
 import { recordLostTerm, TermReporter } from '../../../lib/run/term-reporter.ts'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../../index.ts'
+import { Random } from '../../support/check/random.ts'
+import { searchSeeds } from '../../support/tier.ts'
 
 const timeout = 30_000
 
@@ -39,6 +41,39 @@ test('a program that opens nothing counts as running, and then as unused', { tim
   reporter.onStopping()
   reporter.onOpened()
   t.same(await seen(72), ['stopping', 0, false, false])
+})
+
+test('in any order of its checks, a program runs only while all pass, and only a whole minute resets its failures', { timeout }, async t => {
+  const wrong: unknown[] = []
+  for (const seed of searchSeeds(120, 3)) {
+    const random = new Random(seed)
+    const [hasHealthCheck, hasPorts] = [seed % 2 === 0, seed % 4 < 2]
+    const { reporter, own, at } = begin({ ...noTerm, failures: 2 }, { hasHealthCheck, hasPorts })
+    const passes = { ports: !hasPorts, health: false }
+    let [since, hasPassed, hasRun, failures] = [Infinity, false, false, 2]
+    for (let seconds = 0; seconds < 400; seconds += 25) {
+      await at(seconds)
+      if (seconds - since >= 60) failures = 0
+      const problem = random.next() < 0.6 ? null : 'A problem'
+      if (!hasHealthCheck) reporter.onOpened()
+      if (hasPorts && random.next() < 0.5) {
+        reporter.onPorts({ problem, isLoopbackOnly: false })
+        passes.ports = problem === null
+      } else if (hasHealthCheck) {
+        reporter.onHealth({ problem, isOnProbation: false })
+        passes.health = problem === null
+      }
+      const runs = passes.ports && (passes.health || !hasHealthCheck)
+      since = runs ? Math.min(since, seconds) : Infinity
+      hasPassed ||= passes.health
+      hasRun ||= runs
+      const record = await at(seconds)
+      const found = [record.state, own.isRunning, record.isUnhealthy, record.holdsCallers, record.failures]
+      const expected = [runs ? 'running' : 'starting', runs, hasRun && !runs, hasHealthCheck && !hasPassed, failures]
+      if (String(found) !== String(expected)) wrong.push({ seed, seconds, found, expected })
+    }
+  }
+  t.same(wrong, [])
 })
 
 test("a member ends the record of its lost term, but never a successor's", { timeout }, async t => {
