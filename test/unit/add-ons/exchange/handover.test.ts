@@ -32,7 +32,9 @@ async function setUp (t: Test, courier: 'folder' | 'streams') {
     const replicator = Replicator(db)
     const sync = exchange(replicator, { db: replicator.db, onError, ...isOnline && route })
     if (writes) await db.put(written[written.push(`key ${written.length + 100}`) - 1]!, 'v')
-    for (const each of [sync, hub, sync]) await each.flush()
+    if (isOnline) for (const each of [sync, hub, sync]) await each.flush()
+    // Listing the conflicts gives the writes their versions, and needs no link.
+    else await Array.fromAsync(sync.conflicts())
     const result = { writers: sync.stats().writers, keys: await db.keys().all() }
     await replicator.release()
     await db.close()

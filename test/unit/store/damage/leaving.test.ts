@@ -101,7 +101,8 @@ async function twoSites (t: Test): Promise<Sites> {
 
 async function runOnce (sites: Sites, isConnected: boolean): Promise<void> {
   const sync = sites.start(isConnected)
-  await sync.flush()
+  // Listing the conflicts gives the writes their versions, and needs no link.
+  await (isConnected ? sync.flush() : Array.fromAsync(sync.conflicts()))
   await sync.close()
 }
 
