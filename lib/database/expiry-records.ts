@@ -4,6 +4,7 @@ import { compareBytes, concat } from '../base/bytes.ts'
 import type { KeyRange } from '../core/model/read-set.ts'
 import { expiryKey, userKeyOf } from '../store/layout.ts'
 import type { RawStore } from './raw-store.ts'
+import { STORE_ONLY } from './unapplied.ts'
 
 export type Entry = readonly [key: Uint8Array, value: Uint8Array]
 
@@ -25,7 +26,7 @@ export interface ExpiryRecords {
 
 /** Looks up each record in the given snapshot, or else in a new one. Unlike a scan, that passes no tombstones. */
 export function lookedUpRecords (store: RawStore, db: AnyLevel, given: object | null): ExpiryRecords {
-  const own = given === null ? db.snapshot() : null
+  const own = given === null ? db.snapshot({ [STORE_ONLY]: true }) : null
   const snapshot = given ?? own
   return {
     snapshot,
