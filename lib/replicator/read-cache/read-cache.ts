@@ -14,6 +14,7 @@ import type { Data, PrivateLevel, PrivateOptions } from '../../database/private-
 import type { CacheWrite, RangeQuery, ReadAll } from '../../database/store-cache.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import type { CacheStats } from '../stats.ts'
+import { checked } from './checked-iterator.ts'
 import type { Changes, Item } from './item.ts'
 import { HashFilter, hashOfBytes, hashOfId, idOf, KEY_LENGTH_MAX } from './keys.ts'
 import type { Turns } from './pacer.ts'
@@ -208,7 +209,7 @@ export class NodeReadCache implements AttachableCache {
     // A write in flight may have announced a key of this range already.
     const item = found === undefined && this.#writesInFlight === 0 ? this.#ranges.reserve(ids, this.#version) : null
     try {
-      const entries = await readAll(this.#iterate(query))
+      const entries = await readAll(checked(this.#iterate(query)))
       if (item !== null) this.#ranges.fill(item, entries)
       return entries
     } catch (error) {

@@ -3,6 +3,7 @@ import type { AnyLevel } from '../../base/any-level.ts'
 import type { OwnProperties } from '../../database/own-properties.ts'
 import type { PointApi } from '../../database/point-reads.ts'
 import type { Data, PrivateLevel, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
+import { StatusProbe } from '../../database/read-errors.ts'
 import type { ByteRange } from '../../store/keys.ts'
 
 export type Entry = [key: Data, value: Data]
@@ -193,14 +194,28 @@ export class NativeStore {
   async seekMany (methods: Methods, keys: readonly Data[], options: PrivateOptions): Promise<Array<Data | undefined>> {
     const values: Array<Data | undefined> = []
     for (let at = 0; at < keys.length; at += SEEKS_MAX) {
-      const ranges = keys.slice(at, at + SEEKS_MAX).map(key => ({ gte: key, lte: key }) as ByteRange)
+      const seeks = keys.slice(at, at + SEEKS_MAX).map(key => this.#seek(methods, key, options))
       // Await all seeks, even after a failure, since the caller may then close the snapshot.
-      for (const result of await Promise.allSettled(ranges.map(range => this.entries(methods, range, 1, options)))) {
+      for (const result of await Promise.allSettled(seeks)) {
         if (result.status === 'rejected') throw result.reason
-        values.push(result.value[0]?.[1])
+        values.push(result.value)
       }
     }
     return values
+  }
+
+  /** Rejects if LevelDB has skipped a table that it could not read, which may have a newer version of the key. */
+  async #seek (methods: Methods, key: Data, options: PrivateOptions): Promise<Data | undefined> {
+    const probe = new StatusProbe()
+    const signal = probe as unknown as AbortSignal
+    const iterator = this.iterator(methods, { ...options, gte: key, lte: key, reverse: false, limit: 1, signal })
+    try {
+      const [entry] = await iterator._nextv(1, {})
+      if (entry !== undefined) await probe.ask(() => iterator._nextv(1, {}))
+      return entry?.[1]
+    } finally {
+      await iterator._close()
+    }
   }
 
   /** Waits for any running compaction, by compacting an empty range. The database's `status` must be 'open'. */
