@@ -2,13 +2,13 @@
  * Encrypts the cursors that lie at a row which a filter has excluded. A plain cursor would show that row's key and
  * indexed values to whoever gets the page. See "Sealed cursors" in `spec/tables.md`.
  *
- * The cipher is SIV with HMAC as its function. Web Crypto is asynchronous, which the simulator cannot replay.
+ * The cipher is synchronous, because the simulator cannot replay Web Crypto.
  */
+import { xchacha20poly1305 } from '@noble/ciphers/chacha.js'
+import type { Cipher } from '@noble/ciphers/utils.js'
+import { managedNonce } from '@noble/ciphers/utils.js'
 import { codes } from '../../base/errors.ts'
 import { toBytes } from '../../base/text.ts'
-import { equalBytes } from '../../net/equal-bytes.ts'
-import type { Hmac } from '../../net/hmac.ts'
-import { hmacWith } from '../../net/hmac.ts'
 import { declareWrite } from '../handle/declare-write.ts'
 import { fromBase64Url, toBase64Url } from './base64-url.ts'
 import type { TableStorage } from './storage.ts'
@@ -17,8 +17,6 @@ import { CURSOR_KEY } from './storage.ts'
 /** No plain cursor begins with this letter. */
 const MARK = 's'
 const KEY_BYTES = 32
-const TAG_BYTES = 16
-const BLOCK_BYTES = 32
 /** A cursor is padded to a multiple of this length, so that its own length says little. */
 const PADDED_LENGTH = 128
 
@@ -30,10 +28,8 @@ export function isSealed (cursor: unknown): cursor is string {
 export async function seal (storage: TableStorage, cursor: string): Promise<string | undefined> {
   const key = await storedKey(storage) ?? await newKey(storage)
   if (key === undefined) return undefined
-  const hmac = hmacWith(toBytes(key))
   const plain = toBytes(cursor.padEnd(Math.ceil(cursor.length / PADDED_LENGTH) * PADDED_LENGTH))
-  const tag = tagOf(hmac, plain)
-  return MARK + toBase64Url([...tag, ...crypt(hmac, tag, plain)])
+  return MARK + toBase64Url(cipherOf(storage, key).encrypt(plain))
 }
 
 /** Resolves with the plain cursor, or with '' if this table has not sealed it. A query refuses that, like any other. */
@@ -41,21 +37,16 @@ export async function unseal (storage: TableStorage, sealed: string): Promise<st
   const bytes = fromBase64Url(sealed.slice(MARK.length))
   const key = bytes && await storedKey(storage)
   if (bytes === undefined || key === undefined) return ''
-  const hmac = hmacWith(toBytes(key))
-  const tag = bytes.subarray(0, TAG_BYTES)
-  const plain = crypt(hmac, tag, bytes.subarray(TAG_BYTES))
-  return equalBytes(tag, tagOf(hmac, plain)) ? new TextDecoder().decode(plain).trimEnd() : ''
+  try {
+    return new TextDecoder().decode(cipherOf(storage, key).decrypt(bytes)).trimEnd()
+  } catch {
+    return ''
+  }
 }
 
-function tagOf (hmac: Hmac, plain: Uint8Array): Uint8Array {
-  return hmac(toBytes('tag/'), plain).subarray(0, TAG_BYTES)
-}
-
-/** Encrypts or decrypts, in counter mode. */
-function crypt (hmac: Hmac, tag: Uint8Array, bytes: Uint8Array): Uint8Array {
-  const length = Math.ceil(bytes.length / BLOCK_BYTES)
-  const stream = Array.from({ length }, (_, block) => [...hmac(toBytes(`${block}/`), tag)]).flat()
-  return Uint8Array.from(bytes, (byte, i) => byte ^ (stream[i] as number))
+function cipherOf ({ handle: { env } }: TableStorage, key: string): Cipher {
+  const withNonce = managedNonce(xchacha20poly1305, length => env.randomBytes(length as number))
+  return withNonce(fromBase64Url(key) as Uint8Array)
 }
 
 async function storedKey (storage: TableStorage): Promise<string | undefined> {

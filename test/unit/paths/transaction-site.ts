@@ -138,7 +138,7 @@ export class Site {
     const { rows } = this.node
     await rows.ready()
     // A random key would give each site other sealed cursors.
-    await rows.rows.parent.sublevel('rows.table').put('cursor-key', 'the same on all sites')
+    await rows.rows.parent.sublevel('rows.table').put('cursor-key', 'A'.repeat(43))
     if (this.place !== this.node) await this.place.rows.ready()
     await this.node.addDead(['dead0', 'dead1'])
   }
