@@ -136,6 +136,20 @@ export const tableMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/table/sealed-cursors.test.ts'
   },
   {
+    name: 'table: a default that is newer than its index goes unnoticed',
+    file: 'lib/add-ons/table/missing-defaults.ts',
+    find: 'if (affected.length === 0) return',
+    replace: 'if (affected.length >= 0) return',
+    test: 'test/unit/add-ons/table/new-defaults.test.ts'
+  },
+  {
+    name: 'table: a query ignores the fixed precision of a time',
+    file: 'lib/add-ons/table/terms.ts',
+    find: 'withLength(jsonOf(value), timeLength)',
+    replace: 'jsonOf(value)',
+    test: 'test/unit/add-ons/table/fixed-times.test.ts'
+  },
+  {
     name: 'table: an old row without its default does not hold its unique value',
     file: 'lib/add-ons/table/unbuilt-rows.ts',
     find: 'row && await completedFor(declared, index, row)',

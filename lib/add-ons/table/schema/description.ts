@@ -87,6 +87,16 @@ export function subsetOf (
   return result
 }
 
+/** The schemas that describe a field or its elements, in any alternative. An empty `path` stands for `schema`. */
+export function schemasAt (schema: Description, path: readonly string[]): Description[] {
+  const { anyOf = [], allOf = [], prefixItems = [], items, properties = {}, additionalProperties } = schema
+  const found = [...anyOf, ...allOf, ...prefixItems, ...items ? [items] : []].flatMap(each => schemasAt(each, path))
+  const [name, ...rest] = path
+  if (name === undefined) return [schema, ...found]
+  const inner = Object.hasOwn(properties, name) ? properties[name] : additionalProperties
+  return inner === undefined ? found : [...found, ...schemasAt(inner, rest)]
+}
+
 function isListOf<Element> (value: unknown, test: (element: unknown) => element is Element): value is Element[] {
   return Array.isArray(value) && value.length > 0 && value.every(test)
 }

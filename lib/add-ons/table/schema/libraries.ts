@@ -7,6 +7,11 @@ interface Convertible {
   readonly jsonSchema?: { output (options: { target: string, libraryOptions: object | undefined }): object }
 }
 
+interface ZodConversion {
+  readonly zodSchema: { _zod: { def: Row } }
+  readonly jsonSchema: Row
+}
+
 const TIME = { type: 'string', format: 'date-time' }
 
 /**
@@ -16,7 +21,7 @@ const TIME = { type: 'string', format: 'date-time' }
 const libraryOptions = new Map<unknown, object>([
   ['zod', {
     unrepresentable: 'any',
-    override ({ zodSchema, jsonSchema }: { zodSchema: { _zod: { def: Row } }, jsonSchema: Row }) {
+    override ({ zodSchema, jsonSchema }: ZodConversion) {
       const { type, format, precision } = zodSchema._zod.def
       if (type === 'date') Object.assign(jsonSchema, TIME)
       else if (format === 'datetime' && (precision ?? 3) !== 3) delete jsonSchema.format
@@ -36,11 +41,25 @@ const libraryOptions = new Map<unknown, object>([
 ])
 
 /** Undefined if the schema has no converter, or one that cannot convert it. The table works without a description. */
-export function jsonSchemaOf (schema: Schema): object | undefined {
+export function jsonSchemaOf (schema: Schema, options?: object): object | undefined {
   const { vendor, jsonSchema } = schema['~standard'] as Convertible
   try {
-    return jsonSchema?.output({ target: 'draft-2020-12', libraryOptions: libraryOptions.get(vendor) })
+    return jsonSchema?.output({ target: 'draft-2020-12', libraryOptions: options ?? libraryOptions.get(vendor) })
   } catch {
     return undefined
   }
+}
+
+/** Like `jsonSchemaOf()`, but a time in UTC that has a fixed precision is a `date-time` with its `maxLength`. */
+export function fixedTimesSchemaOf (schema: Schema): object | undefined {
+  if ((schema['~standard'] as Convertible).vendor !== 'zod') return undefined
+  return jsonSchemaOf(schema, {
+    unrepresentable: 'any',
+    override ({ zodSchema, jsonSchema }: ZodConversion) {
+      const { format, precision, offset, local } = zodSchema._zod.def
+      if (format !== 'datetime' || typeof precision !== 'number' || offset === true || local === true) return
+      const seconds = precision < 0 ? '' : precision === 0 ? ':00' : `:00.${'0'.repeat(precision)}`
+      Object.assign(jsonSchema, { format: 'date-time', maxLength: `2026-01-31T09:30${seconds}Z`.length })
+    }
+  })
 }

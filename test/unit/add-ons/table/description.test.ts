@@ -49,7 +49,7 @@ test('valibot does so with its converter', { timeout }, async (t) => {
   t.deepEqual(describe({ schema: toStandardJsonSchema(schema) }), {
     type: 'object',
     properties: { start: { ...time, readOnly: true }, local: { type: 'string' }, name: { type: 'string' } },
-    required: ['start', 'local']
+    required: ['start', 'local', 'name']
   })
   t.equal(describe({ schema }), null)
 })

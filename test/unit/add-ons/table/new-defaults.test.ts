@@ -1,4 +1,6 @@
 /** An index on a field that old rows have only as a default. */
+import { toStandardJsonSchema } from '@valibot/to-json-schema'
+import * as v from 'valibot'
 import { z } from 'zod'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { errorCode } from '../../../support/toolkit.ts'
@@ -34,6 +36,33 @@ onBoth('a build rejects exactly if a default would give a row other entries', as
     await rows.update(1, (row: object) => row)
     await rows.ready()
     t.deepEqual([await rows.count('by'), await rows.check()], [entries, { rows: 1, ...clean }])
+  }
+})
+
+onBoth('ready() rejects a default that is newer than its index, until the rewrite', async (t, { owner }) => {
+  const Line = z.object({ unit: z.string().optional() })
+  const Old = Booking.extend({ status: z.string().optional(), lines: z.array(Line) })
+  const valibot = (status?: string) =>
+    toStandardJsonSchema(v.looseObject({ id: v.number(), slot: v.string(), status: v.optional(v.string(), status) }))
+  const cases: Array<[before: unknown, after: unknown, index: object]> = [
+    [Old, Old.extend({ status }), ['status']],
+    [Old, Old.extend({ status }), bySlot],
+    [undefined, Old.extend({ status }), bySlot],
+    [Old, Old.extend({ home: z.object({ city: z.string().optional() }).default({ city: 'Oslo' }) }), ['home.city']],
+    [Old, Old.extend({ lines: z.array(z.object({ unit: z.string().default('kg') })) }), { fields: ['lines.unit'], each: 'lines' }],
+    [valibot(), valibot('booked'), bySlot]
+  ]
+  for (const [i, [before, after, by]] of cases.entries()) {
+    const open = (schema: unknown): any => table(owner, `t${i}`, { schema, key: ['id'], indexes: { by } } as any)
+    await open(before).ready()
+    await open(before).insert({ id: 1, slot: 'Mon', lines: [{}] })
+    const rows = open(after)
+    for (const start of ['first', 'second']) t.equal(await errorCode(rows.ready()), 'LEVEL_INVALID_ROW', `${i}: the ${start} start`)
+    await rows.update(1, (row: object) => row)
+    await rows.ready()
+    t.equal(await rows.count('by'), 1)
+    await open(undefined).put({ id: 2, slot: 'Tue', lines: [{}] })
+    t.equal(await errorCode(rows.ready()), 'resolved', 'it searches only once')
   }
 })
 
