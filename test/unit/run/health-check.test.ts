@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import type { RequestListener } from 'node:http'
 import { createServer } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import type { Test } from 'tape'
 import test from 'tape'
@@ -9,6 +10,7 @@ import { freePorts } from '../../../examples/cluster/free-ports.ts'
 import type { Health, HealthCheck } from '../../../lib/run/health-check.ts'
 import { ask, watchHealth } from '../../../lib/run/health-check.ts'
 import { readHealth } from '../../../lib/tools/command/program/health-flag.ts'
+import { certificate } from '../../interop/certificate.ts'
 import { program } from '../../support/program/forwarding.ts'
 import { defer } from '../../support/toolkit.ts'
 
@@ -56,6 +58,16 @@ test('only a status of 2xx passes, and a redirect is not followed', { timeout },
     [null, null, null, 'status 302', 'status 404', 'status 503', 'no answer within 3 s'])
   t.same(paths.toSorted(), asked.toSorted())
   t.equal(await ask(read(`http://127.0.0.1:${port}/200`)), null)
+})
+
+test('a program with HTTPS passes with any certificate, but only by an https URL', { timeout }, async t => {
+  const server = createHttpsServer(certificate(), (_, response) => response.end()).listen(0, '127.0.0.1')
+  defer(t, () => { server.close().closeAllConnections() })
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  for (const host of ['localhost', '127.0.0.1']) t.equal(await ask(read(`https://${host}:${port}/`)), null, host)
+  t.equal(await ask(read('/', port)), 'ECONNRESET')
+  t.equal(await ask(read(`https://127.0.0.1:${await serve(t, () => {})}/`)), 'EPROTO')
 })
 
 test('a closed port, another protocol and an upgrade are failures', { timeout }, async t => {
