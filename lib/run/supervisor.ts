@@ -38,7 +38,7 @@ import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
 import { Orders } from './orders.ts'
 import { ofError, ofExit } from './outcome.ts'
-import { assertStartable } from './processes/executable.ts'
+import { assertInstalled, assertStartable } from './processes/executable.ts'
 import { assertSocketWorks, endEarlierTerms } from './processes/term-folder.ts'
 import { acceptScripts } from './script-socket.ts'
 import type { Launch } from './scripts.ts'
@@ -105,6 +105,7 @@ async function runTerms (
   if (command === null) return
   const cwdNow = (): Promise<string> => resolveWorkingDirectory(supervision.workingDirectory)
   const layoutNow = async (): Promise<Layout> => {
+    assertInstalled()
     const cwd = await cwdNow()
     await assertStartable(command[0] as string, cwd)
     return await Layout.resolve(declarations, directory, cwd)

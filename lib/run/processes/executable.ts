@@ -1,7 +1,8 @@
 /** A standby whose command cannot start must not look ready, so the command is looked up as the system would. */
-import { constants } from 'node:fs'
+import { constants, existsSync } from 'node:fs'
 import { access, open, stat } from 'node:fs/promises'
 import { delimiter, resolve } from 'node:path'
+import { bundlePath } from '../bundles.ts'
 import { SetupError } from '../setup-error.ts'
 
 /** A script's first line: its interpreter, and the name that follows `env`, unless that is a flag or a variable. */
@@ -20,6 +21,13 @@ export async function assertStartable (name: string, cwd = process.cwd()): Promi
     const advice = needed.endsWith('\r') ? 'Save the script without CRLF' : 'Install that, or check PATH'
     throw new SetupError(`${path} needs ${JSON.stringify(needed)}, which is no executable file. ${advice}`)
   }
+}
+
+/** Each start also needs files of the supervisor, which a deployment deletes if they were part of an old release. */
+export function assertInstalled (): void {
+  const missing = [process.execPath, bundlePath('guard'), bundlePath('preload')].find(path => !existsSync(path))
+  if (missing === undefined) return
+  throw new SetupError(`The supervisor's own file ${missing} is gone. Restart the supervisor`)
 }
 
 function adviceFor (name: string): string {

@@ -1,10 +1,11 @@
 /** Release folders, stops that take long, and what the commands then say. */
-import { chmodSync, existsSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { chmodSync, cpSync, existsSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import test from 'tape'
 import { APP, commandPath, ENVIRONMENT, loneMachine, pidOf, QUIET_NPM } from '../../support/program/machines.ts'
 import { request, service } from '../../support/program/service.ts'
 import { statusWhen, untilStandbys } from '../../support/program/status.ts'
+import { defer } from '../../support/toolkit.ts'
 
 const timeout = 600_000
 const OPEN = "const db = new ClassicLevel('db'); await db.open()\n"
@@ -60,6 +61,26 @@ test('a machine is a standby only while its working directory and its command ex
   t.ok(existsSync(join(second.current, 'db/CURRENT')), 'the new release has its placeholder')
   t.equal((await first.machine.steer('switchover')).code, 0)
   t.equal(await request(first.port), 'db2 release 3')
+})
+
+test("a machine is no standby once the supervisor's own installation is pruned", { timeout }, async t => {
+  const [first, second, third] = await service(t)
+  // Beside the original, the copy finds the same packages.
+  const copy = `${dirname(commandPath())}-${process.pid}`
+  cpSync(dirname(commandPath()), copy, { recursive: true })
+  defer(t, () => { rmSync(copy, { recursive: true, force: true }) })
+  third.start('join', { flags: ['--node-only'] })
+  await first.start().prints(/up/)
+  const standby = second.start('join', { executable: join(copy, 'command.js') })
+  await untilStandbys(first.machine, 1)
+  rmSync(copy, { recursive: true })
+  t.equal((await untilStandbys(first.machine, 0)).program?.canFailOver, false)
+  t.match(standby.events('no-standby').at(-1)?.message ?? '', /guard\.cjs is gone/)
+
+  await standby.stop()
+  second.start()
+  await untilStandbys(first.machine, 1)
+  t.equal((await first.machine.steer('switchover')).code, 0)
 })
 
 test('a program that does not stop is killed at --stop-timeout, and each command says so', { timeout }, async t => {
