@@ -168,6 +168,7 @@ released/table-programs lib/add-ons/table
 released/table-times lib/add-ons/table
 released/tables lib/add-ons/table
 released/transfers lib/core
+released/upgrade-steps UPGRADING.md docs/table-changes.md
 sim/active-storm lib/add-ons/lock
 sim/active-takeover lib/add-ons/lock lib/core/origin
 sim/adapter-slots lib/add-ons/adapters
