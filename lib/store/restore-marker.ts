@@ -1,6 +1,6 @@
 /**
  * The empty file that is in a directory from the start of the command `restore` until a restore there has finished.
- * It is only a reason to look at the data: a client or an earlier release can finish a restore, and leave the file.
+ * It is only a reason to look at the data: another node or an earlier release can finish, and leave the file.
  */
 import { existsSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'

@@ -138,6 +138,20 @@ test('so do the other running members, and the restoring one', { timeout }, asyn
   t.deepEqual(await b.db.keys().all(), ['a', 'b', 'c'])
 })
 
+test('so does an observer of one sublevel, which does not store the progress', { timeout }, async (t) => {
+  const [{ a, start }, folder] = await Promise.all([cluster(t), backUp(t)])
+  const { db, replicator } = start('p', { ...OBSERVER, sublevel: 'part' })
+  const part = db.sublevel('part')
+  await replicator.ready()
+  await interrupt(t, folder, a.replicator)
+  await replicator.sync()
+  t.deepEqual([await errorCode(part.get('c')), await errorCode(part.put('c', 'new'))], [INCOMPLETE, INCOMPLETE])
+  await restore({ folder, into: a.replicator })
+  await replicator.sync()
+  await part.put('d', 'later')
+  t.deepEqual(await part.keys().all(), ['d'])
+})
+
 test('calls before ready() reject too, with their own timeout, signal and outcome', { timeout }, async (t) => {
   const [{ a, c, start, board }, folder] = await Promise.all([cluster(t, { store: 'disk', minConsensus: 1 }), backUp(t)])
   await c.db.close()
