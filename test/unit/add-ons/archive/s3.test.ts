@@ -128,6 +128,23 @@ test('the retry of a timeout has a new connection, even if the service offers HT
   t.equal(await folder.read('a.qla').then(String, String), 'the file')
 })
 
+test("a request needs no global of undici, which a test runner's sandbox lacks", { timeout }, async (t) => {
+  const endpoint = await listen(t, createServer((_, response) => {
+    response.writeHead(200, { 'content-type': 'binary/octet-stream' }).end('the file')
+  }))
+  const folder = s3({ bucket: 'backups', endpoint, credentials })
+  await folder.read('a.qla')
+  const key = Symbol.for('undici.globalDispatcher.2')
+  const shared = Reflect.get(globalThis, key)
+  const realFetch = fetch
+  t.teardown(() => { Object.assign(globalThis, { [key]: shared, fetch: realFetch }) })
+  // The real `fetch()` belongs to the outer realm, which has the global.
+  const outerFetch = (request: Request, options: any): Promise<Response> =>
+    realFetch(request, { ...options, dispatcher: options.dispatcher ?? shared })
+  Object.assign(globalThis, { [key]: undefined, fetch: outerFetch })
+  t.equal(await folder.read('a.qla').then(String, String), 'the file')
+})
+
 test('what is no listing, or ends too early, is no empty bucket', { timeout }, async (t) => {
   const answers = [
     '<html>Log in to continue</html>',
