@@ -71,8 +71,10 @@ test('read cache: after a restore of a range, and of a whole node', { timeout },
 })
 
 test('read cache: after a repair', { timeout }, async t => {
-  const { a, c } = await cluster(t, { store: 'disk', logger, scrubIntervalMs: Infinity })
+  const { a, c, nodes } = await cluster(t, { store: 'disk', logger, scrubIntervalMs: Infinity })
   await write(a.replicator, 'right')
+  // A scrub skips a key whose write only some members have applied.
+  for (const { replicator } of nodes) await replicator.sync()
   await plant(c.replicator, '!notes!' + notesOf(a.replicator).keyOf('n'), JSON.stringify({ id: 'n', text: 'right', isDamaged: true }))
   await warm(t, c.replicator, 'right')
   const notes = notesOf(c.replicator)
