@@ -127,8 +127,12 @@ export const fixedLimits = {
    * deferred again
    */
   readTicks: { value: 20 },
-  /** bytes applied but not synced, at most a quarter of the log | a sync */
+  /** bytes appended but not synced with `durability: 'memory'`, at most a quarter of the log | a sync */
   unsyncedBytes: { value: 4 * MIB },
+  /** bytes applied but not flushed, at most a quarter of the log, and less with a small heap | a flush */
+  flushBytes: { value: 16 * MIB },
+  /** operations applied but not flushed, which a start after a crash replays | a flush */
+  flushOperations: { value: 200_000 },
   /**
    * recent writes kept to validate range reads, once a transaction has read a range | the transaction runs again
    */

@@ -14,7 +14,7 @@ class Small extends ClassicLevel {
 }
 
 const cases: Array<[string, number, (location: string) => ClassicLevel]> = [
-  ['by default', 8, location => new ClassicLevel(location)],
+  ['by default', 32, location => new ClassicLevel(location)],
   ['if the program says so', 1, location => new ClassicLevel(location, { writeBufferSize: MIB })],
   ["if that is a subclass's default", 1, location => new Small(location) as unknown as ClassicLevel]
 ]
@@ -28,7 +28,7 @@ for (const [when, mebibytes, open] of cases) {
     const logSizes = (): number[] => readdirSync(location).filter(name => /^\d+\.log$/.test(name))
       .map(name => statSync(join(location, name), { throwIfNoEntry: false })?.size ?? 0)
     let largest = 0
-    for (let i = 0; i < 100; i++) {
+    for (let i = 0; i < 40 + 10 * mebibytes; i++) {
       await db.put(String(i), 'x'.repeat(100_000))
       await db.keys().all()
       largest = Math.max(largest, ...logSizes())
