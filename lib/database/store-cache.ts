@@ -11,6 +11,20 @@ export interface RangeQuery {
   readonly limit: number
 }
 
+/** A range of index entries. The key of an entry's row is `prefix` plus its value. `first` is one more key to read. */
+export interface RowQuery extends RangeQuery {
+  readonly first: string
+  readonly prefix: string
+}
+
+export interface CachedRows {
+  readonly entries: readonly TextEntry[]
+  /** The value of `first`, and each entry's row. All show one state, which is no older than the entries. */
+  readonly values: Array<string | undefined>
+  /** Results share this object only if they are equal. So a caller can note there that it has checked them. */
+  readonly memo: { isChecked: boolean }
+}
+
 /** Reads all entries of an iterator, and closes it. It may throw instead, if they are too large. */
 export type ReadAll = (iterator: AbstractIterator<AnyLevel, string, string>) => Promise<TextEntry[]>
 
@@ -32,6 +46,8 @@ export interface StoreCache {
    * instead. Callers share the entries, and must not change them.
    */
   readRange (query: RangeQuery, readAll?: ReadAll): Promise<readonly TextEntry[] | undefined>
+  /** Like `readRange()`, followed by a `getMany()` of the entries' rows. */
+  readRows (query: RowQuery): Promise<CachedRows | undefined>
 }
 
 /** The cache of each intercepted root database that has one. */

@@ -14,9 +14,13 @@ export function idOf (key: Data): string {
   return NOT_ASCII.test(key) ? keyString(toBytes(key)) : key
 }
 
+export function keyOfId (id: string): Buffer {
+  return Buffer.from(id, 'latin1')
+}
+
 /** Copies an id before it is kept. A caller's string may be a slice, which keeps a whole request alive. */
 export function copyId (id: string): string {
-  return Buffer.from(id, 'latin1').toString('latin1')
+  return keyOfId(id).toString('latin1')
 }
 
 export function hashOfId (id: string): number {

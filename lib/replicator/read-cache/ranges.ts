@@ -11,9 +11,9 @@ import type { CachePool } from './pool.ts'
 const RANGES_MAX = 2 ** 15
 /** A range that takes more heap is not cached. */
 const RANGE_BYTES_MAX = 128 * 1024
-/** The heap that a range and an entry take besides their characters. */
+/** The fixed heap of a range, and of an entry. A join may keep a dropped item for each entry. */
 const RANGE_OVERHEAD_BYTES = 320
-const ENTRY_OVERHEAD_BYTES = 128
+const ENTRY_OVERHEAD_BYTES = 240
 /** A range is dropped at this many writes in a row, since each costs time and no read gains from it. */
 const UNREAD_WRITES_MAX = 64
 

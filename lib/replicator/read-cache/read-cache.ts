@@ -4,6 +4,7 @@
  * Invariant: a valid item equals what the store has held ever since the item's version. So a write hides the items of
  * its keys before the store gets it, and no read adds an item that a write in flight may change.
  */
+import type { AnyLevel } from '../../base/any-level.ts'
 import type { TextEntry } from '../../base/bounded-reads.ts'
 import { toBytes } from '../../base/text.ts'
 import { assertNoHoles } from '../../database/assert-no-holes.ts'
@@ -11,12 +12,13 @@ import { copyData } from '../../database/formats.ts'
 import type { AttachableCache, CacheHost } from '../../database/intercept.ts'
 import type { PointApi } from '../../database/point-reads.ts'
 import type { Data, PrivateLevel, PrivateOptions } from '../../database/private-api.ts'
-import type { CacheWrite, RangeQuery, ReadAll } from '../../database/store-cache.ts'
+import type { CachedRows, CacheWrite, RangeQuery, ReadAll, RowQuery } from '../../database/store-cache.ts'
 import type { ByteRange } from '../../store/keys.ts'
 import type { CacheStats } from '../stats.ts'
 import { checked } from './checked-iterator.ts'
 import type { Changes, Item } from './item.ts'
-import { HashFilter, hashOfBytes, hashOfId, idOf, KEY_LENGTH_MAX } from './keys.ts'
+import { Joins, rowKeysOf } from './joins.ts'
+import { HashFilter, hashOfBytes, hashOfId, idOf, keyOfId, KEY_LENGTH_MAX } from './keys.ts'
 import type { Turns } from './pacer.ts'
 import { Pacer } from './pacer.ts'
 import type { CachePool } from './pool.ts'
@@ -28,6 +30,7 @@ import { ValueTable } from './values.ts'
 const KEYS_MAX = 1024
 const ENTRIES_MAX = 128
 const WRITTEN_FILTER_BITS = 2 ** 15
+const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
 
 type Value = Data | undefined
 type ReadOptions = PrivateOptions & { readonly fillCache?: unknown }
@@ -38,6 +41,7 @@ export class NodeReadCache implements AttachableCache {
   readonly #pacer: Pacer
   readonly #values: ValueTable
   readonly #ranges: RangeTable
+  readonly #joins: Joins
   /** The keys of the writes in flight. It is cleared whenever there are none. */
   readonly #written = new HashFilter(WRITTEN_FILTER_BITS)
   readonly #snapshotVersions = new WeakMap<object, number>()
@@ -56,6 +60,7 @@ export class NodeReadCache implements AttachableCache {
     this.#pacer = new Pacer(turns)
     this.#values = new ValueTable(pool)
     this.#ranges = new RangeTable(pool)
+    this.#joins = new Joins(this.#values)
   }
 
   get stats (): CacheStats | null {
@@ -218,14 +223,37 @@ export class NodeReadCache implements AttachableCache {
     }
   }
 
-  /** A range read bypasses the database's iterators, which it must not do once the program has patched them. */
+  async readRows (query: RowQuery): Promise<CachedRows | undefined> {
+    const entries = await this.readRange(query)
+    if (entries === undefined) return undefined
+    const { gate, expired } = this.#host as CacheHost
+    const mayJoin = this.#servesRanges && expired?.cutoffOf(null) == null
+    const join = mayJoin ? this.#joins.find(entries, query, this.#version) : null
+    if (join !== null) {
+      const wait = gate.passes ? null : gate.waitForKeys(join.items.map(({ id }) => keyOfId(id)))
+      if (wait === null) return { entries, values: this.#textsOf(join.items), memo: join.memo }
+      await wait
+    }
+    const values = await (this.#db as unknown as AnyLevel).getMany<string, string>(rowKeysOf(entries, query), TEXT)
+    return { entries, values, memo: { isChecked: false } }
+  }
+
+  #textsOf (items: readonly CachedValue[]): Array<string | undefined> {
+    this.#hits += items.length
+    return items.map(item => {
+      item.isUsed = true
+      return item.read('utf8') as string | undefined
+    })
+  }
+
+  /** A range read bypasses the database's methods, which it must not do once the program has patched them. */
   get #servesRanges (): boolean {
-    return this.#isOn && this.#db.status === 'open' && (this.#host as CacheHost).hasPlainIterators()
+    return this.#isOn && this.#db.status === 'open' && (this.#host as CacheHost).hasPlainReads()
   }
 
   #iterate (query: RangeQuery): Parameters<ReadAll>[0] {
     const { store } = this.#host as CacheHost
-    const options = { reverse: query.reverse, limit: query.limit, keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
+    const options = { reverse: query.reverse, limit: query.limit, ...TEXT }
     return store.iterate(boundsOf(query), options) as Parameters<ReadAll>[0]
   }
 }

@@ -12,7 +12,7 @@ const OVERHEAD_BYTES = 208
 
 /** The value of one key. It is kept as a string, which callers can share, and which costs less than a buffer. */
 export class CachedValue extends Item {
-  readonly id: string
+  id: string
   readonly hash: number
   /** Undefined if the key is absent. */
   text: string | undefined = undefined
@@ -79,7 +79,8 @@ export class ValueTable implements ItemTable {
     if (item.isDropped) return
     this.#byHash.delete(item.hash)
     this.#pool.remove(item)
-    // A write in flight may still list the item.
+    // A join, or a write in flight, may still list the item.
+    item.id = ''
     item.text = undefined
   }
 

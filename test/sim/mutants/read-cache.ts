@@ -27,6 +27,20 @@ export const readCacheMutants: readonly Mutant[] = [
     test: NODES
   },
   {
+    name: "read cache: a page ignores its rows' pending writes",
+    file: `${FOLDER}/read-cache.ts`,
+    find: 'gate.passes ? null : gate.waitForKeys(join.items.map(({ id }) => keyOfId(id)))',
+    replace: 'null',
+    test: NODES
+  },
+  {
+    name: 'read cache: a changed row counts as checked',
+    file: `${FOLDER}/joins.ts`,
+    find: ' && item.since <= version',
+    replace: '',
+    test: NODES
+  },
+  {
     name: 'read cache: a value is added while its key is being written',
     file: `${FOLDER}/read-cache.ts`,
     find: 'if (this.#written.mayHave(hash)) return false',

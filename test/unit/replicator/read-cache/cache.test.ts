@@ -192,6 +192,31 @@ test('read cache: a page is cached, follows writes, and respects a patched itera
   t.equal(iterator.mock.callCount(), 1)
 })
 
+test('read cache: a cached page leaves out a row that no longer matches its entry', { timeout }, async t => {
+  const { replicator } = await oneNode(t)
+  const posts = table(replicator, 'posts', { key: ['id'], indexes: { byTag: ['tag', 'id'] } })
+  await posts.ready()
+  await posts.putMany(times(2, id => ({ id, tag: 1 })))
+  const ids = async () => (await posts.find('byTag', { eq: [1] })).rows.map(({ id }) => id)
+  for (let i = 0; i < 4; i++) t.deepEqual(await ids(), [0, 1])
+  await posts.rows.put(posts.keyOf(0), { id: 0, tag: 2 })
+  for (let i = 0; i < 4; i++) t.deepEqual(await ids(), [1], 'the row has left the page')
+})
+
+test('read cache: a page on any member shows a change of a row that keeps its entry', { timeout }, async t => {
+  const { nodes } = await cluster(t, { store: 'disk' })
+  const tables = nodes.map(({ replicator }) => table(replicator, 'posts', { key: ['id'], indexes: { byTag: ['tag'] } }))
+  for (const posts of tables) await posts.ready()
+  await tables[0]!.put({ id: 1, tag: 1, likes: 0 })
+  const seen = []
+  for (let likes = 1; likes <= 12; likes++) {
+    await tables[likes % 3]!.update(1, row => ({ ...row, likes }))
+    const pages = await Promise.all(tables.map(posts => posts.find('byTag', { eq: [1] })))
+    seen.push(pages.map(({ rows }) => rows[0]?.likes))
+  }
+  t.deepEqual(seen, times(12, i => [i + 1, i + 1, i + 1]), 'each page has the changed row')
+})
+
 test('read cache: a page on any member shows a write that another has acknowledged', { timeout }, async t => {
   const { nodes } = await cluster(t, { store: 'disk' })
   const tables = nodes.map(({ replicator }) => table(replicator, 'posts', { key: ['id'] }))

@@ -1,6 +1,7 @@
 /** The read cache in front of a model store, whose reads and writes take their steps in a seeded order. */
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
+import type { PointApi } from '../../../../lib/database/point-reads.ts'
 import type { RangeQuery } from '../../../../lib/database/store-cache.ts'
 import { hashOfId } from '../../../../lib/replicator/read-cache/keys.ts'
 import { CachePool } from '../../../../lib/replicator/read-cache/pool.ts'
@@ -45,25 +46,28 @@ class Model {
   readonly faults: string[] = []
   readonly cache: NodeReadCache
   readonly #random: Random
-  readonly #points
+  readonly #points: PointApi
   /** Every state that the store has had. */
   readonly #states: State[] = [new Map()]
   /** The calls in flight. */
   readonly #calls: Array<Generator<void>> = []
   readonly #snapshots: Array<{ state: State }> = []
   readonly #queries: RangeQuery[]
+  /** The first result that had each memo. */
+  readonly #memos = new Map<object, unknown>()
   #serial = 0
 
   constructor (random: Random, pool: CachePool) {
     this.#random = random
     this.#queries = BOUNDS.map(([gte, lt]) => ({ gte, lt, reverse: random.next() < 0.5, limit: random.integer(1, 5) }))
-    this.cache = new NodeReadCache({ status: 'open' } as never, pool, { now: () => 0, nextTurn () {} })
+    const getMany = (keys: string[], options: Options): unknown => this.#points._getMany(keys, options)
+    this.cache = new NodeReadCache({ status: 'open', getMany } as never, pool, { now: () => 0, nextTurn () {} })
     const iterate = ({ gte, lt }: { gte: Uint8Array, lt: Uint8Array }, options: RangeQuery) => {
       const entries = rangeIn(this.#state, { ...options, gte: String(Buffer.from(gte)), lt: String(Buffer.from(lt)) })
       return { all: () => this.#later(() => entries) }
     }
     // As in LevelDB, only a read of one key may see a later state than that of its call.
-    this.#points = this.cache.attach({ gate: { passes: true }, store: { iterate }, hasPlainIterators: () => true } as never, {
+    this.#points = this.cache.attach({ gate: { passes: true }, store: { iterate }, hasPlainReads: () => true } as never, {
       _get: (key: string, options: Options) => this.#later(() => valueIn(options.snapshot?.state ?? this.#state, key, options)),
       _getMany: (keys: string[], options: Options) => {
         const values = keys.map(key => valueIn(options.snapshot?.state ?? this.#state, key, options))
@@ -122,6 +126,8 @@ class Model {
 
   #value (): Buffer | null {
     if (this.#random.next() < 0.25) return null
+    // Like an index entry, this value points to another key.
+    if (this.#random.next() < 0.4) return Buffer.from(this.#random.pick(KEYS))
     const usual = this.#random.pick(['', '’é'])
     const end = this.#random.next() < 0.9 ? usual : this.#random.pick([[0xff, 0xc3], '\ufffd', ' '.repeat(17_000)])
     return Buffer.concat([Buffer.from(`\ufeff${this.#serial++}`), Buffer.from(end as string)])
@@ -146,12 +152,24 @@ class Model {
         this.faults.push(`${what} gives ${String(result).slice(0, 80)}`)
       }, (error: Error) => { if (error.message !== 'planned') this.faults.push(error.stack!) })
     }
-    const kind = random.pick(['get', 'getMany', 'range'])
+    const kind = random.pick(['get', 'getMany', 'range', 'rows'])
     if (kind === 'get') {
       const states = () => options.snapshot ? [state] : this.#states.slice(first)
       check(`get of ${keys[0]}`, this.#points._get(given[0]!, options), () => states().map(each => valueIn(each, keys[0]!, options)))
     } else if (kind === 'getMany') {
       check(`getMany of ${keys}`, this.#points._getMany(given, options), () => [keys.map(key => valueIn(state, key, options))])
+    } else if (kind === 'rows') {
+      const query = { ...random.pick(this.#queries), first: random.pick(['c', 'c', 'cé']), prefix: random.pick(['', '', 'c']) }
+      const entries = rangeIn(this.#states[first]!, query)
+      const rowKeys = [query.first, ...entries.map(([, key]) => query.prefix + key)]
+      const read = this.cache.readRows(query).then(result => {
+        const { memo, ...rows } = result!
+        if (!isDeepStrictEqual(this.#memos.getOrInsert(memo, rows), rows)) this.faults.push('different rows share a memo')
+        return rows
+      })
+      check(`the rows from ${query.gte}`, read, () => this.#states.slice(first).map(each => (
+        { entries, values: rowKeys.map(key => valueIn(each, key, { valueEncoding: 'utf8' })) }
+      )))
     } else {
       const usual = random.pick(this.#queries)
       const query = random.next() < 0.9 ? usual : { ...usual, ...random.pick([{ limit: 2 }, { reverse: true }, { lt: 'd' }]) }
