@@ -145,7 +145,6 @@ export class Cluster {
   async join (): Promise<ClusterNode> {
     const [port] = await freePorts(1)
     const node = this.#makeNode(port!, [this.coordinator.config.port])
-    node.config.wrapsFirst = true
     this.#nodes.push(node)
     await node.start()
     return node

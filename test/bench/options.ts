@@ -144,7 +144,7 @@ export function parseOptions (args: string[]): BenchOptions {
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
   const parts = list('parts')
   const { installed, matching } = values as Pick<Lineup, 'installed' | 'matching'>
-  const takesCommits = ['client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
+  const takesCommits = ['gets', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
   if (hasLineup && !scenarios.includes('compare') && !(rows === null && takesCommits)) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     runs: number('runs', quick || withRounds.includes(scenarios.join()) ? 1 : runsDefault),

@@ -83,6 +83,9 @@ async function measureRow ({ settings, note }: Bench, row: RateRow, systems: Sys
     load: { request: row.request, callers: row.callers, isHot: row.isHot, options: { style, poolSize: connections / row.processes } },
     ...row.isHttp && { callers }
   })
+  for (const system of row.requestsBefore === undefined ? [] : systems) {
+    await drive(driveOf(contenders.findLast(each => each.system === system)!), 'run', row.requestsBefore!)
+  }
   // These requests open the connections, and warm up what only this row runs. A lone caller takes far longer for each.
   const count = Math.ceil(settings.warmUpRequests / (row.callers === 1 ? 20 : 6))
   for (const contender of contenders) await drive(driveOf(contender), 'run', count)

@@ -19,6 +19,10 @@ export interface RateRow extends Load {
   isHttp: boolean
   /** PostgreSQL runs with each of these numbers of connections, and the faster counts. */
   poolSizes: readonly number[]
+  /** Each system first answers this many requests of the row, so that its caches fill or its data grow. */
+  requestsBefore?: number
+  /** The least share of the rate of pipelined PostgreSQL, with concurrent calls. */
+  pipelinedAtLeast?: number
   /** The least share of the rate that PostgreSQL has with one statement after the other. */
   atLeast?: Record<Style, number>
 }
@@ -41,11 +45,25 @@ export const webServers = 3
 
 const embeddedRequests = [['page', 'page'], ['keyed', 'page by key'], ['checkout', 'checkout']] as const
 
+const manyCallers = { name: '33', title: '33 callers', callers: 33, poolSizes: [12, 33] }
+const oneCaller = { name: '1', title: 'one caller', callers: 1, poolSizes: [webServers] }
+
+function embeddedRow (part: string, request: RateRow['request'], { name, title, ...load } = manyCallers): RateRow {
+  return { ...load, request, part: `${part}-${name}`, title: `${request}, ${title}`, processes: webServers, isHot: false, isHttp: true }
+}
+
+export const manyProductsRow: RateRow = { ...embeddedRow('many', 'page of many products'), requestsBefore: 60_000, pipelinedAtLeast: 1 }
+
+/** The row that grows the data comes last. */
 export const embeddedRows: readonly RateRow[] = [
-  { name: '33', title: '33 callers', callers: 33, poolSizes: [12, 33] },
-  { name: '1', title: 'one caller', callers: 1, poolSizes: [webServers] }
-].flatMap(({ name, title, ...load }) => embeddedRequests.map(([part, request]) =>
-  ({ ...load, request, part: `${part}-${name}`, title: `${request}, ${title}`, processes: webServers, isHot: false, isHttp: true })))
+  { ...embeddedRow('page', 'page'), pipelinedAtLeast: 1.3 },
+  { ...embeddedRow('read', 'page without writes'), pipelinedAtLeast: 2 },
+  embeddedRow('keyed', 'page by key'),
+  manyProductsRow,
+  embeddedRow('checkout', 'checkout'),
+  ...embeddedRequests.map(([part, request]) => embeddedRow(part, request, oneCaller)),
+  { ...embeddedRow('grown', 'checkout'), title: 'checkout after 70,000, 33 callers', requestsBefore: 70_000, pipelinedAtLeast: 1 }
+]
 
 /** `atMost` bounds the rate on plain tables without a schema, divided by that on strict ones. */
 export const strictRow = { title: '32 callers, strict tables', callers: 32, isHot: false, atMost: 1.1 }

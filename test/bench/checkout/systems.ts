@@ -16,7 +16,7 @@ import { addOnOf } from '../processes/remote.ts'
 import type { ShopConfig, ShopMethods } from '../processes/shop-client.ts'
 import { reviewTables } from '../processes/shop-pages.ts'
 import type { Bench } from '../scenario.ts'
-import { webServers } from './rows.ts'
+import { manyProductsRow, webServers } from './rows.ts'
 
 export interface Servers {
   readonly config: ShopConfig
@@ -56,8 +56,8 @@ export async function withWebServers<T> (bench: Bench, use: (systems: System[]) 
   const builds = [{}, ...await buildsOf(bench)]
   const startRest = async (started: System[]): Promise<T> => {
     const build: Build | undefined = builds[started.length]
-    if (build !== undefined) return await withPages(build, await membersOf(bench, build), system => startRest([...started, system]))
-    return await (withPeer?.(({ config }) => withPages({}, Array(webServers).fill(config), peer => use([...started, peer]))) ?? use(started))
+    if (build !== undefined) return await withPages(bench, build, await membersOf(bench, build), system => startRest([...started, system]))
+    return await (withPeer?.(({ config }) => withPages(bench, {}, Array(webServers).fill(config), peer => use([...started, peer]))) ?? use(started))
   }
   return await startRest([])
 }
@@ -138,11 +138,13 @@ async function withShop<T> (servers: Omit<Servers, 'config'>, configs: Array<Sys
   }
 }
 
-function withPages<T> (build: Build, configs: Array<System['config']>, use: (system: System) => Promise<T>): Promise<T> {
+function withPages<T> ({ parts }: Bench, build: Build, configs: Array<System['config']>, use: (system: System) => Promise<T>): Promise<T> {
+  const hasManyReviews = parts.includes(manyProductsRow.part)
   return withShop(build, configs, async system => {
     await system.clients[0]!.call('fillPages')
+    if (hasManyReviews) await system.clients[0]!.call('fillManyReviews')
     const result = await use(system)
-    for (const table of reviewTables) {
+    for (const table of reviewTables.filter(table => hasManyReviews || table !== 'many_reviews')) {
       const added = sum(await Promise.all(system.clients.map(client => client.call('reviewsAdded', table))))
       for (const reader of readersOf(system)) await reader.call('verifyReviews', table, added)
     }

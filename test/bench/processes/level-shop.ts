@@ -67,9 +67,11 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
   const sessions = table(db, 'sessions', { key: ['id'] })
   const reviews = table(db, 'reviews', { key: ['id'], indexes: { byProduct: ['product', 'createdAt'] } })
   const keyedReviews = table(db, 'keyed_reviews', { key: ['product', 'createdAt', 'id'] })
+  const manyReviews = table(db, 'many_reviews', { key: ['id'], indexes: { byProduct: ['product', 'createdAt'] } })
   const reviewsIn: Record<ReviewTable, { reviews: Table.Table, index: string }> = {
     reviews: { reviews, index: 'byProduct' },
-    keyed_reviews: { reviews: keyedReviews, index: 'primary' }
+    keyed_reviews: { reviews: keyedReviews, index: 'primary' },
+    many_reviews: { reviews: manyReviews, index: 'byProduct' }
   }
   for (const each of [...Object.values(plain), ...Object.values(strict ?? {}), sessions, reviews, keyedReviews]) await each.ready()
   return {
@@ -94,7 +96,11 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
     },
     async fillPages (sessionRows, reviewRows) {
       await insertAll(sessionRows, row => sessions.insert(row))
-      for (const { reviews } of Object.values(reviewsIn)) await insertAll(reviewRows, row => reviews.insert(row))
+      for (const each of [reviews, keyedReviews]) await insertAll(reviewRows, row => each.insert(row))
+    },
+    async fillManyReviews (rows) {
+      await manyReviews.ready()
+      await manyReviews.putMany(rows)
     },
     async page (visit, { style }) {
       const { reviews, index } = reviewsIn[visit.table]

@@ -51,8 +51,6 @@ export interface NodeConfig {
   replicator: ReplicatorOptions
   /** Memory is watched from the start. */
   watchMemory?: boolean
-  /** The database is wrapped before it opens. */
-  wrapsFirst?: boolean
   /** The URL of another build's index.js. Default: this tree. */
   library?: string | undefined
   /** The folder in which RocksDB is installed, which is then the store. Default: classic-level. */
@@ -106,10 +104,10 @@ export interface NodeMethods extends LoadMethods, FootprintMethods, FeedMethods,
 const config = JSON.parse(process.argv[2] as string) as NodeConfig
 const { Replicator } = config.library === undefined ? await import('../../../index.ts') : await import(config.library) as typeof Library
 const footprint = footprintMethods()
-// A node takes no image into a database that was open before it was wrapped.
+// A database that is open before it is wrapped has no read cache, and takes no image.
 const db: Level = config.rocksdb !== undefined
   ? await openRocksLevel(config.location, config.rocksdb, config.hasLocation)
-  : config.wrapsFirst === true ? new ClassicLevel(config.location) : await openLevel(config.location)
+  : new ClassicLevel(config.location)
 if (config.watchMemory === true) footprint.watchMemory()
 
 const begun = performance.now()

@@ -22,6 +22,7 @@ create index on jobs (run_at);
 create table sessions (id text primary key, customer int, text text);
 create table reviews (id uuid primary key, product int, customer int, "createdAt" float8, text text);
 create index on reviews (product, "createdAt");
+create table many_reviews (like reviews including indexes);
 create table keyed_reviews (like reviews, primary key (product, "createdAt", id) include (customer, text));
 `
 
@@ -66,6 +67,7 @@ export function postgresShop (port: number, installed: string): Shop {
       jobs: (await rowsOf('select count(*)::int from jobs'))[0].count
     }),
     fillPages: (sessions, reviews) => insertAll({ sessions, reviews, keyed_reviews: reviews }),
+    fillManyReviews: reviews => insertAll({ many_reviews: reviews }),
     async page ({ table, session, product, review }, { style, poolSize }) {
       const connection = await poolOf(poolSize).connect()
       const all = async (name: string, text: string, ...values: unknown[]): Promise<any[]> => (await connection.query({ name, text }, values)).rows

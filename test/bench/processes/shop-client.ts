@@ -12,7 +12,7 @@ import { serve } from './serve.ts'
 import type { ShopLoad, ShopRequest } from './shop-load.ts'
 import { randomRequest, runCount } from './shop-load.ts'
 import type { ReviewTable } from './shop-pages.ts'
-import { fillPages, initialReviews, verifyPage } from './shop-pages.ts'
+import { fillManyReviews, fillPages, initialReviews, manyReviews, verifyPage } from './shop-pages.ts'
 import type { Shop } from './shop.ts'
 import { fillShop, orderFor, verifyShop } from './shop.ts'
 
@@ -24,7 +24,7 @@ export type ShopConfig =
 const config = JSON.parse(process.argv[2] as string) as ShopConfig | MemberConfig
 let member: Replicator<any> | undefined
 const shop = await openShop()
-const reviewsAdded: Record<ReviewTable, number> = { reviews: 0, keyed_reviews: 0 }
+const reviewsAdded: Record<ReviewTable, number> = { reviews: 0, keyed_reviews: 0, many_reviews: 0 }
 
 async function openShop (): Promise<Shop> {
   if (config.system === 'pg') return postgresShop(config.port, config.installed)
@@ -64,6 +64,7 @@ await once(server.listen(0, '127.0.0.1'), 'listening')
 const methods = {
   fill: (): Promise<void> => fillShop(shop),
   fillPages: (): Promise<void> => fillPages(shop),
+  fillManyReviews: (): Promise<void> => fillManyReviews(shop),
   httpPort: (): number => (server.address() as AddressInfo).port,
   rate: (load: ShopLoad, ms: number): Promise<Rate> => measureRate(() => answer(randomRequest(load)), load.callers, ms),
   run: (load: ShopLoad, count: number): Promise<Rate> => runCount(() => answer(randomRequest(load)), load.callers, count),
@@ -76,7 +77,7 @@ const methods = {
   },
 
   async verifyReviews (table: ReviewTable, added: number): Promise<void> {
-    const found = await shop.countReviews(table) - initialReviews
+    const found = await shop.countReviews(table) - (table === 'many_reviews' ? manyReviews : initialReviews)
     if (found !== added) throw new Error(`${added} reviews were acknowledged, and ${table} has ${found} new ones`)
   }
 }

@@ -5,8 +5,15 @@ import { randomVisit } from './shop-pages.ts'
 import type { Cart, ShopOptions } from './shop.ts'
 import { randomCart } from './shop.ts'
 
+const visits = {
+  page: () => randomVisit('reviews'),
+  'page by key': () => randomVisit('keyed_reviews'),
+  'page without writes': () => randomVisit('reviews', false),
+  'page of many products': () => randomVisit('many_reviews')
+}
+
 export interface ShopLoad {
-  request: 'checkout' | 'page' | 'page by key'
+  request: 'checkout' | keyof typeof visits
   callers: number
   /** All checkouts have one product in common. */
   isHot: boolean
@@ -17,7 +24,7 @@ export type ShopRequest = ({ cart: Cart } | { visit: Visit }) & { options: ShopO
 
 export function randomRequest ({ request, isHot, options }: ShopLoad): ShopRequest {
   if (request === 'checkout') return { cart: randomCart(isHot), options }
-  return { visit: randomVisit(request === 'page' ? 'reviews' : 'keyed_reviews'), options }
+  return { visit: visits[request](), options }
 }
 
 /** Makes exactly `count` calls. Each caller awaits one after another. */

@@ -3,6 +3,7 @@ import { randomInt, randomUUID } from 'node:crypto'
 import { valueOf } from './entries.ts'
 import type { Customer, Product, Shop } from './shop.ts'
 import { customerCount, textBytes } from './shop.ts'
+import { zipf } from './zipf.ts'
 
 export interface Session {
   id: string
@@ -20,9 +21,9 @@ export interface Review {
 
 /**
  * The reviews are stored twice. `reviews` has the key `id`, and a secondary index on product and time. `keyed_reviews` has product, time
- * and `id` as its key.
+ * and `id` as its key. `many_reviews` is like `reviews`, but larger, and is filled only for the rows that read it.
  */
-export const reviewTables = ['reviews', 'keyed_reviews'] as const
+export const reviewTables = ['reviews', 'keyed_reviews', 'many_reviews'] as const
 export type ReviewTable = typeof reviewTables[number]
 
 /** A request for a page. */
@@ -46,6 +47,9 @@ export const initialReviews = 10_000
 /** Only these products are visited, so that every page is full. */
 const reviewedProducts = 400
 const visitsPerReview = 20
+export const manyReviews = 160_000
+const manyProducts = manyReviews / reviewsPerPage
+const popularProduct = zipf(manyProducts)
 
 const sessionOf = (customer: number): string => `session-${customer}`
 
@@ -53,16 +57,21 @@ function reviewOf (product: number, customer: number, createdAt: number): Review
   return { id: randomUUID(), product, customer, createdAt, text: valueOf(textBytes) }
 }
 
-export function randomVisit (table: ReviewTable): Visit {
-  const [customer, product] = [randomInt(customerCount), randomInt(reviewedProducts)]
+export function randomVisit (table: ReviewTable, mayWrite = true): Visit {
+  const customer = randomInt(customerCount)
+  const product = table === 'many_reviews' ? popularProduct(Math.random()) : randomInt(reviewedProducts)
   const visit = { table, session: sessionOf(customer), product }
-  return randomInt(visitsPerReview) === 0 ? { ...visit, review: reviewOf(product, customer, Date.now()) } : visit
+  return mayWrite && randomInt(visitsPerReview) === 0 ? { ...visit, review: reviewOf(product, customer, Date.now()) } : visit
 }
 
 export function fillPages (shop: Shop): Promise<void> {
   const sessions = Array.from({ length: customerCount }, (_, customer) => ({ id: sessionOf(customer), customer, text: valueOf(textBytes) }))
   const reviews = Array.from({ length: initialReviews }, (_, i) => reviewOf(i % reviewedProducts, i % customerCount, i))
   return shop.fillPages(sessions, reviews)
+}
+
+export function fillManyReviews (shop: Shop): Promise<void> {
+  return shop.fillManyReviews(Array.from({ length: manyReviews }, (_, i) => reviewOf(i % manyProducts, i % customerCount, i)))
 }
 
 /** Throws unless the page has the visitor, the product, and a full list of its reviews in order, with the visitor's new one. */

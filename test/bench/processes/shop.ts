@@ -52,6 +52,7 @@ export interface Shop {
   checkout (order: Order, options: ShopOptions): Promise<void>
   contents (): Promise<ShopContents>
   fillPages (sessions: Session[], reviews: Review[]): Promise<void>
+  fillManyReviews (reviews: Review[]): Promise<void>
   /** Inserts the visit's review, if it has one. Then reads the session, its customer, the product and its newest reviews. */
   page (visit: Visit, options: ShopOptions): Promise<Page>
   countReviews (table: ReviewTable): Promise<number>

@@ -2,7 +2,7 @@
  * What quorum-level is meant to reach in the scenarios beside the comparison, whose targets are in comparison.ts. Speeds are ratios
  * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
-import { checkoutRowName, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
+import { checkoutRowName, embeddedRows, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import { queueRatios } from '../scenarios/queues.ts'
 import { forwardDownloads, forwardMachines, forwardRequests } from '../scenarios/forward.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
@@ -165,6 +165,10 @@ const supervising: Target[] = [
   { name: 'adopt, CPU time for each GB', unit: 's', digits: 1, atMost: 15, compute: (find) => find('run', 'adopt', 'cpuPerGigabyte') }
 ]
 
+const embedding: Target[] = embeddedRows.flatMap(({ title, pipelinedAtLeast: atLeast }) => atLeast === undefined
+  ? []
+  : ratio(`embedded, ${title} / pipelined PostgreSQL`, (find) => find('embedded', checkoutRowName(title, 'concurrent'), 'pipelinedRatio'), { atLeast }))
+
 const forwarding: Target[] = [
   ...forwardRequests.flatMap(({ name, atMost }) => atMost === undefined
     ? []
@@ -172,4 +176,4 @@ const forwarding: Target[] = [
   ...forwardDownloads.map(({ name }) => ratio(`forward, ${name}: writes / those beside nginx`, (find) => find('forward', name, 'writesRatio'), { atLeast: 1 }))
 ]
 
-export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...indexing, ...queueing, ...exchanging, ...archiving, ...supervising, ...forwarding]
+export const targets: readonly Target[] = [...reading, ...footprint, ...changing, ...replacing, ...slow, ...following, ...listing, ...clients, ...transacting, ...embedding, ...indexing, ...queueing, ...exchanging, ...archiving, ...supervising, ...forwarding]

@@ -13,7 +13,7 @@ import type { Bench, Row, Scenario } from '../scenario.ts'
 const valueBytes = 1000
 
 /** So that a new node cannot get everything from the log. */
-const shortLog = { logBytesMax: 1024 * 1024 }
+const shortLog = { logBytesMax: 1024 * 1024, snapshotTransfer: 'entries' } as const
 
 export function fillOf (megabytes: number): { entries: number, valueBytes: number } {
   return { entries: Math.round(megabytes * 1e6 / bytesOf(1, valueBytes)), valueBytes }

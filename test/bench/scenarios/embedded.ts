@@ -11,6 +11,7 @@ export const embedded: Scenario = {
     `(${pgPackage}, prepared statements, the faster of two pool sizes). Both cache all data. ` +
     'A page reads a session, its customer, a product and its 20 newest reviews, and one in 20 first inserts a review. ' +
     'It finds the reviews by a secondary index. In the page by key, their key is product, time and ID, which PostgreSQL has as a covering index. ' +
+    'The page of many products has 160,000 reviews of 8,000 products, whose popularity is Zipfian. ' +
     'The checkout is that of the scenario checkout. "PostgreSQL" awaits each statement, and "pipelined" sends all of a request at once. ' +
     'Rates are medians of alternating rounds, and ratios are medians of those of each round. ' +
     'Each page is verified, and so are the stock, orders, jobs and reviews on each member.',
