@@ -5,6 +5,8 @@ import { HashFilter } from './keys.ts'
 const ITEMS_MAX = 2 ** 22
 /** A pool counts as full from this share of its size. */
 const FULL_SHARE = 0.9
+/** Below this share of its size, a pool counts as nearly empty. */
+const NEARLY_EMPTY_SHARE = 1 / 16
 /** The pool remembers one recent miss for this many bytes of its size. */
 const BYTES_PER_MISS = 2048
 const MISSES_MIN = 64
@@ -28,6 +30,10 @@ export class CachePool {
 
   get isFull (): boolean {
     return this.#bytes > FULL_SHARE * this.bytesMax || this.#items.length === ITEMS_MAX
+  }
+
+  get isNearlyEmpty (): boolean {
+    return this.#bytes < NEARLY_EMPTY_SHARE * this.bytesMax
   }
 
   /** Records a miss, and returns whether this hash has probably missed before, not long ago. */

@@ -124,7 +124,9 @@ export class NodeReadCache implements AttachableCache {
     const hash = hashOfId(id)
     const found = this.#values.find(id, hash)
     if (this.#isHit(found, version)) return this.#pacer.resolve(found.read(options.valueEncoding))
-    if (found !== undefined || !this.#admits(hash, version, options)) return stored._get.call(this.#db, key, options)
+    // An item costs a quarter of a read, which gets of random keys in a large store would not earn back.
+    const isAdmitted = found === undefined && this.#admits(hash, version, options, this.#pool.isNearlyEmpty)
+    if (!isAdmitted) return stored._get.call(this.#db, key, options)
     const item = this.#values.reserve(id, hash, version)
     // LevelDB reads the key's memory later. A caller that reuses it must not get another key's value cached.
     return stored._get.call(this.#db, copyData(key), options).then(value => {
@@ -147,7 +149,7 @@ export class NodeReadCache implements AttachableCache {
       const hash = hashOfId(id)
       const found = this.#values.find(id, hash)
       if (this.#isHit(found, version)) return found.read(options.valueEncoding)
-      const isAdmitted = found === undefined && this.#admits(hash, version, options)
+      const isAdmitted = found === undefined && this.#admits(hash, version, options, !this.#pool.isFull)
       misses.push({ at, item: isAdmitted ? this.#values.reserve(id, hash, version) : null })
       return undefined
     })
@@ -184,12 +186,12 @@ export class NodeReadCache implements AttachableCache {
     return true
   }
 
-  /** Whether to keep the value that a read has missed. */
-  #admits (hash: number, version: number, { snapshot, fillCache }: ReadOptions): boolean {
+  /** Whether to keep the value that a read has missed. Without `hasRoom`, only a repeated miss counts. */
+  #admits (hash: number, version: number, { snapshot, fillCache }: ReadOptions, hasRoom: boolean): boolean {
     if (fillCache === false || version !== this.#version) return false
     if (this.#written.mayHave(hash)) return false
     // Transactions read many keys only once, such as that of each new row.
-    return (snapshot == null && !this.#pool.isFull) || this.#pool.isRepeatedMiss(hash)
+    return (snapshot == null && hasRoom) || this.#pool.isRepeatedMiss(hash)
   }
 
   // Ranges.
