@@ -79,6 +79,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
     ['@data --clients-file @cr', /not with CR alone/],
     ['@data --clients-file @typo', /line 1 of .* only read-write, read-only and sublevel=NAME/],
     ['@data --clients-file @twice', /line 2 of .* is also in line 1/],
+    ['@data --archive off', /leave out --archive/],
     ['@data --keep 30d', /--keep needs --archive/],
     ['@data --archive @data/backup', /must not be inside/],
     ['@', /holds other files/]
