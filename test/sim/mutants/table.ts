@@ -124,8 +124,8 @@ export const tableMutants: readonly Mutant[] = [
   {
     name: 'table: a query compares a zoned time as text',
     file: 'lib/add-ons/table/terms.ts',
-    find: 'const term = termOf(value, isTime)',
-    replace: 'const term = termOf(value, false)',
+    find: '? termOf(value, isTime) : withLength(',
+    replace: '? termOf(value, false) : withLength(',
     test: 'test/unit/add-ons/table/indexed-times.test.ts'
   },
   {
