@@ -156,7 +156,7 @@ for (const release of mixedReleases) {
     await audit(t, cluster, load, { bulks })
   })
 
-  test(`upgrade from ${release.name}: a cluster at level 2 rises with its first new member, which can go back`, { timeout }, async (t) => {
+  test(`upgrade from ${release.name}: a cluster at level 2 rises once no member holds it back, and a member can go back`, { timeout }, async (t) => {
     const { cluster, load } = await released(t, old, { level: 2 })
     const [a, b, c] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode]
     const restart = async (node: ClusterNode, version: { entry?: string }, level?: number): Promise<void> => {
@@ -175,11 +175,8 @@ for (const release of mixedReleases) {
     await restart(a, {})
     const { level, heldBackBy } = await a.call('stats')
     t.deepEqual({ level, heldBackBy }, { level: 2, heldBackBy: [c.name] }, 'a member with the option holds the cluster back')
-    await restart(a, old)
-    await restart(c, old)
-    t.equal((await a.call('stats')).level, 2, 'the release stays at its level')
 
-    await restart(a, {})
+    await restart(c, {})
     for (const node of [a, b, c]) await node.whenStats(({ level }) => level === NEWEST_LEVEL)
     await observer.whenNotReady()
     // Before that, it may have found nobody.

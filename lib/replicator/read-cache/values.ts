@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer'
 import type { Data, Format } from '../../database/private-api.ts'
 import type { Changes, ItemTable } from './item.ts'
 import { heapBytesOf, isLossless, Item, LOADING } from './item.ts'
@@ -92,8 +91,10 @@ export class ValueTable implements ItemTable {
   #set (item: CachedValue, value: Data | undefined): void {
     if (value !== undefined && !isCacheable(value)) return this.drop(item)
     if (typeof value === 'object') {
-      item.encoding = isUtf8(value) ? 'utf8' : 'latin1'
-      item.text = Buffer.from(value.buffer, value.byteOffset, value.length).toString(item.encoding)
+      const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+      const text = bytes.toString()
+      item.encoding = isLossless(text) ? 'utf8' : 'latin1'
+      item.text = item.encoding === 'utf8' ? text : bytes.toString('latin1')
     } else {
       item.encoding = 'utf8'
       item.text = value

@@ -54,7 +54,10 @@ const functions = [
   [...keyCalls(true), ...conditionalCalls].flatMap(call => conditionalCalls.includes(call) ? [call, look] : [fill, call, look]),
   [
     ...callsOf('rows.count("byOwner", { $ })', query),
-    ...callsOf('rows.find("byOwner", { $ })', [...ordered, 'filter: () => false, scanLimit: 1']),
+    ...callsOf('rows.find("byOwner", { $ })', ordered),
+    // A sealed cursor has a random nonce, so the test compares the page at which it continues.
+    'rows.find("byOwner", { tx, filter: () => false, scanLimit: 1 })' +
+      '.then(async page => [page.rows, await rows.find("byOwner", { tx, after: page.cursor, limit: 1 })])',
     ...callsOf('collect(rows.iterate("byOwner", { $ }), 9)', ordered),
     'rows.find("byOwner", { tx, limit: 1 }).then(({ cursor }) => rows.find("byOwner", { tx, after: cursor }))',
     'rows.find("byOwner", { tx, limit: 1 }).then(({ cursor }) => collect(rows.iterate("byOwner", { tx, after: cursor }), 9))'
