@@ -65,11 +65,12 @@ test('load keeps its report, and names the repair on standard error', { timeout 
   t.match(stderr, /tables NODE orders --repair/)
 })
 
-test('a secret that is given alone may look like a heading', { timeout }, async (t) => {
+test('a lone secret that looks like a heading works in the variable, but needs a right in a file', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'clients')
   const cases: Array<[text: string, inVariable: boolean, inFile: boolean]> = [
-    ['**my-long-password**', true, true], ['(my-long-password)', true, true], ['my-long-password:', true, true],
-    ['[my-long-password]', true, false], ['//my-long-password', true, true], ['*'.repeat(20), true, false],
+    ['**my-long-password**', true, false], ['(my-long-password)', true, false], ['my-long-password:', true, false],
+    ['[my-long-password]', true, false], ['//my-long-password', true, false], ['*'.repeat(20), true, false],
+    ['my-long-password', true, true], ['//my-long-password read-write', true, true],
     [`[billing-services]\n${token}`, false, false], ['{{client.secret.name}}', false, false]
   ]
   for (const [text, ...expected] of cases) {
