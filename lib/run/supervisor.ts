@@ -94,7 +94,7 @@ async function runTerms (
 ): Promise<void> {
   const { directory, cluster, declarations, command, hangSeconds, stopMs, health, forwarding, stop } = supervision
   const kernel = requireKernel(replicator)
-  const own: OwnProgram = { exits: 0, isRunning: false, lostTerm: null }
+  const own: OwnProgram = { exits: 0, isRunning: false, lostTerm: null, forwarding }
   ownPrograms.set(replicator.db, own)
   // Until the database is open, its directory may be another supervisor's.
   while (replicator.db.status !== 'open') await sleep(realEnvironment, POLL_MS, ended)

@@ -8,6 +8,8 @@ export interface OwnProgram {
   isRunning: boolean
   /** The end of this machine's latest term that was lost, and so could not record that through the fence. */
   lostTerm: Told | null
+  /** Only with `--forward`: whether this machine's latest callers could not connect to the running program. */
+  readonly forwarding?: { readonly isUnreachable: boolean } | undefined
 }
 
 /** By the database of each node of `quorum-level run`. */

@@ -104,6 +104,8 @@ export interface Self {
   tls?: OwnTls
   /** Whether the program runs on this machine. Missing unless the node is one of `quorum-level run`. */
   isProgramRunning?: boolean
+  /** Present if the latest callers of this machine's `--forward` could not connect to the running program. */
+  isProgramUnreachable?: true
 }
 
 const emptyReport: Self = {
@@ -165,7 +167,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
     scrub: describeScrub(stats.scrub, stats.level < COMPARING_LEVEL && stats.members.length > 1),
     ...clients === undefined ? {} : { clients },
     ...describeTls(stats.tls),
-    ...program && { isProgramRunning: program.isRunning }
+    ...program && { isProgramRunning: program.isRunning },
+    ...program?.forwarding?.isUnreachable === true && { isProgramUnreachable: true }
   }
 }
 
@@ -174,11 +177,12 @@ export function readSelf (json: unknown): Self | null {
   const self = conformTo(emptyReport, json)
   // Check `status`, because a node that could not open its database has no id.
   if (self.status === '') return null
-  const { exchanges, clients, tls, isProgramRunning } = json as Partial<Self>
+  const { exchanges, clients, tls, isProgramRunning, isProgramUnreachable } = json as Partial<Self>
   const optional = {
     ...typeof clients === 'number' ? { clients } : {},
     ...describeTls(tls),
-    ...typeof isProgramRunning === 'boolean' && { isProgramRunning }
+    ...typeof isProgramRunning === 'boolean' && { isProgramRunning },
+    ...isProgramUnreachable === true && { isProgramUnreachable }
   }
   return { ...self, exchanges: readExchanges(exchanges), ...optional }
 }

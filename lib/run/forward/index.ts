@@ -40,7 +40,11 @@ export class Forwarding {
       const applied = thread.setRoute(route)
       this.#records?.onRoute(route, applied)
     })
+    thread.onDialed = (index, isConnected) => { this.#router.failedDials.onDialed(index, isConnected) }
   }
+
+  /** Whether this machine's latest callers could not connect to the running program. */
+  get isUnreachable (): boolean { return this.#router.failedDials.isUnreachable }
 
   /** Rejects unless the ports can be opened. Leaves them closed, so that callers try a machine that has joined. */
   static async prepare (forwards: readonly Forward[]): Promise<Forwarding> {

@@ -40,6 +40,8 @@ export type Report =
   /** The answer to each `route`, in order. */
   | { readonly type: 'routed' }
   | { readonly type: 'cannot-listen', readonly forward: Forward, readonly code: string }
+  /** A failed dial for the forward with this index, at most once a second, and the first success after one. */
+  | { readonly type: 'dialed', readonly index: number, readonly isConnected: boolean }
   | { readonly type: 'refused', readonly reason: Refusal, readonly count: number }
 
 /** A caller waits for the program for its time to stop, and this long for the drain before and the next start. */

@@ -27,6 +27,7 @@ function startWorker (workerData: Settings): Worker {
 export class ForwardingThread {
   readonly callersMax: number
   onRefused: (reason: Refusal, count: number) => void = () => {}
+  onDialed: (index: number, isConnected: boolean) => void = () => {}
   readonly #worker: Worker
   readonly #exited: Promise<unknown>
   readonly #onRouted: Array<() => void> = []
@@ -38,6 +39,7 @@ export class ForwardingThread {
     this.#exited = new Promise(resolve => this.#worker.on('exit', resolve))
     this.#worker.on('message', (report: Report) => {
       if (report.type === 'refused') this.onRefused(report.reason, report.count)
+      if (report.type === 'dialed') this.onDialed(report.index, report.isConnected)
       if (report.type === 'routed') this.#onRouted.shift()?.()
     })
   }

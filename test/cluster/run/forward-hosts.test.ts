@@ -50,6 +50,17 @@ test('callers of any host reach the program, never look local, and leave a host 
   const ends = await Promise.all(hosts.map(call))
   t.same(ends.map(({ text }) => text), ['db1 192.0.2.11', 'db1 192.0.2.12', 'db1 192.0.2.13'])
 
+  // This drops the port's replies to db2, as a firewall would.
+  const rule = 'to 192.0.2.12 ipproto tcp sport 8080 blackhole'
+  db1.sh(`ip rule add ${rule}`)
+  const impatient = new End((await network.connect('db2', 80)).resume())
+  impatient.socket.end()
+  const blocked = await statusWhen(({ health }) => health === 'bad')
+  t.match(blocked.summary.text, /^The program runs on db1\..* The latest callers of db2 could not connect/)
+  db1.sh(`ip rule delete ${rule}`)
+  await call(db2)
+  await statusWhen(({ summary }) => !summary.text.includes('could not connect'))
+
   network.setLink(db1, 'down')
   const held = await Promise.all([db2, db3].map(call))
   const successor = hosts.findIndex(({ name }) => held[0]?.text.startsWith(name))

@@ -67,6 +67,23 @@ test('callers wait for the first passed check, and a failing one shows everywher
   t.same(['program-started', 'program-unhealthy', 'program-healthy'].map(name => supervisor.events(name).length), [1, 1, 1])
 })
 
+test('callers that cannot connect to a running program make the status bad, until one can', { timeout }, async t => {
+  if (process.platform !== 'linux') return t.comment('Only Linux has this address')
+  // The port is open, but not at an address that the forwarder tries.
+  const code = `const listenOn = host => server.close().listen(process.env.PORT, host)
+    server.once('listening', () => listenOn('127.0.0.2'))
+    process.on('SIGUSR2', () => listenOn('127.0.0.1'))`
+  const [host] = await service(t, [], { code })
+  const supervisor = host.start('alone')
+  await statusWhen(host.machine, ({ health, program }) => health === 'good' && program?.state === 'running')
+  t.equal(await request(host.port, '/', 2000), null)
+  const { summary } = await statusWhen(host.machine, ({ health }) => health === 'bad')
+  t.match(summary.text, /The latest callers of db1 could not connect to the program's port/)
+  process.kill(supervisor.program, 'SIGUSR2')
+  t.equal(await request(host.port), 'db1 release 1')
+  await statusWhen(host.machine, ({ health }) => health === 'good')
+})
+
 test('a restart fails if the program answers only its first checks', { timeout }, async t => {
   const [host] = await service(t, HEALTH)
   host.start('alone')
