@@ -247,7 +247,7 @@ export interface Replies {
   job: [line: never, end: { job: FoundJob | null, version: string | null }]
   jobs: [line: { job: FoundJob, version: string }, end: { cursor: string | null }]
   schedules: [line: { schedule: Schedule }, end: { cursor: string | null }]
-  token: [line: never, end: { rights: 'admin' | 'write' | 'read' }]
+  token: [line: never, end: { rights: 'admin' | 'write' | 'read', isIndexedTable?: true }]
   tables: [line: TableReport, end: object]
   row: [line: never, end: { [Field in keyof FoundRow]: FoundRow[Field] | null } & { readAs?: string }]
   find: [line: FoundRow, end: { cursor: string | null, examined?: number, readAs?: string, warnings?: Warning[] }]

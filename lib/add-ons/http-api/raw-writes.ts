@@ -41,31 +41,39 @@ export class RawWrites {
   async warning (reads: Reads): Promise<{ warning?: string }> {
     const root = this.#root ?? ''
     const own = this.#hasOwnKey
-      ? await this.#haveIndexes(reads, [definitionsKeyOf(rowsPrefixOf(root))])
+      ? await haveIndexes(this.#node, reads, [definitionsKeyOf(rowsPrefixOf(root))])
         .then(([isTable]) => isTable === true ? OWN_TABLE_WARNING : undefined, () => UNKNOWN_TABLE_WARNING)
       : undefined
-    const within = await this.#tables.warning(keys => this.#haveIndexes(reads, keys.map(key => root + key)))
+    const within = await this.#tables.warning(keys => haveIndexes(this.#node, reads, keys.map(key => root + key)))
     const warning = [...new Set([own, within])].filter(Boolean).join('\n')
     return warning === '' ? {} : { warning }
   }
+}
 
-  /** `keys` are the keys of table definitions. */
-  async #haveIndexes (reads: Reads, keys: string[]): Promise<boolean[]> {
-    const { db } = this.#node.kernel
-    const snapshot = db.supports.explicitSnapshots ? db.snapshot() : undefined
-    const options = { keyEncoding: 'utf8', valueEncoding: 'utf8', snapshot }
-    try {
-      // LevelDB's `hasMany()` steps over the deleted keys behind each absent one, so it only replaces many gets.
-      const found = db.supports.has && keys.length > GETS_MAX ? await db.hasMany(keys, options) : keys.map(() => true)
-      for (const [i, key] of keys.entries()) {
-        if (found[i] !== true) continue
-        const definitions = await readOne(reads, () => db.get<string, string>(key, options))
-        assertDefinitionsParsable(definitions)
-        found[i] = hasIndexes(definitions)
-      }
-      return found
-    } finally {
-      await snapshot?.close()
+/** Whether a token's own sublevel is a table with indexes, whose definitions lie beyond the token's reach. */
+export async function isIndexedTableAt (node: AdminNode, root: Scope, reads: Reads): Promise<boolean> {
+  if (root.tokenPrefixLength === 0 || root.tokenPrefixLength > PREFIX_LENGTH_MAX) return false
+  // A token must be able to learn its rights from a node that cannot read. A write there warns.
+  const [isIndexed] = await haveIndexes(node, reads, [definitionsKeyOf(root.prefix(''))]).catch(() => [])
+  return isIndexed === true
+}
+
+/** `keys` are the keys of table definitions. */
+async function haveIndexes (node: AdminNode, reads: Reads, keys: string[]): Promise<boolean[]> {
+  const { db } = node.kernel
+  const snapshot = db.supports.explicitSnapshots ? db.snapshot() : undefined
+  const options = { keyEncoding: 'utf8', valueEncoding: 'utf8', snapshot }
+  try {
+    // LevelDB's `hasMany()` steps over the deleted keys behind each absent one, so it only replaces many gets.
+    const found = db.supports.has && keys.length > GETS_MAX ? await db.hasMany(keys, options) : keys.map(() => true)
+    for (const [i, key] of keys.entries()) {
+      if (found[i] !== true) continue
+      const definitions = await readOne(reads, () => db.get<string, string>(key, options))
+      assertDefinitionsParsable(definitions)
+      found[i] = hasIndexes(definitions)
     }
+    return found
+  } finally {
+    await snapshot?.close()
   }
 }

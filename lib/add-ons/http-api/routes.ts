@@ -4,14 +4,20 @@ import { object } from './fields.ts'
 import type { Route } from './job.ts'
 import type { RouteName } from './protocol.ts'
 import { counts, dead, discard, job, jobs, queues, revive, schedules } from './queue-routes.ts'
+import { isIndexedTableAt } from './raw-writes.ts'
 import { restore } from './restore-route.ts'
 import { snapshot } from './snapshot-route.ts'
 import { check, find, row, tables } from './table-routes.ts'
 import { write } from './write-route.ts'
 
-const token: Route = (_node, request, _root, rights) => {
+const token: Route = (node, request, root, rights) => {
   object({})(request, 'request')
-  return { run: () => Promise.resolve({ rights }) }
+  return {
+    async run (_signal, reads) {
+      const isIndexedTable = rights === 'write' && await isIndexedTableAt(node, root, reads)
+      return { rights, ...isIndexedTable && { isIndexedTable } }
+    }
+  }
 }
 
 export const routes: Readonly<Record<RouteName, Route>> = {

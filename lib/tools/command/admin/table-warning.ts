@@ -13,10 +13,18 @@ import { dataOf } from './data.ts'
 /** Rejects if `key` belongs to the rows of a table with indexes, which a raw write would bypass. */
 export async function assertNoIndexedRow (client: AdminClient, key: Uint8Array): Promise<void> {
   const prefix = prefixOfKey(key)
-  const definitions = prefix === '' ? null : await dataOf(client).get(Buffer.from(definitionsKeyOf(prefix)))
+  if (prefix === '') return await assertTokenHasNoTable(client)
+  const definitions = await dataOf(client).get(Buffer.from(definitionsKeyOf(prefix)))
   if (definitions === null || !hasIndexes(Buffer.from(bytesOf(definitions.value)).toString())) return
   const message = `This would bypass the indexes of the table ${quoted(sublevelNames(prefix).join(' > '))}. ` +
     'Use the command rows, with --insert or --set'
+  throw new ReplicatorError(codes.notSupported, message, { outcome: 'aborted' })
+}
+
+async function assertTokenHasNoTable (client: AdminClient): Promise<void> {
+  if ((await client.call('token', {})).isIndexedTable !== true) return
+  const message = "This would bypass the indexes of the table that is this token's sublevel. " +
+    'Use the command rows, with a token for the sublevel or database around the table'
   throw new ReplicatorError(codes.notSupported, message, { outcome: 'aborted' })
 }
 

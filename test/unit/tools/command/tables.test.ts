@@ -44,7 +44,7 @@ test('tables tells a failed build from an unfinished one', { timeout }, async (t
   t.deepEqual(await next.check({ repair: false }), { rows: 59, missing: 0, stale: 0, duplicates: [], invalid: [] })
 })
 
-test('raw writes warn with a token whose own sublevel is the table', { timeout }, async (t) => {
+test('put is refused, and other raw writes warn, with a token whose own sublevel is the table', { timeout }, async (t) => {
   const { replicator } = await startNode(t)
   const { folder } = await deskOf(t)
   await table(replicator, 'users', { indexes: { byMail: ['mail'] } }).ready()
@@ -58,6 +58,11 @@ test('raw writes warn with a token whose own sublevel is the table', { timeout }
     for (const line of ['put NODE a {}', 'del NODE a', 'load NODE -', 'del NODE --prefix b']) {
       const words = [...line.replace('NODE', node).split(' '), '-y', '--token-file', file]
       const { code, stderr } = await runCommand(words, false, '{"key":"b","value":"{}"}\n')
+      if (sublevel === 'users' && line.startsWith('put')) {
+        t.deepEqual([code, /bypass the indexes/.test(stderr), await replicator.db.get('!users!a')], [2, true, undefined])
+        await replicator.db.put('!users!a', '{}')
+        continue
+      }
       t.deepEqual([code, stderr.match(/indexes were not updated.*--repair/g)?.length], [0, sublevel.startsWith('users') ? 1 : undefined], `${sublevel}: ${line}`)
     }
   }
