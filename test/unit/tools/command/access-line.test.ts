@@ -37,7 +37,7 @@ const frames = ['[@]', '[[@]]', '@:', '---@---', '==@==', '**@**', '{@}', '<@>',
 const marked = [
   ...names.flatMap(name => frames.map(frame => frame.replace('@', name))),
   ...['-', '=', '*', '_', '/', '─', '-=', '+--'].map(part => part.repeat(20)),
-  'BILLING_SERVICES=', `//${hex}`, `;${base64}`
+  'BILLING_SERVICES=', `//${hex}`, `;${base64}`, `//${base64}`
 ]
 
 test('a heading is refused, whatever it looks like', { timeout }, async (t) => {
@@ -46,9 +46,17 @@ test('a heading is refused, whatever it looks like', { timeout }, async (t) => {
   t.deepEqual(await wrongOf(headings.map(line => [`${hex}\r\n\r\n${line} # shop\r\n`, 3])), [])
   t.deepEqual(await wrongOf(headings.map(line => [`#${line}\n${hex}\n`, [`${hex} writes`]])), [])
   t.deepEqual(await wrongOf(marked.map(line => [`# clients\n${line}\n`, 2])), [], 'with marks, also as the only line')
-  t.deepEqual(await wrongOf([`;${base64}`, `//${hex}`].map(word => [`${word} read-only\n`, 1])), [], 'a secret that was commented out')
+  t.deepEqual(await wrongOf([`;${base64}`, `//${base64}`, `//${hex}`].map(word => [`${word} read-only\n`, 1])), [], 'a secret that was commented out')
   const one = await new AccessList(clientSecrets, undefined, [], { QUORUM_LEVEL_CLIENT_SECRET: '[billing-department]' }).read()
   t.equal(String(one[0]?.secret), '[billing-department]', 'the variable for one secret has no headings')
+})
+
+test('a random secret needs no right as the only line, even if it has the marks of a heading', { timeout }, async (t) => {
+  const words = Array.from({ length: 50 }, (_, seed) => {
+    const [padded, url] = [bytesOf(seed, 32).toString('base64'), bytesOf(seed, 32).toString('base64url')]
+    return [`//${padded.slice(2)}`, `--${url.slice(2)}`, `${url}:`, `;${url}!`, `(${url})`]
+  }).flat()
+  t.deepEqual(await wrongOf(words.map(word => [`${word}\n`, [`${word} writes`]])), [])
 })
 
 test('a wrapped secret is refused, wherever its rights are', { timeout }, async (t) => {
