@@ -118,6 +118,7 @@ async function run (seed: number): Promise<string[]> {
       for (let left = 1 + random.below(4); left > 0; left--) {
         const { isContinued, receipt } = await carrySome(from, to, 1 + random.below(6))
         if (isContinued && receipt === 'applied') seen.continued++
+        if (!machine.up) return
         await sleep(machine.process, random.below(200))
       }
       return await check(machine, to)

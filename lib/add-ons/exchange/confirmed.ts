@@ -1,4 +1,4 @@
-/** Stores which versions other nodes have confirmed, so that `flush()` of an eventual node knows it after a restart. */
+/** Stores which versions other nodes have confirmed, so that `flush()` without a link knows it after a restart. */
 import { successorOf } from '../../base/bytes.ts'
 import { ByteReader, ByteWriter } from '../../wire/bytes.ts'
 import type { Dot, Vector } from './model/vector.ts'

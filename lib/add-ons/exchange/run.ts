@@ -54,7 +54,8 @@ export class ExchangeRun {
   readonly #pauses: Conditions
   readonly #sessions: Conditions
   readonly #transportHost: TransportHost
-  /** Null unless this is an eventual node. */
+  readonly #isEventual: boolean
+  /** Null if `flush()` needs no earlier confirmations, because it can always ask a folder or a peer. */
   readonly #confirmed: ConfirmedVersions | null
   #stream: StreamTransport | null = null
 
@@ -72,9 +73,11 @@ export class ExchangeRun {
     this.site.steps.onCommit = host.onCommit
     const { name, env } = scope
     this.site.steps.handover = kernel.internals.handover?.(kernel.db, { name, env, couriers: this.transports }) ?? null
-    this.#confirmed = kernel.settings.consistency === 'eventual' ? new ConfirmedVersions(this.site, scope) : null
+    const { folder, peers, key, intervalMs } = options
+    const onlyListens = folder === undefined && !peers?.length && direction !== 'pull'
+    this.#isEventual = kernel.settings.consistency === 'eventual'
+    this.#confirmed = this.#isEventual || onlyListens ? new ConfirmedVersions(this.site, scope) : null
     this.#transportHost = { replica: this.site, direction, onError }
-    const { folder, key, intervalMs } = options
     try {
       if (streamOptions.some(option => options[option] !== undefined)) this.stream()
       if (folder === undefined) return
@@ -129,7 +132,7 @@ export class ExchangeRun {
   }
 
   async #flush (signal: AbortSignal, needsCopy: boolean, transports: DeltaTransport[]): Promise<void> {
-    const isEventual = this.#confirmed !== null
+    const isEventual = this.#isEventual
     const { vector } = await abortable(this.site.settle(), signal)
     for (;;) {
       const areLinked = await Promise.all(transports.map(transport => transport.flush(vector, signal)))
@@ -216,7 +219,7 @@ export class ExchangeRun {
   #fail (error: ReplicatorError): void {
     this.error = error
     // An eventual node's exchange always starts before a restore, so waiting for the restore is no error.
-    const isRestoring = error.code === codes.incomplete && this.#host.kernel.settings.consistency === 'eventual'
+    const isRestoring = error.code === codes.incomplete && this.#isEventual
     if (!isRestoring) this.#host.errors.report(error)
   }
 

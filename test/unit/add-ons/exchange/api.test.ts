@@ -348,3 +348,26 @@ test('without a link, flush() resolves only if no write is unsent', { timeout },
   await standby.db.put('own', 'v')
   t.equal(await codeOf(exchange(standby.replicator, { db: standby.db, direction: 'pull' }).flush()), 'resolved')
 })
+
+test('a site that only listens remembers across a restart which writes are confirmed', { timeout }, async t => {
+  const { start, path } = await setUp(t)
+  const shop = start('shop')
+  const boot = (name: string) => {
+    const { db, replicator } = start('office', {}, new ClassicLevel(path(name)))
+    return { db, hub: exchange(replicator, { db }) }
+  }
+  const first = boot('office')
+  await first.db.put('milk', '119')
+  const { address } = await first.hub.listen({ host: '127.0.0.1', port: 0 })
+  const partner = exchange(shop.replicator, { db: shop.db, peers: [address] })
+  await partner.flush()
+  await first.hub.flush()
+  await partner.close()
+  await first.db.close()
+
+  const second = boot('office')
+  t.equal(await codeOf(second.hub.flush({ timeoutMs: 10_000 })), 'resolved')
+  await second.db.put('milk', '129')
+  await second.db.close()
+  t.equal(await codeOf(boot('office').hub.flush({ timeoutMs: 500 })), 'LEVEL_TIMEOUT', 'a later write is still unsent')
+})
