@@ -61,7 +61,7 @@ export interface AutopilotStats {
 export interface CacheStats {
   /** The estimated heap that this database's cached values and ranges take. */
   bytes: number
-  /** The limit of `bytes`. Without the option `cacheBytes`, all caches of a thread share it. */
+  /** The limit of `bytes`; 0 while the store is closed. Without `cacheBytes`, all caches of a thread share it. */
   bytesMax: number
   /** The keys and ranges that were found in the cache, since the replicator was created. */
   hits: number
@@ -160,7 +160,7 @@ export interface ReplicatorStats {
    * observers' writes that this node has coordinated, from arrival to commit.
    */
   latency: { write: Latency, append: Latency, apply: Latency, observerWrite: Latency }
-  /** The read cache; null while it is off. */
+  /** The read cache; null if there is none. */
   cache: CacheStats | null
   /** The number of this node's writes that are submitted, and have no outcome yet. */
   pendingWrites: number

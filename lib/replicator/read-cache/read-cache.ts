@@ -47,6 +47,7 @@ export class NodeReadCache implements AttachableCache {
   readonly #snapshotVersions = new WeakMap<object, number>()
   #host: CacheHost | null = null
   #isOn = false
+  #hasBeenOn = false
   /** Rises whenever a write ends, and at each reset. */
   #version = 0
   #writesInFlight = 0
@@ -63,10 +64,12 @@ export class NodeReadCache implements AttachableCache {
     this.#joins = new Joins(this.#values)
   }
 
+  /** The counts outlast a closed store, since a counter in the metrics must never fall. */
   get stats (): CacheStats | null {
-    if (!this.#isOn) return null
+    if (!this.#hasBeenOn) return null
     const bytes = this.#values.bytes + this.#ranges.bytes
-    return { bytes, bytesMax: this.#pool.bytesMax, hits: this.#hits, misses: this.#misses }
+    const bytesMax = this.#isOn ? this.#pool.bytesMax : 0
+    return { bytes, bytesMax, hits: this.#hits, misses: this.#misses }
   }
 
   attach (host: CacheHost, stored: PointApi): PointApi {
@@ -83,6 +86,7 @@ export class NodeReadCache implements AttachableCache {
     this.#ranges.clear()
     this.#version++
     this.#isOn = isOn
+    this.#hasBeenOn ||= isOn
   }
 
   onSnapshot (snapshot: object): void {

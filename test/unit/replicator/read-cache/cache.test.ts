@@ -22,7 +22,7 @@ test('read cache: by default, the caches of a thread share a sixteenth of the he
   await db.get('c', { fillCache: false })
   t.equal(replicator.stats().cache!.bytes, bytes, 'fillCache: false adds nothing')
   await db.close()
-  t.equal(replicator.stats().cache, null)
+  t.deepEqual(replicator.stats().cache, { bytes: 0, bytesMax: 0, hits: 2, misses: 3 }, 'the counters never fall')
   await db.open()
   await replicator.ready()
   t.equal(replicator.stats().cache!.bytes, 0, 'a reopened database begins with an empty cache')
