@@ -25,12 +25,21 @@ process.on('disconnect', async () => {
 // It has gone while this process was starting.
 if (process.connected === false) process.exit()
 
-await db.open()
-
-const replicator = Replicator(db, { name, host, port, peers, minConsensus: 1, failureTimeoutMs, transport: webSocketTransport({ WebSocket }) })
+const replicator = Replicator(db, {
+  name,
+  host,
+  port,
+  peers,
+  minConsensus: 1,
+  failureTimeoutMs,
+  // If another board has this directory, fail without waiting for it.
+  busyTimeoutMs: 0,
+  transport: webSocketTransport({ WebSocket })
+})
 replicator.on('ready', () => { tell('ready') })
 replicator.on('notready', () => { tell('not ready') })
 replicator.on('error', (err) => { if (replicator.status === 'failed') tell(`failed: ${err.message}`) })
+await db.open()
 
 const types: Record<string, string> = { '.html': 'text/html', '.css': 'text/css', '.js': 'text/javascript', '.svg': 'image/svg+xml' }
 
