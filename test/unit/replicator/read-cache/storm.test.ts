@@ -1,11 +1,13 @@
 /**
  * Three members on classic-level, the third with `reads: 'local'`, and an observer. All write and read at once through
- * small caches, while one after the other is cut off or reopened. The seed fixes the choices, but not the timing.
+ * small caches, while one after the other is cut off, reopened or replaced. The seed fixes the choices, but not the
+ * timing. The tests in `test/cluster` kill processes, which have the default cache.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
+import type { ReplicatorOptions } from '../../../../index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../support/check/random.ts'
 import { searchSeeds } from '../../../support/tier.ts'
@@ -15,9 +17,11 @@ import { times } from './support.ts'
 
 const timeout = 300_000
 const logger = { debug () {}, info () {}, warn () {}, error () {} }
-const FAULTS = 3
+const FAULTS = ['cut', 'reopen', 'restart'] as const
 /** The checks between two faults. */
 const CHECKS = 3000
+
+const OPTIONS: Record<string, ReplicatorOptions> = { c: { reads: 'local' }, d: { role: 'observer', minConsensus: undefined } }
 
 const ACCOUNTS = times(8, i => `account${i}`)
 const LOOSE = [...times(40, i => `loose${i}`), '', 'é', 'ключ', '\ud800', '\ufffd', '😀']
@@ -35,7 +39,6 @@ class Storm {
   readonly acknowledged = COUNTERS.map(() => 0)
   checks = 0
   serial = 0
-  isRunning = true
 
   check (isRight: boolean, ...facts: unknown[]): void {
     this.checks++
@@ -53,6 +56,8 @@ class Callers {
   readonly #replicator: TestNode['replicator']
   readonly #seen = COUNTERS.map(() => 0)
   readonly #snapshots: any[] = []
+  #isRunning = true
+  #loops: Promise<unknown> = Promise.resolve()
 
   constructor (storm: Storm, random: Random, { db, replicator }: TestNode, index: number) {
     this.#storm = storm
@@ -63,12 +68,17 @@ class Callers {
     this.rows = table(replicator, 'rows', { key: ['id'], indexes: { byGroup: ['group', 'id'] } })
   }
 
-  async run (): Promise<void> {
-    await Promise.all([
+  start (): void {
+    this.#loops = Promise.all([
       this.#loop(() => this.#count(), 40),
       this.#loop(() => this.#write(), 30),
       ...times(3, () => this.#loop(() => this.#read(), 2))
     ])
+  }
+
+  async stop (): Promise<void> {
+    this.#isRunning = false
+    await this.#loops
     await Promise.all(this.#snapshots.map(snapshot => snapshot.close()))
   }
 
@@ -77,7 +87,7 @@ class Callers {
   }
 
   async #loop (step: () => Promise<unknown>, pauseMs: number): Promise<void> {
-    while (this.#storm.isRunning) {
+    while (this.#isRunning) {
       await step().catch(async error => {
         if (!/^LEVEL_/.test(error.code)) this.#storm.faults.push(error.stack)
         await delay(20)
@@ -203,7 +213,7 @@ for (const seed of searchSeeds(3, 3)) {
       store: 'disk', minConsensus: 1, failureTimeoutMs: 1000, writeTimeoutMs: 2000, readTimeoutMs: 2000, logBytesMax: 2 ** 16, cacheBytes, logger
     })
     await c.db.close()
-    const nodes = [a, b, start('c', { reads: 'local' }), start('d', { role: 'observer', minConsensus: undefined })]
+    const nodes = [a, b, start('c', OPTIONS['c']), start('d', OPTIONS['d'])]
     const retry = (call: () => Promise<unknown>) => eventually(() => call().then(() => true, () => false))
     const storm = new Storm()
     const callers = nodes.map((node, i) => new Callers(storm, new Random(1000 * seed + i), node, i))
@@ -211,16 +221,32 @@ for (const seed of searchSeeds(3, 3)) {
     for (const { rows } of callers) await retry(() => rows.ready())
     for (const { replicator } of nodes) await retry(() => replicator.sync())
 
-    const running = Promise.all(callers.map(each => each.run()))
+    /** The others lose the node without a word. Its successor has an empty cache, and is read while it catches up. */
+    const restart = async (i: number) => {
+      const { db, name, port } = nodes[i]!
+      board.unplug(port)
+      await Promise.all([callers[i]!.stop(), db.close(), delay(1500)])
+      nodes[i] = start(name, OPTIONS[name])
+      board.plug(port)
+      callers[i] = new Callers(storm, new Random(random.integer(1, 1e9)), nodes[i], i)
+      callers[i].start()
+      await retry(() => nodes[i]!.replicator.sync())
+    }
+    for (const each of callers) each.start()
     const pass = async () => {
       const checks = storm.checks + CHECKS
       await eventually(() => storm.checks > checks || storm.faults.length > 0)
     }
     try {
-      for (let i = 0; i < FAULTS; i++) {
+      for (const fault of random.sample(FAULTS, FAULTS.length)) {
         await pass()
-        const { db, port } = random.pick(nodes)
-        const isCut = random.next() < 0.6
+        const i = random.integer(0, nodes.length - 1)
+        if (fault === 'restart') {
+          await restart(i)
+          continue
+        }
+        const { db, port } = nodes[i]!
+        const isCut = fault === 'cut'
         if (isCut) board.unplug(port)
         else await db.close()
         await delay(isCut ? 1500 : 200)
@@ -229,8 +255,7 @@ for (const seed of searchSeeds(3, 3)) {
       }
       await pass()
     } finally {
-      storm.isRunning = false
-      await running
+      await Promise.all(callers.map(each => each.stop()))
     }
     t.deepEqual(storm.faults.slice(0, 3), [], `${storm.checks} checks`)
     t.ok(nodes.every(({ replicator }) => replicator.stats().cache!.hits > 0), 'each node had hits')
