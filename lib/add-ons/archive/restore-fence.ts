@@ -7,6 +7,7 @@ import type { RawSnapshot } from '../../replicator/kernel/raw-snapshot.ts'
 import type { Mark } from '../../replicator/kernel/serving.ts'
 import { Serving } from '../../replicator/kernel/serving.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { RESTORING } from '../../store/own-keys.ts'
 import type { Lockable } from '../lock/index.ts'
 import { acquire, Lock } from '../lock/index.ts'
 import { RESTORE_LOCK } from '../lock/name.ts'
@@ -21,17 +22,15 @@ export class RestoreFence {
   readonly #unfenced = captureContext()
   readonly #kernel: Kernel
   readonly #serving: Serving
-  readonly #progressKey: Uint8Array
   #lock: Lock
   /** The ticket's key, and a log position at which it existed. Null until a write has looked for it. */
   #proof: Promise<{ key: Uint8Array, mark: Mark }> | null = null
   /** The restore has made no write after this log position. */
   #writtenUpTo: number
 
-  constructor (kernel: Kernel, lock: Lock, progressKey: Uint8Array) {
+  constructor (kernel: Kernel, lock: Lock) {
     this.#kernel = kernel
     this.#serving = new Serving(kernel.db)
-    this.#progressKey = progressKey
     this.#lock = lock
     this.#writtenUpTo = this.#serving.applied
   }
@@ -74,7 +73,7 @@ export class RestoreFence {
     for (let isRenewed = false; ; isRenewed = true) {
       const key = hiddenKey('locks', Lock.ticketOf(this.#lock).key)
       const mark = await this.#read(async snapshot => {
-        if (isRenewed && await snapshot.wasWritten(this.#progressKey, this.#writtenUpTo + 1)) throw lostError()
+        if (isRenewed && await snapshot.wasWritten(RESTORING, this.#writtenUpTo + 1)) throw lostError()
         const [ticket] = await snapshot.getMany([key])
         return ticket && { line: snapshot.placeAt(snapshot.position + 1).line, position: snapshot.position }
       })

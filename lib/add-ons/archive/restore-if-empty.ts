@@ -10,7 +10,7 @@ import { nameFile } from './names.ts'
 import { originsOf } from './origin.ts'
 import type { Restored, RestoreOptions } from './restore.ts'
 import { readRestoreOptions, restore } from './restore.ts'
-import { isClient, rootOf } from './root-database.ts'
+import { isClient } from './root-database.ts'
 import { readKey, seal } from '../folders/seal.ts'
 import { RestoreSource } from './source.ts'
 import { Target } from './target.ts'
@@ -32,7 +32,7 @@ export async function restoreIfEmpty (options: RestoreOptions): Promise<Restored
   const attempt = (): Promise<Restored | null> => restoreInto(target, folder, options)
   if (!isClient(target.db)) return await attempt()
   // The nodes refuse a client until one of them has finished the restore.
-  const handle = handleOf(rootOf(target.db).root)
+  const handle = handleOf(target.db)
   return await retry(attempt, {
     when: ({ code }) => code === codes.incomplete,
     pause: async (failures, signal) => {

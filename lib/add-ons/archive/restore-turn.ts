@@ -1,14 +1,11 @@
 /** Gives a restore its turn in a cluster: the lock, and the right to use a database that refuses all other calls. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { AnyLevel } from '../../base/any-level.ts'
-import { concat } from '../../base/bytes.ts'
 import { kernelOf } from '../../replicator/kernel/kernel.ts'
-import { RESTORING } from '../../store/own-keys.ts'
 import type { Lockable } from '../lock/index.ts'
 import { acquire } from '../lock/index.ts'
 import { RESTORE_LOCK } from '../lock/name.ts'
 import { RestoreFence } from './restore-fence.ts'
-import { rootOf } from './root-database.ts'
 
 type Steps<Result> = (fence: RestoreFence | null) => Promise<Result>
 
@@ -21,7 +18,7 @@ const scopes = new WeakMap<AnyLevel, AsyncLocalStorage<Scope>>()
 export async function asRestore<Result> (
   db: AnyLevel, steps: () => Promise<Result>, fence: RestoreFence | null = null
 ): Promise<Result> {
-  const kernel = kernelOf({ db: rootOf(db).root })
+  const kernel = kernelOf({ db })
   if (kernel === null) return await steps()
   const storage = scopes.getOrInsertComputed(kernel.db, () => new AsyncLocalStorage())
   kernel.restore.findCaller = () => storage.getStore()?.caller
@@ -35,9 +32,8 @@ export async function asRestore<Result> (
 
 /** Runs `steps` under the restore lock of the cluster of `db`, if that cluster has locks. */
 export async function withRestoreLock<Result> (db: AnyLevel, steps: Steps<Result>): Promise<Result> {
-  const { root, prefix } = rootOf(db)
-  const kernel = kernelOf({ db: root })
-  const owner = (kernel?.replicator ?? root) as Lockable & { sync (): Promise<void> }
+  const kernel = kernelOf({ db })
+  const owner = (kernel?.replicator ?? db) as Lockable & { sync (): Promise<void> }
   // An observer can be empty only because it is behind.
   if (kernel?.settings.role === 'observer') await owner.sync()
   // Below the level of the hidden space, a lock's ticket would count as data.
@@ -46,7 +42,7 @@ export async function withRestoreLock<Result> (db: AnyLevel, steps: Steps<Result
   return await asRestore(db, async () => {
     const lock = await acquire(owner, RESTORE_LOCK, { queue: true })
     // A client only awaits its turn, and writes nothing.
-    const fence = kernel && new RestoreFence(kernel, lock, concat(prefix, RESTORING))
+    const fence = kernel && new RestoreFence(kernel, lock)
     // The lock ends with its owner, and a failed release must not hide the result.
     return await asRestore(db, () => steps(fence), fence).finally(() => (fence ?? lock).release().catch(() => {}))
   })

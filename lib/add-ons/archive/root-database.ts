@@ -8,9 +8,8 @@ export function keepsTtls (db: AnyLevel): boolean {
   return HANDLE in root || kernelOf({ db: root }) !== null
 }
 
-/** Whether this is a client, or a sublevel of one. */
 export function isClient (db: AnyLevel): boolean {
-  return HANDLE in rootOf(db).root
+  return HANDLE in db
 }
 
 /** The nearest replicated database or client above `db`, else its topmost parent; and the prefix of `db` in that. */

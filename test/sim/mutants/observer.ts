@@ -149,14 +149,14 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'an observer of a part applies what is not in it',
     file: 'lib/store/apply.ts',
-    find: 'if (!isInPrefix(part, op.key)) continue',
+    find: 'if (!isInPrefix(part, op.key) && !sameBytes(op.key, RESTORING)) continue',
     replace: '',
     focus: partial
   },
   {
     name: 'an observer of a part does not apply a deletion in it',
     file: 'lib/store/apply.ts',
-    find: 'if (!isInPrefix(part, op.key)) continue',
+    find: 'if (!isInPrefix(part, op.key) && !sameBytes(op.key, RESTORING)) continue',
     replace: "if (part !== null && (!isInPrefix(part, op.key) || op.type === 'del')) continue",
     focus: partial
   },

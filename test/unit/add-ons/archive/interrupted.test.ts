@@ -6,7 +6,7 @@ import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
-import { archive, dump, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
+import { archive, dump, load, restore, restoreIfEmpty } from '../../../../lib/add-ons/archive/index.ts'
 import { kernelParts } from '../../../../lib/replicator/kernel/kernel-parts.ts'
 import { captureContext } from '../../../../lib/base/context.ts'
 import { hiddenRange } from '../../../../lib/replicator/kernel/hidden.ts'
@@ -138,18 +138,56 @@ test('so do the other running members, and the restoring one', { timeout }, asyn
   t.deepEqual(await b.db.keys().all(), ['a', 'b', 'c'])
 })
 
-test('so does an observer of one sublevel, which does not store the progress', { timeout }, async (t) => {
-  const [{ a, start }, folder] = await Promise.all([cluster(t), backUp(t)])
-  const { db, replicator } = start('p', { ...OBSERVER, sublevel: 'part' })
-  const part = db.sublevel('part')
-  await replicator.ready()
-  await interrupt(t, folder, a.replicator)
-  await replicator.sync()
-  t.deepEqual([await errorCode(part.get('c')), await errorCode(part.put('c', 'new'))], [INCOMPLETE, INCOMPLETE])
-  await restore({ folder, into: a.replicator })
-  await replicator.sync()
-  await part.put('d', 'later')
-  t.deepEqual(await part.keys().all(), ['d'])
+test('so does an observer of one sublevel: one that runs, restarts or joins', { timeout }, async (t) => {
+  const [{ a, start }, folder] = await Promise.all([cluster(t, { store: 'disk' }), backUp(t)])
+  // These sublevels sort before and after the key of the restore's progress.
+  for (const sublevel of ['part', 'rest']) {
+    const observe = (name: string) => start(`${name}-${sublevel}`, { ...OBSERVER, sublevel })
+    const [running, stopped] = [observe('running'), observe('restarted')]
+    await Promise.all([running.replicator.ready(), stopped.replicator.ready()])
+    await interrupt(t, folder, a.replicator)
+    await stopped.replicator.sync()
+    await stopped.db.close()
+    const observers = { running, restarted: observe('restarted'), joined: observe('joined') }
+    for (const [name, { db, replicator }] of Object.entries(observers)) {
+      const part = db.sublevel(sublevel)
+      await replicator.sync()
+      const outcomes = [await errorCode(part.get('c')), await errorCode(part.put('c', 'new'))]
+      t.deepEqual(outcomes, [INCOMPLETE, INCOMPLETE], `${name}, ${sublevel}`)
+    }
+    await observers.joined.db.close()
+    await restore({ folder, into: a.replicator })
+    observers.joined = observe('joined')
+    for (const { db, replicator } of Object.values(observers)) {
+      await replicator.sync()
+      await db.sublevel(sublevel).put('d', 'later')
+      t.deepEqual(await db.keys().all(), [`!${sublevel}!d`])
+      await db.close()
+    }
+    await a.db.clear()
+  }
+})
+
+test('a sublevel of a replicated database is refused, and can be loaded instead', { timeout }, async (t) => {
+  const [{ a, client }, folder] = await Promise.all([servedCluster(t), backUp(t)])
+  await a.db.sublevel('used').put('c', 'new')
+  for (const db of [a.db, client()] as any[]) {
+    for (const into of [db.sublevel('part'), db.sublevel('part').sublevel('inner'), db.sublevel('used')]) {
+      for (const way of [restore, restoreIfEmpty]) t.equal(await errorCode(way({ folder, into })), 'LEVEL_NOT_SUPPORTED')
+    }
+  }
+  t.deepEqual(await a.db.keys().all(), ['!used!c'])
+
+  const { replicator } = alone(t)
+  await restore({ folder, into: replicator })
+  await load(a.db.sublevel('part'), dump(replicator))
+  t.deepEqual(await a.db.sublevel('part').keys().all(), ['a', 'b', 'c'])
+
+  const replicated = new MemoryLevel().sublevel('replicated')
+  defer(t, () => replicated.parent.close())
+  Replicator(replicated)
+  await restore({ folder, into: replicated })
+  t.deepEqual(await replicated.keys().all(), ['a', 'b', 'c'], 'a sublevel with its own replicator is a whole database')
 })
 
 test('calls before ready() reject too, with their own timeout, signal and outcome', { timeout }, async (t) => {
@@ -176,9 +214,7 @@ test('calls before ready() reject too, with their own timeout, signal and outcom
 
 test('a client cannot restore, and its restoreIfEmpty() waits for a node that does', { timeout }, async (t) => {
   const [{ a, client }, folder] = await Promise.all([servedCluster(t), backUp(t)])
-  for (const into of [client(), client().sublevel('part')]) {
-    for (const way of [restore, restoreIfEmpty]) t.equal(await errorCode(way({ folder, into })), 'LEVEL_NOT_SUPPORTED')
-  }
+  for (const way of [restore, restoreIfEmpty]) t.equal(await errorCode(way({ folder, into: client() })), 'LEVEL_NOT_SUPPORTED')
   t.deepEqual(await a.db.keys().all(), [])
   await interrupt(t, folder, a.replicator)
   const warnings: string[] = []
@@ -234,21 +270,16 @@ test('a lone member that loses its lock continues, unless another restore has', 
 test('of several processes that start together, one restores, and none undoes a later write', { timeout }, async (t) => {
   const folder = await backUp(t)
   for (const way of ['members', 'observers']) {
-    for (const sublevel of [undefined, 'part']) {
-      const { nodes, client, start } = await servedCluster(t)
-      const partOf = (db: any): any => sublevel === undefined ? db : db.sublevel(sublevel)
-      const outcomes = await Promise.all(nodes.map(async (member, i) => {
-        const node = way === 'observers' ? start(`o${i}`, OBSERVER) : member
-        const owner: any = node.replicator
-        const db = partOf(owner.db)
-        const restored = await restoreIfEmpty({ folder: slowed(folder, 10 * i), into: sublevel === undefined ? owner : db })
-        const before = await db.getMany(['a', 'b'])
-        await owner.increment('c', 1, { db })
-        return [restored !== null, before.join()]
-      }))
-      t.deepEqual(outcomes.sort(), [[false, '1,1'], [false, '1,1'], [true, '1,1']], `${way}, sublevel ${sublevel}`)
-      t.equal(await partOf(client()).get('c'), '4')
-    }
+    const { nodes, client, start } = await servedCluster(t)
+    const outcomes = await Promise.all(nodes.map(async (member, i) => {
+      const { db, replicator } = way === 'observers' ? start(`o${i}`, OBSERVER) : member
+      const restored = await restoreIfEmpty({ folder: slowed(folder, 10 * i), into: replicator })
+      const before = await db.getMany(['a', 'b'])
+      await replicator.increment('c', 1)
+      return [restored !== null, before.join()]
+    }))
+    t.deepEqual(outcomes.sort(), [[false, '1,1'], [false, '1,1'], [true, '1,1']], way)
+    t.equal(await client().get('c'), '4')
   }
 })
 
@@ -266,7 +297,7 @@ test('an observer that lacks the first writes does not restore over them', { tim
   t.deepEqual([await restoring, await a.db.iterator().all()], [null, [['a', 'new']]])
 
   const partial = start('p', { ...OBSERVER, sublevel: 'part' })
-  const refusal = await errorCode(restore({ folder, into: partial.db.sublevel('part') }))
+  const refusal = await errorCode(restore({ folder, into: partial.replicator }))
   t.deepEqual([refusal, await a.db.keys().all()], ['LEVEL_NOT_SUPPORTED', ['a']], 'one of a sublevel cannot take the lock')
 })
 

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { archive, restore } from '../../../../lib/add-ons/archive/index.ts'
@@ -98,7 +99,7 @@ test('the files of a restored node have no index key of a deleted or replaced va
 
 test('a deleted key stays deleted if a prewrite hook adds it again during the restore', { timeout }, async (t) => {
   const folder = await tempDirectory(t)
-  const [source, target, parent] = [alone(t), alone(t), alone(t)]
+  const [source, target, parent] = [alone(t), alone(t), { db: new MemoryLevel() }]
   for (const { db } of [source, target, parent]) {
     db.hooks.prewrite.add((operation: any, batch: any) => {
       const key = Buffer.from(operation.key).toString()
