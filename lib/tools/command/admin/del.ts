@@ -8,7 +8,7 @@ import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
 import { partialFailure, confirm, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { boundOptions, Encoding, keyOptions, KeySpace, rangeFields, shortened } from './keys.ts'
-import { ProgramGuard } from './program-guard.ts'
+import { includesStop, ProgramGuard } from './program-guard.ts'
 import { AffectedQueues } from './queue-warning.ts'
 import { AffectedSublevels } from './sublevel-warning.ts'
 import { warnOfTables } from './table-warning.ts'
@@ -65,6 +65,7 @@ async function deleteKey (
   await program.checkKeys([key])
   const { warning } = await client.call('del', { key: base64(key) })
   await warnOfTables(client, new WrittenTables().add(key), output, [warning])
+  await checkAfter(program, 1)
   return 1
 }
 
@@ -108,5 +109,12 @@ async function deleteRange (
     throw partialFailure(error, done, `it deleted ${counted(done, 'key')}`)
   })
   await warnOfTables(client, tables, output, [end.warning])
+  if (!includesStop(range)) await checkAfter(program, end.deleted)
   return end.deleted
+}
+
+async function checkAfter (program: ProgramGuard, deleted: number): Promise<void> {
+  await program.checkStillStopped().catch((error: unknown) => {
+    throw partialFailure(error, deleted, `it deleted ${counted(deleted, 'key')}`)
+  })
 }

@@ -1,5 +1,6 @@
 /** Keeps the commands from writing into the directories of a program under `run`, whose caches would undo the write. */
 import { bytesOf } from '../../../add-ons/http-api/protocol.ts'
+import { programKeys } from '../../../add-ons/monitor/program-records.ts'
 import { catalogKeys, rangeOf } from '../../../run/catalog.ts'
 import { UsageError } from '../command.ts'
 import { isProgramActive } from '../program/export-source.ts'
@@ -23,9 +24,20 @@ export function rangeBelow (text: string): { gte: Buffer, lt: Buffer } {
   return { gte: Buffer.from(text), lt: Buffer.from(`${text.slice(0, -1)}0`) }
 }
 
+/** Whether a deletion of this range ends `program stop` itself. */
+export function includesStop (range: Range): boolean {
+  return overlaps(range, rangeOfKey(Buffer.from(programKeys.stop)))
+}
+
+function rangeOfKey (key: Buffer): Range {
+  return { gte: key, lt: Buffer.concat([key, Buffer.of(0)]) }
+}
+
 export class ProgramGuard {
   readonly #client: AdminClient
   #declared: Promise<Declared[]> | undefined
+  /** Whether a check has passed only because the program was stopped. */
+  #needsStop = false
 
   constructor (client: AdminClient) {
     this.#client = client
@@ -33,12 +45,25 @@ export class ProgramGuard {
 
   /** Rejects if one of the keys is in a directory of a program that is not stopped. */
   async checkKeys (keys: readonly Buffer[]): Promise<void> {
-    await this.#check(keys.map(key => ({ gte: key, lt: Buffer.concat([key, Buffer.of(0)]) })))
+    await this.#check(keys.map(rangeOfKey))
   }
 
   /** The same for a range. */
   async checkRange (range: Range): Promise<void> {
     await this.#check([range])
+  }
+
+  /**
+   * Rejects if the program or a script has started since a check passed. That can happen between a check and its write,
+   * so call this after the last write too.
+   */
+  async checkStillStopped (): Promise<void> {
+    if (!this.#needsStop) return
+    if (await readStop(this.#client) !== null && !await isProgramActive(this.#client)) return
+    throw new UsageError(
+      "The program of 'quorum-level run', or a script, was started during this command, so it may have missed or " +
+        "overwritten a part of the change. Run 'quorum-level program stop NODE', and repeat the command"
+    )
   }
 
   /** The name of a declared directory or folder that one of the ranges reaches. */
@@ -49,6 +74,7 @@ export class ProgramGuard {
   }
 
   async #check (ranges: readonly Range[]): Promise<void> {
+    if (this.#needsStop) return await this.checkStillStopped()
     const name = await this.nameIn(ranges)
     if (name === undefined) return
     const client = this.#client
@@ -64,6 +90,7 @@ export class ProgramGuard {
     if (await isProgramActive(client)) {
       throw new UsageError(`${subject}, which is still stopping, or runs a script. Try again when that has ended`)
     }
+    this.#needsStop = true
   }
 
   async #readDeclared (): Promise<Declared[]> {

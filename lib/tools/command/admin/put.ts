@@ -5,7 +5,7 @@ import { duration } from '../../../add-ons/monitor/format.ts'
 import { WrittenTables } from '../../../add-ons/table/table-prefixes.ts'
 import { command, durationOf } from '../command.ts'
 import { base64, AdminClient, nodeHelp, nodeOptions } from './client.ts'
-import { confirm, yesOption } from './confirm.ts'
+import { confirm, partialFailure, yesOption } from './confirm.ts'
 import { dataOf } from './data.ts'
 import { Encoding, keyOptions, KeySpace, shortened, valueOption } from './keys.ts'
 import { ProgramGuard } from './program-guard.ts'
@@ -52,6 +52,9 @@ export const put = command({
     }
     const entries = [{ key: base64(key), value: base64(value), ttlMs }]
     const { written, warning } = await client.call('put', { entries, ifAbsent })
+    await program.checkStillStopped().catch((error: unknown) => {
+      throw partialFailure(error, written, 'it wrote the key')
+    })
     await output.print({ written }, written === 1 ? `Wrote ${keys.describe(key)}` : `${keys.describe(key)} exists`)
     if (written === 1) await warnOfTables(client, new WrittenTables().add(key), output, [warning])
     return written === 1

@@ -59,7 +59,8 @@ export const restoreRange = command({
 
     /** The keys that the last pass skipped because their value differs: the first few, and the total. */
     let inUse = { keys: [] as Buffer[], count: 0 }
-    const newTarget = (): NodeTarget => new NodeTarget(client, options.table !== undefined)
+    const program = new ProgramGuard(client)
+    const newTarget = (): NodeTarget => new NodeTarget(client, options.table !== undefined, program)
     const pass = async (
       moment: Partial<SourceOptions>, span: Span, what: 'comparing' | 'restoring', target = newTarget()
     ): Promise<RestoredRange> => {
@@ -82,7 +83,6 @@ export const restoreRange = command({
         : await selectRows(client, options, async span => countOf(await pass({ to: moment }, span, 'comparing')) > 0)
       const { span, unit } = selection
       const range = rangeOfSpan(span)
-      const program = new ProgramGuard(client)
       if (!options['dry-run']) await program.checkRange(range)
       const trial = newTarget()
       const refusalsOf = ({ refused, refusals }: NodeTarget): object | false =>
@@ -110,10 +110,14 @@ export const restoreRange = command({
       await restoreRecords(client, directories)
       const target = newTarget()
       onError = error => partialFailure(error, target.written, `it wrote ${counted(target.written, unit)}`)
-      const restored = await pass(shown, span, 'restoring', target).catch((error: unknown) => {
+      let restored: RestoredRange
+      try {
+        restored = await pass(shown, span, 'restoring', target)
+        await program.checkStillStopped()
+      } catch (error) {
         output.note(`To continue, repeat the command with --to ${preview.position}`)
         throw error
-      })
+      }
       for (const note of [...inUseNote(inUse, selection), ...queueNotes(restored)]) output.note(note)
       const wrote = `Wrote ${counted(restored.written, unit)}${destroyed(directories, 'are back')}`
       await output.print({ ...restored, ...refusalsOf(target), ...returning }, wrote + leftOut(target, 'were'))

@@ -11,6 +11,7 @@ import { sublevelNames } from '../../../base/sublevel-prefix.ts'
 import type { AdminError } from '../command.ts'
 import type { AdminClient } from './client.ts'
 import { base64 } from './client.ts'
+import type { ProgramGuard } from './program-guard.ts'
 import { addressOf } from './tables.ts'
 
 const LISTED_MAX = 100
@@ -30,11 +31,16 @@ export class NodeTarget implements RangeTarget {
   readonly refusals: RefusedRow[] = []
   readonly #client: AdminClient
   readonly #hasOnlyRows: boolean
+  readonly #program: ProgramGuard | null
 
-  /** With `hasOnlyRows`, a value in a table's sublevel that is no row is refused, and not written as bytes. */
-  constructor (client: AdminClient, hasOnlyRows = false) {
+  /**
+   * With `hasOnlyRows`, a value in a table's sublevel that is no row is refused, and not written as bytes. `program` is
+   * asked before each write.
+   */
+  constructor (client: AdminClient, hasOnlyRows = false, program: ProgramGuard | null = null) {
     this.#client = client
     this.#hasOnlyRows = hasOnlyRows
+    this.#program = program
   }
 
   async getMany (keys: Uint8Array[]): Promise<Array<Uint8Array | undefined>> {
@@ -47,6 +53,7 @@ export class NodeTarget implements RangeTarget {
 
   async write (operations: Operations, overwrite: boolean): Promise<number> {
     const entries = (operations as readonly Put[]).map(entryOf)
+    await this.#program?.checkStillStopped()
     const { written } = await this.#client.call('put', { entries, ifAbsent: !overwrite })
     this.written += written
     return written
@@ -62,6 +69,7 @@ export class NodeTarget implements RangeTarget {
   async writeIf (puts: readonly ConditionalPut[]): Promise<boolean> {
     const entries = puts
       .map(({ put, expected }) => ({ ...entryOf(toBatch(put) as Put), ifValue: expected && base64(expected) }))
+    await this.#program?.checkStillStopped()
     try {
       await this.#client.call('put', { entries })
     } catch (error) {
@@ -73,6 +81,7 @@ export class NodeTarget implements RangeTarget {
   }
 
   async del (key: Uint8Array): Promise<void> {
+    await this.#program?.checkStillStopped()
     await this.#client.call('del', { key: base64(key) })
   }
 
@@ -84,6 +93,7 @@ export class NodeTarget implements RangeTarget {
     const [before, others] = [this.written, new Set<string>()]
     const entries = puts.map(put => entryOf(toBatch({ ...put, key: local(put.key) }) as Put))
     const address = addressOf(names.at(-1), { sublevel: names.slice(0, -1) })
+    await this.#program?.checkStillStopped()
     await this.#client.call('restore', { ...address, entries, ...options }, step => {
       this.written += step.written
       for (const row of step.refused) {

@@ -5,7 +5,7 @@ import type { Test } from 'tape'
 import test from 'tape'
 import { archive } from '../../../../lib/add-ons/archive/index.ts'
 import { runActive } from '../../../../lib/add-ons/lock/index.ts'
-import { deskOf, startNode, valuesOf } from '../../../support/admin.ts'
+import { deskOf, fill, startNode, valuesOf } from '../../../support/admin.ts'
 import { eventually } from '../../../support/toolkit.ts'
 
 const timeout = 60_000
@@ -82,6 +82,43 @@ test("each command refuses to write into a program's directory until the program
   await assertRefused('data', /^2 .*still stopping/s)
   await Promise.allSettled([term, ending.abort()])
   t.same(await attempt('dbs/south'), allWrite)
+})
+
+test('a command fails if the program starts during its writes, and writes no further batch', { timeout }, async t => {
+  const { db, replicator, node, folder, run } = await start(t)
+  const count = 10
+  await fill(db, '!data!many/', count, 'v'.repeat(200_000))
+  await db.put(STOP, '{}')
+  const [path, file] = [join(folder, 'larger'), join(folder, 'dump')]
+  await archive(replicator, path).close()
+  await writeFile(file, (await run(`dump ${node} - --sublevel data`)).stdout)
+  const many = { gt: '!data!many/', lt: '!data!many0' }
+  const commands = {
+    [`restore-range ${path} ${node}`]: true,
+    [`load ${node} ${file}`]: true,
+    [`restore-range ${path} ${node} --prefix k --overwrite`]: false,
+    [`put ${node} k new`]: false,
+    [`del ${node} k`]: false,
+    [`del ${node} --all`]: false
+  }
+  for (const [line, hasBatches] of Object.entries(commands)) {
+    await db.clear(many)
+    await db.put('!data!k', 'cached')
+    await db.put(STOP, '{}')
+    // The stop ends with the command's first write, so after the check that precedes it.
+    const startProgram = (_: unknown, batch: any): void => {
+      db.hooks.prewrite.delete(startProgram)
+      batch.add({ type: 'del', key: STOP })
+    }
+    db.hooks.prewrite.add(startProgram)
+    const { code, stderr } = await run(`${line} --sublevel data --yes`)
+    t.match(`${code} ${stderr}`, /^2 .*was started during this command.*Before that, it/s, line)
+    if (hasBatches) t.ok((await db.keys(many).all()).length < count)
+  }
+  for (const line of [`restore-range ${path} ${node} --overwrite`, `del ${node} --all`]) {
+    await db.put(STOP, '{"at":1}')
+    t.equal((await run(`${line} --yes`)).code, 0, `a command may change the record of the stop itself: ${line}`)
+  }
 })
 
 test('restore-range brings back the record of each destroyed directory in its range, and of no other', { timeout }, async t => {
