@@ -13,7 +13,12 @@ const REVOKED = new Float64Array(2)
 export function revokeEarlierLeases (directory: string): void {
   for (const name of readdirSync(directory)) {
     const path = join(directory, name, termFiles.lease)
-    if (existsSync(path)) truncateSync(path)
+    try {
+      if (existsSync(path)) truncateSync(path)
+    } catch (error) {
+      // The term's folder was deleted meanwhile, which happens only after its program has been killed.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    }
   }
 }
 

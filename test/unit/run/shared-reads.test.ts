@@ -1,7 +1,8 @@
 /** When a program may repeat a reply, and how many round trips its requests take. */
-import { statSync } from 'node:fs'
+import fs, { statSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
-import { join } from 'node:path'
+import { syncBuiltinESMExports } from 'node:module'
+import { dirname, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
@@ -109,6 +110,29 @@ test("a restarted node revokes an orphaned program's lease before it starts, but
   earlier.child.kill('SIGKILL')
   await replicator.ready()
   t.same([sizes, statSync(path).size], [[16], 0])
+})
+
+test("a term's folder may be deleted while the earlier leases are revoked", { timeout }, async t => {
+  const directory = await tempDirectory(t)
+  const paths = ['a', 'b'].map(name => join(directory, `quorum-level-term-${name}`, 'lease'))
+  for (const path of paths) {
+    fs.mkdirSync(dirname(path))
+    fs.writeFileSync(path, 'a lease')
+  }
+  const { truncateSync } = fs
+  let calls = 0
+  fs.truncateSync = path => {
+    if (calls++ === 0) fs.rmSync(dirname(String(path)), { recursive: true })
+    truncateSync(path)
+  }
+  syncBuiltinESMExports()
+  try {
+    revokeEarlierLeases(directory)
+  } finally {
+    fs.truncateSync = truncateSync
+    syncBuiltinESMExports()
+  }
+  t.same(paths.filter(path => fs.existsSync(path)).map(path => statSync(path).size), [0])
 })
 
 test('synchronous gets outlast a garbage collection, but a cold disk blocks the node only briefly', { timeout }, async t => {
