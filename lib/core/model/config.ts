@@ -67,7 +67,7 @@ export interface CoreConfig extends ApplyLimits, SequencerLimits, SubmissionLimi
   readonly wantedLevel?: number
   /** The versions of the application's data that this node can read and write. */
   readonly schema: Schema
-  /** The sorted prefixes that a sublevel's observer copies: its keys, their expiries, `RESTORING`. Null for all data. */
+  /** The sorted prefixes that a sublevel's observer copies: keys, expiry records, `RESTORING`. Null for all data. */
   readonly copiedParts: readonly ReplicatedPrefix[] | null
   /** Whether the store can compute a point-in-time digest for verification. */
   readonly compares: boolean

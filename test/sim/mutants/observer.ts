@@ -183,8 +183,8 @@ export const observerMutants: readonly Mutant[] = [
   {
     name: 'a late observer copies a part without its TTLs',
     file: 'lib/node/core-config.ts',
-    find: '[settings.part, expiryKey(settings.part)]',
-    replace: '[settings.part]',
+    find: '[settings.part, expiryKey(settings.part), ',
+    replace: '[settings.part, ',
     focus: { ...partial, upgrades: 0 }
   },
   {
