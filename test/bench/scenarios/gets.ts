@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildCommit, resolveCommit } from '../build.ts'
 import { Child } from '../child.ts'
@@ -27,7 +29,8 @@ export const gets: Scenario = {
   name: 'gets',
   title: 'What the read cache gains and costs',
   about: 'The CPU time of a call on one node with a million values of 100 bytes. Hot gets read 10,000 keys. ' +
-    'In skewed gets, the nth most popular key has a weight of 1/n. Figures are medians of alternating rounds.',
+    'In skewed gets, the nth most popular key has a weight of 1/n. On Linux, the node runs on one CPU. ' +
+    'Figures are medians of alternating rounds.',
   columns: [
     { key: 'cpuUs', title: 'CPU µs', digits: 1 },
     { key: 'cpuRatio', title: 'CPU: tree / this', digits: 2, range: true }
@@ -41,6 +44,7 @@ export const gets: Scenario = {
         const node = await Child.start<GetsMethods>('gets', config)
         contenders.push({ suffix: commit === undefined ? '' : ` at ${commit}`, node })
         await node.call('fill')
+        if (process.platform === 'linux') pinToOneCpu(node.pid)
       }
       const rows: Row[] = []
       for (const load of loads) rows.push(...await alternate(bench, contenders, load))
@@ -49,6 +53,12 @@ export const gets: Scenario = {
       await Promise.all(contenders.map(({ node }) => node.kill()))
     }
   }
+}
+
+/** On several CPUs, a read's cost depends on where the scheduler has put the threads, so equal builds differ by a fifth. */
+function pinToOneCpu (pid: number): void {
+  const [, cpu] = /^Cpus_allowed_list:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))!
+  execFileSync('taskset', ['--all-tasks', '--pid', '--cpu-list', cpu!, String(pid)])
 }
 
 async function alternate ({ settings, note }: Bench, contenders: readonly Contender[], load: Load): Promise<Row[]> {
