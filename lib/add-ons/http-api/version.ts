@@ -1,11 +1,11 @@
 /** Versions are content hashes of rows and jobs, for optimistic concurrency control. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { stringifyDeep } from '../../base/deep-json.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { FoundJob } from '../queue/types.ts'
 
 export function versionOf (json: string): string {
-  return createHash('sha256').update(json).digest().toString('hex', 0, 16)
+  return hash('sha256', json).slice(0, 32)
 }
 
 /** Ignores the fields derived from the job's key. */
