@@ -4,6 +4,7 @@ import type { ReplicaDigest, ReplicatorOptions } from '../../index.ts'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { Child } from './child.ts'
 import { measureLoad, sum } from './measure-load.ts'
+import { cacheOptionsOf } from './options.ts'
 import type { Fill, LoadSpec } from './processes/load.ts'
 import type { NodeConfig, NodeMethods } from './processes/node.ts'
 import type { Bench } from './scenario.ts'
@@ -108,6 +109,7 @@ export class Cluster {
 
   #makeNode (port: number, peers: readonly number[]): ClusterNode {
     const { replicator, library, rocksdb, hasLocation, watchMemory = false } = this.#options
+    const cache = cacheOptionsOf(this.#bench.lineup)
     return new ClusterNode({
       // Not by its port, which another cluster before may have had.
       location: join(this.#bench.folder, `node-${++made}`),
@@ -118,7 +120,7 @@ export class Cluster {
       rocksdb,
       hasLocation,
       // As the manual advises; `'fixed'`, so that a row of the tables is about one role of the writer.
-      replicator: { host, port, peers: peers.map((port) => ({ host, port })), minConsensus: 1, coordinator: 'fixed', ...replicator }
+      replicator: { host, port, peers: peers.map((port) => ({ host, port })), minConsensus: 1, coordinator: 'fixed', ...cache, ...replicator }
     })
   }
 

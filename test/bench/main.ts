@@ -112,7 +112,8 @@ async function show (results: Results, path: string): Promise<void> {
   for (const table of Object.values(tables)) console.log(`\n${table}`)
   console.log(`\nresults: ${path}`)
   const { commit, begun, machine } = results
-  const chart = drawChart(results.runs, `commit ${commit ?? 'unknown'}, ${begun.slice(0, 10)}, ${machine.processors}, three nodes each`)
+  const caption = `commit ${commit ?? 'unknown'}, ${begun.slice(0, 10)}, ${machine.processors}, three nodes each`
+  const chart = results.lineup.cacheBytes === undefined ? drawChart(results.runs, caption) : null
   const chartPath = `${path.replace(/\.json$/, '')}.svg`
   if (isInManual(chartPath)) refuseIf(whyNotForManual(results), chartPath)
   if (isInManual(path)) await writeSurveyTables(tables)

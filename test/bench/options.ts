@@ -80,6 +80,8 @@ export interface Lineup {
   installed?: string
   /** A regular expression for the rows of the survey. */
   matching?: string
+  /** The size of each node's read cache. Absent: the library's default. */
+  cacheBytes?: number
 }
 
 export interface BenchOptions {
@@ -115,6 +117,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
   --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it; in docs/ only from an idle machine
   --resume                  measures only the scenarios that the runs in FILE lack
   --report FILE             measures nothing: shows what is in FILE, and draws the chart
+  --cache-bytes N           a small read cache for the nodes of clusters, to measure data that exceed it; draws no chart
   --help
 
 For the scenario compare; the last two also choose the commits of client-sizes, costs, counts, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
@@ -155,7 +158,8 @@ export function parseOptions (args: string[]): BenchOptions {
       against: against ?? (others === null ? [baseline] : []),
       ...parts !== null && { parts },
       ...installed !== undefined && { installed },
-      ...matching !== undefined && { matching }
+      ...matching !== undefined && { matching },
+      ...values['cache-bytes'] !== undefined && { cacheBytes: number('cache-bytes', 0) }
     },
     settings: Object.fromEntries(names.map((name) => [name, number(kebab(name), presets[name][preset])])) as Settings,
     out,
@@ -163,6 +167,11 @@ export function parseOptions (args: string[]): BenchOptions {
     report: report ?? null,
     help
   }
+}
+
+/** Empty by default, since commits before 3.0.0 lack the option. */
+export function cacheOptionsOf ({ cacheBytes }: Lineup): Pick<Lineup, 'cacheBytes'> {
+  return cacheBytes === undefined ? {} : { cacheBytes }
 }
 
 /** For each scenario, the parts that `--parts` names, or all if it names none of them. */
@@ -195,6 +204,7 @@ function parse (args: string[]): Record<string, string | string[] | boolean | un
         installed: { type: 'string' },
         matching: { type: 'string' },
         runs: number,
+        'cache-bytes': number,
         quick: flag,
         resume: flag,
         help: flag,

@@ -8,7 +8,7 @@ import { Child } from '../child.ts'
 import { Cluster } from '../cluster.ts'
 import { whyMissing } from '../installed.ts'
 import { sum } from '../measure-load.ts'
-import { UsageError } from '../options.ts'
+import { cacheOptionsOf, UsageError } from '../options.ts'
 import { installPackage, pgPackage } from '../peer-packages.ts'
 import { withPostgres } from '../postgres-cluster.ts'
 import type { MemberConfig } from '../processes/level-shop.ts'
@@ -69,7 +69,7 @@ async function membersOf (bench: Bench, { library }: Build): Promise<MemberConfi
     location: join(bench.folder, `member-${port}`),
     port,
     library,
-    replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed' }
+    replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed', ...cacheOptionsOf(bench.lineup) }
   }))
 }
 
