@@ -50,16 +50,17 @@ export function jsonSchemaOf (schema: Schema, options?: object): object | undefi
   }
 }
 
-/** Like `jsonSchemaOf()`, but a time in UTC that has a fixed precision is a `date-time` with its `maxLength`. */
+/** Like `jsonSchemaOf()`, but a time with a zone and a fixed precision is a `date-time`; in UTC, with a `maxLength`. */
 export function fixedTimesSchemaOf (schema: Schema): object | undefined {
   if ((schema['~standard'] as Convertible).vendor !== 'zod') return undefined
   return jsonSchemaOf(schema, {
     unrepresentable: 'any',
     override ({ zodSchema, jsonSchema }: ZodConversion) {
       const { format, precision, offset, local } = zodSchema._zod.def
-      if (format !== 'datetime' || typeof precision !== 'number' || offset === true || local === true) return
+      if (format !== 'datetime' || typeof precision !== 'number') return
       const seconds = precision < 0 ? '' : precision === 0 ? ':00' : `:00.${'0'.repeat(precision)}`
-      Object.assign(jsonSchema, { format: 'date-time', maxLength: `2026-01-31T09:30${seconds}Z`.length })
+      const maxLength = offset === true ? undefined : `2026-01-31T09:30${seconds}Z`.length
+      Object.assign(jsonSchema, { format: local === true ? undefined : 'date-time', maxLength })
     }
   })
 }
