@@ -109,7 +109,7 @@ export class Cluster {
 
   #makeNode (port: number, peers: readonly number[]): ClusterNode {
     const { replicator, library, rocksdb, hasLocation, watchMemory = false } = this.#options
-    const cache = cacheOptionsOf(this.#bench.lineup)
+    const cache = cacheOptionsOf(this.#bench.lineup, library)
     return new ClusterNode({
       // Not by its port, which another cluster before may have had.
       location: join(this.#bench.folder, `node-${++made}`),

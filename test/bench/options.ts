@@ -80,7 +80,7 @@ export interface Lineup {
   installed?: string
   /** A regular expression for the rows of the survey. */
   matching?: string
-  /** The size of each node's read cache. Absent: the library's default. */
+  /** The size of the read cache on this tree's nodes. Absent: the library's default. */
   cacheBytes?: number
 }
 
@@ -117,7 +117,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
   --out FILE                default .tmp/bench/latest.json; the chart is drawn beside it; in docs/ only from an idle machine
   --resume                  measures only the scenarios that the runs in FILE lack
   --report FILE             measures nothing: shows what is in FILE, and draws the chart
-  --cache-bytes N           a small read cache for the nodes of clusters, to measure data that exceed it; draws no chart
+  --cache-bytes N           a small read cache for this tree's clusters, to measure data that exceed it; draws no chart
   --help
 
 For the scenario compare; the last two also choose the commits of client-sizes, costs, counts, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
@@ -169,9 +169,9 @@ export function parseOptions (args: string[]): BenchOptions {
   }
 }
 
-/** Empty by default, since commits before 3.0.0 lack the option. */
-export function cacheOptionsOf ({ cacheBytes }: Lineup): Pick<Lineup, 'cacheBytes'> {
-  return cacheBytes === undefined ? {} : { cacheBytes }
+/** `library` is another build, which may lack the option. */
+export function cacheOptionsOf ({ cacheBytes }: Lineup, library: string | undefined): Pick<Lineup, 'cacheBytes'> {
+  return cacheBytes === undefined || library !== undefined ? {} : { cacheBytes }
 }
 
 /** For each scenario, the parts that `--parts` names, or all if it names none of them. */

@@ -69,7 +69,7 @@ async function membersOf (bench: Bench, { library }: Build): Promise<MemberConfi
     location: join(bench.folder, `member-${port}`),
     port,
     library,
-    replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed', ...cacheOptionsOf(bench.lineup) }
+    replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed', ...cacheOptionsOf(bench.lineup, library) }
   }))
 }
 
