@@ -1,7 +1,7 @@
 import type { Item } from './item.ts'
 import { HashFilter } from './keys.ts'
 
-/** Bounds the pause in which V8 rehashes a `Map` of items. */
+/** Bounds the pauses in which V8 collects garbage, or rehashes a `Map` of items. */
 const ITEMS_MAX = 2 ** 22
 /** A pool counts as full from this share of its size. */
 const FULL_SHARE = 0.9

@@ -8,6 +8,8 @@ import type { CachePool } from './pool.ts'
 const VALUE_LENGTH_MAX = 16 * 1024
 /** The heap that a value takes besides its characters and those of its key. */
 const OVERHEAD_BYTES = 208
+/** V8 rehashes a `Map` in one step, which for a million items can outlast a lease. So the items are spread. */
+const SHARDS = 64
 
 /** The value of one key. It is kept as a string, which callers can share, and which costs less than a buffer. */
 export class CachedValue extends Item {
@@ -38,7 +40,7 @@ export class CachedValue extends Item {
 export class ValueTable implements ItemTable {
   bytes = 0
   readonly #pool: CachePool
-  readonly #byHash = new Map<number, CachedValue>()
+  readonly #shards = Array.from({ length: SHARDS }, () => new Map<number, CachedValue>())
 
   constructor (pool: CachePool) {
     this.#pool = pool
@@ -46,16 +48,16 @@ export class ValueTable implements ItemTable {
 
   /** Returns the key's item, in any state. */
   find (id: string, hash: number): CachedValue | undefined {
-    const item = this.#byHash.get(hash)
+    const item = this.#shardOf(hash).get(hash)
     return item?.id === id ? item : undefined
   }
 
   /** Adds an item for a read that is about to begin. It replaces that of another key with the same hash. */
   reserve (id: string, hash: number, version: number): CachedValue {
-    const other = this.#byHash.get(hash)
+    const other = this.#shardOf(hash).get(hash)
     if (other !== undefined) this.drop(other)
     const item = new CachedValue(this, version, copyId(id), hash)
-    this.#byHash.set(hash, item)
+    this.#shardOf(hash).set(hash, item)
     this.#pool.add(item, OVERHEAD_BYTES + id.length)
     return item
   }
@@ -68,7 +70,7 @@ export class ValueTable implements ItemTable {
   }
 
   onWrite (changes: Changes, hash: number, key: Uint8Array, value: Uint8Array | null): void {
-    const item = this.#byHash.get(hash)
+    const item = this.#shardOf(hash).get(hash)
     if (item === undefined || item.id !== idOf(key)) return
     if (item.claim(changes)) this.#set(item, value ?? undefined)
     else this.drop(item)
@@ -76,7 +78,7 @@ export class ValueTable implements ItemTable {
 
   drop (item: CachedValue): void {
     if (item.isDropped) return
-    this.#byHash.delete(item.hash)
+    this.#shardOf(item.hash).delete(item.hash)
     this.#pool.remove(item)
     // A join, or a write in flight, may still list the item.
     item.id = ''
@@ -84,8 +86,14 @@ export class ValueTable implements ItemTable {
   }
 
   clear (): void {
-    for (const item of this.#byHash.values()) this.#pool.remove(item)
-    this.#byHash.clear()
+    for (const shard of this.#shards) {
+      for (const item of shard.values()) this.#pool.remove(item)
+      shard.clear()
+    }
+  }
+
+  #shardOf (hash: number): Map<number, CachedValue> {
+    return this.#shards[hash % SHARDS] as Map<number, CachedValue>
   }
 
   #set (item: CachedValue, value: Data | undefined): void {
