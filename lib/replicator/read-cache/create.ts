@@ -12,6 +12,8 @@ import { NodeReadCache } from './read-cache.ts'
 /** The shares of the heap's limit that caches take by default, and that one may be given. */
 const DEFAULT_SHARE = 1 / 16
 const SHARE_MAX = 1 / 2
+/** With twice as many items, the garbage collector's pauses have outlasted a lease. */
+const DEFAULT_ITEMS_MAX = 2 ** 19
 /** The limit that is assumed where the runtime reports none. */
 const ASSUMED_HEAP_BYTES = 2 ** 30
 
@@ -31,7 +33,9 @@ let sharedPool: CachePool | undefined
 export function createReadCache (db: AnyLevel, bytesMax: number | null): NodeReadCache | undefined {
   if (bytesMax !== null) assertFits(bytesMax)
   if (bytesMax === 0 || !isPlainClassicLevel(db)) return undefined
-  const pool = bytesMax === null ? sharedPool ??= new CachePool(defaultBytes()) : new CachePool(bytesMax)
+  const pool = bytesMax === null
+    ? sharedPool ??= new CachePool(defaultBytes(), DEFAULT_ITEMS_MAX)
+    : new CachePool(bytesMax)
   return new NodeReadCache(privateApi(db), pool, realTurns)
 }
 

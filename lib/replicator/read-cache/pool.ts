@@ -1,7 +1,7 @@
 import type { Item } from './item.ts'
 import { HashFilter } from './keys.ts'
 
-/** Bounds the pauses in which V8 collects garbage, or rehashes a `Map` of items. */
+/** Bounds the pauses of the garbage collector, which grow with the number of items. */
 const ITEMS_MAX = 2 ** 22
 /** A pool counts as full from this share of its size. */
 const FULL_SHARE = 0.9
@@ -15,6 +15,7 @@ const FILTER_BITS_PER_MISS = 32
 /** The memory of one cache, or of several. It evicts by the CLOCK algorithm. */
 export class CachePool {
   readonly bytesMax: number
+  readonly #itemsMax: number
   readonly #items: Item[] = []
   readonly #missed: HashFilter
   readonly #missesMax: number
@@ -22,14 +23,15 @@ export class CachePool {
   #bytes = 0
   #hand = 0
 
-  constructor (bytesMax: number) {
+  constructor (bytesMax: number, itemsMax = ITEMS_MAX) {
     this.bytesMax = bytesMax
-    this.#missesMax = Math.max(MISSES_MIN, Math.min(ITEMS_MAX, bytesMax / BYTES_PER_MISS))
+    this.#itemsMax = itemsMax
+    this.#missesMax = Math.max(MISSES_MIN, Math.min(itemsMax, bytesMax / BYTES_PER_MISS))
     this.#missed = new HashFilter(this.#missesMax * FILTER_BITS_PER_MISS)
   }
 
   get isFull (): boolean {
-    return this.#bytes > FULL_SHARE * this.bytesMax || this.#items.length === ITEMS_MAX
+    return this.#bytes > FULL_SHARE * this.bytesMax || this.#items.length > FULL_SHARE * this.#itemsMax
   }
 
   get isNearlyEmpty (): boolean {
@@ -55,7 +57,7 @@ export class CachePool {
 
   resize (item: Item, bytes: number): void {
     this.#charge(item, bytes)
-    while (this.#bytes > this.bytesMax || this.#items.length > ITEMS_MAX) {
+    while (this.#bytes > this.bytesMax || this.#items.length > this.#itemsMax) {
       this.#hand = (this.#hand + 1) % this.#items.length
       const candidate = this.#items[this.#hand] as Item
       if (candidate.isUsed) candidate.isUsed = false
