@@ -14,6 +14,12 @@ interface ZodConversion {
 
 const TIME = { type: 'string', format: 'date-time' }
 
+/** The options of `z.iso.datetime()`, or of `z.string().datetime()`, which has them in a check. */
+function datetimeOptionsOf ({ _zod: { def } }: ZodConversion['zodSchema']): Row | undefined {
+  const checks = (def.checks ?? []) as Array<ZodConversion['zodSchema']>
+  return [def, ...checks.map(check => check._zod.def)].find(({ format }) => format === 'datetime')
+}
+
 /**
  * Each vendor's converter options, which map `Date` to `date-time` and skip what JSON Schema cannot express. A string
  * schema that rejects `toISOString()` output is not marked `date-time`, because the tools write that format.
@@ -22,9 +28,8 @@ const libraryOptions = new Map<unknown, object>([
   ['zod', {
     unrepresentable: 'any',
     override ({ zodSchema, jsonSchema }: ZodConversion) {
-      const { type, format, precision } = zodSchema._zod.def
-      if (type === 'date') Object.assign(jsonSchema, TIME)
-      else if (format === 'datetime' && (precision ?? 3) !== 3) delete jsonSchema.format
+      if (zodSchema._zod.def.type === 'date') Object.assign(jsonSchema, TIME)
+      else if ((datetimeOptionsOf(zodSchema)?.precision ?? 3) !== 3) delete jsonSchema.format
     }
   }],
   // This converter keeps the type from before a transform. A stored value has that type too.
@@ -56,8 +61,8 @@ export function fixedTimesSchemaOf (schema: Schema): object | undefined {
   return jsonSchemaOf(schema, {
     unrepresentable: 'any',
     override ({ zodSchema, jsonSchema }: ZodConversion) {
-      const { format, precision, offset, local } = zodSchema._zod.def
-      if (format !== 'datetime' || typeof precision !== 'number') return
+      const { precision, offset, local } = datetimeOptionsOf(zodSchema) ?? {}
+      if (typeof precision !== 'number') return
       const seconds = precision < 0 ? '' : precision === 0 ? ':00' : `:00.${'0'.repeat(precision)}`
       const maxLength = offset === true ? undefined : `2026-01-31T09:30${seconds}Z`.length
       Object.assign(jsonSchema, { format: local === true ? undefined : 'date-time', maxLength })

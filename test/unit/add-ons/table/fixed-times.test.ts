@@ -21,7 +21,7 @@ function spellingsOf (time: Temporal.Instant): unknown[] {
 onBoth('any spelling of a time finds the rows of that time', async (t, { owner }) => {
   for (const [precision, smallestUnit] of units) {
     const at = z.iso.datetime({ precision })
-    const schema = z.object({ id: z.int(), at, seen: at.nullable() })
+    const schema = z.object({ id: z.int(), at, seen: z.string().datetime({ precision }).nullable() })
     const rows: any = table(owner, smallestUnit, { schema, key: ['at'], indexes: { bySeen: ['seen'] } })
     const times = [-1, 0, 1].map(steps => start.add({ [`${smallestUnit}s`]: steps }))
     const texts = times.map(time => time.toString({ smallestUnit }))
@@ -55,7 +55,7 @@ onBoth('a field that allows other text too is compared as text', async (t, { own
 onBoth('a field with several forms of one time cannot be a key or be indexed', async (t, { owner }) => {
   const seconds = z.iso.datetime({ precision: 0 })
   const zoned = z.iso.datetime({ precision: 0, offset: true })
-  for (const at of [zoned, zoned.nullable(), zoned.max(25), seconds.or(z.iso.datetime({ precision: 6 }))]) {
+  for (const at of [zoned, zoned.nullable(), zoned.max(25), z.string().datetime({ precision: 0, offset: true }), seconds.or(z.iso.datetime({ precision: 6 }))]) {
     const schema = z.object({ id: z.int(), at })
     const rows: any = table(owner, 'rows', { schema, key: ['id'], indexes: { byTime: ['at'] } })
     const calls = [rows.ready(), rows.put({ id: 1, at: '2027-04-06T09:00:00Z' }), rows.find('byTime', { gt: new Date() })]
