@@ -35,7 +35,7 @@ export class CachePool {
   }
 
   get isNearlyEmpty (): boolean {
-    return this.#bytes < NEARLY_EMPTY_SHARE * this.bytesMax
+    return this.#bytes < NEARLY_EMPTY_SHARE * this.bytesMax && !this.isFull
   }
 
   /** Records a miss, and returns whether this hash has probably missed before, not long ago. */
