@@ -130,8 +130,7 @@ for (const release of mixedReleases) {
       })
       defer(t, () => load.stop())
       await load.progress()
-      // Clients and the exchange have raised level 2 to 3.
-      t.equal(members[1]!.node.stats().level, level === undefined ? release.level : 3)
+      t.equal(members[1]!.node.stats().level, release.level, 'without the option, the release has risen to its own level')
 
       const restart = async (i: number, lib: Package): Promise<void> => {
         await members[i]!.stop()

@@ -4,6 +4,8 @@
  */
 import dns from 'node:dns'
 import { readFileSync } from 'node:fs'
+import fs from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { isIP, Server } from 'node:net'
 import type { ListenOptions } from 'node:net'
 
@@ -36,3 +38,13 @@ Object.assign(Server.prototype, {
     return listen.call(this, { ...options, host: STAND_IN_IP }, rest.find(one => typeof one === 'function') as () => void)
   }
 })
+
+// A pod's program listens on 127.0.0.1 in place of all interfaces, so the table of ports shows the latter.
+const { readFile } = fs
+Object.assign(fs, {
+  async readFile (...words: Parameters<typeof readFile>) {
+    const content = await readFile(...words)
+    return words[0] === '/proc/net/tcp' ? String(content).replaceAll(/: (0100007F|7F000001):/g, ': 00000000:') : content
+  }
+})
+syncBuiltinESMExports()

@@ -64,7 +64,8 @@ test('a write says whether it may have happened', { timeout }, async (t) => {
   const listener = monitor(replicator, { adminToken: TOKEN })
   let fail: (response: ServerResponse) => void = () => {}
   const node = await serve(t, (request, response) => {
-    if (request.url?.endsWith('/get') === true) listener(request, response)
+    // These routes are asked before the write.
+    if (/\/(get|token)$/.test(request.url!)) listener(request, response)
     else request.resume().on('end', () => { fail(response) })
   })
   await db.put('k', 'v')
