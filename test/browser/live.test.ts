@@ -90,6 +90,8 @@ async function startSite (t: Test): Promise<Site> {
     const [node, port] = [...ports][turn++ % ports.size] as [number, number]
     if (path === '/live') streams.set(response.on('close', () => streams.delete(response)), node)
     const forwarded = request({ host, port, path, method, headers, agent: false }, answer => {
+      // pipeline() throws if the page has already hung up.
+      if (response.destroyed) return answer.destroy()
       // A failure destroys the response, which is how the page learns of it.
       pipeline(answer, response.writeHead(answer.statusCode as number, answer.headers), () => {})
     }).on('error', () => response.destroy())

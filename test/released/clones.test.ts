@@ -20,9 +20,8 @@ async function run (t: Test, versions: readonly [Package, Package, Package]): Pr
     const db = new ClassicLevel(join(directory, String(port)))
     const address = addressOf(port)
     const peers = [1, 2, 3].filter(other => other !== port).map(addressOf)
-    // The streams of the switchboard show no address, so this takes the upgrade step for such transports.
-    const trust = Replicator === currentPackage.Replicator && { trustNetwork: true }
-    const replicator = Replicator(db, { ...address, ...trust, peers, minConsensus: 1, transport: board.transport(port) })
+    // The streams of the switchboard show no address.
+    const replicator = Replicator(db, { ...address, trustNetwork: true, peers, minConsensus: 1, transport: board.transport(port) })
     replicator.on('error', () => { /* Refusals are expected, and the status shows a failure. */ })
     defer(t, () => db.close())
     const member = { db, replicator, address } as unknown as Member
