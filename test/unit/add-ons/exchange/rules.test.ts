@@ -564,9 +564,11 @@ test('a reset that is interrupted deletes nothing elsewhere', { batchKeys: 4 }, 
 test('no step commits during a restore, and the records of locks and archives stay here', {}, async (t, { a, b }) => {
   const place = `!locks!name/${'1'.repeat(16)}-${'a'.repeat(36)}`
   await a.db.batch(['!quorum-level-archive!restoring', '!quorum-level-archive!other', place, '!locks!mine'].map(key => ({ type: 'put', key, value: 'v' })))
-  // The node would refuse a step's commit with the same code, but not its reads.
-  const refusal = await carry(a, b).then(() => 'resolved', ({ code, message }) => `${code}: ${message}`)
-  t.match(refusal, /^LEVEL_INCOMPLETE: .*the exchange waits/, 'the exchange itself refuses')
+  t.equal(await codeOf(carry(a, b)), 'LEVEL_INCOMPLETE')
+  // The node refuses a snapshot. Without snapshots, the exchange has to notice the restore itself.
+  Object.assign(a.db.supports, { explicitSnapshots: false })
+  t.equal(await codeOf(a.site.steps.read(snapshot => a.site.steps.heads.at(snapshot))), 'LEVEL_INCOMPLETE', 'without snapshots')
+  Object.assign(a.db.supports, { explicitSnapshots: true })
   await a.db.del('!quorum-level-archive!restoring')
   await carry(a, b)
   t.same(await b.all(), { '!locks!mine': 'v' })
