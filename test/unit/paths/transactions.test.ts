@@ -17,8 +17,8 @@ import { Hang, Site } from './transaction-site.ts'
 import { runSteps } from './transaction-steps.ts'
 
 const timeout = 600_000
-/** These seeds have a step for every method, and meet every documented difference. */
-const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186, 342, 1020]
+/** These seeds have a step for every method, and meet every documented difference. In the last, a job reads 2,000 ranges. */
+const SEEDS = [1, 2, 4, 5, 7, 10, 11, 52, 75, 186, 342, 1020, 451239201]
 const seeds = chosenSeeds ?? SEEDS
 const fixedPrograms = chosenSeeds === undefined ? [optionsProgram, mutatorOptionsProgram] : []
 const programs = [...fixedPrograms, ...seeds.map(generate)]

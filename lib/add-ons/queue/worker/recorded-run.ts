@@ -32,6 +32,8 @@ type Observation = ReadonlyArray<Uint8Array | number | null | undefined>
 /** The most keys, or range entries, that a run may read and still be recorded. Ranges also have a byte limit. */
 const RECORDED_ITEMS_MAX = 10_000
 const RECORDED_RANGE_BYTES_MAX = 8 * 2 ** 20
+/** A client takes a round trip to repeat each range, so thousands would outlast the transaction. */
+const RECORDED_RANGES_MAX = 64
 /** The most keys that a run may read and still be batched. */
 const SMALL_KEYS_MAX = 64
 const SMALL_BYTES_MAX = 16 * 1024
@@ -200,9 +202,11 @@ async function observe (
 }
 
 async function observeRanges (storage: Storage, tx: Transaction, reads: KeyRecorder): Promise<Observation | null> {
+  const ranges = joinRanges(reads.ranges)
+  if (ranges.length > RECORDED_RANGES_MAX) return null
   const items: Uint8Array[] = []
   let bytes = 0
-  for (const [gte, lt] of joinRanges(reads.ranges)) {
+  for (const [gte, lt] of ranges) {
     const options = { db: storage.handle.db, gte, lt, keyEncoding: 'view', valueEncoding: 'view' }
     for await (const [key, value] of tx.iterator<Uint8Array, Uint8Array>(options)) {
       bytes += key.length + value.length
