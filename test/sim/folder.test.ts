@@ -32,8 +32,8 @@ const TIMINGS = [
   { delayMsMax: 3 * DAY, intervalMs: HOUR / 2 }
 ] as const
 const OUTAGES: readonly Outage[] = ['EIO', 'EIO', 'unmounted', 'empty', 'hang']
-/** Damaged head files that no single delta replaces; a mount point that becomes empty during `flush()`. */
-const FAILED_SEEDS = [23, 27, 47]
+/** Damaged head files that no single delta replaces; a mount point that becomes empty during `flush()`; a torn file that nobody needs. */
+const FAILED_SEEDS = [23, 27, 47, 242531829]
 
 const seen = { deletions: 0, markers: 0, flushes: 0, outages: 0, faults: 0, restarts: 0, 'large deltas': 0, 'spooled deltas': 0 }
 
@@ -257,7 +257,9 @@ class Run {
 
   async #checkHealed (): Promise<void> {
     // A site that has restarted does not know that a missing file was its own, and waits like any other.
-    for (let day = 0; day < 40 && !this.#isHealed() && this.#counts.restarts > 0; day++) await this.#sleep(DAY)
+    // A site also waits for days before it repairs another's file whose data all sites have.
+    const mayWait = this.#counts.restarts > 0 || (this.#counts.faults > 0 && this.#haveAllData())
+    for (let day = 0; day < 40 && !this.#isHealed() && mayWait; day++) await this.#sleep(DAY)
     if (!this.#isHealed()) return this.#violate(3, `not all sites have all data: ${this.#describe()}`)
     const [first] = this.#sites as [Site]
     // The new site is the only one that needs these files, and it can only ask for them.
@@ -294,9 +296,12 @@ class Run {
   }
 
   #isHealed (): boolean {
+    return this.#haveAllData() && this.#sites.every(({ link }) => link.error === null)
+  }
+
+  #haveAllData (): boolean {
     const all = this.#sites.reduce((vector, { store }) => union(vector, store.vector), EMPTY)
-    return this.#sites.every(({ direction, store, link }) =>
-      link.error === null && (direction === 'push' || covers(store.vector, all)))
+    return this.#sites.every(({ direction, store }) => direction === 'push' || covers(store.vector, all))
   }
 
   #describe (): string {
