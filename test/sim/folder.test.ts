@@ -259,7 +259,7 @@ class Run {
     // A site that has restarted does not know that a missing file was its own, and waits like any other.
     // A site also waits for days before it repairs another's file whose data all sites have.
     const mayWait = this.#counts.restarts > 0 || (this.#counts.faults > 0 && this.#haveAllData())
-    for (let day = 0; day < 40 && !this.#isHealed() && mayWait; day++) await this.#sleep(DAY)
+    if (mayWait) for (let day = 0; day < 40 && !this.#isHealed(); day++) await this.#sleep(DAY)
     if (!this.#isHealed()) return this.#violate(3, `not all sites have all data: ${this.#describe()}`)
     const [first] = this.#sites as [Site]
     // The new site is the only one that needs these files, and it can only ask for them.
