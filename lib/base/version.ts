@@ -1,2 +1,2 @@
 /** The version of this package. `npm version` generates this file from `package.json`. */
-export const version = '3.0.0'
+export const version = '3.1.0'

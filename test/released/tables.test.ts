@@ -34,3 +34,12 @@ for (const release of releasesSince('0.7.0')) {
     await assertCustomersHold(t, customersOf({ table }, b))
   })
 }
+
+for (const release of releasesSince('3.0.0')) {
+  test(`a table of ${release.name}: its sealed cursor continues the list`, { timeout: 120_000 }, async (t) => {
+    const { scene, facts } = unpack<TablesFacts>(t, release, 'sealing')
+    const [a] = await scene.startAll() as [SceneNode]
+    const { rows } = await ticketsOf({ table }, a).find('byNumber', { after: facts.cursor, limit: TICKETS })
+    t.deepEqual(rows, Array.from({ length: TICKETS - 10 }, (_, i) => ticketOf(10 + i)))
+  })
+}

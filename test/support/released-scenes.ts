@@ -428,6 +428,17 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     }
     await fs.promises.writeFile(join(scene.directory, 'dump.jsonl'), dump(a))
     scene.die(a)
+  },
+
+  /** A table with a cursor key, and a cursor that it has sealed after ten excluded rows. */
+  async sealing (scene, root) {
+    const [a] = await scene.startAll() as [SceneNode]
+    const tickets = ticketsOf(await importEntry<Package>(root, 'quorum-level/table'), a)
+    await tickets.ready()
+    await tickets.putMany(Array.from({ length: TICKETS }, (_, id) => ticketOf(id)))
+    const { cursor } = await tickets.find('byNumber', { filter: () => false, scanLimit: 10 })
+    assert.match(cursor!, /^s/, 'the cursor is sealed')
+    scene.die(a, { cursor: cursor! } satisfies TablesFacts)
   }
 }
 
@@ -439,7 +450,8 @@ export function scenesOf (release: Release): SceneName[] {
     ['autopilot', 'counting', 'uploading', 'downloading']
   ]
   const since: Record<string, SceneName[]> = {
-    '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'], '2.0.0': ['stopped', 'dumping']
+    '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'], '2.0.0': ['stopped', 'dumping'],
+    '3.0.0': ['sealing']
   }
   const addOns = Object.entries(since).flatMap(([first, names]) => compareVersions(release.name, first) >= 0 ? names : [])
   return [...byLevel.slice(0, release.level).flat(), ...addOns]

@@ -30,7 +30,8 @@ export const releases: readonly Release[] = [
   { name: '1.0.0', commit: 'b73cda44ddae354029b7339765df5fd1fe96ad62', version: '1.0.0', level: 4 },
   { name: '1.1.0', commit: 'ce3c6396423598842ab17e749f7ae0b4c7b37829', version: '1.1.0', level: 4 },
   { name: '1.2.0', commit: '56a94b273a7a31547bc8ccd600c805ed149c310a', version: '1.2.0', level: 4 },
-  { name: '2.0.0', commit: '3008880b10755db76ac37235805887be4f440c16', version: '2.0.0', level: 4 }
+  { name: '2.0.0', commit: '3008880b10755db76ac37235805887be4f440c16', version: '2.0.0', level: 4 },
+  { name: '3.0.0', commit: 'ee29c0a945c60cc76fb4a3162d57e8684164522a', version: '3.0.0', level: 4 }
 ]
 
 /** The oldest release whose nodes, clients, pages and sites mix with this version. */

@@ -61,7 +61,8 @@ export const casts = {
   downloading: { x: patience, y: patience, z: patience },
   program: { a: patience },
   stopped: { a: patience },
-  dumping: { a: patience }
+  dumping: { a: patience },
+  sealing: { a: patience }
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts

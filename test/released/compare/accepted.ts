@@ -33,14 +33,7 @@ export interface AcceptedChange {
 
 export const acceptedChanges: Record<'commands' | 'routes' | 'events' | 'defaults', readonly AcceptedChange[]> = {
   commands: [],
-  routes: [
-    {
-      corrects: 'Text in place of a numeric key found no row, without an error',
-      subject: /^POST \/admin\/(row|find)\S* \{"table":"orders","(key|gte)":"1"\}$/,
-      parts: ['.status', ...['end', 'key', 'row', 'version', 'rows', 'cursor', 'warnings'].map(name => `.reply[0].${name}`)],
-      when: ({ part, older, newer }) => part === '.status' ? older === 200 && newer === 400 : newer === undefined
-    }
-  ],
+  routes: [],
   events: [],
   defaults: []
 }
