@@ -5,6 +5,7 @@ import { request as httpRequest } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { realEnvironment } from '../base/env.ts'
 import { sleep } from '../base/wait.ts'
+import { directAgent } from '../net/direct-agent.ts'
 import { IF_SLOW, ProgramFailure } from './program-failure.ts'
 
 const TIMEOUT_MS = 3000
@@ -68,9 +69,10 @@ export function ask ({ url, addresses }: HealthCheck): Promise<string | null> {
     callback(null, addresses().map(address => ({ address, family: isIP(address) })))
   }
   const signal = AbortSignal.timeout(TIMEOUT_MS)
+  const isSecure = url.protocol === 'https:'
   // The program's certificate is for its public name, and this connection does not leave the machine.
-  const options = { agent: false, autoSelectFamily: true, lookup, rejectUnauthorized: false, signal }
-  const request = url.protocol === 'https:' ? httpsRequest : httpRequest
+  const options = { agent: directAgent(isSecure), autoSelectFamily: true, lookup, rejectUnauthorized: false, signal }
+  const request = isSecure ? httpsRequest : httpRequest
   const { promise, resolve } = Promise.withResolvers<string | null>()
   const onError = ({ code = 'error' }: NodeJS.ErrnoException): void => {
     resolve(signal.aborted ? `no answer within ${TIMEOUT_MS / 1000} s` : code)

@@ -3,6 +3,7 @@ import https from 'node:https'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { ConnectionOptions } from 'node:tls'
+import { directAgent } from '../direct-agent.ts'
 
 type Callback = (error?: Error | null) => void
 
@@ -28,7 +29,7 @@ export class UpgradeStream extends Duplex {
   constructor (target: Target, tls: ConnectionOptions | null) {
     super({ allowHalfOpen: false })
     const headers = { Connection: 'Upgrade', Upgrade: PROTOCOL }
-    const options = { ...target, headers, agent: false }
+    const options = { ...target, headers, agent: directAgent(tls !== null) }
     this.#request = tls === null ? http.request(options) : https.request({ ...tls, ...options })
     // Never removed: a malformed answer can fail the request after its response.
     this.#request.on('error', error => { this.destroy(error) })
