@@ -156,7 +156,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/table/restored-entries': ['check() deletes exactly the entries that have'],
   'unit/add-ons/table/shared-edits': ALL,
   'unit/add-ons/table/similar-elements': ['keep their unknown fields'],
-  'unit/add-ons/table/terms': ['each accepted row is found by any spelling'],
+  'unit/add-ons/table/field-values': ['each accepted row is found by any spelling'],
   'unit/add-ons/table/unbuilt-unique': ['random writes before and during a build'],
   'unit/base/wait': ['positions wake exactly the waits that are due'],
   'unit/check/random-histories': ['random histories: what an atomic store did'],

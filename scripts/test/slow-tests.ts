@@ -332,6 +332,7 @@ unit/add-ons/serve/serve
 unit/add-ons/table/call-order lib/replicator/transactions
 unit/add-ons/table/csv-imports examples/import-csv.js
 unit/add-ons/table/erasure
+unit/add-ons/table/field-values
 unit/add-ons/table/indexed-times
 unit/add-ons/table/large-pages
 unit/add-ons/table/large-rows
@@ -340,7 +341,6 @@ unit/add-ons/table/random-schemas
 unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas
 unit/add-ons/table/shared-edits
-unit/add-ons/table/terms
 unit/add-ons/table/unbuilt-unique
 unit/base/await-using index.ts
 unit/base/option-rule lib/database index.ts

@@ -123,9 +123,9 @@ export const tableMutants: readonly Mutant[] = [
   },
   {
     name: 'table: a query compares a zoned time as text',
-    file: 'lib/add-ons/table/terms.ts',
-    find: '? termOf(value, isTime) : withLength(',
-    replace: '? termOf(value, false) : withLength(',
+    file: 'lib/add-ons/table/field-values.ts',
+    find: '? storedValueOf(value, isTime) : withLength(',
+    replace: '? storedValueOf(value, false) : withLength(',
     test: 'test/unit/add-ons/table/indexed-times.test.ts'
   },
   {
@@ -144,7 +144,7 @@ export const tableMutants: readonly Mutant[] = [
   },
   {
     name: 'table: a query ignores the fixed precision of a time',
-    file: 'lib/add-ons/table/terms.ts',
+    file: 'lib/add-ons/table/field-values.ts',
     find: 'withLength(jsonOf(value), timeLength)',
     replace: 'jsonOf(value)',
     test: 'test/unit/add-ons/table/fixed-times.test.ts'

@@ -15,7 +15,7 @@ import type { ValuePath } from '../json.ts'
 import { asStored, copyOf, equalsJson, fieldNameOf, setField, valueAt } from '../json.ts'
 import type { Row } from '../keys.ts'
 import { addMissingFields } from './missing-fields.ts'
-import type { FieldTerms } from '../terms.ts'
+import type { FieldValues } from '../field-values.ts'
 import type { Issue, Schema, Validation } from '../types.ts'
 import { ignoredIssue, keepUnknownFields, unpairedIssue } from './unknown-fields.ts'
 import { andThen, tryValidate, storedRowOf } from './validation.ts'
@@ -50,19 +50,19 @@ interface Completed {
 export class RowValidator {
   readonly #declared: Declaration
   readonly #stamps: readonly string[]
-  readonly #terms: FieldTerms
+  readonly #values: FieldValues
   #converting: Schema | undefined
 
-  constructor (declared: Declaration, terms: FieldTerms) {
+  constructor (declared: Declaration, values: FieldValues) {
     this.#declared = declared
     this.#stamps = declared.stamps ?? []
-    this.#terms = terms
+    this.#values = values
   }
 
   /** The declared schema, with the conversion of indexed times as its last step, so that all rules cover that too. */
   get #schema (): Schema | undefined {
     const { schema } = this.#declared
-    this.#converting ??= schema && convertingTimes(schema, this.#terms)
+    this.#converting ??= schema && convertingTimes(schema, this.#values)
     return this.#converting
   }
 
@@ -197,7 +197,7 @@ export class RowValidator {
   #validate (given: unknown, original: unknown, checksOutput = true): Row | Promise<Row> {
     const schema = this.#schema
     if (schema === undefined) return this.#rowOf({ value: given })
-    this.#terms.assertInput(given)
+    this.#values.assertInput(given)
     return andThen(schema['~standard'].validate(given), first => {
       const row = this.#rowOf(first)
       if (!checksOutput || equalsJson(original, row)) return row
@@ -215,15 +215,15 @@ export class RowValidator {
     const { value } = result as { value: unknown }
     const loss = lossIn(value)
     if (loss !== undefined) throw invalidRow([loss])
-    this.#terms.assertOutput(value)
-    return this.#terms.inRow(row)
+    this.#values.assertOutput(value)
+    return this.#values.inRow(row)
   }
 }
 
-function convertingTimes (schema: Schema, terms: FieldTerms): Schema {
-  if (terms.times.length === 0) return schema
+function convertingTimes (schema: Schema, values: FieldValues): Schema {
+  if (values.times.length === 0) return schema
   const convert = (result: Validation<unknown>): Validation<unknown> =>
-    result.issues === undefined ? { value: terms.inOutput(result.value) } : result
+    result.issues === undefined ? { value: values.inOutput(result.value) } : result
   return { '~standard': { validate: value => andThen(schema['~standard'].validate(value), convert) } }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Gives a value one meaning in a write, a key and a query: each of them stores or seeks the result of `termOf()`. A
- * value that would be missed, or would sort wrongly, is refused.
+ * Gives a value one meaning in a write, a key and a query: each of them stores or seeks the result of
+ * `storedValueOf()`. A value that would be missed, or would sort wrongly, is refused.
  */
 import { quoted } from '../../base/quoted.ts'
 import type { Declaration } from './definitions.ts'
@@ -39,7 +39,7 @@ interface Field {
 }
 
 /** The JSON value that stands for `value` in a key or an index. A time with a zone gets the form of `toISOString()`. */
-function termOf (value: unknown, isTime: boolean): unknown {
+function storedValueOf (value: unknown, isTime: boolean): unknown {
   const json = jsonOf(value)
   return isTime && isOtherForm(json) ? normalTimeOf(json) ?? json : json
 }
@@ -65,7 +65,7 @@ function temporalFault (value: unknown, isTime: boolean): string | undefined {
 }
 
 /** Converts and checks the values of one table object's key fields and indexed fields. */
-export class FieldTerms {
+export class FieldValues {
   readonly #declared: Declaration
   readonly #fieldsByIndexes = new WeakMap<readonly IndexShape[], Field[]>()
 
@@ -83,21 +83,21 @@ export class FieldTerms {
     this.#fieldsOf()
   }
 
-  /** The term of a value in a key or a query. `name` is undefined for the key of a table without key fields. */
+  /** The stored form of a value in a key or a query. `name` is undefined for the key of a table without key fields. */
   inQuery (name: string | undefined, value: unknown): unknown {
     const { isTime = false, isDay, timeLength, types } = this.#fieldsOf().find(field => field.name === name) ?? {}
     const fault = temporalFault(value, isTime || timeLength !== undefined)
     if (fault !== undefined) throw invalidKey(fault)
-    const term = timeLength === undefined ? termOf(value, isTime) : withLength(jsonOf(value), timeLength)
-    if (isTime && term === value && isOtherForm(term) && ZONED.test(term)) {
-      throw invalidKey(`${quoted(term)} is not a valid time for ${quoted(`${name}`)}: write it like ${TIME_EXAMPLE}`)
+    const sought = timeLength === undefined ? storedValueOf(value, isTime) : withLength(jsonOf(value), timeLength)
+    if (isTime && sought === value && isOtherForm(sought) && ZONED.test(sought)) {
+      throw invalidKey(`${quoted(sought)} is not a valid time for ${quoted(`${name}`)}: write it like ${TIME_EXAMPLE}`)
     }
-    if (isDay === true && term !== value && periodOf(term)?.unit === 'time') {
+    if (isDay === true && sought !== value && periodOf(sought)?.unit === 'time') {
       throw invalidKey(`The field ${quoted(`${name}`)} holds days, and the day of a time depends on the zone: pass ` +
         "text such as '2026-01-31'")
     }
-    const type = typeof term
-    if (types === undefined || types.includes(type) || type === 'object' || type === 'undefined') return term
+    const type = typeof sought
+    if (types === undefined || types.includes(type) || type === 'object' || type === 'undefined') return sought
     const given = value instanceof Date ? 'Date' : type
     throw invalidKey(`The field ${quoted(`${name}`)} holds a ${types.join(' or a ')}, not a ${given}: convert the ` +
       'value. To reach old rows of another type, use a table object without a schema')
@@ -105,8 +105,8 @@ export class FieldTerms {
 
   /** Like `inQuery()`, but a time after the year 9999 becomes a bound above all earlier times. */
   inBound (name: string | undefined, value: unknown): unknown {
-    const term = this.inQuery(name, value)
-    return term !== value && typeof term === 'string' && AFTER_9999.test(term) ? END_OF_9999 : term
+    const sought = this.inQuery(name, value)
+    return sought !== value && typeof sought === 'string' && AFTER_9999.test(sought) ? END_OF_9999 : sought
   }
 
   /**
@@ -124,13 +124,13 @@ export class FieldTerms {
       const isStamp = stamps.some(stamp => `${name}.`.startsWith(`${stamp}.`))
       const steps = isStamp ? [] : normalizersOf(schema, name.split('.'))
       const stored = steps.reduce((text, step) => step(text), value)
-      if (stored === value || this.#termIn(index, name, stored) === this.#termIn(index, name, value)) continue
+      if (stored === value || this.#valueIn(index, name, stored) === this.#valueIn(index, name, value)) continue
       throw invalidKey(`The schema would change this value of ${quoted(name)}, so its row would be missed: trim or ` +
         'lowercase it as the schema does. See docs/tables.md#rules')
     }
   }
 
-  /** A schema's output with the terms of its times, as far as `inRow()` would accept them. It never throws. */
+  /** A schema's output with its times in their stored form, as far as `inRow()` would accept them. It never throws. */
   inOutput (output: unknown): unknown {
     let converted = output
     for (const { path, isTime, isUnique } of this.#fieldsOf()) {
@@ -138,21 +138,21 @@ export class FieldTerms {
       converted = mapValuesAt(converted, path, value => {
         if (value instanceof Date || temporalFault(value, true) !== undefined) return value
         const json = jsonOf(value)
-        return !isOtherForm(json) || (isUnique && hasFinerDigits(json)) ? value : termOf(json, true)
+        return !isOtherForm(json) || (isUnique && hasFinerDigits(json)) ? value : storedValueOf(json, true)
       })
     }
     return converted
   }
 
-  /** Returns the row with the terms of its times; `row` itself if it has them. Throws if a time has no term. */
+  /** The row with its times in their stored form; `row` itself if they have it. Throws if a time has none. */
   inRow (row: Row, indexes?: readonly IndexShape[]): Row {
     let converted: unknown = row
     for (const field of this.#fieldsOf(indexes)) {
       if (!field.isTime) continue
       converted = mapValuesAt(converted, field.path, value => {
         assertExact(field, value)
-        const term = termOf(value, true)
-        if (!isOtherForm(term)) return term
+        const stored = storedValueOf(value, true)
+        if (!isOtherForm(stored)) return stored
         throw invalidField(field.name, `An indexed time must be valid, and have a zone, like ${TIME_EXAMPLE}. ` +
           'See docs/tables.md#times')
       })
@@ -182,9 +182,9 @@ export class FieldTerms {
     }
   }
 
-  #termIn (index: IndexShape | undefined, name: string, text: string): unknown {
-    const term = this.inQuery(name, text)
-    return index === undefined ? term : foldCase(index, name, term)
+  #valueIn (index: IndexShape | undefined, name: string, text: string): unknown {
+    const sought = this.inQuery(name, text)
+    return index === undefined ? sought : foldCase(index, name, sought)
   }
 
   #fieldsOf (indexes: readonly IndexShape[] = this.#declared.indexes): Field[] {
